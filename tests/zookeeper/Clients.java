@@ -2,6 +2,7 @@
 //   write HOSTS PATH COUNT   numbered nodes; prints the number of each that was acknowledged
 //   latch HOSTS PATH         two participants: one leads, and when it goes the other does
 //   surface HOSTS            watches, multi, versions, ACLs, sequences: what Java programs rely on
+//   edges HOSTS              throttling, the scheme ip, reconfig
 
 import java.nio.charset.StandardCharsets;
 import java.util.Arrays;
@@ -22,6 +23,7 @@ import org.apache.zookeeper.WatchedEvent;
 import org.apache.zookeeper.Watcher;
 import org.apache.zookeeper.ZooDefs;
 import org.apache.zookeeper.ZooKeeper;
+import org.apache.zookeeper.admin.ZooKeeperAdmin;
 import org.apache.zookeeper.data.Stat;
 
 public class Clients {
@@ -154,6 +156,36 @@ public class Clients {
         System.out.println("Java client: sequences, recursive watches, multi, versions, ACLs, limits, sessions");
     }
 
+    static void edges(String hosts) throws Exception {
+        ZooKeeper client = connect(hosts);
+        client.create("/edges", new byte[1_000_000], ZooDefs.Ids.OPEN_ACL_UNSAFE, CreateMode.PERSISTENT);
+        for (int i = 0; i < 1000; i++) {
+            client.exists("/", false);
+        }
+        LinkedBlockingQueue<Integer> codes = new LinkedBlockingQueue<>();
+        for (int i = 0; i < 100; i++) {
+            client.getData("/edges", false, (code, path, context, data, stat) -> codes.add(code), null);
+        }
+        for (int i = 0; i < 100; i++) {
+            Integer code = codes.poll(60, TimeUnit.SECONDS);
+            check(code != null && code == 0, "pipelined read " + i + " ended in " + code);
+        }
+        client.addAuthInfo("ip", bytes("127.0.0.2"));
+        check(client.whoAmI().size() == 1, "the scheme ip added an identity");
+        client.delete("/edges", -1);
+        client.close();
+
+        ZooKeeperAdmin admin = new ZooKeeperAdmin(hosts, 8000, event -> { });
+        try {
+            admin.reconfigure(null, "3", null, -1, null);
+            check(false, "reconfig went through");
+        } catch (KeeperException.ReconfigDisabledException expected) {
+            check(admin.exists("/", false) != null, "no answer after reconfig");
+        }
+        admin.close();
+        System.out.println("Java client: throttling, the scheme ip, reconfig");
+    }
+
     /** The client may take itself for connected a moment longer than it is, and loses then what it is asked. */
     private static boolean existsAfterReconnecting(ZooKeeper client, String path) throws Exception {
         for (int attempt = 0; attempt < 200; attempt++) {
@@ -171,7 +203,8 @@ public class Clients {
             case "write" -> write(arguments[1], arguments[2], Integer.parseInt(arguments[3]));
             case "latch" -> latch(arguments[1], arguments[2]);
             case "surface" -> surface(arguments[1]);
-            default -> check(false, "write, latch or surface?");
+            case "edges" -> edges(arguments[1]);
+            default -> check(false, "write, latch, surface or edges?");
         }
         System.exit(0);
     }

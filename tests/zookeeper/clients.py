@@ -44,7 +44,7 @@ def main():
         subprocess.run(["javac", "-cp", f"{lib}/*", "-d", work, Path(__file__).parent / "Clients.java"], check=True)
         ensemble.start()
         ensemble.serving()
-        for arguments in (["surface", ensemble.hosts()], ["latch", ensemble.hosts(), "/latch"]):
+        for arguments in (["surface", ensemble.hosts()], ["edges", ensemble.hosts()], ["latch", ensemble.hosts(), "/latch"]):
             subprocess.run([*java, "Clients", *arguments], check=True, timeout=120)
 
         acknowledged = {"/kazoo": [], "/java": []}

@@ -61,7 +61,7 @@ fn share_of_the_snapshot_that_a_learner_is_sent_of_the_log_is_as_in_zookeeper() 
 
 #[test]
 fn all_faults_are_told_at_once_by_line() {
-    let text = "dataDir=\ntickTime=soon\nclientPort=99999\nsecureClientPort=2182\ntikTime=3\nserver.300=a:1:2\nserver.1=a:1\n";
+    let text = "dataDir=\ntickTime=soon\nclientPort=99999\nsecureClientPort=2182\nsnapCount=x\nserver.300=a:1:2\nserver.1=a:1\n";
     let error = read(text).unwrap_err();
     let places: Vec<Place> = error.faults.iter().map(|fault| fault.place).collect();
     assert_eq!(places, (1..=7).map(Place::Line).collect::<Vec<_>>());
@@ -71,8 +71,8 @@ fn all_faults_are_told_at_once_by_line() {
         "\"soon\"",
         "0 to 65535",
         "TLS",
-        "Is it tickTime",
-        "1 to 255",
+        "a whole number",
+        "0 to 255",
         "no second port",
     ] {
         assert!(told.contains(said), "{said}: {told}");
@@ -80,13 +80,14 @@ fn all_faults_are_told_at_once_by_line() {
 }
 
 #[test]
-fn keys_without_effect_are_warned_of_and_unknown_ones_refused() {
+fn keys_without_effect_and_unknown_ones_are_warned_of() {
     let config = read("dataDir=/x\nclientPort=1\nflushDelay=1\nadmin.serverPort=8080\n").unwrap();
     assert_eq!(
         config.warnings.iter().map(|warning| warning.place).collect::<Vec<_>>(),
         [Place::Line(3), Place::Line(4)]
     );
-    assert!(read("dataDir=/x\nclientPort=1\nhighwater=1\n").unwrap_err().to_string().contains("unknown key"));
+    let config = read("dataDir=/x\nclientPort=1\nautopurge.purgeInteval=1\n").unwrap();
+    assert!(config.warnings[0].message.ends_with("did you mean autopurge.purgeInterval?"));
 }
 
 #[test]
@@ -114,4 +115,59 @@ fn a_server_on_the_network_that_serves_loopback_only_is_warned_of() {
     assert!(config.warnings.iter().any(|warning| warning.message.contains("clientPortAddress")));
     let config = read(&format!("{text}clientPortAddress=0.0.0.0\n")).unwrap();
     assert_eq!((config.client_host.as_str(), config.warnings.len()), ("0.0.0.0", 0));
+}
+
+#[test]
+fn standalone_server_takes_its_client_port_from_its_only_line() {
+    let config = read("dataDir=/x\nstandaloneEnabled=true\nserver.1=localhost:2888:3888;2181\n").unwrap();
+    assert_eq!((config.client_port, config.members.len()), (2181, 0));
+    let config = read("dataDir=/x\nclientPort=7\nserver.1=localhost:2888:3888;0.0.0.0:2181\n").unwrap();
+    assert_eq!((config.client_host.as_str(), config.client_port), ("127.0.0.1", 7));
+}
+
+#[test]
+fn numbers_are_read_as_zookeeper_reads_them() {
+    let config = read(
+        "dataDir=/x\ndataLogDir=\nclientPort=1\njute.maxbuffer=0x1fffff\nautopurge.purgeInterval=-1\n\
+         maxClientCnxns=-1\nsnapCount=1\n",
+    )
+    .unwrap();
+    assert_eq!((config.replica.frame_bytes_max, config.replica.snapshots_kept), (0x1f_ffff, None));
+    assert_eq!((config.connections_per_ip_max, config.replica.snapshot_every), (usize::MAX, 2));
+    assert_eq!(config.log_directory, config.data_directory);
+    assert_eq!(config.warnings.len(), 1, "{:?}", config.warnings);
+}
+
+#[test]
+fn members_may_be_in_a_dynamic_file() {
+    let (directory, data) = directory("0");
+    let path = directory.path().join("zoo.cfg.dynamic");
+    let text = format!("{data}initLimit=5\nsyncLimit=2\ndynamicConfigFile={}\n", path.display());
+    assert!(read(&text).unwrap_err().to_string().starts_with("zoo.cfg:4: dynamicConfigFile: found in "));
+    fs::write(&path, "server.0=localhost:1:2:participant;3\nserver.1=localhost:4:5;\nversion=100000000\n")
+        .unwrap();
+    let config = read(&text).unwrap();
+    assert_eq!((config.id.0, config.members.len(), config.client_port), (0, 2, 3));
+}
+
+#[test]
+fn tls_and_sasl_are_refused_even_behind_a_byte_order_mark() {
+    for (line, reason) in [
+        ("secureClientPort=2281", "TLS is not supported"),
+        ("sslQuorum=True", "TLS is not supported"),
+        ("requireClientAuthScheme=sasl", "SASL is not supported"),
+        ("zookeeper.sessionRequireClientSASLAuth=true", "SASL is not supported"),
+    ] {
+        let error = read(&format!("\u{feff}{line}\ndataDir=/x\nclientPort=1\n")).unwrap_err();
+        assert!(error.to_string().contains(reason), "{error}");
+    }
+}
+
+#[test]
+fn ttl_nodes_stay_off_beside_server_255() {
+    let (_directory, data) = directory("1");
+    let text = format!("{data}{ENSEMBLE}extendedTypesEnabled=true\n");
+    assert!(read(&text).unwrap().replica.ttl_nodes);
+    let config = read(&text.replace("server.3", "server.255")).unwrap();
+    assert!(!config.replica.ttl_nodes && config.warnings[0].message.contains("below 255"));
 }

@@ -8,7 +8,7 @@ use tempfile::TempDir;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 use tokio::time::timeout;
-use zookeeper_client::{Acls, Client, CreateMode, Error, EventType};
+use zookeeper_client::{Acls, Client, CreateMode, EnsembleUpdate, Error, EventType};
 
 /// No wait in these tests is longer.
 const PATIENCE: Duration = Duration::from_secs(60);
@@ -129,14 +129,14 @@ async fn three_servers_go_on_without_their_leader() {
         let sockets: Vec<TcpListener> = (0..9).map(|_| TcpListener::bind("127.0.0.1:0").unwrap()).collect();
         sockets.iter().map(|socket| socket.local_addr().unwrap().port()).collect()
     };
-    let lines: String = (1..=3)
-        .map(|id| format!("server.{id}=127.0.0.1:{}:{}\n", ports[id * 3 - 2], ports[id * 3 - 1]))
+    let lines: String = (0..3)
+        .map(|id| format!("server.{id}=127.0.0.1:{}:{}\n", ports[id * 3 + 1], ports[id * 3 + 2]))
         .collect();
     let (mut directories, mut servers) = (Vec::new(), Vec::new());
-    for id in 1..=3 {
+    for id in 0..3 {
         let directory = tempfile::tempdir().unwrap();
         std::fs::write(directory.path().join("myid"), id.to_string()).unwrap();
-        let port = ports[id * 3 - 3];
+        let port = ports[id * 3];
         servers.push(
             start(&directory, &format!("clientPort={port}\ninitLimit=20\nsyncLimit=10\n{lines}")).await,
         );
@@ -167,4 +167,79 @@ async fn three_servers_go_on_without_their_leader() {
     };
     within("a write after the leader's end", written).await;
     assert!(client.check_stat("/before").await.unwrap().is_some());
+}
+
+#[tokio::test]
+async fn pipelined_reads_of_a_large_node_are_all_answered_in_order() {
+    let directory = tempfile::tempdir().unwrap();
+    let mut server =
+        start(&directory, "clientPort=0\nminSessionTimeout=60000\nmaxSessionTimeout=60000\n").await;
+    within("a server alone", server.serves()).await.unwrap();
+    let client = client(server.address()).await;
+    let data = vec![7; 1_000_000];
+    client.create("/large", &data, &CreateMode::Persistent.with_acls(Acls::anyone_all())).await.unwrap();
+    for _ in 0..200 {
+        client.check_stat("/").await.unwrap();
+    }
+    // The client sends each request when it is made. The second round queues behind a write.
+    let round = || -> (Vec<_>, _) {
+        ((0..100).map(|_| client.get_data("/large")).collect(), client.set_data("/large", &data, None))
+    };
+    for (version, (reads, write)) in (0..).zip([round(), round()]) {
+        for read in reads {
+            let (found, stat) = within("a read", read).await.unwrap();
+            assert_eq!((found.len(), stat.version), (data.len(), version));
+        }
+        within("a write", write).await.unwrap();
+    }
+    let mut reader = client.new_multi_reader();
+    for _ in 0..100 {
+        reader.add_get_data("/large").unwrap();
+    }
+    assert!(matches!(within("a multi-read", reader.commit()).await, Err(Error::BadArguments(_))));
+}
+
+#[tokio::test]
+async fn ip_authentication_succeeds_and_grants_no_other_address() {
+    let (_directory, server) = alone().await;
+    let client = client(server.address()).await;
+    client.auth("ip", b"127.0.0.2").await.unwrap();
+    let users = client.list_auth_users().await.unwrap();
+    assert_eq!(users.iter().map(|user| user.user()).collect::<Vec<_>>(), ["127.0.0.1"]);
+}
+
+#[tokio::test]
+async fn reconfig_is_answered_as_disabled() {
+    let (_directory, server) = alone().await;
+    let client = client(server.address()).await;
+    let update = EnsembleUpdate::New { ensemble: ["server.1=127.0.0.1:1:2"].into_iter() };
+    assert_eq!(client.update_ensemble(update, None).await.unwrap_err(), Error::ReconfigDisabled);
+    assert!(client.check_stat("/").await.unwrap().is_some());
+}
+
+#[tokio::test]
+async fn ttl_nodes_expire_once_they_are_switched_on() {
+    let directory = tempfile::tempdir().unwrap();
+    let mut server = start(&directory, "clientPort=0\nextendedTypesEnabled=true\n").await;
+    within("a server alone", server.serves()).await.unwrap();
+    let client = client(server.address()).await;
+    for (path, ttl) in [("/long", Duration::from_secs(3600)), ("/short", Duration::from_millis(1))] {
+        let options = CreateMode::Persistent.with_acls(Acls::anyone_all()).with_ttl(ttl);
+        client.create(path, b"", &options).await.unwrap();
+    }
+    if let (Some(_), watcher) = client.check_and_watch_stat("/short").await.unwrap() {
+        assert_eq!(within("the expiry", watcher.changed()).await.event_type, EventType::NodeDeleted);
+    }
+    assert!(client.check_stat("/long").await.unwrap().is_some());
+}
+
+#[tokio::test]
+async fn standalone_server_starts_with_a_myid_as_editors_save_it() {
+    for myid in [&b"2\n"[..], b"\xef\xbb\xbf2\r\n", b"\xff\xfe2\0\r\0\n\0"] {
+        let directory = tempfile::tempdir().unwrap();
+        std::fs::write(directory.path().join("myid"), myid).unwrap();
+        let mut server = start(&directory, "clientPort=0\n").await;
+        within("a server alone", server.serves()).await.unwrap();
+        assert_eq!(server.config().id.0, 2);
+    }
 }

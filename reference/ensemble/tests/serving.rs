@@ -393,3 +393,21 @@ fn log_without_a_snapshot_is_refused() {
     let error = Replica::open(config(), disk, 1, Instant(0)).unwrap_err();
     assert!(error.to_string().contains("found a log alone"), "{error}");
 }
+
+#[test]
+fn reads_queued_behind_a_write_count_against_the_clients_room() {
+    let mut server = Server::new();
+    let ((busy, _), (idle, _)) = (server.connect(1), server.connect(2));
+    server.ask(busy, &create("/a", CreateMode::Persistent)).unwrap();
+    server.flushes = false;
+    let large = SetDataRequest { path: "/a".to_owned(), data: Some(vec![0; 600_000]), version: -1 };
+    for (xid, request) in (1..).zip([Request::SetData(large), get("/a", false), get("/a", false)]) {
+        assert!(server.replica.has_room_for(busy, 0));
+        server.send(busy, xid, &request);
+    }
+    assert!(!server.replica.has_room_for(busy, 0) && server.replica.has_room_for(idle, 0));
+    server.replica.flush(server.now);
+    server.settle();
+    assert_eq!(server.answers(busy).len(), 3);
+    assert!(server.replica.has_room_for(busy, 0) && !server.replica.has_room_for(busy, 2 << 20));
+}

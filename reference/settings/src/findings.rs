@@ -1,12 +1,13 @@
 //! What is found while a file is read.
 
 use std::collections::BTreeMap;
+use std::io::ErrorKind;
 use std::path::Path;
 
 use crate::{ConfigError, Fault, Place, Warning, properties};
 
 /// No property file is larger.
-const FILE_SIZE_MAX: u64 = 1 << 20;
+pub const FILE_SIZE_MAX: u64 = 1 << 20;
 
 /// How much of a wrong value a message shows.
 const SHOWN_MAX: usize = 80;
@@ -39,14 +40,21 @@ pub fn load(path: &Path) -> Result<(String, Vec<u8>), ConfigError> {
         let fault = Fault { place: Place::Unset, key: String::new(), found, expected, cure };
         ConfigError { file: file.clone(), faults: vec![fault] }
     };
-    let metadata = std::fs::metadata(path);
-    let size = metadata.map_err(|error| refuse(error.to_string(), "Name the file that there is."))?.len();
-    if size > FILE_SIZE_MAX {
-        return Err(refuse(format!("{size} bytes"), "Name the right file."));
-    }
-    let bytes = std::fs::read(path);
-    let bytes = bytes.map_err(|error| refuse(error.to_string(), "Name a file that can be read."))?;
+    let bytes = highwater_text::read_bytes(path, FILE_SIZE_MAX).map_err(|error| {
+        let cure = match error.kind() {
+            ErrorKind::NotFound => "Name the file that there is.",
+            ErrorKind::FileTooLarge => "Name the right file.",
+            _ => "Name a file that can be read.",
+        };
+        refuse(error.to_string(), cure)
+    })?;
     Ok((file, bytes))
+}
+
+/// Whether the characters, taken as bytes, are UTF-8 beyond ASCII.
+fn is_misread_utf8(value: &str) -> bool {
+    let bytes: Result<Vec<u8>, _> = value.chars().map(u8::try_from).collect();
+    !value.is_ascii() && bytes.is_ok_and(|bytes| str::from_utf8(&bytes).is_ok())
 }
 
 impl Findings {
@@ -68,7 +76,22 @@ impl Findings {
         overrides: &[(String, String)],
         name: impl Fn(&str) -> &str,
     ) -> BTreeMap<String, (Place, String)> {
-        let (properties, malformed) = properties::parse(bytes);
+        let text = properties::decode(bytes).unwrap_or_else(|error| {
+            self.fault(
+                Place::Unset,
+                "",
+                error.to_string(),
+                "a property file",
+                "Check that it is the right file.",
+            );
+            String::new()
+        });
+        let (properties, malformed) = properties::parse_text(&text);
+        for each in properties.iter().filter(|each| is_misread_utf8(&each.value)) {
+            let message = "looks like UTF-8 but is read as ISO 8859-1, as Java does; write \\uXXXX escapes, or save the \
+                           file with a byte-order mark";
+            self.warn(Place::Line(each.line), &each.key, message);
+        }
         for each in malformed {
             let cure = "Write a backslash that is meant as one twice.";
             let expected = "\\u and four hexadecimal digits";
@@ -79,7 +102,8 @@ impl Findings {
         let given = given.map(|((key, value), number)| (Place::Override(number), key, value));
         let mut last: BTreeMap<String, (Place, String)> = BTreeMap::new();
         for (place, key, value) in in_file.chain(given) {
-            let key = name(key);
+            // No-break spaces come with text pasted from web pages; in UTF-8 their first byte reads as U+00C2.
+            let key = name(key.trim_matches(['\u{a0}', '\u{c2}']));
             if let Some((earlier, _)) = last.insert(key.to_owned(), (place, value.trim().to_owned())) {
                 self.warn_of_earlier(key, earlier, place);
             }
@@ -156,6 +180,30 @@ mod tests {
             warnings,
             ["x:1: a: is set again in line 3, which holds", "--override: a: is given twice; the last holds"]
         );
+    }
+
+    #[test]
+    fn files_as_editors_save_them_have_the_same_values() {
+        let marked = "\u{feff}a=é\r\nb=2\r\n";
+        let utf16: Vec<u8> = marked.encode_utf16().flat_map(u16::to_le_bytes).collect();
+        for bytes in [marked.as_bytes(), &utf16, b"a=\xe9\n\xef\xbb\xbfb=2", b"a=\xe9\r\xc2\xa0b=2"] {
+            let mut findings = Findings::of("x");
+            let set = findings.last_values(bytes, &[], |key| key);
+            assert_eq!((set["a"].1.as_str(), &set["b"]), ("é", &(Place::Line(2), "2".to_owned())));
+            assert_eq!(findings.finish().unwrap(), []);
+        }
+    }
+
+    #[test]
+    fn unmarked_utf8_is_read_as_java_reads_it_with_a_warning() {
+        let mut findings = Findings::of("x");
+        assert_eq!(findings.last_values("a=é".as_bytes(), &[], |key| key)["a"].1, "Ã©");
+        assert!(findings.finish().unwrap()[0].message.contains("ISO 8859-1"));
+    }
+
+    #[test]
+    fn endless_file_is_refused_at_the_limit() {
+        assert!(load(Path::new("/dev/zero")).unwrap_err().to_string().contains("limit of 1 MiB"));
     }
 
     #[test]

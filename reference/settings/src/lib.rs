@@ -21,4 +21,4 @@ mod findings;
 pub mod properties;
 
 pub use fault::{ConfigError, Fault, Place, Warning};
-pub use findings::{Findings, load, shown};
+pub use findings::{FILE_SIZE_MAX, Findings, load, shown};

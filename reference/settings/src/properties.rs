@@ -29,8 +29,30 @@ pub struct Malformed {
 
 /// The properties of a file in their order, keys that come twice included; and what cannot be read.
 pub fn parse(bytes: &[u8]) -> (Vec<Property>, Vec<Malformed>) {
+    parse_text(&latin1(bytes))
+}
+
+/// Decodes a server's property file. It is ISO 8859-1, so that a path names the same directory as it does for Kafka,
+/// unless it has a byte-order mark or is UTF-16.
+///
+/// # Errors
+/// If the bytes are not text.
+pub fn decode(bytes: &[u8]) -> std::io::Result<String> {
+    if highwater_text::declares_unicode(bytes) {
+        return highwater_text::decode(bytes);
+    }
+    // A fragment appended to the file may bring its own mark, which would hide the key behind it.
+    highwater_text::decode(latin1(bytes).replace("\u{ef}\u{bb}\u{bf}", "").as_bytes())
+}
+
+fn latin1(bytes: &[u8]) -> String {
+    bytes.iter().copied().map(char::from).collect()
+}
+
+/// Like [`parse`], for text that is already decoded.
+pub fn parse_text(text: &str) -> (Vec<Property>, Vec<Malformed>) {
     let (mut properties, mut malformed) = (Vec::new(), Vec::new());
-    for (line, text) in LogicalLines::new(bytes) {
+    for (line, text) in LogicalLines::new(text) {
         let (key, value) = split(&text);
         match (unescape(key), unescape(value)) {
             (Ok(key), Ok(value)) => properties.push(Property { line, key, value }),
@@ -63,20 +85,20 @@ struct LogicalLines {
 }
 
 impl LogicalLines {
-    fn new(bytes: &[u8]) -> Self {
+    fn new(text: &str) -> Self {
         let mut lines = Vec::new();
         let mut current = String::new();
         let (mut number, mut after_return) = (1, false);
-        for &byte in bytes {
-            match byte {
-                b'\n' if after_return => after_return = false,
-                b'\n' | b'\r' => {
+        for character in text.chars() {
+            match character {
+                '\n' if after_return => after_return = false,
+                '\n' | '\r' => {
                     lines.push((number, std::mem::take(&mut current)));
                     number += 1;
-                    after_return = byte == b'\r';
+                    after_return = character == '\r';
                 }
                 other => {
-                    current.push(char::from(other));
+                    current.push(other);
                     after_return = false;
                 }
             }

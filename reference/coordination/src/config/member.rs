@@ -32,7 +32,9 @@ impl Member {
     /// What was found that is wrong. `server.N=HOST:PORT:PORT` was expected.
     pub fn parse(id: ServerId, text: &str) -> Result<Self, String> {
         let (server, client) = match text.split_once(';') {
-            Some((server, client)) => (server, Some(client)),
+            Some((server, client)) => {
+                (server.trim(), Some(client.trim()).filter(|client| !client.is_empty()))
+            }
             None => (text, None),
         };
         if server.contains('|') {

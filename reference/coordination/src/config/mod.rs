@@ -12,9 +12,10 @@
 //! - **`clientPort` without `clientPortAddress` is loopback**, not every address of the machine: whoever wants the service on the network says so (`clientPortAddress=0.0.0.0`). If the server's own line
 //!   `server.N` is not on loopback, this is warned of, since it is hardly meant then. The ports of an ensemble are bound as ZooKeeper binds them: at the host of the server's own line, or
 //!   everywhere with `quorumListenOnAllIPs`.
-//! - ZooKeeper makes a Java system property of every key that it does not know; here it is refused. A key `zookeeper.KEY` is taken for `KEY`.
+//! - ZooKeeper makes a Java system property of every key that it does not know; here it is warned of. A key `zookeeper.KEY` is taken for `KEY`.
 //! - `jute.maxbuffer` is a key like others. In ZooKeeper it is a property of the Java process, and has no effect in the file.
-//! - Servers are numbered 1 to 255, as its documentation says and its code does not ask.
+//! - Servers are numbered 0 to 255; ZooKeeper takes larger numbers too.
+//! - `dynamicConfigFile` is read once, at the start.
 //!
 //! # Not implemented
 //! - TLS, SASL, dynamic configuration (reconfig), groups and weights, several addresses a server, the HTTP admin server.
@@ -37,7 +38,7 @@ pub const LOOPBACK: &str = "127.0.0.1";
 /// The configuration of a server, checked.
 #[derive(Debug, Clone)]
 pub struct ServiceConfig {
-    /// What `dataDir/myid` says; 1 if there is no ensemble.
+    /// What `dataDir/myid` says; 1 for a standalone server without that file.
     pub id: ServerId,
     /// `dataDir`: snapshots, epochs, `myid`.
     pub data_directory: PathBuf,

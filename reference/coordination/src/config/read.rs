@@ -8,7 +8,7 @@ use highwater_core::ServerId;
 use highwater_settings::{Findings, shown};
 
 use super::member::FORM;
-use super::table::{self, Support};
+use super::table::{self, Kind, Support};
 use super::{ConfigError, LOOPBACK, Member, Place, ServiceConfig};
 use crate::words::Word;
 
@@ -20,6 +20,9 @@ const TICK: Duration = Duration::from_secs(3);
 
 /// What a server is called that is alone. ZooKeeper puts the same into the ids of its sessions.
 const ALONE: ServerId = ServerId(1);
+
+/// The largest `myid` file.
+const MYID_BYTES_MAX: u64 = 4 << 10;
 
 /// Fewer snapshots are never kept.
 const SNAPSHOTS_MIN: i64 = 3;
@@ -39,7 +42,13 @@ pub(super) fn read(
 ) -> Result<ServiceConfig, ConfigError> {
     let mut reader = Reader::new(file);
     for (key, (place, value)) in reader.findings.last_values(bytes, overrides, name) {
-        reader.take(place, key, value);
+        if table::find(&key).is_some() {
+            reader.take(place, key, value);
+        } else {
+            // ZooKeeper takes any key, so files in use carry stray and misspelt ones.
+            let hint = table::nearest(&key).map(|near| format!("; did you mean {near}?")).unwrap_or_default();
+            reader.warn(place, &key, format!("is an unknown key and has no effect{hint}"));
+        }
     }
     reader.end()
 }
@@ -72,7 +81,7 @@ impl Reader {
         Ok(ServiceConfig { warnings: self.findings.finish()?, ..config })
     }
 
-    fn take(&mut self, place: Place, name: String, value: String) {
+    fn take(&mut self, place: Place, name: String, mut value: String) {
         let Some(key) = table::find(&name) else {
             let cure = match table::nearest(&name) {
                 Some(near) => format!("Is it {near} that was meant?"),
@@ -83,6 +92,12 @@ impl Reader {
         if let Err(expected) = key.kind.check(&value) {
             self.fault(place, &name, shown(&value), expected, "Correct it.");
             return self.spoilt.push(name);
+        }
+        if let (Kind::Clamped(least, most), Some(number)) = (key.kind, table::integer(&value))
+            && !(least..=most).contains(&number)
+        {
+            value = number.clamp(least, most).to_string();
+            self.warn(place, &name, format!("{number} is out of range; using {value}"));
         }
         match key.support {
             Support::Full => {}
@@ -116,15 +131,15 @@ impl Reader {
     }
 
     fn text(&self, key: &str) -> Option<&str> {
-        self.set.get(key).map(|(value, _)| value.as_str())
+        self.set.get(key).map(|(value, _)| value.as_str()).filter(|value| !value.is_empty())
     }
 
     fn number(&self, key: &str) -> Option<i64> {
-        self.text(key)?.parse().ok()
+        table::integer(self.text(key)?)
     }
 
     fn count(&self, key: &str) -> Option<usize> {
-        usize::try_from(self.number(key)?).ok()
+        usize::try_from(self.number(key)?.max(0)).ok()
     }
 
     fn is_on(&self, key: &str, default: bool) -> bool {
@@ -143,9 +158,20 @@ impl Reader {
             self.fault(Place::Unset, "dataDir", "nothing", "a directory", "Say where the data are to be.");
         }
         let log_directory = self.text("dataLogDir").map_or_else(|| data_directory.clone(), PathBuf::from);
-        let members = self.members();
-        let id = if members.is_empty() { ALONE } else { self.own_id(&data_directory, &members) };
-        let (client_host, client_port) = self.client(members.iter().find(|member| member.id == id));
+        self.take_dynamic_file();
+        let mut members = self.members();
+        let lone = self.take_lone(&mut members);
+        let id = if members.is_empty() {
+            // A standalone server needs no `myid`. A damaged one is reported when the directory is opened.
+            read_myid(&data_directory).unwrap_or(ALONE)
+        } else {
+            self.require_ensemble_limits();
+            self.own_id(&data_directory, &members)
+        };
+        let own = members.iter().find(|member| member.id == id);
+        // For a standalone server `clientPort` overrides its line.
+        let (client_host, client_port) =
+            self.client(own.or(lone.as_ref().filter(|_| self.is_missing("clientPort"))));
         let limit = |count: Option<usize>, default| match count {
             None => default,
             Some(0) => usize::MAX,
@@ -169,6 +195,40 @@ impl Reader {
         }
     }
 
+    /// Adds the members that `dynamicConfigFile` lists. Their faults are reported at the line that names the file.
+    fn take_dynamic_file(&mut self) {
+        const KEY: &str = "dynamicConfigFile";
+        let Some(path) = self.text(KEY).map(PathBuf::from) else { return };
+        let place = self.place(KEY);
+        let lines = highwater_settings::load(&path).and_then(|(file, bytes)| {
+            let mut findings = Findings::of(&file);
+            let lines = findings.last_values(&bytes, &[], name);
+            findings.finish().map(|_| lines)
+        });
+        let lines = lines.unwrap_or_else(|error| {
+            for fault in error.faults {
+                self.fault(
+                    place,
+                    KEY,
+                    format!("in {}: {}", error.file, fault.found),
+                    fault.expected,
+                    fault.cure,
+                );
+            }
+            BTreeMap::new()
+        });
+        for (key, (_, value)) in lines.into_iter().filter(|(key, _)| key != "version") {
+            let found = format!("{key} in {}", path.display());
+            if !["server.", "group.", "weight."].iter().any(|prefix| key.starts_with(prefix)) {
+                self.fault(place, KEY, found, "only server.N lines", "Move it to the main file.");
+            } else if self.text(&key).is_some_and(|other| other != value) {
+                self.fault(place, KEY, found, "each server in one file only", "Remove one of the two lines.");
+            } else {
+                self.take(place, key, value);
+            }
+        }
+    }
+
     fn members(&mut self) -> Vec<Member> {
         let lines: Vec<(String, String, Place)> = self
             .set
@@ -180,8 +240,8 @@ impl Reader {
         let mut members = Vec::new();
         for (number, value, place) in lines {
             let key = format!("server.{number}");
-            let Some(id) = number.parse().ok().filter(|id| *id > 0) else {
-                self.fault(place, &key, format!("the number {number:?}"), "1 to 255", "Correct it.");
+            let Ok(id) = number.parse() else {
+                self.fault(place, &key, format!("the number {number:?}"), "0 to 255", "Correct it.");
                 continue;
             };
             match Member::parse(ServerId(id), &value) {
@@ -196,27 +256,44 @@ impl Reader {
         if voters == 0 && !members.is_empty() {
             self.fault(Place::Unset, "server.N", "observers only", "servers that vote", "Name those, too.");
         }
-        if voters == 1 && members.len() == 1 && self.is_on("standaloneEnabled", true) {
-            // As in ZooKeeper: one line makes no ensemble.
-            let place = self.place(&format!("server.{}", members[0].id.0));
-            let key = format!("server.{}", members[0].id.0);
-            self.warn(
-                place,
-                &key,
-                "is the only one: the server runs alone, without the ports of an ensemble",
-            );
-            members.clear();
+        members
+    }
+
+    /// Removes and returns the only member: as in ZooKeeper, one line makes no ensemble.
+    fn take_lone(&mut self, members: &mut Vec<Member>) -> Option<Member> {
+        if members.len() != 1 || !self.is_on("standaloneEnabled", true) {
+            return None;
         }
-        if !members.is_empty() {
-            for key in ["initLimit", "syncLimit"] {
-                if self.is_missing(key) {
-                    let expected = "a number of ticks, since there is an ensemble";
-                    let usual = if key == "initLimit" { 10 } else { 5 };
-                    self.fault(Place::Unset, key, "nothing", expected, format!("Usual is {key}={usual}."));
-                }
+        let key = format!("server.{}", members[0].id.0);
+        self.warn(
+            self.place(&key),
+            &key,
+            "is the only one: the server runs alone, without the ports of an ensemble",
+        );
+        members.pop()
+    }
+
+    fn require_ensemble_limits(&mut self) {
+        for (key, usual) in [("initLimit", 10), ("syncLimit", 5)] {
+            if self.is_missing(key) {
+                let expected = "a number of ticks, since there is an ensemble";
+                self.fault(Place::Unset, key, "nothing", expected, format!("Usual is {key}={usual}."));
             }
         }
-        members
+    }
+
+    /// `extendedTypesEnabled`. The session ids of server 255 look like the owners of TTL nodes, so the two exclude each other.
+    fn ttl_nodes(&mut self, id: ServerId, members: &[Member]) -> bool {
+        const KEY: &str = "extendedTypesEnabled";
+        let has_last_id = id.0 == u8::MAX || members.iter().any(|member| member.id.0 == u8::MAX);
+        let problem = match self.text(KEY) {
+            Some(value) if Kind::Flag.check(value).is_err() => "it is neither true nor false",
+            _ if !self.is_on(KEY, false) => return false,
+            _ if has_last_id => "they need server numbers below 255",
+            _ => return true,
+        };
+        self.warn(self.place(KEY), KEY, format!("TTL nodes stay off: {problem}"));
+        false
     }
 
     /// What `myid` says.
@@ -225,21 +302,17 @@ impl Reader {
         let numbers: Vec<String> = members.iter().map(|member| member.id.0.to_string()).collect();
         let expected = format!("the number of this server, one of {}", numbers.join(", "));
         let cure = format!("Write it there: echo {} > {}", numbers.join("|"), path.display());
-        let found = match std::fs::read_to_string(&path) {
-            Ok(text) => {
-                let line = text.lines().next().unwrap_or_default().trim();
-                let id = line.parse().ok().map(ServerId);
-                match id.filter(|id| members.iter().any(|member| member.id == *id)) {
-                    Some(id) => return id,
-                    None => shown(line),
-                }
-            }
-            Err(error) => error.to_string(),
+        let found = match read_myid(data_directory) {
+            Ok(id) if members.iter().any(|member| member.id == id) => return id,
+            Ok(id) => shown(&id.0.to_string()),
+            Err(found) => found,
         };
         if !data_directory.as_os_str().is_empty() {
             let place = self.place("dataDir");
             self.fault(place, "dataDir", format!("in {}: {found}", path.display()), expected, cure);
         }
+        // The client port may be in this server's line, which is unknown now: do not report it missing.
+        self.spoilt.push("clientPort".to_owned());
         ServerId(0)
     }
 
@@ -324,6 +397,7 @@ impl Reader {
             config.log_sent_permille = (share >= 0.0).then_some((share * 1000.0).ceil() as u32);
         }
         config.frame_bytes_max = self.count("jute.maxbuffer").unwrap_or(config.frame_bytes_max);
+        config.ttl_nodes = self.ttl_nodes(id, members);
         let super_digest = self.text("DigestAuthenticationProvider.superDigest").map(str::to_owned);
         config.super_digest = super_digest.or(config.super_digest);
         if self.number("autopurge.purgeInterval").unwrap_or_default() > 0 {
@@ -341,6 +415,14 @@ impl Reader {
         }
         config
     }
+}
+
+/// The number in `myid`, or what was found instead.
+fn read_myid(data_directory: &Path) -> Result<ServerId, String> {
+    let text = highwater_text::read(&data_directory.join("myid"), MYID_BYTES_MAX)
+        .map_err(|error| error.to_string())?;
+    let line = text.trim_start().lines().next().unwrap_or_default().trim();
+    line.parse().map(ServerId).map_err(|_| shown(line))
 }
 
 fn is_loopback(host: &str) -> bool {

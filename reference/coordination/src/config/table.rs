@@ -10,11 +10,13 @@ pub(super) enum Kind {
     Text,
     /// A whole number in this range.
     Number(i64, i64),
+    /// Any whole number. One outside this range counts as the nearer bound, with a warning.
+    Clamped(i64, i64),
     /// A part of something, such as `0.33`; below 0 for none.
     Share,
     /// `true` or `false`.
     Flag,
-    /// Whatever it is: the key has no effect.
+    /// Anything, even nothing.
     Any,
 }
 
@@ -50,7 +52,8 @@ const fn only(name: &'static str, value: &'static str, cure: &'static str) -> Ke
     Key { name, kind: Kind::Any, support: Support::Only(value, cure) }
 }
 
-const COUNT: Kind = Kind::Number(0, i32::MAX as i64);
+/// Zero or less switches the feature off.
+const OPTIONAL: Kind = Kind::Number(i32::MIN as i64, i32::MAX as i64);
 const SOME: Kind = Kind::Number(1, i32::MAX as i64);
 const PORT: Kind = Kind::Number(0, 65_535);
 /// A time in milliseconds, where -1 stands for the default.
@@ -76,24 +79,24 @@ const NO_SASL_TO_TUNE: &str = "there is no SASL here to be tuned";
 pub(super) const KEYS: &[Key] = &[
     // Where things are, and for whom.
     full("dataDir", Kind::Text),
-    full("dataLogDir", Kind::Text),
+    full("dataLogDir", Kind::Any),
     full("clientPort", PORT),
-    full("clientPortAddress", Kind::Text),
-    full("clientPortListenBacklog", Kind::Number(-1, i32::MAX as i64)),
-    full("maxClientCnxns", COUNT),
-    full("maxCnxns", COUNT),
+    full("clientPortAddress", Kind::Any),
+    full("clientPortListenBacklog", OPTIONAL),
+    full("maxClientCnxns", OPTIONAL),
+    full("maxCnxns", OPTIONAL),
     full("minSessionTimeout", TIMEOUT),
     full("maxSessionTimeout", TIMEOUT),
     full("4lw.commands.whitelist", Kind::Any),
-    full("jute.maxbuffer", Kind::Number(1024, 1 << 30)),
+    full("jute.maxbuffer", Kind::Clamped(1024, 1 << 30)),
     // The log.
-    full("snapCount", Kind::Number(2, i32::MAX as i64)),
-    full("snapSizeLimitInKb", Kind::Number(-1, i64::MAX >> 10)),
-    full("preAllocSize", Kind::Number(0, 1 << 20)),
-    full("commitLogCount", SOME),
+    full("snapCount", Kind::Clamped(2, i32::MAX as i64)),
+    full("snapSizeLimitInKb", Kind::Clamped(-1, i64::MAX >> 10)),
+    full("preAllocSize", Kind::Clamped(0, 1 << 20)),
+    full("commitLogCount", Kind::Clamped(1, i32::MAX as i64)),
     full("snapshotSizeFactor", Kind::Share),
-    full("autopurge.snapRetainCount", COUNT),
-    full("autopurge.purgeInterval", COUNT),
+    full("autopurge.snapRetainCount", OPTIONAL),
+    full("autopurge.purgeInterval", OPTIONAL),
     // The ensemble.
     full("tickTime", SOME),
     full("initLimit", SOME),
@@ -106,12 +109,7 @@ pub(super) const KEYS: &[Key] = &[
     only("group.", "", NO_GROUPS),
     only("weight.", "", NO_GROUPS),
     only("oraclePath", "", "No oracle is asked in an election: take it out."),
-    only(
-        "dynamicConfigFile",
-        "",
-        "Put its lines server.N=… into this file instead: ensembles are static here.",
-    ),
-    only("multiAddress.enabled", "false", "A server has one address here: name the one, and take this out."),
+    full("dynamicConfigFile", Kind::Any),
     idle("multiAddress.", "a server has one address here"),
     idle("reconfigEnabled", "ensembles are static: change the files, and start the servers anew, one by one"),
     idle("syncEnabled", "an observer always writes to its disk"),
@@ -154,9 +152,12 @@ pub(super) const KEYS: &[Key] = &[
     idle("skipACL", "ACLs hold, always"),
     idle("enableEagerACLCheck", "ACLs are checked once, at the leader"),
     idle("enforceQuota", "quotas are nodes like others here"),
-    idle("extendedTypesEnabled", "nodes with a time to live are always there"),
+    full("extendedTypesEnabled", Kind::Any),
     idle("emulate353TTLNodes", "nodes with a time to live are as in 3.9"),
-    idle("znode.container.", "containers and nodes whose time is over are looked for once a minute"),
+    idle(
+        "znode.container.",
+        "expired nodes are looked for once a minute, or every tick with extendedTypesEnabled",
+    ),
     idle("globalOutstandingLimit", NO_REQUEST_THROTTLE),
     idle("requestThrottleLimit", NO_REQUEST_THROTTLE),
     idle("requestThrottleStallTime", NO_REQUEST_THROTTLE),
@@ -200,7 +201,7 @@ pub(super) const KEYS: &[Key] = &[
     only("secureClientPortAddress", "", NO_TLS),
     only("portUnification", "false", NO_TLS),
     only("client.portUnification", "false", NO_TLS),
-    only("sslQuorumReloadCertFiles", "false", NO_TLS),
+    idle("sslQuorumReloadCertFiles", NO_TLS_TO_TUNE),
     idle("client.certReload", NO_TLS_TO_TUNE),
     idle("fips-mode", NO_TLS_TO_TUNE),
     idle("ssl.", NO_TLS_TO_TUNE),
@@ -208,6 +209,8 @@ pub(super) const KEYS: &[Key] = &[
     only("quorum.auth.learnerRequireSasl", "false", NO_SASL),
     only("quorum.auth.serverRequireSasl", "false", NO_SASL),
     idle("quorum.auth.", NO_SASL_TO_TUNE),
+    only("requireClientAuthScheme", "", NO_SASL),
+    idle("jaasLoginRenew", NO_SASL_TO_TUNE),
     only("sessionRequireClientSASLAuth", "false", NO_SASL),
     only(
         "enforce.auth.enabled",
@@ -273,6 +276,14 @@ pub(super) fn nearest(name: &str) -> Option<&'static str> {
     KEYS.iter().filter_map(near).min().map(|(_, name)| name)
 }
 
+/// A decimal number, or a hexadecimal one as Java's system properties take it.
+pub(super) fn integer(text: &str) -> Option<i64> {
+    match ["0x", "0X", "#"].iter().find_map(|prefix| text.strip_prefix(prefix)) {
+        Some(digits) => i64::from_str_radix(digits, 16).ok(),
+        None => text.parse().ok(),
+    }
+}
+
 impl Kind {
     /// Whether this is such a value; if not, what is expected.
     pub(super) fn check(self, value: &str) -> Result<(), String> {
@@ -284,8 +295,10 @@ impl Kind {
             Self::Flag => Err("true or false".to_owned()),
             Self::Share if value.parse::<f64>().is_ok_and(|share| share <= 1.0) => Ok(()),
             Self::Share => Err("a number up to 1, such as 0.33".to_owned()),
-            Self::Number(least, most) => match value.parse::<i64>() {
-                Ok(number) if (least..=most).contains(&number) => Ok(()),
+            Self::Clamped(..) => integer(value).map(drop).ok_or_else(|| "a whole number".to_owned()),
+            Self::Number(least, most) => match integer(value) {
+                Some(number) if (least..=most).contains(&number) => Ok(()),
+                _ if self == OPTIONAL => Err("a whole number of 32 bits".to_owned()),
                 _ if least == most => Err(format!("{least}")),
                 _ if most >= i64::from(i32::MAX) => Err(format!("a whole number, {least} or more")),
                 _ => Err(format!("a whole number from {least} to {most}")),

@@ -15,10 +15,7 @@ use super::stats::{Latency, Traffic};
 use crate::outbox::Outbox;
 
 /// How many requests of a client may be under way.
-const PIPELINE_MAX: u32 = 1000;
-
-/// And how many at first: more with each answer. So a client that begins with a thousand reads of large nodes does not get all at once.
-const PIPELINE_FIRST: u32 = 16;
+const PIPELINE_MAX: usize = 1000;
 
 /// How many bytes of requests and answers of a client may be under way, beside one of each.
 const BYTES_MAX: usize = 4 << 20;
@@ -93,10 +90,8 @@ impl Client {
     pub(super) async fn ask(&self, bytes: usize) {
         poll_fn(|context| {
             let mut state = self.state();
-            let pipeline =
-                (PIPELINE_FIRST + u32::try_from(state.known.sent).unwrap_or(PIPELINE_MAX)).min(PIPELINE_MAX);
-            let is_full = state.asked.len() >= pipeline as usize
-                || state.asked_bytes + self.outbox.waiting() > BYTES_MAX;
+            let is_full =
+                state.asked.len() >= PIPELINE_MAX || state.asked_bytes + self.outbox.waiting() > BYTES_MAX;
             if is_full {
                 state.reader = Some(context.waker().clone());
                 return Poll::Pending;

@@ -108,8 +108,11 @@ async fn serve(
     let (reader, mut writer) = stream.split();
     let writing = async {
         loop {
-            if let Err(end) = client.outbox.write(&mut writer).await {
-                return end;
+            match client.outbox.write(&mut writer).await {
+                // A replica that has stopped closes the outbox, which ends this loop.
+                Ok(true) => _ = context.replica.tell(Job::Drained).await,
+                Ok(false) => {}
+                Err(end) => return end,
             }
             client.written();
         }

@@ -5,7 +5,7 @@
 //!
 //! # Invariants
 //! - A frame's length is judged before any of it is read (`jute.maxbuffer`), and memory is taken as its bytes come.
-//! - Who does not read is not read from, and is cut off if more than 64 MiB wait for it (watches, mostly), or if it takes nothing for 30 s.
+//! - A client that reads slowly is throttled, and gets every answer. It is cut off if more than 64 MiB of watch events wait for it, or if it takes nothing for 30 s.
 //! - A connection that waits for its client holds no buffers.
 //! - Whatever is wrong with a connection ends that connection, and nothing else. The reason is logged, at most [`LOGGED_MAX`] of them a minute.
 //!

@@ -39,6 +39,8 @@ pub(crate) enum Job<D: Disk> {
     Client(Arc<Client>, IpAddr),
     /// Take what a client says.
     Frame(ClientId, Bytes),
+    /// A throttled client has read its answers: its held frames may go on.
+    Drained,
     /// Take a connection to a leader, or of a learner.
     Link(LinkId, Arc<Outbox>, Option<ServerId>),
     /// Take this.

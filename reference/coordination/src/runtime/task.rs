@@ -1,10 +1,11 @@
 //! The task that owns the replica.
 
-use std::collections::HashMap;
+use std::collections::{HashMap, VecDeque};
 use std::pin::pin;
 use std::sync::Arc;
 use std::time::{Duration, Instant as Clock};
 
+use bytes::Bytes;
 use highwater_core::Instant;
 use highwater_ensemble::{ClientId, Input, LinkId, Mode, OpenError, Output, Replica};
 use tokio::sync::{mpsc, watch};
@@ -19,7 +20,7 @@ use crate::peer::Peers;
 /// How many jobs are done before what came of them is handed out.
 const BATCH_MAX: usize = 512;
 
-/// A client for which more waits is closed: it does not read.
+/// A client is closed when watch events pile up beyond this. Answers are bounded by throttling its requests instead.
 const CLIENT_UNWRITTEN_MAX: usize = 64 << 20;
 
 /// A link for which more waits is closed: the other server does not keep up.
@@ -40,6 +41,8 @@ struct Driver {
     replica: Replica<Disks>,
     origin: Clock,
     clients: HashMap<ClientId, Arc<Client>>,
+    /// Frames of throttled clients, oldest first. Their connections bound how many there are.
+    held: HashMap<ClientId, VecDeque<Bytes>>,
     links: HashMap<LinkId, Arc<Outbox>>,
     peers: Peers,
     flushers: Flushers<Disks>,
@@ -65,6 +68,7 @@ pub(crate) fn spawn(
         replica,
         origin,
         clients: HashMap::new(),
+        held: HashMap::new(),
         links: HashMap::new(),
         peers: peers(handle.clone()),
         flushers: Flushers::new(sender),
@@ -114,6 +118,7 @@ impl Driver {
             if self.replica.deadline().is_some_and(|deadline| deadline <= now) {
                 self.replica.elapse(now);
             }
+            self.release_held(now);
         };
         // What was answered is written still.
         for client in self.clients.values() {
@@ -136,10 +141,17 @@ impl Driver {
             }
             Job::Frame(client, frame) => {
                 // It may have been closed meanwhile.
-                if self.clients.contains_key(&client) {
+                let Some(known) = self.clients.get(&client) else { return false };
+                if !self.held.contains_key(&client)
+                    && self.replica.has_room_for(client, known.outbox.waiting())
+                {
                     self.replica.handle(now, Input::ClientFrame { client, frame });
+                } else {
+                    self.held.entry(client).or_default().push_back(frame);
                 }
             }
+            // Held frames are looked at after every batch.
+            Job::Drained => {}
             Job::Link(link, outbox, dialled) => {
                 self.links.insert(link, outbox);
                 self.replica.handle(now, Input::LinkOpened { link, dialled });
@@ -164,13 +176,28 @@ impl Driver {
         false
     }
 
+    /// Gives the replica the held frames that it has room for.
+    fn release_held(&mut self, now: Instant) {
+        self.held.retain(|&client, frames| {
+            let Some(known) = self.clients.get(&client) else { return false };
+            // Before looking, so that an outbox that empties in between still wakes this task.
+            known.outbox.report();
+            while self.replica.has_room_for(client, known.outbox.waiting())
+                && let Some(frame) = frames.pop_front()
+            {
+                self.replica.handle(now, Input::ClientFrame { client, frame });
+            }
+            !frames.is_empty()
+        });
+    }
+
     /// Hands out what the replica wants; its end, if that is among it.
     fn hand_out(&mut self) -> Option<Result<(), String>> {
         while let Some(output) = self.replica.poll() {
             match output {
                 Output::ClientSend { client, bytes, answered } => {
                     let Some(known) = self.clients.get(&client) else { continue };
-                    if known.answer(bytes, answered) > CLIENT_UNWRITTEN_MAX {
+                    if known.answer(bytes, answered) > CLIENT_UNWRITTEN_MAX && answered == 0 {
                         known.cut("it does not read: more than 64 MiB wait for it");
                         self.clients.remove(&client);
                         self.replica.handle(now(self.origin), Input::ClientClosed { client });

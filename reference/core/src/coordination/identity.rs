@@ -10,13 +10,14 @@ use highwater_jute::Id;
 use highwater_jute::data::ClientInfo;
 use sha1::{Digest, Sha1};
 
-/// Who a client is that sends `auth` (`coordination/acl/2`); `None` if the scheme is unknown or proves nothing.
+/// Who a client is that sends `auth` (`coordination/acl/2`); `None` if the scheme is unknown. `ip` succeeds and adds nothing: every client
+/// has its address as an identity from the start.
 ///
 /// Of `digest` that is `NAME:PASSWORD`; the identity has the password's hash in its place. Whoever has the hash `super_digest` is the
 /// administrator besides, who may do anything (`zookeeper.DigestAuthenticationProvider.superDigest`).
 pub fn authenticate(scheme: &str, auth: &[u8], super_digest: Option<&str>) -> Option<Vec<Id>> {
     if scheme != "digest" {
-        return None;
+        return (scheme == "ip").then(Vec::new);
     }
     let secret = String::from_utf8_lossy(auth);
     let name = secret.split(':').next().unwrap_or_default();

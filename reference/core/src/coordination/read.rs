@@ -16,6 +16,12 @@ use super::watch::{CHILD, DATA, PERSISTENT, RECURSIVE};
 use super::{Database, identity};
 use crate::Token;
 
+/// A multi-read is refused once its answer passes this size: a small request can name a large node many times.
+const MULTI_READ_BYTES_MAX: usize = 64 << 20;
+
+/// A generous guess at the bytes that a child's name takes in an answer.
+const CHILD_BYTES: usize = 128;
+
 /// Who asks.
 #[derive(Debug, Clone, Copy)]
 pub struct Client<'a> {
@@ -75,7 +81,7 @@ impl Database {
             }
             Request::GetAcl(request) => self.write_acl(&request.path, client, out)?,
             Request::Sync(request) => request.write(out),
-            Request::MultiRead(request) => self.multi_read(request, client, out),
+            Request::MultiRead(request) => self.multi_read(request, client, out)?,
             Request::SetWatches(request) => {
                 let (relative, none) = (request.relative_zxid, &[][..]);
                 self.set_watches(
@@ -123,6 +129,19 @@ impl Database {
         Ok(())
     }
 
+    /// Roughly how many bytes the answer to a read would have now. Cheap, and sets no watch.
+    pub fn estimate_answer(&self, request: &Request) -> usize {
+        let node = |path: &str| self.tree.find(path).map(|id| self.tree.stat(id));
+        match request {
+            Request::GetData(read) => node(&read.path).map_or(0, |stat| stat.data_length as usize),
+            Request::GetChildren(read) | Request::GetChildren2(read) => {
+                node(&read.path).map_or(0, |stat| stat.num_children as usize * CHILD_BYTES)
+            }
+            Request::MultiRead(multi) => multi.ops.iter().map(|read| self.estimate_answer(read)).sum(),
+            _ => 0,
+        }
+    }
+
     fn check(&self, id: NodeId, wanted: i32, client: &Client<'_>) -> Result<(), ErrorCode> {
         allows(self.tree.list(id), wanted, client.identities).then_some(()).ok_or(ErrorCode::NoAuth)
     }
@@ -163,8 +182,18 @@ impl Database {
     }
 
     /// All at one moment, each with its own error.
-    fn multi_read(&self, request: &MultiRequest, client: &Client<'_>, out: &mut Vec<u8>) {
+    fn multi_read(
+        &self,
+        request: &MultiRequest,
+        client: &Client<'_>,
+        out: &mut Vec<u8>,
+    ) -> Result<(), ErrorCode> {
+        let start = out.len();
         for request in &request.ops {
+            if out.len() - start > MULTI_READ_BYTES_MAX {
+                out.truncate(start);
+                return Err(ErrorCode::BadArguments);
+            }
             let (Request::GetData(read) | Request::GetChildren(read)) = request else {
                 OpResult::Error(ErrorCode::Unimplemented.number()).write(out);
                 continue;
@@ -182,6 +211,7 @@ impl Database {
             }
         }
         MultiResponse::default().write(out);
+        Ok(())
     }
 
     /// Watches of a client that was connected elsewhere (`coordination/watch/5`): data, existence, children, persistent, recursive. What happened after

@@ -13,6 +13,9 @@ const ACCEPTED: &str = "version-2/acceptedEpoch";
 const CURRENT: &str = "version-2/currentEpoch";
 const MYID: &str = "myid";
 
+/// None of these files is larger.
+const SIZE_MAX: u64 = 4 << 10;
+
 /// The epochs, each `None` if there is no such file.
 pub(crate) fn load<D: Disk>(disk: &D) -> Result<(Option<u32>, Option<u32>), LogError> {
     Ok((read(disk, ACCEPTED)?, read(disk, CURRENT)?))
@@ -43,9 +46,13 @@ pub(crate) fn check_myid<D: Disk>(disk: &D, id: ServerId) -> Result<(), LogError
 }
 
 fn read<D: Disk, N: std::str::FromStr>(disk: &D, path: &str) -> Result<Option<N>, LogError> {
-    let Some(bytes) = disk::read_whole(disk, path, 64).map_err(io(path, "read it"))? else { return Ok(None) };
-    let text = String::from_utf8_lossy(&bytes);
-    let number = text.lines().next().and_then(|line| line.trim().parse().ok());
+    let Some(bytes) = disk::read_whole(disk, path, SIZE_MAX).map_err(io(path, "read it"))? else {
+        return Ok(None);
+    };
+    // `myid` is written by hand. Bytes that are not text appear in the error below.
+    let text =
+        highwater_text::decode(&bytes).unwrap_or_else(|_| String::from_utf8_lossy(&bytes).into_owned());
+    let number = text.trim_start().lines().next().and_then(|line| line.trim().parse().ok());
     number.map(Some).ok_or_else(|| {
         let cure = "Write the number that the other servers know for this one, or let it start with a blank directory.";
         damaged(path, None, format!("{text:?}"), "a number", cure)

@@ -25,8 +25,19 @@ pub(super) struct Client {
     /// Answers and events that are to be sent.
     out: Vec<u8>,
     answered: u32,
+    /// The estimated size of the answers to the reads in `line`.
+    promised_bytes: usize,
+    /// The largest write since `line` was last empty. A read behind it may return that much.
+    pub(super) largest_write: usize,
     /// Heard of since the leader was last told.
     is_touched: bool,
+}
+
+impl Client {
+    /// Bytes of answers that are made or promised, and not yet handed to the driver.
+    pub(super) fn backlog(&self) -> usize {
+        self.out.len() + self.promised_bytes
+    }
 }
 
 /// What a client waits for.
@@ -39,7 +50,7 @@ pub(super) enum Waiting {
     /// The leader's word that all is committed that had been proposed.
     Sync { xid: i32, request: PathRequest, is_done: bool },
     /// Its turn.
-    Read { xid: i32, request: Request },
+    Read { xid: i32, request: Request, estimated_bytes: usize },
     /// Its turn to be told this, the number of an error or 0; and perhaps to be disconnected.
     Told { xid: i32, error: i32, is_last: bool },
 }
@@ -68,6 +79,8 @@ impl Clients {
             line: VecDeque::new(),
             out: Vec::new(),
             answered: 0,
+            promised_bytes: 0,
+            largest_write: 0,
             is_touched: false,
         };
         self.all.insert(id, client);
@@ -129,6 +142,9 @@ impl Clients {
 
     pub(super) fn wait(&mut self, id: ClientId, what: Waiting) {
         if let Some(client) = self.all.get_mut(&id) {
+            if let Waiting::Read { estimated_bytes, .. } = &what {
+                client.promised_bytes += estimated_bytes;
+            }
             client.line.push_back(what);
             self.waiting += 1;
         }
@@ -136,7 +152,14 @@ impl Clients {
 
     /// Takes the first of a client's line.
     pub(super) fn next(&mut self, id: ClientId) -> Option<Waiting> {
-        let next = self.all.get_mut(&id)?.line.pop_front();
+        let client = self.all.get_mut(&id)?;
+        let next = client.line.pop_front();
+        if let Some(Waiting::Read { estimated_bytes, .. }) = &next {
+            client.promised_bytes -= estimated_bytes;
+        }
+        if client.line.is_empty() {
+            client.largest_write = 0;
+        }
         self.waiting -= usize::from(next.is_some());
         next
     }

@@ -16,6 +16,7 @@ use highwater_log::disk::Disk;
 
 use super::clients::Waiting;
 use super::{Replica, Role};
+use crate::config::Config;
 use crate::message::ClientId;
 use crate::pop_front_if;
 
@@ -25,6 +26,11 @@ const CLOSING_MAX: usize = 1000;
 
 /// How often nodes are looked for whose time is over (`znode.container.checkIntervalMs`).
 const OUTLIVED_INTERVAL: Duration = Duration::from_secs(60);
+
+/// With TTL nodes the leader looks every tick, so that a short time to live is not stretched to a minute.
+fn outlived_interval(config: &Config) -> Duration {
+    if config.ttl_nodes { config.tick.min(OUTLIVED_INTERVAL) } else { OUTLIVED_INTERVAL }
+}
 
 /// What only a leader has.
 #[derive(Debug)]
@@ -70,7 +76,7 @@ impl<D: Disk> Replica<D> {
             next: Zxid { epoch, counter: next },
             syncs: VecDeque::new(),
             last_token: 0,
-            outlived_at: self.now + OUTLIVED_INTERVAL,
+            outlived_at: self.now + outlived_interval(&self.config),
         }));
     }
 
@@ -158,7 +164,7 @@ impl<D: Disk> Replica<D> {
         }
         let Role::Leading(leading) = &mut self.role else { return };
         if leading.outlived_at <= now {
-            leading.outlived_at = now + OUTLIVED_INTERVAL;
+            leading.outlived_at = now + outlived_interval(&self.config);
             for path in self.database.outlived(time_ms) {
                 self.prepare(0, 0, me, &[], Request::DeleteContainer(PathRequest { path }));
             }

@@ -14,7 +14,21 @@ use super::leading::Asker;
 use super::{Replica, Role};
 use crate::message::ClientId;
 
+/// A client's next request waits while more bytes of answers than this are on their way to it.
+const BACKLOG_BYTES_MAX: usize = 1 << 20;
+
 impl<D: Disk> Replica<D> {
+    /// Whether a client's next frame should be handed in now, given the bytes that the driver has yet to write to it.
+    ///
+    /// A driver that holds frames back until then bounds the memory for answers, and slows busy clients down before
+    /// their writes would be refused with `ThrottledOp` (`coordination/session/10`).
+    pub fn has_room_for(&self, client: ClientId, unwritten_bytes: usize) -> bool {
+        self.clients.get(client).is_none_or(|known| {
+            let is_crowded = self.clients.waiting() >= self.config.outstanding_max / 2;
+            known.backlog() + unwritten_bytes <= BACKLOG_BYTES_MAX && (known.line.is_empty() || !is_crowded)
+        })
+    }
+
     pub(super) fn take_frame(&mut self, client: ClientId, frame: Bytes) -> Result<(), LogError> {
         match self.clients.get(client) {
             None => {}
@@ -37,8 +51,7 @@ impl<D: Disk> Replica<D> {
             return Ok(());
         };
         // Some are servers' own, and a condition stands in a multi only.
-        let others =
-            [OpCode::CreateSession, OpCode::DeleteContainer, OpCode::Check, OpCode::Reconfig, OpCode::Error];
+        let others = [OpCode::CreateSession, OpCode::DeleteContainer, OpCode::Check, OpCode::Error];
         let Some(op) = OpCode::from_number(op).filter(|op| !others.contains(op)) else {
             self.report_of(
                 client,
@@ -72,12 +85,17 @@ impl<D: Disk> Replica<D> {
                 }
                 self.tell(client, xid, 0, false);
             }
+            // Never forwarded: a real ZooKeeper as leader might change the members, which this server cannot follow.
+            Request::Reconfig(_) => self.tell(client, xid, ErrorCode::ReconfigDisabled.number(), false),
             request if is_proposed(&request) => {
                 if self.clients.waiting() >= self.config.outstanding_max {
                     self.tell(client, xid, ErrorCode::ThrottledOp.number(), false);
                     return Ok(());
                 }
                 self.clients.wait(client, Waiting::Write { xid });
+                if let Some(known) = self.clients.get_mut(client) {
+                    known.largest_write = known.largest_write.max(frame.len());
+                }
                 let session = self.clients.session(client).map_or(0, |(session, _)| session);
                 match &self.role {
                     // As it came: the leader reads it.
@@ -103,7 +121,9 @@ impl<D: Disk> Replica<D> {
                 if self.clients.get(client).is_some_and(|client| client.line.is_empty()) {
                     self.answer_read(client, xid, &request);
                 } else {
-                    self.clients.wait(client, Waiting::Read { xid, request });
+                    let written = self.clients.get(client).map_or(0, |known| known.largest_write);
+                    let estimated_bytes = self.database.estimate_answer(&request).max(written);
+                    self.clients.wait(client, Waiting::Read { xid, request, estimated_bytes });
                 }
             }
         }
@@ -203,7 +223,7 @@ impl<D: Disk> Replica<D> {
                 _ => return,
             }
             match self.clients.next(client) {
-                Some(Waiting::Read { xid, request }) => self.answer_read(client, xid, &request),
+                Some(Waiting::Read { xid, request, .. }) => self.answer_read(client, xid, &request),
                 Some(Waiting::Sync { xid, request, .. }) => {
                     self.answer_read(client, xid, &Request::Sync(request))
                 }
