@@ -119,21 +119,29 @@ impl Server {
     }
 
     async fn start_broker(
-        config: ServerConfig,
+        mut config: ServerConfig,
         mut sockets: Sockets,
         began: Instant,
     ) -> Result<Self, StartError> {
-        let config = Arc::new(config);
         let joined = match &config.zookeeper {
             Some(zookeeper) => {
                 // What is wrong with the directory is told later.
                 let disk = RealDisk::open(&config.log_directory).ok();
-                let known =
-                    disk.and_then(|disk| meta_properties::load(&disk).ok()?).map(|found| found.cluster_id);
-                Some(zookeeper::join(zookeeper, known).await.map_err(StartError)?)
+                let known = disk.and_then(|disk| meta_properties::load(&disk).ok()?);
+                let (cluster_id, node_id) = known.map(|found| (found.cluster_id, found.node_id)).unzip();
+                let (client, cluster_id) =
+                    zookeeper::join(zookeeper, cluster_id).await.map_err(StartError)?;
+                if let Some(reserved) = config.generated_ids_above {
+                    config.assign_id(match node_id {
+                        Some(id) => id,
+                        None => zookeeper::generate_id(&client, reserved).await.map_err(StartError)?,
+                    });
+                }
+                Some((client, cluster_id))
             }
             None => None,
         };
+        let config = Arc::new(config);
         if let Some((_, cluster_id)) = &joined {
             format_if_new(&config, cluster_id)?;
         }

@@ -349,28 +349,8 @@ fn mistakes_are_told_with_line_key_value_and_cure() {
         ),
         (
             BROKER,
-            "ssl.keystore.password=hunter2",
-            "s.properties:6: ssl.keystore.password: found a secret, expected that it is not set. Take it out: there is only PLAINTEXT here; put TLS and authentication in front of the broker.",
-        ),
-        (
-            BROKER,
-            "sasl.enabled.mechanisms=PLAIN",
-            "s.properties:6: sasl.enabled.mechanisms: found \"PLAIN\", expected the default, GSSAPI. Take it out: there is only PLAINTEXT here; put TLS and authentication in front of the broker.",
-        ),
-        (
-            BROKER,
             "remote.log.storage.system.enable=true",
             "s.properties:6: remote.log.storage.system.enable: found \"true\", expected the default, false. Take it out: there is no tiered storage here.",
-        ),
-        (
-            BROKER,
-            "listener.name.internal.ssl.keystore.location=/x",
-            "s.properties:6: listener.name.internal.ssl.keystore.location: found ssl.keystore.location of the listener internal, expected no settings for one listener alone, which are not supported. Take it out.",
-        ),
-        (
-            BROKER,
-            "listener.name.internal.max.connections=3",
-            "s.properties:6: listener.name.internal.max.connections: found max.connections of the listener internal, expected no settings for one listener alone, which are not supported. Set max.connections for all listeners together.",
         ),
         (
             BROKER,
@@ -390,7 +370,8 @@ fn mistakes_are_told_with_line_key_value_and_cure() {
 
 #[test]
 fn mistakes_are_told_all_at_once_by_line() {
-    let text = "num.partitions=x\nprocess.roles=broker\nlog.dirs=/a,/b\nsasl.jaas.config=s\nlisteners=\n";
+    let text =
+        "num.partitions=x\nprocess.roles=broker\nlog.dirs=/a,/b\nauthorizer.class.name=A\nlisteners=\n";
     let told = errors(text);
     let begins: Vec<&str> = told.lines().map(|line| line.split(": found").next().unwrap_or(line)).collect();
     assert_eq!(
@@ -398,14 +379,13 @@ fn mistakes_are_told_all_at_once_by_line() {
         [
             "s.properties:1: num.partitions",
             "s.properties:3: log.dirs",
-            "s.properties:4: sasl.jaas.config",
+            "s.properties:4: authorizer.class.name",
             "s.properties:5: listeners",
             "s.properties: controller.listener.names",
             "s.properties: controller.quorum.voters",
             "s.properties: node.id",
         ]
     );
-    assert!(!told.contains("\"s\""), "a secret is shown: {told}");
 }
 
 #[test]
@@ -422,7 +402,7 @@ fn file_without_roles_and_zookeeper_is_none() {
     let told = errors("broker.id=1\n");
     assert!(told.contains("process.roles: found nothing, which stands for a broker on ZooKeeper"), "{told}");
     assert!(told.contains("zookeeper.connect"), "{told}");
-    let told = errors("broker.id=1\nzookeeper.connect=localhost\n");
+    let told = errors("broker.id=1\nzookeeper.connect=localhost:x\n");
     assert!(told.contains("Write for example 127.0.0.1:2181"), "{told}");
 }
 

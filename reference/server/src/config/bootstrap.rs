@@ -44,18 +44,11 @@ impl Bootstrap {
         let path = directory.join(Self::FILE);
         let cure = "Restore it from another node of the cluster, or format the directory anew if it holds nothing of worth.";
         let place = path.display();
-        match std::fs::metadata(&path) {
+        let bytes = match highwater_text::read_bytes(&path, SIZE_MAX) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(Self::default()),
-            Err(error) => return Err(format!("{place}: could not read it: {error}")),
-            Ok(metadata) if metadata.len() > SIZE_MAX => {
-                return Err(format!(
-                    "{place}: found {} bytes, expected at most {SIZE_MAX}. {cure}",
-                    metadata.len()
-                ));
-            }
-            Ok(_) => {}
-        }
-        let bytes = std::fs::read(&path).map_err(|error| format!("{place}: could not read it: {error}"))?;
+            Err(error) => return Err(format!("{place}: could not read it: {error}. {cure}")),
+            Ok(bytes) => bytes,
+        };
         let mut found = Self { metadata_version: MetadataVersion(0), eligible_leader_replicas: false };
         let mut unreadable = None;
         let decoded = snapshot::decode(&bytes, |record| {

@@ -11,14 +11,14 @@ use highwater_node::{NodeConfig, Roles};
 use highwater_settings::shown;
 
 use super::hosted::hosted;
-use super::listener::{Listeners, host_and_port};
+use super::listener::{LOOPBACK, Listeners, host_and_port, is_wildcard};
 use super::values::Values;
-use super::{ConfigError, Groups, Limits, Place, ServerConfig, Topics, VoterAddress, ZooKeeper};
+use super::zookeeper::{self, ZOOKEEPER};
+use super::{ConfigError, Groups, Limits, Place, ServerConfig, Topics, VoterAddress};
 
 pub(super) const ROLES: &str = "process.roles";
 const NODE_ID: &str = "node.id";
 const VOTERS: &str = "controller.quorum.voters";
-const ZOOKEEPER: &str = "zookeeper.connect";
 
 /// How often a broker on ZooKeeper looks whether its session lives.
 const SESSION_LOOK_INTERVAL: Duration = Duration::from_millis(200);
@@ -27,12 +27,13 @@ const SESSION_LOOK_INTERVAL: Duration = Duration::from_millis(200);
 const VOTERS_MAX: usize = 64;
 
 pub(super) fn build(mut values: Values) -> Result<ServerConfig, ConfigError> {
-    let zookeeper = zookeeper(&mut values);
+    let zookeeper = zookeeper::read(&mut values);
     let coordination = hosted(&mut values, zookeeper.is_some());
     let roles = if zookeeper.is_some() { Some(Roles::BROKER) } else { roles(&mut values) };
     let Some(roles) = roles else { return Err(values.findings.into_error()) };
-    let node_id = node_id(&mut values);
-    let voters = if zookeeper.is_some() { no_voters(&mut values) } else { voters(&mut values) };
+    let generated_ids_above = zookeeper.as_ref().and_then(|_| zookeeper::generated_ids_above(&mut values));
+    let node_id = if generated_ids_above.is_some() { NodeId(-1) } else { node_id(&mut values) };
+    let voters = if zookeeper.is_some() { no_voters(&mut values) } else { voters(&mut values, node_id) };
     check_voters(&mut values, node_id, roles, &voters);
     let listeners = Listeners::read(&mut values, roles, zookeeper.is_some());
     let log_directory = log_directory(&mut values);
@@ -68,25 +69,8 @@ pub(super) fn build(mut values: Values) -> Result<ServerConfig, ConfigError> {
         warnings,
         node,
         settings,
+        generated_ids_above,
     })
-}
-
-/// `zookeeper.connect`, which without `process.roles` makes a broker on ZooKeeper.
-fn zookeeper(values: &mut Values) -> Option<ZooKeeper> {
-    let connect = values.some_text(ZOOKEEPER).map(str::to_owned)?;
-    if values.is_tried(ROLES) {
-        let message = format!("has no effect beside {ROLES}: the metadata are in the quorum; take it out");
-        values.warn(values.place(ZOOKEEPER), ZOOKEEPER, message);
-        return None;
-    }
-    let (servers, _) = connect.split_at(connect.find('/').unwrap_or(connect.len()));
-    let is_server =
-        |server: &str| host_and_port(server.trim()).is_some_and(|(host, port)| !host.is_empty() && port > 0);
-    if !servers.split(',').all(is_server) {
-        let cure = "Write for example 127.0.0.1:2181, or 127.0.0.1:2181/kafka.";
-        values.refuse(ZOOKEEPER, shown(&connect), "HOST:PORT, with commas between", cure);
-    }
-    Some(ZooKeeper { connect, session_timeout: values.milliseconds("zookeeper.session.timeout.ms", 1) })
 }
 
 /// Without a quorum nobody votes.
@@ -147,13 +131,15 @@ fn node_id(values: &mut Values) -> NodeId {
 }
 
 /// `controller.quorum.voters`: `ID@HOST:PORT`, with commas between.
-fn voters(values: &mut Values) -> Vec<VoterAddress> {
+fn voters(values: &mut Values, own: NodeId) -> Vec<VoterAddress> {
     let mut voters: Vec<VoterAddress> = Vec::new();
     let list = values.list(VOTERS);
     for element in &list {
         let parsed = element.split_once('@').and_then(|(id, address)| {
             let id: i32 = id.trim().parse().ok().filter(|id| *id >= 0)?;
             let (host, port) = host_and_port(address)?;
+            // A node knows where to find itself.
+            let host = if id == own.0 && (host.is_empty() || is_wildcard(host)) { LOOPBACK } else { host };
             let is_address = !host.is_empty() && port > 0;
             is_address.then(|| VoterAddress { id: NodeId(id), host: host.to_owned(), port })
         });
@@ -162,7 +148,7 @@ fn voters(values: &mut Values) -> Vec<VoterAddress> {
             values.refuse(VOTERS, shown(element), expected, "Write for example 1@127.0.0.1:9093.");
             continue;
         };
-        if voter.host.parse::<std::net::IpAddr>().is_ok_and(|address| address.is_unspecified()) {
+        if is_wildcard(&voter.host) {
             let expected = "an address that other nodes can connect to";
             values.refuse(VOTERS, shown(element), expected, "Name the controller's host.");
             continue;

@@ -76,8 +76,14 @@ fn listener(text: &str) -> Option<Listener> {
 }
 
 /// Whether an address stands for all of the machine's.
-fn is_wildcard(host: &str) -> bool {
+pub(super) fn is_wildcard(host: &str) -> bool {
     host.parse::<std::net::IpAddr>().is_ok_and(|address| address.is_unspecified())
+}
+
+/// The machine's name, which Kafka advertises for a listener without a host. Loopback where the system does not tell it.
+fn host_name() -> String {
+    let name = std::fs::read_to_string("/proc/sys/kernel/hostname");
+    name.map_or_else(|_| LOOPBACK.to_owned(), |name| name.trim().to_owned())
 }
 
 impl Listeners {
@@ -206,7 +212,7 @@ impl Listeners {
                 continue;
             };
             if listener.host.is_empty() {
-                listener.host.clone_from(&bound.host);
+                listener.host = if is_wildcard(&bound.host) { host_name() } else { bound.host.clone() };
             }
             if is_wildcard(&listener.host) {
                 let cure = format!("Set {ADVERTISED}={}://HOST:{}.", listener.name, listener.port);
@@ -337,10 +343,8 @@ fn protocols(values: &mut Values) -> BTreeMap<String, String> {
             continue;
         };
         let (name, protocol) = (name.trim().to_ascii_uppercase(), protocol.trim().to_ascii_uppercase());
-        // What Kafka's sample file has is fine, as long as no listener needs it.
-        let is_standard = name == protocol && ["SSL", "SASL_PLAINTEXT", "SASL_SSL"].contains(&&*protocol);
-        let is_needed = !is_standard || is_used(values, &name);
-        if is_given && protocol != "PLAINTEXT" && is_needed {
+        // Templates map more names than they use.
+        if is_given && protocol != "PLAINTEXT" && is_used(values, &name) {
             let cure = format!(
                 "Write {name}:PLAINTEXT, and put TLS and authentication in front of the broker; or take it out."
             );

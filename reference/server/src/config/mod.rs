@@ -12,7 +12,8 @@
 //! - Nothing that is set is passed over in silence: a key is obeyed, or warned of, or refused.
 //! - A default is Kafka's, with one exception: a listener without a host is bound to loopback.
 //! - No address is listened at that the file does not name, but loopback.
-//! - Reading is a function of the bytes and overrides: no file but the one named is looked at, and no name is resolved.
+//! - Reading looks only at files and variables that the configuration names, and resolves no host name.
+//! - A listener that asks for TLS or SASL is refused, and so is an authorizer.
 //!
 //! # Where it differs from Kafka
 //! - `listeners=PLAINTEXT://:9092`, Kafka's default, is every address there and loopback here; it advertises 127.0.0.1.
@@ -27,15 +28,17 @@
 //! - A file without `process.roles` is that of a broker on ZooKeeper, as in Kafka before 4.0: it has `zookeeper.connect`, and `broker.id` or `node.id`.
 //!
 //! # Not implemented
-//! - SASL and TLS. Settings of single listeners (`listener.name.NAME.KEY`). Configuration providers (`${file:…}`).
+//! - SASL and TLS. Settings of single listeners (`listener.name.NAME.KEY`). Configuration providers other than Kafka's own three.
 
 mod bootstrap;
 mod build;
 mod hosted;
 mod listener;
+mod providers;
 pub mod table;
 mod values;
 mod write;
+mod zookeeper;
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -56,7 +59,7 @@ pub use write::NodeFile;
 /// The configuration of a server, checked.
 #[derive(Debug, Clone)]
 pub struct ServerConfig {
-    /// `node.id`.
+    /// `node.id`. It is -1 for a broker that gets its id from ZooKeeper, until it starts.
     pub node_id: NodeId,
     /// `process.roles`.
     pub roles: Roles,
@@ -92,6 +95,8 @@ pub struct ServerConfig {
     /// The node's part, without what only its data directory knows.
     node: NodeConfig,
     settings: BTreeMap<&'static str, (String, Place)>,
+    /// `reserved.broker.max.id`, if the broker is to get its id from ZooKeeper.
+    pub(crate) generated_ids_above: Option<i32>,
 }
 
 /// The ZooKeeper of a cluster without a quorum.
@@ -268,6 +273,11 @@ impl ServerConfig {
             eligible_leader_replicas: bootstrap.eligible_leader_replicas,
             ..self.node.clone()
         })
+    }
+
+    /// Sets the id that the file left open.
+    pub(crate) fn assign_id(&mut self, id: NodeId) {
+        (self.node_id, self.node.node_id, self.generated_ids_above) = (id, id, None);
     }
 
     /// What holds for a key: as set, or Kafka's default.

@@ -5,7 +5,9 @@ use std::time::Duration;
 
 use highwater_settings::{Findings, Place, shown};
 
+use super::providers::Providers;
 use super::table::{self, Kind, Support, elements};
+use super::zookeeper;
 
 /// What was set, checked key by key, and what was found wrong so far.
 ///
@@ -29,8 +31,29 @@ impl Values {
             spoilt: Vec::new(),
             hosted: Vec::new(),
         };
-        for (key, (place, value)) in values.findings.last_values(bytes, overrides, |key| key) {
-            values.take(place, &key, &value);
+        let mut lines = values.findings.last_values(bytes, overrides, |key| key);
+        let providers = Providers::take(&mut lines);
+        for (name, (place, value)) in lines {
+            let key = table::find(&name);
+            match key.map(|key| key.support) {
+                // Not resolved: a secret that nothing uses need not exist.
+                Some(Support::NoEffect(reason)) if value.contains("${") => {
+                    values.warn(place, &name, format!("has no effect: {reason}"))
+                }
+                None if !name.starts_with(super::hosted::PREFIX)
+                    && !zookeeper::KEYS.contains(&name.as_str()) =>
+                {
+                    values.take_unknown(place, &name)
+                }
+                _ => match providers.resolve(&value) {
+                    Ok(value) => values.take(place, &name, value.trim()),
+                    Err(why) => {
+                        values.spoilt.extend(key.map(|key| key.name));
+                        let cure = "Correct that, or write the value itself.";
+                        values.fault(place, &name, why, "a reference that can be resolved", cure);
+                    }
+                },
+            }
         }
         values
     }
@@ -38,6 +61,10 @@ impl Values {
     fn take(&mut self, place: Place, name: &str, value: &str) {
         if let Some(key) = name.strip_prefix(super::hosted::PREFIX) {
             self.hosted.push((place, key.to_owned(), value.to_owned()));
+            return;
+        }
+        if let Some(key) = zookeeper::KEYS.iter().find(|key| **key == name) {
+            self.set.insert(key, (value.to_owned(), place));
             return;
         }
         let Some(key) = table::find(name) else { return self.take_unknown(place, name) };
@@ -71,21 +98,19 @@ impl Values {
         self.set.insert(key.name, (value.to_owned(), place));
     }
 
-    fn take_unknown(&mut self, place: Place, name: &str) {
+    pub(super) fn take_unknown(&mut self, place: Place, name: &str) {
         if let Some(removed) = table::find_removed(name) {
             let message = format!("has no effect, Kafka has it no more: {}", removed.cure);
             return self.warn(place, name, message);
         }
         let of_listener = name.strip_prefix("listener.name.").and_then(|rest| rest.split_once('.'));
-        if let Some((listener, suffix)) = of_listener {
-            let cure = match table::find(suffix) {
-                Some(key) if key.support == Support::Full => {
-                    format!("Set {suffix} for all listeners together.")
-                }
-                _ => "Take it out.".to_owned(),
+        if let Some((_, suffix)) = of_listener {
+            let reason = match table::find(suffix).map(|key| key.support) {
+                Some(Support::Full) => format!("set {suffix} for all listeners together"),
+                Some(Support::NoEffect(reason)) => reason.to_owned(),
+                _ => "settings for a single listener are not supported".to_owned(),
             };
-            let expected = "no settings for one listener alone, which are not supported".to_owned();
-            return self.fault(place, name, format!("{suffix} of the listener {listener}"), expected, cure);
+            return self.warn(place, name, format!("has no effect: {reason}"));
         }
         let message = match table::nearest(name) {
             Some(key) => format!("is not known and has no effect; is it {} that was meant?", key.name),

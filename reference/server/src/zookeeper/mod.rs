@@ -155,6 +155,21 @@ pub(crate) async fn join(config: &ZooKeeper, known: Option<String>) -> Result<(C
     }
 }
 
+/// A broker id that nobody has had, from the counter that Kafka's brokers use.
+///
+/// # Errors
+/// A sentence, if ZooKeeper refuses or the ids are used up.
+pub(crate) async fn generate_id(client: &Client, reserved: i32) -> Result<NodeId, String> {
+    let failed =
+        |why: String| format!("could not generate a broker id: {why}. Start again, or set broker.id.");
+    let stat =
+        client.set_data("/brokers/seqid", &[], None).await.map_err(|error| failed(error.to_string()))?;
+    reserved
+        .checked_add(stat.version)
+        .map(NodeId)
+        .ok_or_else(|| failed("reserved.broker.max.id is too large".to_owned()))
+}
+
 /// A new session, with the nodes that every cluster has.
 async fn open(config: &ZooKeeper) -> Result<Client, Error> {
     // Without the path, which the first broker creates.

@@ -1,6 +1,7 @@
 //! Servers over real sockets, on ports that the system gives.
 
 mod cluster;
+mod deployments;
 mod hostile;
 mod serving;
 #[allow(dead_code, reason = "shared with the tests of APIs and of groups")]

@@ -1,0 +1,116 @@
+//! `server.properties` in the forms that container images, charts and operators generate.
+
+use std::fs;
+
+use highwater_coordination::ServiceConfig;
+use highwater_server::config::{ServerConfig, table};
+use highwater_server::{Server, Sockets};
+
+const NODE: &str = "process.roles=controller,broker\nnode.id=0\ncontroller.quorum.voters=0@localhost:9093\n\
+    listeners=CLIENT://localhost:9092,CONTROL-9093://localhost:9093\ncontroller.listener.names=CONTROL-9093\n\
+    inter.broker.listener.name=CLIENT\n\
+    listener.security.protocol.map=CLIENT:PLAINTEXT,CONTROL-9093:PLAINTEXT,UNUSED:SASL_SSL\n";
+
+fn read(text: &str) -> Result<ServerConfig, String> {
+    ServerConfig::read("s", text.as_bytes(), &[]).map_err(|error| error.to_string())
+}
+
+#[test]
+fn settings_that_no_listener_uses_are_warned_of_without_their_values() {
+    for line in [
+        "sasl.enabled.mechanisms=PLAIN,SCRAM-SHA-512",
+        "ssl.endpoint.identification.algorithm=",
+        "ssl.keystore.password=hunter2",
+        "listener.name.unused.plain.sasl.jaas.config=hunter2",
+        "listener.name.client.max.connections=3",
+        "replica.selector.class=org.apache.kafka.common.replica.RackAwareReplicaSelector",
+        "queued.max.request.bytes=1000000",
+    ] {
+        let warnings = read(&format!("{NODE}{line}")).unwrap().warnings;
+        let [warning] = &warnings[..] else { panic!("{line}: {warnings:?}") };
+        assert!(
+            warning.message.starts_with("has no effect") && !warning.message.contains("hunter2"),
+            "{warning}"
+        );
+    }
+}
+
+#[test]
+fn security_that_is_asked_for_is_never_ignored() {
+    let on_zookeeper = "broker.id=1\nzookeeper.connect=localhost\n";
+    for (text, reason) in [
+        (NODE.replace("CLIENT:PLAINTEXT", "client:sasl_plaintext"), "CLIENT:SASL_PLAINTEXT"),
+        (NODE.replace("9093:PLAINTEXT", "9093:SSL"), "CONTROL-9093:SSL"),
+        (NODE.replace("listeners=", "listeners=unused://localhost:1,"), "UNUSED:SASL_SSL"),
+        (format!("\u{feff}authorizer.class.name=Any\n{NODE}"), "no access control"),
+        (format!("{NODE}\u{feff}authorizer.class.name=Any"), "no access control"),
+        (format!("\u{feff}listeners=SSL://:9092\n{on_zookeeper}"), "stands for SSL"),
+        (format!("{on_zookeeper}zookeeper.ssl.client.enable=true"), "TLS to ZooKeeper"),
+        (format!("{on_zookeeper}zookeeper.set.acl=true"), "SASL to ZooKeeper"),
+    ] {
+        let error = read(&text).expect_err(&text);
+        assert!(error.contains(reason), "{error}");
+    }
+}
+
+#[test]
+fn hosts_and_ports_that_kafka_fills_in_may_be_left_out() {
+    for own in ["0@:9093", "0@0.0.0.0:9093"] {
+        assert_eq!(read(&NODE.replace("0@localhost:9093", own)).unwrap().voters[0].host, "127.0.0.1");
+    }
+    let text = NODE.replace("//localhost", "//0.0.0.0") + "advertised.listeners=CLIENT://:9092";
+    assert_ne!(read(&text).unwrap().advertised_listeners[0].host, "0.0.0.0");
+    let config = read("process.roles=\nbroker.id=1\nzookeeper.connect=a, b:7,[::1]/kafka").unwrap();
+    assert_eq!(config.zookeeper.unwrap().connect, "a:2181,b:7,[::1]:2181/kafka");
+}
+
+#[test]
+fn providers_fill_in_values_within_what_they_are_allowed() {
+    let home = tempfile::tempdir().unwrap();
+    fs::write(home.path().join("zone"), "east\n").unwrap();
+    fs::write(home.path().join("more"), "row=7\n").unwrap();
+    let rack = |value: &str| {
+        let package = "org.apache.kafka.common.config.provider";
+        let text = format!(
+            "{NODE}config.providers=env,file,dir,vault\nconfig.providers.vault.class=com.example.Vault\n\
+             config.providers.env.class={package}.EnvVarConfigProvider\n\
+             config.providers.env.param.allowlist.pattern=PA.*\n\
+             config.providers.file.class={package}.FileConfigProvider\n\
+             config.providers.dir.class={package}.DirectoryConfigProvider\n\
+             config.providers.dir.param.allowed.paths=HOME\nssl.key.password=${{vault:unused}}\nbroker.rack={value}"
+        );
+        let config = read(&text.replace("HOME", home.path().to_str().unwrap()))?;
+        Ok::<_, String>(config.setting(table::find("broker.rack").unwrap()).value.unwrap().to_owned())
+    };
+    assert_eq!(rack("${other:x}-${file:HOME/more:row}-${dir:HOME:zone}").unwrap(), "${other:x}-7-east");
+    assert_eq!(rack("${env:PATH}").unwrap(), std::env::var("PATH").unwrap());
+    for (value, reason) in [
+        ("${env:LANG}", "allowlist.pattern"),
+        ("${env:PATH_THAT_IS_NOT_SET}", "not found"),
+        ("${dir:HOME:../zone}", "allowed.paths"),
+        ("${file:HOME/more:column}", "no valid property column"),
+        ("${vault:x}", "com.example.Vault"),
+    ] {
+        let error = rack(value).unwrap_err();
+        assert!(error.contains("broker.rack") && error.contains(reason), "{error}");
+    }
+}
+
+#[tokio::test]
+async fn broker_without_an_id_gets_one_from_zookeeper_and_keeps_it() {
+    let home = tempfile::tempdir().unwrap();
+    let home = home.path().display();
+    let config =
+        ServiceConfig::read("zoo.cfg", format!("dataDir={home}/zk\nclientPort=0").as_bytes(), &[]).unwrap();
+    let zookeeper = highwater_coordination::Server::start(config).await.unwrap();
+    for (directory, id) in [("a", 1001), ("b", 1002), ("a", 1001)] {
+        let text = format!(
+            "broker.id=-1\nzookeeper.connect={}\nlisteners=PLAINTEXT://127.0.0.1:0\nlog.dirs={home}/{directory}",
+            zookeeper.address()
+        );
+        let server = Server::start(read(&text).unwrap(), Sockets::new()).await.unwrap();
+        server.serves().await.unwrap();
+        assert_eq!(server.config().node_id.0, id);
+        server.stop().await.unwrap();
+    }
+}
