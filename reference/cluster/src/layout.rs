@@ -40,6 +40,9 @@ const PORTS_BESIDE: std::ops::Range<u16> = 12_000..20_000;
 /// How often a port is drawn before it is given up.
 const DRAWS_MAX: usize = 1_000;
 
+/// The largest layout file.
+const FILE_BYTES_MAX: u64 = 1 << 20;
+
 /// The nodes of a cluster, and the doors between them.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Layout {
@@ -197,7 +200,7 @@ impl Layout {
     /// If it cannot be read.
     pub fn load(directory: &Path) -> Result<Option<Self>, ClusterError> {
         let path = directory.join(FILE);
-        let text = match fs::read(&path) {
+        let text = match highwater_text::read(&path, FILE_BYTES_MAX) {
             Ok(text) => text,
             Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
             Err(error) => return Err(ClusterError::file(&path, "could not be read", &error)),
@@ -209,7 +212,7 @@ impl Layout {
                 path.display()
             ))
         };
-        let layout: Self = serde_json::from_slice(&text).map_err(|error| wrong(error.to_string()))?;
+        let layout: Self = serde_json::from_str(&text).map_err(|error| wrong(error.to_string()))?;
         if layout.version != VERSION {
             return Err(wrong(format!("version {}", layout.version)));
         }

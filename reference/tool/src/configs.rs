@@ -13,13 +13,15 @@ use highwater_client::admin::{Admin, ConfigResource, ResourceKind};
 use highwater_wire::Str;
 use highwater_wire::messages::incremental_alter_configs::request::AlterableConfig;
 
-use crate::online::{Place, Settings, block_on};
+use crate::online::{Place, block_on};
+use crate::settings::Settings;
 use crate::topics::refusal;
 use crate::{ExitKind, ToolError};
 
 /// The arguments of `configs`.
 #[derive(Debug, Clone, Args)]
 #[command(group(clap::ArgGroup::new("action").required(true).multiple(false).args(["alter", "describe"])))]
+#[command(infer_long_args = true)]
 pub struct ConfigsArgs {
     #[command(flatten)]
     place: Place,
@@ -59,9 +61,9 @@ pub struct ConfigsArgs {
     /// A property file of keys to set
     #[arg(long, value_name = "FILE", requires = "alter", conflicts_with = "add_config")]
     add_config_file: Option<std::path::PathBuf>,
-    /// Keys to delete, as KEY,KEY
+    /// Keys to delete, as KEY,KEY; may be repeated
     #[arg(long, value_name = "LIST", requires = "alter")]
-    delete_config: Option<String>,
+    delete_config: Vec<String>,
 }
 
 /// What has configuration.
@@ -97,11 +99,11 @@ impl EntityType {
 ///
 /// # Errors
 /// If it cannot.
-pub fn run(args: &ConfigsArgs, out: &mut dyn Write, _err: &mut dyn Write) -> Result<ExitKind, ToolError> {
+pub fn run(args: &ConfigsArgs, out: &mut dyn Write, err: &mut dyn Write) -> Result<ExitKind, ToolError> {
     let (entity, name) = args.entity();
     let changes = if args.alter { args.changes()? } else { Vec::new() };
     block_on(async {
-        let admin = Admin::new(args.place.cluster().await?);
+        let admin = Admin::new(args.place.cluster(err).await?);
         if args.alter {
             alter(entity, name, changes, &admin, out).await
         } else {
@@ -140,6 +142,7 @@ impl ConfigsArgs {
             let (key, value) = item.split_once('=').ok_or_else(|| {
                 ToolError::Usage(format!("--add-config: found '{item}', expected KEY=VALUE"))
             })?;
+            let value = value.trim();
             let value = value.strip_prefix('[').and_then(|value| value.strip_suffix(']')).unwrap_or(value);
             set.insert(key.trim().to_owned(), value.trim().to_owned());
         }

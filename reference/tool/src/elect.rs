@@ -2,8 +2,9 @@
 //!
 //! Prints which partitions were elected, which had the leader already, and which could not be; exit code 1 if there are such.
 
+use std::collections::HashSet;
 use std::io::Write;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use clap::{Args, ValueEnum};
 use highwater_client::TopicPartition;
@@ -12,11 +13,12 @@ use highwater_wire::ErrorCode;
 use serde_json::Value;
 
 use crate::online::{Place, block_on};
-use crate::{ExitKind, ToolError};
+use crate::{ExitKind, ToolError, input};
 
 /// The arguments of `elect`.
 #[derive(Debug, Clone, Args)]
 #[command(group(clap::ArgGroup::new("which").required(true).multiple(false).args(["topic", "all_topic_partitions", "path_to_json_file"])))]
+#[command(infer_long_args = true)]
 pub struct ElectArgs {
     #[command(flatten)]
     place: Place,
@@ -59,7 +61,7 @@ impl Election {
 ///
 /// # Errors
 /// If it cannot.
-pub fn run(args: &ElectArgs, out: &mut dyn Write, _err: &mut dyn Write) -> Result<ExitKind, ToolError> {
+pub fn run(args: &ElectArgs, out: &mut dyn Write, err: &mut dyn Write) -> Result<ExitKind, ToolError> {
     let partitions = match (&args.topic, args.partition, &args.path_to_json_file) {
         (Some(topic), Some(partition), _) => Some(vec![TopicPartition::new(topic.as_str(), partition)]),
         (_, _, Some(path)) => Some(listed(path)?),
@@ -70,7 +72,7 @@ pub fn run(args: &ElectArgs, out: &mut dyn Write, _err: &mut dyn Write) -> Resul
         Election::Unclean => ElectionType::Unclean,
     };
     let results = block_on(async {
-        let admin = Admin::new(args.place.cluster().await?);
+        let admin = Admin::new(args.place.cluster(err).await?);
         Ok(admin.elect_leaders(kind, partitions.as_deref()).await?)
     })?;
     let (mut done, mut needless, mut failed) = (Vec::new(), Vec::new(), Vec::new());
@@ -105,24 +107,24 @@ pub fn run(args: &ElectArgs, out: &mut dyn Write, _err: &mut dyn Write) -> Resul
 }
 
 /// The partitions of a JSON file.
-fn listed(path: &PathBuf) -> Result<Vec<TopicPartition>, ToolError> {
+fn listed(path: &Path) -> Result<Vec<TopicPartition>, ToolError> {
     let place = path.display();
     let wrong = |found: &str| {
         ToolError::Usage(format!(
             "{place}: {found}, expected {{\"partitions\": [{{\"topic\": \"t\", \"partition\": 0}}]}}"
         ))
     };
-    let text = std::fs::read_to_string(path).map_err(|error| wrong(&format!("cannot be read ({error})")))?;
+    let text = input::read(path, input::LIST_BYTES_MAX)?;
     let json: Value = serde_json::from_str(&text).map_err(|error| wrong(&format!("no JSON ({error})")))?;
     let list = json["partitions"].as_array().ok_or_else(|| wrong("no list \"partitions\""))?;
-    let mut partitions = Vec::new();
+    let (mut partitions, mut seen) = (Vec::new(), HashSet::new());
     for item in list {
         let partition = item["partition"].as_i64().and_then(|partition| i32::try_from(partition).ok());
         let (Some(topic), Some(partition)) = (item["topic"].as_str(), partition) else {
             return Err(wrong(&format!("found {item}")));
         };
         let partition = TopicPartition::new(topic, partition);
-        if partitions.contains(&partition) {
+        if !seen.insert(partition.clone()) {
             return Err(wrong(&format!("{partition} stands there twice")));
         }
         partitions.push(partition);

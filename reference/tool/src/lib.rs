@@ -28,12 +28,14 @@ pub mod dump_log;
 pub mod elect;
 mod error;
 pub mod groups;
+mod input;
 pub mod json;
 pub mod metadata;
 mod offsets;
 pub mod online;
 pub mod produce;
 pub mod quorum;
+mod settings;
 pub mod storage;
 pub mod topics;
 

@@ -12,10 +12,10 @@
 //! A record that could not be written is told on standard error; the tool goes on, and its exit code is 1 at the end.
 //!
 //! # Where it differs from Kafka
-//! Kafka's exit code is 0 whatever was written.
+//! Kafka's exit code is 0 whatever was written. Kafka keeps a byte-order mark as part of the first record.
 
 use std::collections::VecDeque;
-use std::io::{BufRead, Write};
+use std::io::{BufRead, ErrorKind, Write};
 use std::path::PathBuf;
 use std::time::Duration;
 
@@ -25,7 +25,9 @@ use highwater_client::producer::{Acks, Delivery, Record, Spread};
 use highwater_client::{ClientError, Cluster, Producer, ProducerConfig};
 use highwater_wire::Str;
 
-use crate::online::{Settings, block_on, pair};
+use crate::input::Lines;
+use crate::online::{block_on, pair};
+use crate::settings::Settings;
 use crate::{ExitKind, ToolError};
 
 /// So many records are on their way at most without having been looked at.
@@ -33,9 +35,10 @@ const DELIVERIES_MAX: usize = 10_000;
 
 /// The arguments of `produce`.
 #[derive(Debug, Clone, Args)]
+#[command(infer_long_args = true)]
 pub struct ProduceArgs {
     /// Brokers to ask first, as HOST:PORT with commas between them
-    #[arg(long, value_name = "HOST:PORT,…")]
+    #[arg(long, alias = "broker-list", value_name = "HOST:PORT,…")]
     bootstrap_server: String,
     /// The topic
     #[arg(long, value_name = "NAME")]
@@ -87,6 +90,9 @@ pub struct ProduceArgs {
     /// How long before a batch is sent again, in ms
     #[arg(long, value_name = "MS")]
     retry_backoff_ms: Option<u64>,
+    /// How old metadata may get, in ms
+    #[arg(long, value_name = "MS")]
+    metadata_expiry_ms: Option<u64>,
 }
 
 /// Does what the arguments say, with lines from `input`.
@@ -99,37 +105,36 @@ pub fn run(
     _out: &mut dyn Write,
     err: &mut dyn Write,
 ) -> Result<ExitKind, ToolError> {
-    let reader = LineReader::new(args)?;
+    let reader = LineReader::new(args, err)?;
     let mut settings = Settings::load(args.command_config.as_deref(), &args.command_property)?;
     let config = args.producer(&mut settings)?;
-    let mut cluster = settings.cluster(&args.bootstrap_server)?;
-    settings.done()?;
+    let mut cluster = settings.into_cluster(&args.bootstrap_server, err)?;
     if let Some(timeout) = args.request_timeout_ms {
         cluster.connection.request_timeout = Duration::from_millis(timeout);
     }
     if let Some(backoff) = args.retry_backoff_ms {
         cluster.retry_backoff = Duration::from_millis(backoff);
     }
+    if let Some(age) = args.metadata_expiry_ms {
+        cluster.metadata_max_age = Duration::from_millis(age);
+    }
+    let mut lines = Lines::new(input, config.request_bytes_max);
     block_on(async {
         let cluster = Cluster::connect(cluster).await?;
         let producer = Producer::new(cluster, config)?;
         let mut deliveries: VecDeque<Delivery> = VecDeque::new();
         let mut exit = ExitKind::Success;
-        let mut line = Vec::new();
-        let mut number = 0_u64;
-        loop {
-            line.clear();
-            number += 1;
-            let read = input.read_until(b'\n', &mut line);
-            let read = read.map_err(|error| {
-                ToolError::Refused(format!("line {number}: standard input cannot be read: {error}"))
-            })?;
-            if read == 0 {
-                break;
-            }
-            let text = line.strip_suffix(b"\n").unwrap_or(&line);
-            let text = text.strip_suffix(b"\r").unwrap_or(text);
-            let record = match reader.record(text) {
+        for number in 1_u64.. {
+            let record = match lines.next() {
+                Ok(Some(line)) => reader.record(line),
+                Ok(None) => break,
+                Err(error) if error.kind() == ErrorKind::QuotaExceeded => {
+                    told(&format!("line {number}: {error}; raise max.request.size"), &mut exit, err)?;
+                    continue;
+                }
+                Err(error) => Err(format!("standard input cannot be read: {error}")),
+            };
+            let record = match record {
                 Ok(record) => record,
                 Err(why) => {
                     producer.close().await;
@@ -163,7 +168,7 @@ pub fn run(
     })
 }
 
-fn told(error: &ClientError, exit: &mut ExitKind, err: &mut dyn Write) -> Result<(), ToolError> {
+fn told(error: &dyn std::fmt::Display, exit: &mut ExitKind, err: &mut dyn Write) -> Result<(), ToolError> {
     *exit = ExitKind::Problems;
     writeln!(err, "a record was not written: {error}")?;
     Ok(())
@@ -172,7 +177,7 @@ fn told(error: &ClientError, exit: &mut ExitKind, err: &mut dyn Write) -> Result
 impl ProduceArgs {
     fn producer(&self, settings: &mut Settings) -> Result<ProducerConfig, ToolError> {
         let mut config = ProducerConfig::default();
-        let acks = self.acks.clone().or(settings.text("acks"));
+        let acks = self.acks.clone().or(settings.text("acks")).map(|acks| acks.to_ascii_lowercase());
         config.acks = match acks.as_deref() {
             None | Some("all" | "-1") => Acks::All,
             Some("1") => Acks::Leader,
@@ -182,14 +187,15 @@ impl ProduceArgs {
             }
         };
         config.idempotence =
-            settings.value("enable.idempotence")?.unwrap_or(config.acks == Acks::All && config.idempotence);
+            settings.flag("enable.idempotence")?.unwrap_or(config.acks == Acks::All && config.idempotence);
         let codec = self.compression_codec.clone().or(settings.text("compression.type"));
         if let Some(name) = codec {
-            config.compression = highwater_client::codec::named(&name).ok_or_else(|| {
-                ToolError::Usage(format!(
-                    "found the codec '{name}', expected none, gzip, snappy, lz4 or zstd"
-                ))
-            })?;
+            config.compression =
+                highwater_client::codec::named(&name.to_ascii_lowercase()).ok_or_else(|| {
+                    ToolError::Usage(format!(
+                        "found the codec '{name}', expected none, gzip, snappy, lz4 or zstd"
+                    ))
+                })?;
         }
         let millis = |value: Option<u64>| value.map(Duration::from_millis);
         let set = |to: &mut Duration, value: Option<Duration>| *to = value.unwrap_or(*to);
@@ -242,20 +248,22 @@ struct LineReader {
 }
 
 impl LineReader {
-    fn new(args: &ProduceArgs) -> Result<Self, ToolError> {
+    fn new(args: &ProduceArgs, err: &mut dyn Write) -> Result<Self, ToolError> {
         let mut settings = Settings::load(args.reader_config.as_deref(), &args.reader_property)?;
         let reader = Self {
             topic: args.topic.as_str().into(),
-            parse_key: settings.value("parse.key")?.unwrap_or(false),
-            key_separator: settings.text("key.separator").unwrap_or_else(|| "\t".to_owned()),
-            parse_headers: settings.value("parse.headers")?.unwrap_or(false),
-            headers_delimiter: settings.text("headers.delimiter").unwrap_or_else(|| "\t".to_owned()),
-            headers_separator: settings.text("headers.separator").unwrap_or_else(|| ",".to_owned()),
-            headers_key_separator: settings.text("headers.key.separator").unwrap_or_else(|| ":".to_owned()),
-            null_marker: settings.text("null.marker"),
-            ignore_error: settings.value("ignore.error")?.unwrap_or(false),
+            parse_key: settings.flag("parse.key")?.unwrap_or(false),
+            key_separator: settings.verbatim("key.separator").unwrap_or_else(|| "\t".to_owned()),
+            parse_headers: settings.flag("parse.headers")?.unwrap_or(false),
+            headers_delimiter: settings.verbatim("headers.delimiter").unwrap_or_else(|| "\t".to_owned()),
+            headers_separator: settings.verbatim("headers.separator").unwrap_or_else(|| ",".to_owned()),
+            headers_key_separator: settings
+                .verbatim("headers.key.separator")
+                .unwrap_or_else(|| ":".to_owned()),
+            null_marker: settings.verbatim("null.marker"),
+            ignore_error: settings.flag("ignore.error")?.unwrap_or(false),
         };
-        settings.done()?;
+        settings.done(err)?;
         Ok(reader)
     }
 

@@ -19,12 +19,14 @@ use highwater_wire::messages::DescribeClusterRequest;
 use highwater_wire::messages::describe_quorum::response::ReplicaState;
 use highwater_wire::{ErrorCode, Uuid};
 
-use crate::online::{Settings, block_on};
+use crate::online::block_on;
+use crate::settings::Settings;
 use crate::{ExitKind, ToolError};
 
 /// The arguments of `quorum`.
 #[derive(Debug, Clone, Args)]
 #[command(group(clap::ArgGroup::new("where").required(true).multiple(false).args(["bootstrap_server", "bootstrap_controller"])))]
+#[command(infer_long_args = true)]
 pub struct QuorumArgs {
     /// Brokers to ask, as HOST:PORT with commas between them
     #[arg(long, value_name = "HOST:PORT,…")]
@@ -65,9 +67,9 @@ pub struct DescribeArgs {
 ///
 /// # Errors
 /// If it cannot.
-pub fn run(args: &QuorumArgs, out: &mut dyn Write, _err: &mut dyn Write) -> Result<ExitKind, ToolError> {
+pub fn run(args: &QuorumArgs, out: &mut dyn Write, err: &mut dyn Write) -> Result<ExitKind, ToolError> {
     let QuorumCommand::Describe(what) = &args.command;
-    let (cluster_id, answer) = block_on(ask(args))?;
+    let (cluster_id, answer) = block_on(ask(args, err))?;
     let leader = answer.quorum.leader_id;
     let replica =
         |replicas: &[ReplicaState]| replicas.iter().find(|replica| replica.replica_id == leader).cloned();
@@ -81,12 +83,11 @@ pub fn run(args: &QuorumArgs, out: &mut dyn Write, _err: &mut dyn Write) -> Resu
     Ok(ExitKind::Success)
 }
 
-async fn ask(args: &QuorumArgs) -> Result<(String, QuorumAnswer), ToolError> {
+async fn ask(args: &QuorumArgs, err: &mut dyn Write) -> Result<(String, QuorumAnswer), ToolError> {
     let settings = Settings::load(args.command_config.as_deref(), &[])?;
     let by_broker = args.bootstrap_server.is_some();
     let place = args.bootstrap_server.as_ref().or(args.bootstrap_controller.as_ref());
-    let config = settings.cluster(place.map_or("", |place| place))?;
-    settings.done()?;
+    let config = settings.into_cluster(place.map_or("", |place| place), err)?;
     if by_broker {
         let admin = Admin::new(Cluster::connect(config).await?);
         let cluster = admin.describe_cluster().await?;

@@ -37,6 +37,7 @@ use crate::{ExitKind, ToolError};
 /// The arguments of `topics`.
 #[derive(Debug, Clone, Args)]
 #[command(group(clap::ArgGroup::new("action").required(true).multiple(false).args(["create", "delete", "alter", "describe", "list"])))]
+#[command(infer_long_args = true)]
 pub struct TopicsArgs {
     #[command(flatten)]
     place: Place,
@@ -100,9 +101,9 @@ pub struct TopicsArgs {
 ///
 /// # Errors
 /// If it cannot.
-pub fn run(args: &TopicsArgs, out: &mut dyn Write, _err: &mut dyn Write) -> Result<ExitKind, ToolError> {
+pub fn run(args: &TopicsArgs, out: &mut dyn Write, err: &mut dyn Write) -> Result<ExitKind, ToolError> {
     let done = block_on(async {
-        let admin = Admin::new(args.place.cluster().await?);
+        let admin = Admin::new(args.place.cluster(err).await?);
         match () {
             () if args.create => create(args, &admin, out).await,
             () if args.delete => delete(args, &admin).await,

@@ -64,7 +64,7 @@ pub struct ClusterConfig {
 }
 
 impl ClusterConfig {
-    /// Kafka's defaults, with these places (`host:port,host:port`).
+    /// Kafka's defaults, with these places (`host:port,host:port`). Each may start with a listener's name, as in `PLAINTEXT://host:port`.
     ///
     /// # Errors
     /// [`ClientError::Invalid`] if they are no places.
@@ -73,8 +73,8 @@ impl ClusterConfig {
             .split(',')
             .map(str::trim)
             .filter(|place| !place.is_empty())
-            .map(str::to_owned)
-            .collect();
+            .map(|place| without_scheme(place).map(str::to_owned))
+            .collect::<Result<_, _>>()?;
         let wrong = places.iter().find(|place| {
             !place
                 .rsplit_once(':')
@@ -94,6 +94,17 @@ impl ClusterConfig {
             api_timeout: Duration::from_secs(60),
         })
     }
+}
+
+/// Drops the listener's name from an address, as Kafka's clients do. One that asks for TLS or SASL is refused.
+fn without_scheme(place: &str) -> Result<&str, ClientError> {
+    let Some((scheme, address)) = place.split_once("://") else { return Ok(place) };
+    if ["SSL", "SASL_SSL", "SASL_PLAINTEXT"].iter().any(|secure| scheme.eq_ignore_ascii_case(secure)) {
+        return Err(ClientError::Invalid(format!(
+            "found '{place}', but TLS and SASL are not supported; name a PLAINTEXT listener"
+        )));
+    }
+    Ok(address)
 }
 
 /// What a connection is for. Answers come in order, so that a request that waits holds up what is behind it.

@@ -59,6 +59,9 @@ pub trait RebalanceListener: Send {
 /// No topic has a longer name, in bytes.
 const TOPIC_NAME_MAX: usize = 249;
 
+/// How often a subscribed topic that does not exist yet is looked for.
+const MISSING_TOPIC_INTERVAL: Duration = Duration::from_millis(500);
+
 /// Hears and does nothing.
 struct Deaf;
 
@@ -333,7 +336,7 @@ impl Consumer {
             return Err(fatal);
         }
         if let Some((counts, looked)) = &self.counts
-            && looked.elapsed() > self.cluster.config().metadata_max_age
+            && looked.elapsed() > self.recount_interval(counts)
         {
             let topics: Vec<Str> = self.topics.clone();
             let now = group::counts(&self.cluster, &topics, false).await?;
@@ -353,6 +356,13 @@ impl Consumer {
             }
         }
         Ok(())
+    }
+
+    /// How long the group's leader trusts these partition counts.
+    fn recount_interval(&self, counts: &BTreeMap<Str, i32>) -> Duration {
+        let max_age = self.cluster.config().metadata_max_age;
+        let is_complete = self.topics.iter().all(|topic| counts.contains_key(topic));
+        if is_complete { max_age } else { max_age.min(MISSING_TOPIC_INTERVAL) }
     }
 
     /// The partitions are not this member's any more.

@@ -88,7 +88,8 @@ pub(super) const KEYS: &[Key] = &[
     full("minSessionTimeout", TIMEOUT),
     full("maxSessionTimeout", TIMEOUT),
     full("4lw.commands.whitelist", Kind::Any),
-    full("jute.maxbuffer", Kind::Clamped(1024, 1 << 30)),
+    // A transaction must fit the 256 MiB that the log and other servers read back.
+    full("jute.maxbuffer", Kind::Clamped(1024, 255 << 20)),
     // The log.
     full("snapCount", Kind::Clamped(2, i32::MAX as i64)),
     full("snapSizeLimitInKb", Kind::Clamped(-1, i64::MAX >> 10)),

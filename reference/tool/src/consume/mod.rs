@@ -15,25 +15,34 @@
 //! - Without `--group` it is in no group, where Kafka makes one up: it reads all partitions that there are when it starts.
 //! - `--isolation-level read_committed` is refused: there are no transactions.
 
+mod printer;
+
 use std::io::{ErrorKind, Write};
 use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
-use bytes::Bytes;
 use clap::Args;
 use highwater_client::admin::{Admin, OffsetSpec};
 use highwater_client::assign::Assignor;
-use highwater_client::consumer::{ConsumedRecord, OffsetReset};
+use highwater_client::consumer::OffsetReset;
 use highwater_client::{Cluster, Consumer, ConsumerConfig, TopicPartition};
-use highwater_core::batch::TimestampType;
-use highwater_wire::Str;
+use highwater_wire::{ErrorCode, Str};
 
-use crate::online::{self, Settings, block_on, pair};
+use self::printer::Printer;
+use crate::online::{self, block_on, pair};
+use crate::settings::Settings;
 use crate::{ExitKind, ToolError};
+
+/// How long past `--timeout-ms` a broker may take to answer before it counts as hung.
+const GRACE: Duration = Duration::from_secs(5);
+
+/// How often a topic that does not exist yet is looked for.
+const TOPIC_INTERVAL: Duration = Duration::from_millis(100);
 
 /// The arguments of `consume`.
 #[derive(Debug, Clone, Args)]
 #[command(group(clap::ArgGroup::new("what").required(true).multiple(false).args(["topic", "include"])))]
+#[command(infer_long_args = true)]
 pub struct ConsumeArgs {
     /// Brokers to ask first, as HOST:PORT with commas between them
     #[arg(long, value_name = "HOST:PORT,…")]
@@ -42,7 +51,7 @@ pub struct ConsumeArgs {
     #[arg(long, value_name = "NAME")]
     topic: Option<String>,
     /// Topics, as a regular expression
-    #[arg(long, value_name = "PATTERN")]
+    #[arg(long, alias = "whitelist", value_name = "PATTERN")]
     include: Option<String>,
     /// The group to read in
     #[arg(long, value_name = "ID")]
@@ -56,12 +65,24 @@ pub struct ConsumeArgs {
     /// Begin with the first record that there is, where nothing is committed
     #[arg(long)]
     from_beginning: bool,
-    /// End after so many records
-    #[arg(long, value_name = "N")]
+    /// End after so many records; -1 for no limit
+    #[arg(long, value_name = "N", allow_negative_numbers = true, value_parser = limit)]
     max_messages: Option<u64>,
-    /// End when no record came for so long, in ms
-    #[arg(long, value_name = "MS")]
+    /// End when no record came for so long, in ms; -1 for no limit
+    #[arg(long, value_name = "MS", allow_negative_numbers = true, value_parser = limit)]
     timeout_ms: Option<u64>,
+    /// The class of Kafka's that decodes keys, as org.apache.kafka.common.serialization.LongDeserializer
+    #[arg(long, value_name = "CLASS")]
+    key_deserializer: Option<String>,
+    /// The class of Kafka's that decodes values
+    #[arg(long, value_name = "CLASS")]
+    value_deserializer: Option<String>,
+    /// Report a record that cannot be decoded, and go on
+    #[arg(long)]
+    skip_message_on_error: bool,
+    /// Only Kafka's default formatter
+    #[arg(long, hide = true, value_parser = ["org.apache.kafka.tools.consumer.DefaultMessageFormatter", "kafka.tools.DefaultMessageFormatter"])]
+    formatter: Option<String>,
     /// What is printed, as print.key=true; may be repeated
     #[arg(long = "formatter-property", visible_alias = "property", value_name = "KEY=VALUE", value_parser = pair)]
     formatter_property: Vec<(String, String)>,
@@ -75,7 +96,7 @@ pub struct ConsumeArgs {
     #[arg(long = "command-config", visible_alias = "consumer.config", value_name = "FILE")]
     command_config: Option<PathBuf>,
     /// read_uncommitted is all there is
-    #[arg(long, value_name = "LEVEL", default_value = "read_uncommitted", value_parser = ["read_uncommitted"])]
+    #[arg(long, value_name = "LEVEL", default_value = "read_uncommitted", ignore_case = true, value_parser = ["read_uncommitted"])]
     isolation_level: String,
 }
 
@@ -84,22 +105,73 @@ pub struct ConsumeArgs {
 /// # Errors
 /// If it cannot.
 pub fn run(args: &ConsumeArgs, out: &mut dyn Write, err: &mut dyn Write) -> Result<ExitKind, ToolError> {
-    let printer = Printer::new(args)?;
+    let printer = Printer::new(args, err)?;
     let mut settings = Settings::load(args.command_config.as_deref(), &args.command_property)?;
-    let config = args.consumer(&mut settings)?;
-    let cluster = settings.cluster(&args.bootstrap_server)?;
-    settings.done()?;
+    let mut config = args.consumer(&mut settings)?;
+    let cluster = settings.into_cluster(&args.bootstrap_server, err)?;
     let mut printed = 0;
     let done = block_on(async {
-        let cluster = Cluster::connect(cluster).await?;
-        let mut consumer = begin(args, cluster, config).await?;
-        let read = read(args, &mut consumer, &printer, out, &mut printed).await;
-        let closed = consumer.close().await;
-        read?;
-        Ok(closed?)
+        let cluster = args.bounded("connecting", Cluster::connect(cluster)).await?;
+        if let (Some(topic), true) = (&args.topic, config.group_id.is_none() || args.partition.is_some()) {
+            match await_topic(args, &cluster, &topic.as_str().into(), err).await? {
+                Presence::There => {}
+                // All that it holds was written after this tool started.
+                Presence::Appeared => config.auto_offset_reset = OffsetReset::Earliest,
+                Presence::Missing => return Ok(()),
+            }
+        }
+        let mut consumer = args.bounded("looking up offsets", begin(args, cluster, config)).await?;
+        let read = read(args, &mut consumer, &printer, out, err, &mut printed).await;
+        let closed = args.bounded("committing and leaving the group", consumer.close()).await;
+        read.and(closed)
     });
     writeln!(err, "Processed a total of {printed} messages")?;
     done.map(|()| ExitKind::Success)
+}
+
+/// A count, or -1 for no limit.
+fn limit(text: &str) -> Result<u64, std::num::ParseIntError> {
+    if text == "-1" { Ok(u64::MAX) } else { text.parse() }
+}
+
+/// How waiting for a topic ended.
+enum Presence {
+    There,
+    Appeared,
+    Missing,
+}
+
+/// Waits for a topic until `--timeout-ms` is over. Without that option, running out of `default.api.timeout.ms` is an error.
+async fn await_topic(
+    args: &ConsumeArgs,
+    cluster: &Cluster,
+    name: &Str,
+    err: &mut dyn Write,
+) -> Result<Presence, ToolError> {
+    let look = || async {
+        match cluster.topic(name).await {
+            Err(error) if error.code() == Some(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION) => Ok(false),
+            found => found.map(|_| true),
+        }
+    };
+    let exists = || args.bounded("looking up the topic", cluster.retry("Metadata", true, look));
+    if exists().await? {
+        return Ok(Presence::There);
+    }
+    writeln!(err, "warning: topic {name} does not exist; waiting for it")?;
+    let (began, patience) = (Instant::now(), args.patience().unwrap_or(cluster.config().api_timeout));
+    while let Some(left) = patience.checked_sub(began.elapsed()) {
+        tokio::time::sleep(left.min(TOPIC_INTERVAL)).await;
+        if exists().await? {
+            return Ok(Presence::Appeared);
+        }
+    }
+    match args.timeout_ms {
+        Some(_) => Ok(Presence::Missing),
+        None => Err(ToolError::Refused(format!(
+            "topic {name} still does not exist after {patience:?}; create it, or correct --topic"
+        ))),
+    }
 }
 
 /// A consumer that reads what was asked for.
@@ -136,7 +208,7 @@ async fn begin(args: &ConsumeArgs, cluster: Cluster, config: ConsumerConfig) -> 
     }
     consumer.assign(partitions.clone())?;
     // Positions are found now: what is written from now on is read, however late the first poll is.
-    let spec = match args.offset.as_deref() {
+    let spec = match args.offset.as_deref().map(str::to_ascii_lowercase).as_deref() {
         None if reset == OffsetReset::Earliest => OffsetSpec::Earliest,
         Some("earliest") => OffsetSpec::Earliest,
         None | Some("latest") => OffsetSpec::Latest,
@@ -164,9 +236,10 @@ async fn read(
     consumer: &mut Consumer,
     printer: &Printer,
     out: &mut dyn Write,
+    err: &mut dyn Write,
     printed: &mut u64,
 ) -> Result<(), ToolError> {
-    let patience = args.timeout_ms.map(Duration::from_millis);
+    let patience = args.patience();
     let mut last = Instant::now();
     loop {
         if args.max_messages.is_some_and(|max| *printed >= max) {
@@ -175,21 +248,31 @@ async fn read(
         let wait = match patience {
             None => Duration::from_secs(1),
             Some(patience) if last.elapsed() >= patience => return Ok(()),
-            Some(patience) => (patience - last.elapsed()).min(Duration::from_secs(1)),
+            Some(patience) => patience.saturating_sub(last.elapsed()).min(Duration::from_secs(1)),
         };
-        let records = consumer.poll(wait).await?;
+        let records = args.bounded("fetching", consumer.poll(wait)).await?;
         for (at, record) in records.iter().enumerate() {
+            // What was not printed is not to be committed.
+            let mut rewind = || {
+                records[at..]
+                    .iter()
+                    .rev()
+                    .try_for_each(|record| consumer.seek(&record.partition, record.offset))
+            };
             if args.max_messages.is_some_and(|max| *printed >= max) {
-                // What comes behind was not printed, and is not to be committed.
-                for record in records[at..].iter().rev() {
-                    consumer.seek(&record.partition, record.offset)?;
-                }
+                rewind()?;
                 break;
             }
             match printer.print(record, out) {
                 Ok(()) => {}
-                Err(error) if error.kind() == ErrorKind::BrokenPipe => return Ok(()),
-                Err(error) => return Err(ToolError::Output(error)),
+                Err(ToolError::Refused(why)) if args.skip_message_on_error => writeln!(err, "skipped {why}")?,
+                Err(ToolError::Output(error)) if error.kind() == ErrorKind::BrokenPipe => {
+                    return Ok(rewind()?);
+                }
+                Err(error) => {
+                    rewind()?;
+                    return Err(error);
+                }
             }
             *printed += 1;
             last = Instant::now();
@@ -202,13 +285,40 @@ async fn read(
 }
 
 impl ConsumeArgs {
+    fn patience(&self) -> Option<Duration> {
+        self.timeout_ms.map(Duration::from_millis)
+    }
+
+    /// Runs a step that would otherwise retry for a minute, whatever `--timeout-ms` says.
+    async fn bounded<T, E: Into<ToolError>>(
+        &self,
+        doing: &str,
+        step: impl Future<Output = Result<T, E>>,
+    ) -> Result<T, ToolError> {
+        let limit = self.patience().map_or(Duration::MAX, |patience| patience + GRACE);
+        match tokio::time::timeout(limit, step).await {
+            Ok(result) => result.map_err(Into::into),
+            Err(_) => Err(ToolError::Refused(format!(
+                "{doing} took more than {limit:?}; check the brokers at {}, or raise --timeout-ms",
+                self.bootstrap_server
+            ))),
+        }
+    }
+
     fn consumer(&self, settings: &mut Settings) -> Result<ConsumerConfig, ToolError> {
         let mut config = ConsumerConfig::default();
+        settings.only(
+            "isolation.level",
+            "read_uncommitted",
+            "Transactions are not supported: leave it out.",
+        )?;
+        settings.only("group.protocol", "classic", "Only classic groups are supported: leave it out.")?;
+        config.create_topics = settings.flag("allow.auto.create.topics")?.unwrap_or(config.create_topics);
         let group = self.group.clone().or(settings.text("group.id"));
         config.group_id = group.map(Str::from);
         config.group_instance_id = settings.text("group.instance.id").map(Str::from);
         config.rack = settings.text("client.rack").map(Str::from);
-        let reset = settings.text("auto.offset.reset");
+        let reset = settings.word("auto.offset.reset");
         config.auto_offset_reset = match reset.as_deref() {
             _ if self.from_beginning => OffsetReset::Earliest,
             None | Some("latest") => OffsetReset::Latest,
@@ -236,7 +346,7 @@ impl ConsumeArgs {
         set(&mut config.max_poll_interval, settings.millis("max.poll.interval.ms")?);
         set(&mut config.fetch_wait, settings.millis("fetch.max.wait.ms")?);
         let interval = settings.millis("auto.commit.interval.ms")?.unwrap_or(Duration::from_secs(5));
-        let commits = settings.value("enable.auto.commit")?.unwrap_or(true) && config.group_id.is_some();
+        let commits = settings.flag("enable.auto.commit")?.unwrap_or(true) && config.group_id.is_some();
         config.auto_commit = commits.then_some(interval);
         config.fetch_bytes_min = settings.value("fetch.min.bytes")?.unwrap_or(config.fetch_bytes_min);
         config.fetch_bytes_max = settings.value("fetch.max.bytes")?.unwrap_or(config.fetch_bytes_max);
@@ -244,80 +354,5 @@ impl ConsumeArgs {
             settings.value("max.partition.fetch.bytes")?.unwrap_or(config.partition_bytes_max);
         config.max_poll_records = settings.value("max.poll.records")?.unwrap_or(config.max_poll_records);
         Ok(config)
-    }
-}
-
-/// How records are printed.
-#[derive(Debug)]
-struct Printer {
-    timestamp: bool,
-    partition: bool,
-    offset: bool,
-    epoch: bool,
-    headers: bool,
-    key: bool,
-    value: bool,
-    key_separator: String,
-    line_separator: String,
-    headers_separator: String,
-    null: String,
-}
-
-impl Printer {
-    fn new(args: &ConsumeArgs) -> Result<Self, ToolError> {
-        let mut settings = Settings::load(args.formatter_config.as_deref(), &args.formatter_property)?;
-        let mut flag = |key: &str, default: bool| settings.value(key).map(|flag| flag.unwrap_or(default));
-        let printer = Self {
-            timestamp: flag("print.timestamp", false)?,
-            partition: flag("print.partition", false)?,
-            offset: flag("print.offset", false)?,
-            epoch: flag("print.epoch", false)?,
-            headers: flag("print.headers", false)?,
-            key: flag("print.key", false)?,
-            value: flag("print.value", true)?,
-            key_separator: settings.text("key.separator").unwrap_or_else(|| "\t".to_owned()),
-            line_separator: settings.text("line.separator").unwrap_or_else(|| "\n".to_owned()),
-            headers_separator: settings.text("headers.separator").unwrap_or_else(|| ",".to_owned()),
-            null: settings.text("null.literal").unwrap_or_else(|| "null".to_owned()),
-        };
-        settings.done()?;
-        Ok(printer)
-    }
-
-    fn print(&self, record: &ConsumedRecord, out: &mut dyn Write) -> std::io::Result<()> {
-        let mut parts: Vec<Vec<u8>> = Vec::new();
-        if self.timestamp {
-            parts.push(match (record.timestamp, record.timestamp_type) {
-                (..0, _) => b"NO_TIMESTAMP".to_vec(),
-                (at, TimestampType::CreateTime) => format!("CreateTime:{at}").into_bytes(),
-                (at, TimestampType::LogAppendTime) => format!("LogAppendTime:{at}").into_bytes(),
-            });
-        }
-        if self.partition {
-            parts.push(format!("Partition:{}", record.partition.partition).into_bytes());
-        }
-        if self.offset {
-            parts.push(format!("Offset:{}", record.offset).into_bytes());
-        }
-        if self.epoch {
-            parts.push(format!("Epoch:{}", record.leader_epoch).into_bytes());
-        }
-        let or_null = |bytes: &Option<Bytes>| bytes.as_deref().unwrap_or(self.null.as_bytes()).to_vec();
-        if self.headers && record.headers.is_empty() {
-            parts.push(b"NO_HEADERS".to_vec());
-        } else if self.headers {
-            let header =
-                |(name, value): &(Str, Option<Bytes>)| [name[..].as_bytes(), b":", &or_null(value)].concat();
-            let headers: Vec<Vec<u8>> = record.headers.iter().map(header).collect();
-            parts.push(headers.join(self.headers_separator.as_bytes()));
-        }
-        if self.key {
-            parts.push(or_null(&record.key));
-        }
-        if self.value {
-            parts.push(or_null(&record.value));
-        }
-        out.write_all(&parts.join(self.key_separator.as_bytes()))?;
-        out.write_all(self.line_separator.as_bytes())
     }
 }

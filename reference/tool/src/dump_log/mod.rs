@@ -43,6 +43,7 @@ const SNAPSHOT_SIZE_MAX: u64 = 64 << 20;
 
 /// The arguments of `dump-log`.
 #[derive(Debug, Clone, Args)]
+#[command(infer_long_args = true)]
 pub struct DumpLogArgs {
     /// The data and index files to dump, with commas between
     #[arg(long, value_name = "FILE", value_delimiter = ',', required = true)]
@@ -231,16 +232,7 @@ impl Report<'_> {
 
     /// The whole of a file; nothing if it cannot be read, which is told.
     fn read(&mut self, path: &Path, size_max: u64) -> Result<Option<Vec<u8>>, ToolError> {
-        let size = match std::fs::metadata(path) {
-            Ok(metadata) => metadata.len(),
-            Err(error) => return self.fail(path, &error).map(|()| None),
-        };
-        if size > size_max {
-            let told =
-                format!("found {size} bytes, expected at most {size_max}. Is it the file that was meant?");
-            return self.fail(path, &told).map(|()| None);
-        }
-        match std::fs::read(path) {
+        match highwater_text::read_bytes(path, size_max) {
             Ok(bytes) => Ok(Some(bytes)),
             Err(error) => self.fail(path, &error).map(|()| None),
         }

@@ -12,7 +12,9 @@
 //! - `--reset-offsets` without `--execute` or `--dry-run` is a dry run without a warning that this may change.
 
 mod describe;
+mod offsets_file;
 mod reset;
+mod time;
 
 use std::io::Write;
 use std::path::PathBuf;
@@ -28,6 +30,7 @@ use crate::{ExitKind, ToolError};
 /// The arguments of `groups`.
 #[derive(Debug, Clone, Args)]
 #[command(group(clap::ArgGroup::new("action").required(true).multiple(false).args(["list", "describe", "delete", "delete_offsets", "reset_offsets"])))]
+#[command(infer_long_args = true)]
 pub struct GroupsArgs {
     #[command(flatten)]
     place: Place,
@@ -79,10 +82,10 @@ pub struct GroupsArgs {
     #[arg(long, value_name = "MS")]
     timeout: Option<u64>,
     /// With --reset-offsets: commit
-    #[arg(long, requires = "reset_offsets", conflicts_with_all = ["dry_run", "export"])]
+    #[arg(long, requires = "reset_offsets", conflicts_with = "dry_run")]
     execute: bool,
     /// With --reset-offsets: only say what would be committed
-    #[arg(long, requires = "reset_offsets", conflicts_with = "export")]
+    #[arg(long, requires = "reset_offsets")]
     dry_run: bool,
     /// With --reset-offsets: print as CSV what would be committed, for --from-file
     #[arg(long, requires = "reset_offsets")]
@@ -101,13 +104,11 @@ pub fn run(args: &GroupsArgs, out: &mut dyn Write, err: &mut dyn Write) -> Resul
         return Err(ToolError::Usage("found no group, expected --group ID or --all-groups".to_owned()));
     }
     block_on(async {
-        let mut place = args.place.cluster().await?;
+        let mut config = args.place.config(err)?;
         if let Some(timeout) = args.timeout {
-            let mut config = place.config().clone();
             config.api_timeout = std::time::Duration::from_millis(timeout);
-            place = highwater_client::Cluster::connect(config).await?;
         }
-        let admin = Admin::new(place);
+        let admin = Admin::new(highwater_client::Cluster::connect(config).await?);
         if args.list {
             return list(args, &admin, out).await;
         }

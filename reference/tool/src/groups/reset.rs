@@ -2,14 +2,15 @@
 
 use std::collections::BTreeMap;
 use std::io::Write;
-use std::time::{Duration, SystemTime, UNIX_EPOCH};
+use std::time::{SystemTime, UNIX_EPOCH};
 
 use clap::Args;
 use highwater_client::TopicPartition;
 use highwater_client::admin::{Admin, CommittedOffset, ListedOffset, OffsetSpec};
 use highwater_wire::{ErrorCode, Str};
 
-use super::GroupsArgs;
+use super::time::{duration, instant};
+use super::{GroupsArgs, offsets_file};
 use crate::{ExitKind, ToolError};
 
 /// Where offsets are set to.
@@ -26,12 +27,12 @@ pub(super) struct ResetArgs {
     #[arg(long, requires = "reset_offsets")]
     to_current: bool,
     /// To this offset
-    #[arg(long, value_name = "OFFSET", requires = "reset_offsets")]
+    #[arg(long, value_name = "OFFSET", requires = "reset_offsets", allow_negative_numbers = true)]
     to_offset: Option<i64>,
     /// By so many records, backwards if negative
     #[arg(long, value_name = "N", requires = "reset_offsets", allow_hyphen_values = true)]
     shift_by: Option<i64>,
-    /// To the first record of this time on, as 2026-01-31T12:00:00.000, in UTC unless a zone is said
+    /// To the first record of this time on, as 2026-01-31T12:00:00.000, in UTC unless an offset such as +05:00 follows
     #[arg(long, value_name = "TIME", requires = "reset_offsets")]
     to_datetime: Option<String>,
     /// To the first record of so long ago, as PT1H30M or P7D
@@ -39,7 +40,7 @@ pub(super) struct ResetArgs {
     by_duration: Option<String>,
 }
 
-type Plan = BTreeMap<TopicPartition, i64>;
+pub(super) type Plan = BTreeMap<TopicPartition, i64>;
 
 pub(super) async fn run(
     args: &GroupsArgs,
@@ -49,6 +50,7 @@ pub(super) async fn run(
 ) -> Result<ExitKind, ToolError> {
     let mut exit = ExitKind::Success;
     let mut plans = Vec::new();
+    let file = args.from_file.as_deref().map(|path| offsets_file::read(path, groups)).transpose()?;
     for group in groups {
         let state = match admin.describe_group(group).await {
             Ok(described) => described.group_state,
@@ -63,7 +65,10 @@ pub(super) async fn run(
             exit = ExitKind::Problems;
             continue;
         }
-        let plan = plan(args, admin, group).await?;
+        let plan = match &file {
+            Some(plans) => plans.get(group).cloned().unwrap_or_default(),
+            None => plan(args, admin, group).await?,
+        };
         if args.execute {
             commit(admin, group, &plan).await?;
         }
@@ -74,7 +79,13 @@ pub(super) async fn run(
             for (of, offset) in plan {
                 match groups.len() {
                     1 => writeln!(out, "\"{}\",{},{offset}", of.topic, of.partition)?,
-                    _ => writeln!(out, "\"{group}\",\"{}\",{},{offset}", of.topic, of.partition)?,
+                    _ => writeln!(
+                        out,
+                        "\"{}\",\"{}\",{},{offset}",
+                        group.replace('"', "\"\""),
+                        of.topic,
+                        of.partition
+                    )?,
                 }
             }
         }
@@ -103,17 +114,15 @@ async fn commit(admin: &Admin, group: &Str, plan: &Plan) -> Result<(), ToolError
 }
 
 async fn plan(args: &GroupsArgs, admin: &Admin, group: &Str) -> Result<Plan, ToolError> {
-    if let Some(path) = &args.from_file {
-        return from_file(path, group);
-    }
     let committed = admin.group_offsets(group, None).await?;
-    let partitions = match (args.all_topics, args.topic.is_empty()) {
+    let partitions: Vec<TopicPartition> = match (args.all_topics, args.topic.is_empty()) {
         (true, _) => committed.keys().cloned().collect(),
         (false, false) => args.partitions(admin).await?,
         (false, true) => {
             return Err(ToolError::Usage("--reset-offsets needs --topic NAME or --all-topics".to_owned()));
         }
     };
+    check_partitions(admin, &partitions).await?;
     let reset = &args.reset;
     let at = |spec: OffsetSpec| list(admin, &partitions, spec);
     let plan: Plan = if reset.to_earliest {
@@ -185,81 +194,12 @@ async fn by_time(admin: &Admin, partitions: &[TopicPartition], timestamp: i64) -
         .collect())
 }
 
-fn from_file(path: &std::path::Path, group: &Str) -> Result<Plan, ToolError> {
-    let place = path.display();
-    let text = std::fs::read_to_string(path);
-    let text = text.map_err(|error| ToolError::Usage(format!("{place}: cannot be read: {error}")))?;
-    let mut plan = Plan::new();
-    for (number, line) in (1..).zip(text.lines()).filter(|(_, line)| !line.trim().is_empty()) {
-        let items: Vec<&str> = line.split(',').map(|item| item.trim().trim_matches('"')).collect();
-        let (topic, partition, offset) = match items.as_slice() {
-            [topic, partition, offset] => (topic, partition, offset),
-            [of, topic, partition, offset] if **of == **group => (topic, partition, offset),
-            [_, _, _, _] => continue,
-            _ => {
-                return Err(ToolError::Usage(format!(
-                    "{place}:{number}: found '{line}', expected TOPIC,PARTITION,OFFSET or GROUP,TOPIC,PARTITION,OFFSET"
-                )));
-            }
-        };
-        let (Ok(partition), Ok(offset)) = (partition.parse(), offset.parse()) else {
-            return Err(ToolError::Usage(format!("{place}:{number}: found '{line}', expected numbers")));
-        };
-        plan.insert(TopicPartition::new(*topic, partition), offset);
-    }
-    Ok(plan)
-}
-
-/// In milliseconds since 1970.
-fn instant(text: &str) -> Result<i64, ToolError> {
-    let wrong = || {
-        ToolError::Usage(format!("--to-datetime: found '{text}', expected a time as 2026-01-31T12:00:00.000"))
-    };
-    let with_zone = if text.ends_with('Z') { text.to_owned() } else { format!("{text}Z") };
-    let time = humantime::parse_rfc3339_weak(&with_zone).map_err(|_| wrong())?;
-    let since = time.duration_since(UNIX_EPOCH).map_err(|_| wrong())?;
-    i64::try_from(since.as_millis()).map_err(|_| wrong())
-}
-
-/// A duration of ISO 8601: days, hours, minutes, seconds.
-fn duration(text: &str) -> Result<Duration, ToolError> {
-    let wrong =
-        || ToolError::Usage(format!("--by-duration: found '{text}', expected a duration as PT1H30M or P7D"));
-    let rest = text.strip_prefix('P').ok_or_else(wrong)?;
-    let (days, time) = rest.split_once('T').unwrap_or((rest, ""));
-    let mut seconds = 0.0;
-    for (part, units) in
-        [(days, &[('D', 86_400.0)][..]), (time, &[('H', 3600.0), ('M', 60.0), ('S', 1.0)][..])]
-    {
-        let mut number = String::new();
-        for letter in part.chars() {
-            match units.iter().find(|(unit, _)| *unit == letter) {
-                Some((_, factor)) => {
-                    seconds += number.parse::<f64>().map_err(|_| wrong())? * factor;
-                    number.clear();
-                }
-                None => number.push(letter),
-            }
-        }
-        if !number.is_empty() {
-            return Err(wrong());
+/// Refuses partitions that do not exist. Asking for their offsets would retry until the timeout.
+async fn check_partitions(admin: &Admin, partitions: &[TopicPartition]) -> Result<(), ToolError> {
+    for of in partitions {
+        if !admin.cluster().topic(&of.topic).await?.partitions.contains_key(&of.partition) {
+            return Err(ToolError::Refused(format!("topic {} has no partition {}", of.topic, of.partition)));
         }
     }
-    Duration::try_from_secs_f64(seconds).map_err(|_| wrong())
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn duration_of_days_and_time_adds_up() {
-        assert_eq!(duration("P1DT2H3M4.5S").ok(), Some(Duration::from_millis(93_784_500)));
-        assert!(duration("1H").is_err() && duration("PT5").is_err());
-    }
-
-    #[test]
-    fn instant_without_zone_is_utc() {
-        assert_eq!(instant("1970-01-01T00:00:01.500").ok(), Some(1500));
-    }
+    Ok(())
 }

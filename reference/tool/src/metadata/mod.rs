@@ -32,8 +32,12 @@ use std::path::PathBuf;
 
 use clap::Args;
 
+use crate::input::Lines;
 use crate::{ExitKind, ToolError};
 use command::{Outcome, Shell};
+
+/// The longest command.
+const COMMAND_BYTES_MAX: usize = 1 << 20;
 
 /// The arguments of `metadata`.
 #[derive(Debug, Clone, Args)]
@@ -97,12 +101,10 @@ fn run_one(mut shell: Shell, words: &[String], out: &mut dyn Write) -> Result<Ex
 
 fn run_lines(mut shell: Shell, lines: &mut dyn BufRead, out: &mut dyn Write) -> Result<ExitKind, ToolError> {
     let mut kind = ExitKind::Success;
-    for line in lines.lines() {
-        let line = line.map_err(|error| {
-            ToolError::Refused(format!(
-                "the standard input: could not read it: {error}. Give commands as UTF-8 text."
-            ))
-        })?;
+    let unreadable = |error| ToolError::Refused(format!("the standard input: could not read it: {error}"));
+    let mut lines = Lines::new(lines, COMMAND_BYTES_MAX);
+    while let Some(line) = lines.next().map_err(unreadable)? {
+        let line = highwater_text::decode(line).map_err(unreadable)?;
         match shell.run_line(&line, out)? {
             Outcome::Done => {}
             Outcome::Failed => kind = ExitKind::Problems,

@@ -18,6 +18,12 @@ pub(super) fn run(
     out: &mut dyn Write,
 ) -> Result<ExitKind, ToolError> {
     refuse_what_is_not_here(args)?;
+    if config.node_id.0 < 0 {
+        return Err(ToolError::Usage(
+            "this broker gets its id from ZooKeeper and formats its directories itself; just start it."
+                .to_owned(),
+        ));
+    }
     let bootstrap = release::bootstrap(args)?;
     let cluster_id = args.cluster_id.as_str();
     if cluster_id.is_empty() || cluster_id.trim() != cluster_id || cluster_id.chars().any(char::is_control) {

@@ -61,12 +61,13 @@ pub enum StorageCommand {
 
 /// The arguments of `storage format`.
 #[derive(Debug, Clone, Args)]
+#[command(infer_long_args = true)]
 pub struct FormatArgs {
     /// The server's property file
     #[arg(short, long, value_name = "FILE")]
     pub config: PathBuf,
     /// The id of the cluster
-    #[arg(short = 't', long, value_name = "ID")]
+    #[arg(short = 't', long, allow_hyphen_values = true, value_name = "ID")]
     pub cluster_id: String,
     /// Leave a directory alone that is formatted already, instead of failing
     #[arg(short = 'g', long)]

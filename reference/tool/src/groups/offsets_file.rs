@@ -1,0 +1,86 @@
+//! The CSV file of `--from-file`, as `--export` prints it or a spreadsheet saves it again.
+
+use std::collections::BTreeMap;
+use std::path::Path;
+
+use highwater_client::TopicPartition;
+use highwater_settings::shown;
+use highwater_wire::Str;
+
+use super::reset::Plan;
+use crate::{ToolError, input};
+
+const SEPARATORS: [char; 3] = [',', ';', '\t'];
+
+/// The offsets that a file has for each of these groups.
+pub(super) fn read(path: &Path, groups: &[Str]) -> Result<BTreeMap<Str, Plan>, ToolError> {
+    let text = input::read(path, input::LIST_BYTES_MAX)?;
+    parse(&text, groups).map_err(|why| ToolError::Usage(format!("{}:{why}", path.display())))
+}
+
+fn parse(text: &str, groups: &[Str]) -> Result<BTreeMap<Str, Plan>, String> {
+    let mut plans: BTreeMap<Str, Plan> = BTreeMap::new();
+    for (number, line) in (1..).zip(text.lines()) {
+        let row = line.trim_matches(|letter: char| letter.is_whitespace() || SEPARATORS.contains(&letter));
+        if row.is_empty() || row == "sep=" {
+            continue;
+        }
+        let wrong = || {
+            format!(
+                "{number}: found {}, expected TOPIC,PARTITION,OFFSET or GROUP,TOPIC,PARTITION,OFFSET with plain whole numbers",
+                shown(line)
+            )
+        };
+        // From the right: only the group's name can contain a separator.
+        let separator = row.chars().rfind(|letter| SEPARATORS.contains(letter)).ok_or_else(wrong)?;
+        let fields: Vec<String> = row.rsplitn(4, separator).map(unquote).collect();
+        let [offset, partition, topic, named @ ..] = &fields[..] else { return Err(wrong()) };
+        let is_header = partition.eq_ignore_ascii_case("partition");
+        if is_header && plans.is_empty() {
+            continue;
+        }
+        let (Ok(partition), Ok(offset)) = (partition.parse(), offset.parse()) else { return Err(wrong()) };
+        for group in groups.iter().filter(|group| named.iter().all(|name| **name == ***group)) {
+            plans
+                .entry(group.clone())
+                .or_default()
+                .insert(TopicPartition::new(topic.as_str(), partition), offset);
+        }
+    }
+    if plans.is_empty() {
+        return Err(
+            " found no offsets for the chosen groups; check --group against the first column".to_owned()
+        );
+    }
+    Ok(plans)
+}
+
+fn unquote(field: &str) -> String {
+    let field = field.trim();
+    let quoted = field.strip_prefix('"').and_then(|rest| rest.strip_suffix('"'));
+    quoted.map_or_else(|| field.to_owned(), |inner| inner.replace("\"\"", "\""))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn rows_are_read_as_spreadsheets_save_them() {
+        let groups = [Str::from("a,\"b")];
+        for text in [
+            "t,0,7",
+            "sep=;\nTopic;Partition;Offset\nt;0;7;\n;;\n",
+            "t\t0\t7",
+            "\"a,\"\"b\",\"t\",\"0\",\"7\"\nother,t,0,9",
+        ] {
+            assert_eq!(
+                parse(text, &groups).unwrap()[&groups[0]],
+                Plan::from([(TopicPartition::new("t", 0), 7)]),
+                "{text}"
+            );
+        }
+        assert!(parse("t,0,7\nt,1,1.2E+07", &groups).unwrap_err().starts_with("2: found"));
+        assert!(parse("other,t,0,7", &groups).unwrap_err().contains("no offsets"));
+    }
+}

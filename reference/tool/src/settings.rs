@@ -1,0 +1,133 @@
+//! Settings of the tools, from property files and `KEY=VALUE` arguments.
+
+use std::collections::BTreeMap;
+use std::io::Write;
+use std::path::Path;
+use std::time::Duration;
+
+use highwater_client::ClusterConfig;
+use highwater_settings::{FILE_SIZE_MAX, properties};
+use highwater_wire::Str;
+
+use crate::{ToolError, input};
+
+/// Settings of a client, in Kafka's names, from a file and from arguments. Each is asked for once; what is left at the end is not
+/// known.
+#[derive(Debug, Clone, Default)]
+pub(crate) struct Settings {
+    left: BTreeMap<String, String>,
+}
+
+/// Settings of Kafka's clients that mean nothing here and do no harm.
+const PASSED_OVER: &[&str] = &[
+    "bootstrap.servers",
+    "key.serializer",
+    "value.serializer",
+    "key.deserializer",
+    "value.deserializer",
+    "metric.reporters",
+    "enable.metrics.push",
+];
+
+impl Settings {
+    /// Of a property file, and pairs that count before it.
+    pub(crate) fn load(file: Option<&Path>, pairs: &[(String, String)]) -> Result<Self, ToolError> {
+        let mut left = BTreeMap::new();
+        if let Some(path) = file {
+            let (found, malformed) = properties::parse_text(&input::read(path, FILE_SIZE_MAX)?);
+            if let Some(first) = malformed.first() {
+                return Err(ToolError::Usage(format!(
+                    "{}:{}: found '{}', expected \\u and four hexadecimal digits. Write a literal backslash twice.",
+                    path.display(),
+                    first.line,
+                    first.found
+                )));
+            }
+            left.extend(found.into_iter().map(|property| (property.key.trim().to_owned(), property.value)));
+        }
+        left.extend(pairs.iter().cloned());
+        Ok(Self { left })
+    }
+
+    /// A value with the blanks around it, for separators and markers.
+    pub(crate) fn verbatim(&mut self, key: &str) -> Option<String> {
+        self.left.remove(key)
+    }
+
+    pub(crate) fn text(&mut self, key: &str) -> Option<String> {
+        self.verbatim(key).map(|text| text.trim().to_owned())
+    }
+
+    /// A keyword, in lower case.
+    pub(crate) fn word(&mut self, key: &str) -> Option<String> {
+        self.text(key).map(|text| text.to_ascii_lowercase())
+    }
+
+    /// `true` or `false`, in any case.
+    pub(crate) fn flag(&mut self, key: &str) -> Result<Option<bool>, ToolError> {
+        let parse = |word: String| {
+            word.parse().map_err(|_| ToolError::Usage(format!("{key}={word}: expected true or false")))
+        };
+        self.word(key).map(parse).transpose()
+    }
+
+    /// Refuses any value but the supported one, for a setting that must not be ignored.
+    pub(crate) fn only(&mut self, key: &str, supported: &str, cure: &str) -> Result<(), ToolError> {
+        match self.text(key) {
+            Some(found) if !found.eq_ignore_ascii_case(supported) => {
+                Err(ToolError::Usage(format!("{key}={found}: found {found}, expected {supported}. {cure}")))
+            }
+            _ => Ok(()),
+        }
+    }
+
+    /// A value that can be read as `T`.
+    pub(crate) fn value<T: std::str::FromStr>(&mut self, key: &str) -> Result<Option<T>, ToolError> {
+        let Some(text) = self.text(key) else { return Ok(None) };
+        let value = text.parse().map_err(|_| {
+            let expected = std::any::type_name::<T>();
+            ToolError::Usage(format!("{key}={text}: expected a value of type {expected}"))
+        });
+        value.map(Some)
+    }
+
+    /// A time in milliseconds.
+    pub(crate) fn millis(&mut self, key: &str) -> Result<Option<Duration>, ToolError> {
+        Ok(self.value::<u64>(key)?.map(Duration::from_millis))
+    }
+
+    /// Reads the settings of connections, and warns of all that are left.
+    pub(crate) fn into_cluster(
+        mut self,
+        bootstrap: &str,
+        err: &mut dyn Write,
+    ) -> Result<ClusterConfig, ToolError> {
+        self.only("security.protocol", "PLAINTEXT", "Name a listener without TLS and SASL.")?;
+        let mut config = ClusterConfig::new(bootstrap)?;
+        if let Some(id) = self.text("client.id") {
+            config.connection.client_id = Str::from(id);
+        }
+        let set = |to: &mut Duration, value: Option<Duration>| *to = value.unwrap_or(*to);
+        set(&mut config.connection.request_timeout, self.millis("request.timeout.ms")?);
+        set(&mut config.connection.connect_timeout, self.millis("socket.connection.setup.timeout.ms")?);
+        set(&mut config.api_timeout, self.millis("default.api.timeout.ms")?);
+        set(&mut config.retry_backoff, self.millis("retry.backoff.ms")?);
+        set(&mut config.retry_backoff_max, self.millis("retry.backoff.max.ms")?);
+        set(&mut config.metadata_max_age, self.millis("metadata.max.age.ms")?);
+        self.done(err)?;
+        Ok(config)
+    }
+
+    /// Warns of the settings that nobody asked for. As with Kafka's tools, one file can then serve all of them.
+    pub(crate) fn done(self, err: &mut dyn Write) -> Result<(), ToolError> {
+        for key in self.left.keys().filter(|key| !PASSED_OVER.contains(&key.as_str())) {
+            writeln!(err, "warning: the setting {key} is not known to this tool and has no effect")?;
+        }
+        Ok(())
+    }
+
+    /// All of them.
+    pub(crate) fn into_pairs(self) -> BTreeMap<String, String> {
+        self.left.into_iter().map(|(key, value)| (key, value.trim().to_owned())).collect()
+    }
+}
