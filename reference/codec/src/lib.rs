@@ -5,7 +5,7 @@
 //! | gzip | one member | members one after the other |
 //! | snappy | the framing of snappy-java (xerial), blocks of 32 KiB | that; or one raw block, as others write it |
 //! | lz4 | the LZ4 frame format, independent blocks of 64 KiB | the LZ4 frame format |
-//! | zstd | one frame, of the fastest level | one frame |
+//! | zstd | one frame, of the fastest level | frames one after the other |
 //!
 //! # Invariants
 //! - What comes out is never more than the limit that the caller sets; the first byte beyond is an error.
@@ -14,6 +14,7 @@
 use std::borrow::Cow;
 use std::fmt;
 use std::io::{self, Read, Write};
+use std::panic::{UnwindSafe, catch_unwind};
 
 use highwater_core::batch::{self, BatchError, Codec, HEADER_SIZE, RecordBatch};
 
@@ -91,13 +92,27 @@ const CODECS: [Codec; 5] = [Codec::None, Codec::Gzip, Codec::Snappy, Codec::Lz4,
 /// # Errors
 /// If the codec's library says so, which it has no reason to.
 pub fn compress(codec: Codec, bytes: &[u8]) -> Result<Cow<'_, [u8]>, CodecError> {
+    guarded(codec, || encode(codec, None, bytes))
+}
+
+/// Turns a panic in a codec's library into an error: brokers run these on what clients send.
+fn guarded<T>(
+    codec: Codec,
+    run: impl FnOnce() -> Result<T, CodecError> + UnwindSafe,
+) -> Result<T, CodecError> {
+    catch_unwind(run)
+        .unwrap_or_else(|_| Err(CodecError::Malformed { codec, because: "its library panicked".to_owned() }))
+}
+
+fn encode(codec: Codec, gzip_level: Option<u32>, bytes: &[u8]) -> Result<Cow<'_, [u8]>, CodecError> {
     let malformed =
         |because: &dyn fmt::Display| CodecError::Malformed { codec, because: because.to_string() };
     let io = |error: io::Error| malformed(&error);
     match codec {
         Codec::None => Ok(Cow::Borrowed(bytes)),
         Codec::Gzip => {
-            let mut encoder = flate2::write::GzEncoder::new(Vec::new(), flate2::Compression::default());
+            let level = gzip_level.map(|level| flate2::Compression::new(level.min(9))).unwrap_or_default();
+            let mut encoder = flate2::write::GzEncoder::new(Vec::new(), level);
             encoder.write_all(bytes).map_err(io)?;
             encoder.finish().map(Cow::Owned).map_err(io)
         }
@@ -137,18 +152,31 @@ pub fn compress(codec: Codec, bytes: &[u8]) -> Result<Cow<'_, [u8]>, CodecError>
 /// # Errors
 /// If the codec's library says so.
 pub fn compressed(batch: Vec<u8>, codec: Codec) -> Result<Vec<u8>, CodecError> {
-    if codec == Codec::None || batch.len() < HEADER_SIZE {
-        return Ok(batch);
+    match batch.split_first_chunk() {
+        Some((header, records)) if codec != Codec::None => assemble(header, records, codec, None),
+        _ => Ok(batch),
     }
-    let (header, payload) = batch.split_at(HEADER_SIZE);
-    let payload = compress(codec, payload)?;
+}
+
+/// A batch with this header and these uncompressed records, compressed with `codec` whatever the header says. Length and checksum are
+/// set. Only gzip has levels here.
+///
+/// # Errors
+/// If the codec's library says so.
+pub fn assemble(
+    header: &[u8; HEADER_SIZE],
+    records: &[u8],
+    codec: Codec,
+    gzip_level: Option<u32>,
+) -> Result<Vec<u8>, CodecError> {
+    let payload = guarded(codec, || encode(codec, gzip_level, records))?;
     let mut out = Vec::with_capacity(HEADER_SIZE + payload.len());
     out.extend_from_slice(header);
     out.extend_from_slice(&payload);
     let length = i32::try_from(out.len() - LENGTH_AT - 4);
     let length = length.map_err(|_| CodecError::TooLarge { codec, limit: i32::MAX as usize })?;
     out[LENGTH_AT..LENGTH_AT + 4].copy_from_slice(&length.to_be_bytes());
-    out[ATTRIBUTES_AT + 1] |= codec as u8;
+    out[ATTRIBUTES_AT + 1] = out[ATTRIBUTES_AT + 1] & !CODEC_MASK | codec as u8;
     batch::seal(&mut out);
     Ok(out)
 }
@@ -158,18 +186,13 @@ pub fn compressed(batch: Vec<u8>, codec: Codec) -> Result<Vec<u8>, CodecError> {
 /// # Errors
 /// If they are not what the codec makes, or more.
 pub fn decompress(codec: Codec, bytes: &[u8], limit: usize) -> Result<Cow<'_, [u8]>, CodecError> {
-    match codec {
+    guarded(codec, || match codec {
         Codec::None => Ok(Cow::Borrowed(bytes)),
         Codec::Gzip => read(codec, flate2::read::MultiGzDecoder::new(bytes), limit),
         Codec::Snappy => snappy(bytes, limit).map(Cow::Owned),
         Codec::Lz4 => read(codec, lz4_flex::frame::FrameDecoder::new(bytes), limit),
-        Codec::Zstd => {
-            let decoder = ruzstd::decoding::StreamingDecoder::new(bytes);
-            let malformed =
-                |error: &dyn fmt::Display| CodecError::Malformed { codec, because: error.to_string() };
-            read(codec, decoder.map_err(|error| malformed(&error))?, limit)
-        }
-    }
+        Codec::Zstd => zstd(bytes, limit).map(Cow::Owned),
+    })
 }
 
 /// The same batch without compression and with a right checksum, so that its records can be iterated; of a batch that has no
@@ -207,12 +230,37 @@ pub fn readable(
 
 fn read<'a>(codec: Codec, decoder: impl Read, limit: usize) -> Result<Cow<'a, [u8]>, CodecError> {
     let mut bytes = Vec::new();
-    let read = decoder.take(limit as u64 + 1).read_to_end(&mut bytes);
+    read_into(&mut bytes, codec, decoder, limit)?;
+    Ok(Cow::Owned(bytes))
+}
+
+fn read_into(bytes: &mut Vec<u8>, codec: Codec, decoder: impl Read, limit: usize) -> Result<(), CodecError> {
+    let read = decoder.take(((limit - bytes.len()) as u64).saturating_add(1)).read_to_end(bytes);
     read.map_err(|error: io::Error| CodecError::Malformed { codec, because: error.to_string() })?;
     if bytes.len() > limit {
         return Err(CodecError::TooLarge { codec, limit });
     }
-    Ok(Cow::Owned(bytes))
+    Ok(())
+}
+
+fn zstd(mut rest: &[u8], limit: usize) -> Result<Vec<u8>, CodecError> {
+    use ruzstd::decoding::errors::{FrameDecoderError, ReadFrameHeaderError};
+    let codec = Codec::Zstd;
+    let malformed = |because: String| CodecError::Malformed { codec, because };
+    let mut out = Vec::new();
+    loop {
+        let skipped = match ruzstd::decoding::StreamingDecoder::new(&mut rest) {
+            Ok(decoder) => read_into(&mut out, codec, decoder, limit).map(|()| 0)?,
+            Err(FrameDecoderError::ReadFrameHeaderError(ReadFrameHeaderError::SkipFrame {
+                length, ..
+            })) => length as usize,
+            Err(error) => return Err(malformed(error.to_string())),
+        };
+        rest = rest.get(skipped..).ok_or_else(|| malformed("a skippable frame is cut off".to_owned()))?;
+        if rest.is_empty() {
+            return Ok(out);
+        }
+    }
 }
 
 fn snappy(bytes: &[u8], limit: usize) -> Result<Vec<u8>, CodecError> {

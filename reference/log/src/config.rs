@@ -28,7 +28,7 @@ pub struct FlushPolicy {
     pub interval_ms: Option<u64>,
 }
 
-/// How much of a log is kept. Segments are forgotten whole, oldest first, never the last.
+/// How much of a log is kept. Segments are forgotten whole, oldest first, the last one included.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Default)]
 pub struct Retention {
     /// At least so many bytes are kept (`retention.bytes`).

@@ -2,7 +2,7 @@
 
 use highwater_core::{NodeId, Offset, Uuid};
 
-use crate::disk::Disk;
+use crate::disk::{Disk, with_suffix};
 use crate::files::clean_shutdown::{self, CleanShutdown};
 use crate::files::meta_properties::{self, MetaProperties};
 use crate::files::offsets::{self, HIGH_WATERMARKS, LOG_STARTS, OffsetMap, RECOVERY_POINTS};
@@ -12,8 +12,23 @@ use crate::{Damage, Log, LogError, Recorded};
 /// The directory of the metadata log.
 pub const METADATA: &str = "__cluster_metadata-0";
 
-/// A directory that is being removed ends in this.
-const DELETED: &str = "-delete";
+/// The suffix of a log that was set aside: kept, but not served.
+const STRAY: &str = "-stray";
+
+/// Whether Kafka or the file system keeps a directory of this name beside the logs that are served.
+fn is_passed_over(name: &str) -> bool {
+    ["-delete", "-future", STRAY].iter().any(|suffix| name.ends_with(suffix))
+        || [METADATA, "lost+found", "remote-log-index-cache"].contains(&name)
+        // Such as `.snapshot`. A topic's name may begin with a dot too.
+        || name.starts_with('.') && parse_name(name).is_none()
+}
+
+/// The inverse of [`directory_name`].
+fn parse_name(name: &str) -> Option<(&str, i32)> {
+    let (topic, partition) = name.rsplit_once('-')?;
+    let partition = partition.parse().ok().filter(|index| *index >= 0)?;
+    (!topic.is_empty() && directory_name(topic, partition) == name).then_some((topic, partition))
+}
 
 /// A data directory that is this node's, opened.
 ///
@@ -129,19 +144,19 @@ impl<D: Disk> DataDirectory<D> {
     pub fn partitions(&self) -> Result<Vec<PartitionDirectory>, LogError> {
         let mut found = Vec::new();
         for name in self.disk.list("").map_err(LogError::io("", "list the data directory"))? {
+            // Before it is listed: only root may look into `lost+found`.
+            if is_passed_over(&name) {
+                continue;
+            }
             let is_file = match self.disk.list(&name) {
                 Ok(_) => false,
                 Err(error) if error.kind() == std::io::ErrorKind::NotADirectory => true,
                 Err(error) => return Err(LogError::io(&name, "list it")(error)),
             };
-            if is_file || name == METADATA || name.ends_with(DELETED) || name == "lost+found" {
+            if is_file {
                 continue;
             }
-            let parsed = name.rsplit_once('-').and_then(|(topic, partition)| {
-                let partition = partition.parse().ok().filter(|index| *index >= 0)?;
-                (!topic.is_empty() && directory_name(topic, partition) == name).then_some((topic, partition))
-            });
-            let Some((topic, partition)) = parsed else {
+            let Some((topic, partition)) = parse_name(&name) else {
                 let cure = "Move it out of the data directory, which holds logs only.";
                 return Err(
                     Damage::new(&name, "a directory that is no log's", "TOPIC-PARTITION", cure).into()
@@ -187,6 +202,15 @@ impl<D: Disk> DataDirectory<D> {
             self.disk.remove_directory(name).map_err(LogError::io(name, "remove the directory"))?;
         }
         self.disk.sync_directory("").map_err(LogError::io("", "sync the data directory"))
+    }
+
+    /// Renames the directory of a log to `NAME.ID-stray`, as Kafka does, and returns the new name. It is not opened again.
+    pub fn set_aside(&mut self, name: &str, topic_id: Uuid) -> Result<String, LogError> {
+        self.forget(&[name])?;
+        let stray = with_suffix(name, &format!(".{:032x}{STRAY}", topic_id.0));
+        self.disk.rename(name, &stray).map_err(LogError::io(name, "rename the directory"))?;
+        self.disk.sync_directory("").map_err(LogError::io("", "sync the data directory"))?;
+        Ok(stray)
     }
 
     /// Forgets what is recorded about the logs in these directories.

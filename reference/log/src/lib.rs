@@ -43,7 +43,8 @@
 //!
 //! # Not implemented
 //! - Compaction, and transactions' indexes (`.txnindex`): Kafka's are left alone, and not written. Logs that compaction thinned out have
-//!   gaps, and are refused when they are looked through.
+//!   gaps in their offsets; they are opened, read and replicated.
+//! - The base offset of a batch is outside of its checksum. In the very last batch, a flipped bit that makes it a little larger looks like a gap.
 //! - The leader epoch of a batch is outside of its checksum. Below the recovery point it is held against the checkpoint; above it a
 //!   flipped bit that makes it larger is not seen.
 //! - In the last segment above the recovery point, decay cannot be told from a torn write: it is cut, with a note that sound

@@ -98,6 +98,10 @@ impl LogProducers {
     /// The log forgot records before its start. Their producers are remembered until the log is opened anew.
     pub fn forgotten<D: Disk>(&mut self, log: &Log<D>) -> Result<(), LogError> {
         let start = log.view().start();
+        if log.active_base() > self.active && !self.state.is_empty() {
+            // Retention took the last segment: a retry after a crash must still be recognised.
+            self.save(log)?;
+        }
         self.active = log.active_base();
         self.drop_snapshots(log, |offset| offset < start)
     }

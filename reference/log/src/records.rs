@@ -34,6 +34,42 @@ pub fn check(bytes: &[u8], offset: Offset) -> Result<Vec<Extent>, BatchError> {
     Ok(extents)
 }
 
+/// Checks what the leader of a partition in `epoch` answered to a fetch from `offset`, for [`Log::append_replicated`]. The extents run
+/// from `offset` on without a gap: a gap in the batches counts as part of the batch after it. The first batch may begin before `offset`
+/// only if the follower's log `is_empty`, and no gap may end after `gaps_to`.
+///
+/// # Errors
+/// What is wrong with the first batch that is.
+pub fn check_replicated(
+    bytes: &[u8],
+    offset: Offset,
+    epoch: Epoch,
+    is_empty: bool,
+    gaps_to: Offset,
+) -> Result<Vec<Extent>, BatchError> {
+    let mut extents: Vec<Extent> = Vec::new();
+    for batch in batch::batches(bytes) {
+        let header = *batch?.header();
+        let (found, end) = (header.leader_epoch, header.end_offset());
+        let base = extents.last().map_or(offset, |last| last.end);
+        let holds_start = is_empty && extents.is_empty() && end > base;
+        if header.base_offset < base && !holds_start || header.base_offset > base.max(gaps_to) {
+            return Err(BatchError::Gap { expected: base, found: header.base_offset });
+        }
+        if !(0..=epoch).contains(&found) {
+            return Err(BatchError::EpochRange { found });
+        }
+        match extents.last_mut() {
+            Some(last) if last.epoch > found => {
+                return Err(BatchError::EpochFell { before: last.epoch, found });
+            }
+            Some(last) if last.epoch == found => last.end = end,
+            _ => extents.push(Extent { epoch: found, base, end }),
+        }
+    }
+    Ok(extents)
+}
+
 /// Cuts extents at `end`: what of them is really sent.
 pub fn cut(extents: &mut Vec<Extent>, end: Offset) {
     extents.retain(|extent| extent.base < end);

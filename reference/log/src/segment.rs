@@ -105,7 +105,7 @@ impl<D: Disk> Segment<D> {
         let times = Index::create(disk, path(TIME_INDEX))?;
         // The log comes last: an index without a log is removed, a log without an index gets one.
         let file = disk.create(&log_path).map_err(LogError::io(&log_path, "create it"))?;
-        let log = Arc::new(SegmentFile { base, path: log_path, file });
+        let log = SegmentFile::new(base, log_path, file);
         Ok(Self { log, size: 0, end: base, offsets, times, notes: Notes::default(), last: None })
     }
 
@@ -134,8 +134,9 @@ impl<D: Disk> Segment<D> {
         ms_max: Option<u64>,
     ) -> bool {
         let size = self.size + pending;
+        let too_far = batch.last_offset() - self.base() > i64::from(i32::MAX);
         if size == 0 {
-            return false;
+            return too_far;
         }
         let too_long = match (ms_max, self.notes.first_timestamp) {
             (Some(ms_max), Some(first)) => {
@@ -143,9 +144,7 @@ impl<D: Disk> Segment<D> {
             }
             _ => false,
         };
-        size + batch.size as u64 > u64::from(bytes_max).min(SIZE_MAX)
-            || batch.last_offset() - self.base() > i64::from(i32::MAX)
-            || too_long
+        size + batch.size as u64 > u64::from(bytes_max).min(SIZE_MAX) || too_far || too_long
     }
 
     /// Whether one of its indexes has no room for another entry, and the one that ends it.
@@ -229,6 +228,11 @@ impl<D: Disk> Segment<D> {
 }
 
 impl<D: Disk> SegmentFile<D> {
+    pub(crate) fn new(base: Offset, path: String, mut file: D::File) -> Arc<Self> {
+        file.keep();
+        Arc::new(Self { base, path, file })
+    }
+
     /// The first batch that ends behind `offset`, and its position; looked for from `near` on, which is the position of some batch.
     pub(crate) fn locate(
         &self,

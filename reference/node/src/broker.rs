@@ -46,6 +46,8 @@ pub(crate) struct Broker<D: Disk> {
     pub(crate) to_make: BTreeSet<TopicPartition>,
     pub(crate) to_make_armed: Option<Instant>,
     pub(crate) published: Option<i64>,
+    /// A log's start moved in this step. It is checkpointed before anybody hears of it.
+    pub(crate) start_moved: bool,
     alterations: Alterations,
 }
 
@@ -119,6 +121,7 @@ impl<D: Disk> Broker<D> {
             to_make: BTreeSet::new(),
             to_make_armed: None,
             published: None,
+            start_moved: false,
             alterations: Alterations::default(),
         }
     }
@@ -134,6 +137,7 @@ impl<D: Disk> Broker<D> {
         let mut emitted = Emitted::default();
         let followed = (&mut self.fetchers, &mut self.sessions);
         replica.drain(id, incoming, followed, ports, &mut emitted)?;
+        self.start_moved |= emitted.start_moved;
         self.woken.extend(emitted.woken.into_iter().map(|token| (token, id)));
         for (token, result) in emitted.produced {
             if let Some(response) = self.produces.decide(token, id, result) {

@@ -1,7 +1,7 @@
 //! A broker as a follower: what it fetches of leaders, and what it makes of their answers.
 
 use highwater_core::partition::{PartitionError, PartitionFetch};
-use highwater_core::{Instant, NO_EPOCH, NodeId};
+use highwater_core::{Instant, NO_EPOCH, NodeId, Offset};
 use highwater_log::disk::Disk;
 use highwater_log::records;
 
@@ -122,7 +122,10 @@ impl<D: Disk> Broker<D> {
             // A leader of Kafka's says its epoch only beside errors: it has compared it with this one.
             fetched.leader_epoch = fetch.leader_epoch;
         }
-        match records::check_of_epoch(&bytes, fetch.offset, fetched.leader_epoch) {
+        // A topic that was compacted once has gaps only among committed records. Any other gap is damage.
+        let gaps_to = if replica.settings.compacts { Offset::MAX } else { fetched.high_watermark };
+        let is_empty = replica.core.log().start() == fetch.offset;
+        match records::check_replicated(&bytes, fetch.offset, fetched.leader_epoch, is_empty, gaps_to) {
             Ok(extents) => fetched.records = extents,
             Err(why) => {
                 let what = store::told(leader, id.topic, id.partition);

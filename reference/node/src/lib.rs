@@ -80,6 +80,7 @@ mod metadata;
 mod node;
 mod offsets;
 mod open;
+mod overwritten;
 mod ports;
 mod produce;
 mod producers;
@@ -92,6 +93,7 @@ mod snapshot;
 mod store;
 mod timers;
 mod told;
+mod validate;
 mod view;
 mod waiting;
 

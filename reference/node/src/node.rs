@@ -367,6 +367,9 @@ impl<D: Disk> Node<D> {
                 break;
             }
         }
+        if self.broker.as_mut().is_some_and(|broker| std::mem::take(&mut broker.start_moved)) {
+            self.save_checkpoints()?;
+        }
         let left = self.broker.as_ref().is_none_or(|broker| broker.lifecycle.left());
         if self.phase == Phase::Leaving && left { self.stop() } else { Ok(()) }
     }
@@ -477,9 +480,12 @@ impl<D: Disk> Node<D> {
             if let Some(replica) = broker.replicas.get_mut(&id) {
                 replica.expire_producers(now_ms, self.config.producer_id_expiration);
             }
+            // A replica without a role has not caught up with the metadata: its settings may be defaults, not its topic's.
             if let Some(replica) = broker.replicas.get_mut(&id)
+                && replica.core.role() != partition::Role::Unassigned
                 && replica.log.retain(now_ms, replica.core.high_watermark())?
             {
+                replica.producers.forgotten(&replica.log)?;
                 replica.core.forget_before(replica.log.view().start());
                 broker.drain(&mut self.ports, id, &Bytes::new())?;
             }

@@ -111,6 +111,7 @@ fn open_metadata<D: Disk>(
 ) -> Result<Metadata<D>, OpenError> {
     // Before the log is opened, so that a damaged snapshot is refused before anything is mended.
     let loaded = latest.map(|latest| store::load_snapshot(directory.disk(), latest)).transpose()?;
+    crate::overwritten::set_records_aside(directory.disk(), ports)?;
     let log = store::open_metadata_log(directory, config, latest, ports)?;
     if config.zookeeper && (latest.is_some() || log.view().end() > 0) {
         let message = "found the metadata of a cluster with a quorum, expected none in a cluster on ZooKeeper. Name another directory in log.dirs, \

@@ -5,7 +5,7 @@ use std::fmt;
 use std::time::Duration;
 
 use bytes::Bytes;
-use highwater_core::batch::{self, BatchError, BatchHeader, TimestampType};
+use highwater_core::batch::{self, TimestampType};
 use highwater_core::controller::Image;
 use highwater_core::partition::{Acks, PartitionError};
 use highwater_core::producer::Verdict;
@@ -17,10 +17,7 @@ use crate::config::NodeConfig;
 use crate::fetching::absence;
 use crate::message::{ClientResponse, Produce, Produced, Refusal, TopicPartition};
 use crate::ports::{Fatal, Ports};
-use crate::settings::TopicSettings;
-
-/// No timestamp.
-const NO_TIMESTAMP: i64 = -1;
+use crate::validate::{Budget, NO_TIMESTAMP, Valid, validate};
 
 /// The requests of producers that are not answered yet.
 #[derive(Debug, Default)]
@@ -37,6 +34,7 @@ struct OpenProduce {
     parts: Vec<(TopicPartition, Part)>,
     index: BTreeMap<TopicPartition, usize>,
     waiting: usize,
+    budget: Budget,
 }
 
 #[derive(Debug)]
@@ -101,7 +99,7 @@ impl<D: Disk> Broker<D> {
         let count = partitions.len();
         let (parts, index) = (Vec::with_capacity(count), BTreeMap::new());
         // One more than there are, so that nothing is answered before all are appended.
-        self.produces.open.insert(token, OpenProduce { parts, index, waiting: 1 });
+        self.produces.open.insert(token, OpenProduce { parts, index, waiting: 1, budget: Budget::default() });
         for (id, records) in partitions {
             let part = self.part(ports, config, image, (token, acks, deadline), id, &records)?;
             if let Some(open) = self.produces.open.get_mut(&token) {
@@ -157,15 +155,21 @@ impl<D: Disk> Broker<D> {
         id: TopicPartition,
         records: &Bytes,
     ) -> Result<Result<Produced, Refusal>, Fatal> {
-        let Some(replica) = self.replicas.get_mut(&id) else {
+        let (Some(replica), Some(open)) = (self.replicas.get_mut(&id), self.produces.open.get_mut(&token))
+        else {
             return Ok(Err(PartitionError::UnknownTopicOrPartition.into()));
         };
         let now_ms = config.timestamp_ms(ports.now);
-        let count = match check(records, &replica.settings, now_ms) {
-            Ok(header) => header.count.cast_unsigned(),
+        // Who may not append anything learns that first: a sequence may be wrong for the very reason that somebody else leads.
+        if let Err(error) = replica.core.admit(acks) {
+            return Ok(Err(error.into()));
+        }
+        let Valid { mut bytes, count } = match validate(records, &replica.settings, now_ms, &mut open.budget)
+        {
+            Ok(valid) => valid,
             Err(refusal) => return Ok(Err(refusal)),
         };
-        match replica.judge(acks, records) {
+        match replica.judge(&bytes) {
             Ok(Verdict::Append) => {}
             Ok(Verdict::Duplicate(original)) => {
                 return Ok(replica.repeat((token, acks, deadline), &original).map_err(Refusal::from));
@@ -176,7 +180,6 @@ impl<D: Disk> Broker<D> {
             Ok(extent) => extent,
             Err(error) => return Ok(Err(error.into())),
         };
-        let mut bytes = records.to_vec();
         batch::assign(&mut bytes, extent.base, extent.epoch)
             .map_err(|error| failed(&replica.topic, id, error))?;
         let log_append_time = match replica.settings.timestamp_type {
@@ -196,62 +199,4 @@ impl<D: Disk> Broker<D> {
 /// What was accepted cannot be appended.
 fn failed(topic: &str, id: TopicPartition, error: impl fmt::Display) -> Fatal {
     Fatal::new(format!("appending to {topic}-{}", id.partition), error)
-}
-
-/// Checks what a producer wants appended: one batch, as Kafka has it since format 2.
-fn check(records: &[u8], settings: &TopicSettings, now_ms: i64) -> Result<BatchHeader, Refusal> {
-    let refused = |error, message: String| Refusal { error, message: Some(message.into()) };
-    if let Err(error) = batch::produced(records) {
-        return Err(refused(error_of(&error), error.to_string()));
-    }
-    let header = BatchHeader::parse(records).map_err(|error| refused(error_of(&error), error.to_string()))?;
-    if header.size < records.len() {
-        let message = "found several batches, expected one for a partition".to_owned();
-        return Err(refused(PartitionError::InvalidRecord, message));
-    }
-    let largest = settings.max_message_bytes;
-    if header.size > largest {
-        let message = format!(
-            "found a batch of {} bytes, expected at most {largest} (max.message.bytes of the topic)",
-            header.size
-        );
-        return Err(refused(PartitionError::MessageTooLarge, message));
-    }
-    if header.base_offset != 0 {
-        let message = format!("found base offset {}, expected 0 of a producer", header.base_offset);
-        return Err(refused(PartitionError::InvalidRecord, message));
-    }
-    if header.is_transactional() {
-        let message =
-            "found a batch of a transaction, expected none: transactions are not supported".to_owned();
-        return Err(refused(PartitionError::InvalidTxnState, message));
-    }
-    if header.timestamp_type() == TimestampType::LogAppendTime {
-        let message = "found timestamp type LogAppendTime, expected CreateTime of a producer".to_owned();
-        return Err(refused(PartitionError::InvalidTimestamp, message));
-    }
-    let latest = header.max_timestamp;
-    if settings.timestamp_type == TimestampType::CreateTime
-        && latest != NO_TIMESTAMP
-        && !settings.timestamps_around(now_ms).contains(&latest)
-    {
-        let bounds = settings.timestamps_around(now_ms);
-        let (from, to) = (bounds.start(), bounds.end());
-        let message = format!(
-            "found timestamp {latest}, expected {from} to {to} (message.timestamp.before.max.ms, message.timestamp.after.max.ms)"
-        );
-        return Err(refused(PartitionError::InvalidTimestamp, message));
-    }
-    Ok(header)
-}
-
-/// The protocol's error for bytes that are no batch of a producer.
-fn error_of(error: &BatchError) -> PartitionError {
-    match error {
-        BatchError::UnknownCodec { .. } => PartitionError::UnsupportedCompressionType,
-        BatchError::Truncated { .. } | BatchError::Length { .. } | BatchError::Checksum { .. } => {
-            PartitionError::CorruptMessage
-        }
-        _ => PartitionError::InvalidRecord,
-    }
 }

@@ -28,10 +28,8 @@ impl<D: Disk> Replica<D> {
         Ok(())
     }
 
-    /// What is to be done with the checked batches of a producer, with these acks.
-    pub(crate) fn judge(&self, acks: Acks, records: &[u8]) -> Result<Verdict, Refusal> {
-        // Who may not append anything learns that first: a sequence may be wrong for the very reason that somebody else leads.
-        self.core.admit(acks)?;
+    /// What is to be done with the checked batches of a producer.
+    pub(crate) fn judge(&self, records: &[u8]) -> Result<Verdict, Refusal> {
         let verdict = self.producers.state().check(headers(records));
         verdict.map_err(|error| Refusal { error: error.into(), message: Some(error.to_string().into()) })
     }
@@ -54,14 +52,11 @@ impl<D: Disk> Replica<D> {
         self.producers.append(&self.log, records)
     }
 
-    /// Appends what of `incoming` begins at `from` or behind, and before `end`.
-    pub(crate) fn append_fetched(
-        &mut self,
-        incoming: &Bytes,
-        from: Offset,
-        end: Offset,
-    ) -> Result<(), LogError> {
-        self.append(&records::between(incoming, from, end))
+    /// Appends the batches of `incoming`, the answer to a fetch from the log's end, that begin before `end`.
+    pub(crate) fn append_fetched(&mut self, incoming: &Bytes, end: Offset) -> Result<(), LogError> {
+        let records = records::between(incoming, Offset::MIN, end);
+        self.log.append_replicated(&records)?;
+        self.producers.append(&self.log, &records)
     }
 
     /// Cuts the log where the core believes that it ends now.

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use bytes::Bytes;
-use highwater_core::controller::{ConfigKey, Image};
+use highwater_core::controller::{ConfigKey, Image, METADATA_TOPIC};
 use highwater_core::partition::{self, Partition, PartitionState};
 use highwater_core::{NodeId, Uuid};
 use highwater_log::DataDirectory;
@@ -14,9 +14,10 @@ use highwater_log::disk::Disk;
 use crate::broker::{Broker, Dirty};
 use crate::config::NodeConfig;
 use crate::message::TopicPartition;
+use crate::overwritten;
 use crate::ports::{Fatal, Ports};
 use crate::replica::Replica;
-use crate::settings::TopicSettings;
+use crate::settings::{self, TopicSettings};
 use crate::store;
 use crate::timers::Timer;
 
@@ -111,6 +112,11 @@ impl<D: Disk> Broker<D> {
             let hosted = with.image.hosted_by(with.config.node_id);
             concerned.extend(hosted.map(|(topic, partition)| TopicPartition { topic, partition }));
         }
+        if !with.is_complete {
+            let replaced =
+                self.replicas.iter().filter(|(id, replica)| is_replaced(with.image, **id, replica));
+            concerned.extend(replaced.map(|(id, _)| *id));
+        }
         concerned
     }
 
@@ -128,7 +134,7 @@ impl<D: Disk> Broker<D> {
                 continue;
             }
             let is_unheard_of = with.image.topic(id.topic).is_none() && !dirty.removed.contains(&id.topic);
-            if is_unheard_of && !with.is_complete {
+            if is_unheard_of && !with.is_complete && !is_replaced(with.image, *id, &self.replicas[id]) {
                 continue;
             }
             if let Some(replica) = self.replicas.get_mut(id) {
@@ -138,7 +144,15 @@ impl<D: Disk> Broker<D> {
             }
             let Some(mut replica) = self.replicas.remove(id) else { continue };
             replica.detach(*id, &mut self.fetchers, ports);
-            dropped.push(replica.log);
+            if is_unheard_of && overwritten::happened(with.directory.disk())? {
+                let stray = with.directory.set_aside(replica.log.directory(), id.topic)?;
+                ports.report(format!(
+                    "topic {} is not in the metadata, which a topic called {METADATA_TOPIC} once overwrote: its records are kept in {stray}",
+                    replica.topic
+                ));
+            } else {
+                dropped.push(replica.log);
+            }
         }
         store::delete_replicas(with.directory, dropped)
     }
@@ -164,7 +178,7 @@ impl<D: Disk> Broker<D> {
         broker_epoch: i64,
     ) -> Result<(), Fatal> {
         let Some(state) = with.image.partition(id.topic, id.partition) else { return Ok(()) };
-        if !state.replicas.contains(&with.config.node_id) {
+        if !hosted(with, id) {
             return Ok(());
         }
         let Some(topic) = with.image.topic(id.topic) else { return Ok(()) };
@@ -198,6 +212,9 @@ impl<D: Disk> Broker<D> {
     ) -> Result<(), Fatal> {
         if dirty.configs.is_empty() && !dirty.all {
             return Ok(());
+        }
+        for resource in with.image.configs().keys().filter(|key| dirty.all || dirty.configs.contains(key)) {
+            settings::warnings(with.image, resource).into_iter().for_each(|warning| ports.report(warning));
         }
         let of_brokers = dirty.all || dirty.configs.iter().any(|key| key.kind == ConfigKey::BROKER);
         let mut changed = Vec::new();
@@ -238,7 +255,14 @@ fn gone(state: &PartitionState) -> PartitionState {
 /// Whether this node is a replica of the partition.
 fn hosted<D: Disk>(with: &Publisher<'_, D>, id: TopicPartition) -> bool {
     let state = with.image.partition(id.topic, id.partition);
-    state.is_some_and(|state| state.replicas.contains(&with.config.node_id))
+    // Controllers refuse the name, but older metadata or ZooKeeper may have it.
+    let is_reserved = id.partition == 0 && with.image.topic_id(METADATA_TOPIC) == Some(id.topic);
+    !is_reserved && state.is_some_and(|state| state.replicas.contains(&with.config.node_id))
+}
+
+/// Whether the name of a replica's topic belongs to another topic now.
+fn is_replaced<D: Disk>(image: &Image, id: TopicPartition, replica: &Replica<D>) -> bool {
+    image.topic_id(&replica.topic).is_some_and(|topic| topic != id.topic)
 }
 
 /// Brokers as the cores know them: id, broker epoch, whether it may join an ISR.

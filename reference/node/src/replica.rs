@@ -75,6 +75,8 @@ pub(crate) struct Emitted {
     pub(crate) produced: Vec<(Token, Result<Offset, PartitionError>)>,
     /// A change of ISR to ask the controller for.
     pub(crate) alteration: Option<AlterPartition>,
+    /// The log's start has to be checkpointed.
+    pub(crate) start_moved: bool,
 }
 
 impl<D: Disk> Replica<D> {
@@ -175,8 +177,17 @@ impl<D: Disk> Replica<D> {
         match effect {
             Effect::Truncate { end } => self.truncate(end, ports)?,
             Effect::Restart { start } => self.restart(start)?,
-            Effect::AppendFetched { from, end } => self.append_fetched(incoming, from, end)?,
-            Effect::ForgetBefore { start } => self.forget_before(start)?,
+            Effect::AppendFetched { from, end } => {
+                let base = self.log.segment_bases().next();
+                debug_assert_eq!(from, self.log.view().end());
+                self.append_fetched(incoming, end)?;
+                // The first batch began before the log's start, which the first segment's name no longer tells.
+                emitted.start_moved |= self.log.segment_bases().next() != base;
+            }
+            Effect::ForgetBefore { start } => {
+                self.forget_before(start)?;
+                emitted.start_moved = true;
+            }
             Effect::AlterPartition(ask) => emitted.alteration = Some(ask),
             Effect::Produced { token, result } => emitted.produced.push((token, result)),
             Effect::Wake { token } => emitted.woken.push(token),

@@ -6,18 +6,18 @@
 //!
 //! # Without effect
 //! Kept, described, and nothing done about them:
-//! - `cleanup.policy=compact` and what belongs to it: a compacted log keeps everything (retention leaves it alone, too).
+//! - `cleanup.policy=compact` and what belongs to it: a compacted log demands keys, but keeps everything (retention leaves it alone, too).
 //! - `file.delete.delay.ms`: files are removed at once; who reads one still can.
 //! - `preallocate`, `segment.jitter.ms`, and the throttling of replicas.
-//! - `compression.type` must be `producer`, which controllers see to; its levels say nothing then.
+//! - The levels of lz4 and zstd, and the keys of tiered storage.
 
 use std::ops::RangeInclusive;
 use std::time::Duration;
 
-use highwater_core::batch::TimestampType;
+use highwater_core::batch::{Codec, TimestampType};
 use highwater_core::controller::{
-    ConfigKey, ConfigKind, ConfigResource, Image, MIN_ISR, TOPIC_CONFIG, TopicConfigKey, UNCLEAN_ELECTION,
-    topic_config_key,
+    ConfigKey, ConfigKind, ConfigResource, INTERNAL_SEGMENT_BYTES, INTERNAL_TOPICS, Image, MIN_ISR,
+    TOPIC_CONFIG, TopicConfigKey, UNCLEAN_ELECTION, topic_config_key, topic_config_of_broker,
 };
 use highwater_log::{FlushPolicy, LogConfig, Retention};
 
@@ -70,7 +70,33 @@ impl TopicConfigEntry {
 
 /// The whole configuration of a topic on this node, by key.
 pub(crate) fn topic_config(config: &NodeConfig, image: &Image, topic: &str) -> Vec<TopicConfigEntry> {
-    TOPIC_CONFIG.iter().map(|key| resolve(config, image, &ConfigKey::topic(topic), key)).collect()
+    let topic = ConfigKey::topic(topic);
+    let internal = image.config(&topic, INTERNAL_SEGMENT_BYTES.name).map(|_| INTERNAL_SEGMENT_BYTES);
+    TOPIC_CONFIG.iter().chain(internal).map(|key| resolve(config, image, &topic, key)).collect()
+}
+
+/// A warning for each setting of a topic or broker that is accepted here but refused by Kafka.
+pub(crate) fn warnings(image: &Image, resource: &ConfigKey) -> Vec<String> {
+    let key_of = |name: &str| match resource.kind {
+        ConfigKey::TOPIC => topic_config_key(name),
+        _ => topic_config_of_broker(name).map(|(key, _)| key),
+    };
+    let lag = |name| image.config(resource, name)?.trim().parse::<i64>().ok();
+    let warning = |(name, value): (&String, &String)| {
+        let expected = match name.as_str() {
+            "min.compaction.lag.ms" if lag("min.compaction.lag.ms")? > lag("max.compaction.lag.ms")? => {
+                "at most max.compaction.lag.ms"
+            }
+            _ => key_of(name)?.kafka_expects(value)?,
+        };
+        let owner = match (resource.kind, resource.name.as_str()) {
+            (ConfigKey::TOPIC, topic) => format!("topic {topic}"),
+            (_, "") => "all brokers".to_owned(),
+            (_, id) => format!("broker {id}"),
+        };
+        Some(format!("{owner}: {name}={value} is accepted here, but Kafka refuses it and expects {expected}"))
+    };
+    image.configs().get(resource).into_iter().flatten().filter_map(warning).collect()
 }
 
 fn resolve(
@@ -112,7 +138,7 @@ fn resolve(
         say(ConfigSource::File, name, &value, value.clone());
     }
     say(ConfigSource::Default, name, key.default, key.default.to_owned());
-    TopicConfigEntry { key, value: holds.unwrap_or_default(), said }
+    TopicConfigEntry { key, value: key.canonical(&holds.unwrap_or_default()), said }
 }
 
 /// What a field of the node's own configuration says.
@@ -145,8 +171,14 @@ pub(crate) struct TopicSettings {
     pub(crate) timestamp_before_max_ms: i64,
     /// `message.timestamp.after.max.ms`.
     pub(crate) timestamp_after_max_ms: i64,
-    /// Whether `cleanup.policy` says that old records may be deleted.
+    /// Whether `cleanup.policy` allows DeleteRecords.
     pub(crate) deletes: bool,
+    /// Whether `cleanup.policy` includes `compact`, so that records need keys.
+    pub(crate) compacts: bool,
+    /// `compression.type`; `None` keeps the producer's.
+    pub(crate) compression: Option<Codec>,
+    /// `compression.gzip.level`; `None` for the default.
+    pub(crate) gzip_level: Option<u32>,
     /// How long records may stay unflushed, `flush.ms`, if that is not for ever.
     pub(crate) flush_after: Option<Duration>,
     /// Segments, indexes, retention and flushes.
@@ -169,8 +201,16 @@ impl TopicSettings {
         // Values below 0 mean without end, and so does the largest.
         let bound = |name: &str| u64::try_from(number(name)).ok().filter(|bound| *bound < i64::MAX as u64);
         let size = |name: &str| u32::try_from(number(name)).unwrap_or(u32::MAX);
-        let deletes = text("cleanup.policy").split(',').any(|policy| policy.trim() == "delete");
-        let retention = if deletes {
+        let has_policy = |wanted| text("cleanup.policy").split(',').any(|policy| policy == wanted);
+        let (deletes, compacts) = (has_policy("delete"), has_policy("compact"));
+        // An internal topic that a client created without settings must not lose committed offsets to the brokers' default.
+        let is_exempt =
+            INTERNAL_TOPICS.contains(&topic) && image.config(&resource, "cleanup.policy").is_none();
+        let segment_key = match image.config(&resource, INTERNAL_SEGMENT_BYTES.name) {
+            Some(_) => INTERNAL_SEGMENT_BYTES.name,
+            None => "segment.bytes",
+        };
+        let retention = if deletes && !is_exempt {
             Retention { bytes: bound("retention.bytes"), ms: bound("retention.ms") }
         } else {
             Retention::default()
@@ -182,10 +222,16 @@ impl TopicSettings {
             timestamp_type: if stamps { TimestampType::LogAppendTime } else { TimestampType::CreateTime },
             timestamp_before_max_ms: number("message.timestamp.before.max.ms"),
             timestamp_after_max_ms: number("message.timestamp.after.max.ms"),
-            deletes,
+            deletes: deletes || !compacts,
+            compacts,
+            compression: match text("compression.type").as_str() {
+                "uncompressed" => Some(Codec::None),
+                name => highwater_codec::named(name),
+            },
+            gzip_level: u32::try_from(number("compression.gzip.level")).ok(),
             flush_after: bound("flush.ms").map(Duration::from_millis),
             log: LogConfig {
-                segment_bytes: size("segment.bytes"),
+                segment_bytes: size(segment_key),
                 segment_ms: bound("segment.ms"),
                 index_interval_bytes: size("index.interval.bytes"),
                 index_bytes_max: size("segment.index.bytes"),

@@ -12,8 +12,8 @@
 use std::collections::BTreeSet;
 
 use highwater_core::controller::{
-    ConfigRecord, ControllerRequest, Image, MetadataRecord, NO_LEADER, PartitionRecord, RegisterBrokerRecord,
-    RemoveTopicRecord, TopicRecord, UnregisterBrokerRecord,
+    ConfigKey, ConfigRecord, ControllerRequest, Image, MetadataRecord, NO_LEADER, PartitionRecord,
+    RegisterBrokerRecord, RemoveTopicRecord, TopicRecord, UnregisterBrokerRecord,
 };
 use highwater_core::partition::PartitionState;
 use highwater_core::{NO_EPOCH, NodeId};
@@ -92,7 +92,16 @@ impl<D: Disk> Node<D> {
         if self.metadata.image.topic(told.id).is_none() {
             // Another topic of this name was deleted, and nobody has said so.
             if let Some(topic) = self.metadata.image.topic_id(&told.name) {
+                // Settings are told before their topic, so these are the new topic's, and must outlive the old one.
+                let resource = ConfigKey::topic(&told.name);
+                let settings = self.metadata.image.configs().get(&resource).cloned().unwrap_or_default();
                 self.learn(RemoveTopicRecord { topic }.into())?;
+                for (key, value) in settings {
+                    let (resource_type, resource_name) = (resource.kind, resource.name.clone());
+                    self.learn(
+                        ConfigRecord { resource_type, resource_name, key, value: Some(value) }.into(),
+                    )?;
+                }
             }
             self.learn(TopicRecord { name: told.name.clone(), topic: told.id }.into())?;
         }

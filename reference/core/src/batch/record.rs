@@ -29,7 +29,7 @@ pub struct Record<'a> {
 /// A header of a record.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Header<'a> {
-    /// Its name, which need not be the only one of its kind.
+    /// Its name, which need not be the only one of its kind. One that is not UTF-8, which Kafka accepts, reads as U+FFFD.
     pub key: &'a str,
     /// Its value.
     pub value: Option<&'a [u8]>,
@@ -49,6 +49,7 @@ pub struct Records<'a> {
     left: i32,
     next_delta: i32,
     dense: bool,
+    renumbers: bool,
     last_offset_delta: i32,
     base_offset: Offset,
     base_timestamp: i64,
@@ -56,18 +57,25 @@ pub struct Records<'a> {
 }
 
 impl<'a> Records<'a> {
-    pub(crate) fn new(header: &BatchHeader, payload: &'a [u8]) -> Self {
+    /// The records of a batch with this header. `payload` is what follows the header, decompressed.
+    pub fn new(header: &BatchHeader, payload: &'a [u8]) -> Self {
         let by_log = header.timestamp_type() == TimestampType::LogAppendTime;
         Self {
             reader: Reader::new(payload),
             left: header.count,
             next_delta: 0,
             dense: header.is_dense(),
+            renumbers: false,
             last_offset_delta: header.last_offset_delta,
             base_offset: header.base_offset,
             base_timestamp: header.base_timestamp,
             append_time: by_log.then_some(header.max_timestamp),
         }
+    }
+
+    /// Numbers the records consecutively, whatever offset deltas they carry.
+    pub fn renumbered(self) -> Self {
+        Self { renumbers: true, ..self }
     }
 
     fn read(&mut self) -> Result<Record<'a>, RecordError> {
@@ -77,6 +85,7 @@ impl<'a> Records<'a> {
         fields.u8().ok_or(RecordError::Length)?;
         let timestamp_delta = fields.varlong().ok_or(RecordError::Length)?;
         let delta = fields.varint().ok_or(RecordError::Length)?;
+        let delta = if self.renumbers { self.next_delta } else { delta };
         let in_order = if self.dense { delta == self.next_delta } else { delta >= self.next_delta };
         if !in_order || delta > self.last_offset_delta {
             return Err(RecordError::OffsetDelta { found: delta });
@@ -153,7 +162,7 @@ impl<'a> Header<'a> {
         let length = reader.varint().ok_or(RecordError::Headers)?;
         let length = usize::try_from(length).map_err(|_| RecordError::Headers)?;
         let key = reader.take(length).ok_or(RecordError::Headers)?;
-        let key = core::str::from_utf8(key).map_err(|_| RecordError::Headers)?;
+        let key = core::str::from_utf8(key).unwrap_or("\u{fffd}");
         Ok(Self { key, value: nullable_bytes(reader)? })
     }
 }

@@ -205,6 +205,14 @@ pub fn stamp(bytes: &mut [u8], timestamp: i64) {
     }
 }
 
+/// Sets the largest timestamp in the header of the one batch that `bytes` are, and its checksum. Too few bytes are left alone.
+pub fn set_max_timestamp(bytes: &mut [u8], timestamp: i64) {
+    if bytes.len() >= HEADER_SIZE {
+        bytes[MAX_TIMESTAMP_AT..MAX_TIMESTAMP_AT + 8].copy_from_slice(&timestamp.to_be_bytes());
+        seal(bytes);
+    }
+}
+
 fn whole_header(bytes: &[u8]) -> Result<BatchHeader, BatchError> {
     let header = BatchHeader::parse(bytes)?;
     if header.size > bytes.len() {

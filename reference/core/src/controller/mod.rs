@@ -70,6 +70,7 @@ mod error;
 #[cfg(feature = "flaws")]
 mod flaws;
 mod image;
+mod internal;
 mod message;
 mod record;
 mod rules;
@@ -88,12 +89,13 @@ pub use image::{
     ApplyError, BrokerRegistration, Change, ConfigKey, ControllerRegistration, Image, PartitionRegistration,
     Topic,
 };
+pub use internal::{INTERNAL_TOPICS, METADATA_TOPIC, OFFSETS_TOPIC};
 pub use message::*;
 pub use record::*;
 pub use rules::*;
 pub use topic_config::{
-    ConfigKind, ConfigSynonym, MIN_ISR, TOPIC_CONFIG, TopicConfigKey, UNCLEAN_ELECTION, topic_config_key,
-    topic_config_of_broker,
+    ConfigKind, ConfigSynonym, INTERNAL_SEGMENT_BYTES, MIN_ISR, TOPIC_CONFIG, TopicConfigKey,
+    UNCLEAN_ELECTION, topic_config_key, topic_config_of_broker,
 };
 
 use crate::{Dice, Epoch, Extent, Instant, NodeId, Offset, Token};

@@ -1,10 +1,12 @@
 //! The configuration of topics: every key with its type, its bounds, its default, and the keys of brokers that it falls back to.
 //!
 //! One table for who decides (controllers refuse values by it), who keeps logs (brokers find by it what holds), and who describes. It is that
-//! of Kafka 4 without tiered storage.
+//! of Kafka 4.3; `specs/topic-settings.md` says what each key does here.
 
+use alloc::collections::BTreeSet;
 use alloc::format;
 use alloc::string::{String, ToString};
+use alloc::vec::Vec;
 
 /// What a value has to look like.
 #[derive(Debug, Clone, Copy, PartialEq)]
@@ -80,13 +82,7 @@ pub const TOPIC_CONFIG: &[TopicConfigKey] = &[
     key!("cleanup.policy", List(&["compact", "delete"]), "delete", ["log.cleanup.policy"]),
     key!("compression.gzip.level", Int(-1, 9), "-1", ["compression.gzip.level"]),
     key!("compression.lz4.level", Int(1, 17), "9", ["compression.lz4.level"]),
-    TopicConfigKey {
-        supported: Some((
-            "producer",
-            "batches are kept as their producers compressed them, and never compressed anew",
-        )),
-        ..key!("compression.type", Choice(CODECS), "producer", ["compression.type"])
-    },
+    key!("compression.type", Choice(CODECS), "producer", ["compression.type"]),
     key!("compression.zstd.level", Int(-131_072, 22), "3", ["compression.zstd.level"]),
     key!("delete.retention.ms", Long(0, LONG), "86400000", ["log.cleaner.delete.retention.ms"]),
     key!("file.delete.delay.ms", Long(0, LONG), "60000", ["log.segment.delete.delay.ms"]),
@@ -95,6 +91,8 @@ pub const TOPIC_CONFIG: &[TopicConfigKey] = &[
     key!("follower.replication.throttled.replicas", List(&[]), "", []),
     key!("index.interval.bytes", Int(0, INT), "4096", ["log.index.interval.bytes"]),
     key!("leader.replication.throttled.replicas", List(&[]), "", []),
+    key!("local.retention.bytes", Long(-2, LONG), "-2", ["log.local.retention.bytes"]),
+    key!("local.retention.ms", Long(-2, LONG), "-2", ["log.local.retention.ms"]),
     key!("max.compaction.lag.ms", Long(1, LONG), LONGEST, ["log.cleaner.max.compaction.lag.ms"]),
     key!("max.message.bytes", Int(0, INT), "1048588", ["message.max.bytes"]),
     key!("message.timestamp.after.max.ms", Long(0, LONG), "3600000", ["log.message.timestamp.after.max.ms"]),
@@ -109,6 +107,12 @@ pub const TOPIC_CONFIG: &[TopicConfigKey] = &[
     key!("min.compaction.lag.ms", Long(0, LONG), "0", ["log.cleaner.min.compaction.lag.ms"]),
     key!(MIN_ISR, Int(1, INT), "1", [MIN_ISR]),
     key!("preallocate", Boolean, "false", ["log.preallocate"]),
+    key!("remote.log.copy.disable", Boolean, "false", []),
+    key!("remote.log.delete.on.disable", Boolean, "false", []),
+    TopicConfigKey {
+        supported: Some(("false", "there is no tiered storage")),
+        ..key!("remote.storage.enable", Boolean, "false", [])
+    },
     key!("retention.bytes", Long(i64::MIN, LONG), "-1", ["log.retention.bytes"]),
     key!(
         "retention.ms",
@@ -123,9 +127,13 @@ pub const TOPIC_CONFIG: &[TopicConfigKey] = &[
     key!(UNCLEAN_ELECTION, Boolean, "false", [UNCLEAN_ELECTION]),
 ];
 
+/// Kafka's unlisted override of `segment.bytes`, which has no lower bound. It has no default, and is described only where it is set.
+pub const INTERNAL_SEGMENT_BYTES: &TopicConfigKey =
+    &key!("internal.segment.bytes", Int(-INT - 1, INT), "", []);
+
 /// The key of this name.
 pub fn topic_config_key(name: &str) -> Option<&'static TopicConfigKey> {
-    TOPIC_CONFIG.iter().find(|key| key.name == name)
+    TOPIC_CONFIG.iter().chain([INTERNAL_SEGMENT_BYTES]).find(|key| key.name == name)
 }
 
 /// The key of topics that a key of brokers stands for, and the synonym.
@@ -145,9 +153,48 @@ impl TopicConfigKey {
     pub fn check(&self, value: &str) -> Result<(), String> {
         self.kind.check(value)?;
         match self.supported {
-            Some((only, why)) if value != only => Err(format!("{only} ({why})")),
+            Some((only, why)) if self.canonical(value) != only => Err(format!("{only} ({why})")),
             _ => Ok(()),
         }
+    }
+
+    /// What Kafka demands instead, if it refuses a value that [`TopicConfigKey::check`] accepts.
+    pub fn kafka_expects(&self, value: &str) -> Option<&'static str> {
+        let value = value.trim();
+        let number = value.parse::<i64>().ok();
+        let is_replica = |item: &str| {
+            let is_number = |text: &str| !text.is_empty() && text.bytes().all(|byte| byte.is_ascii_digit());
+            item.split_once(':').is_some_and(|(partition, broker)| is_number(partition) && is_number(broker))
+        };
+        let (is_refused, expected) = match self.name {
+            "segment.bytes" => (number? < 1 << 20, "at least 1048576"),
+            "compression.gzip.level" => (number? == 0, "1 to 9, or -1"),
+            "cleanup.policy" => (
+                !value.is_empty() && items(value).count() < value.split(',').count(),
+                "a list without empty items",
+            ),
+            "leader.replication.throttled.replicas" | "follower.replication.throttled.replicas" => {
+                (value != "*" && !items(value).all(is_replica), "a list of PARTITION:BROKER, or *")
+            }
+            _ => return None,
+        };
+        is_refused.then_some(expected)
+    }
+
+    /// A value as Kafka describes it: parsed, and written again.
+    pub fn canonical(&self, value: &str) -> String {
+        let value = value.trim();
+        let written = match self.kind {
+            Int(..) | Long(..) => value.parse::<i64>().ok().map(|number| number.to_string()),
+            Double(..) => value.parse::<f64>().ok().map(|number| format!("{number:?}")),
+            Boolean => Some(value.to_ascii_lowercase()),
+            Choice(_) => None,
+            List(_) => {
+                let mut seen = BTreeSet::new();
+                Some(items(value).filter(|item| seen.insert(*item)).collect::<Vec<_>>().join(","))
+            }
+        };
+        written.unwrap_or_else(|| value.to_string())
     }
 }
 
@@ -179,7 +226,7 @@ impl ConfigKind {
                 value.trim().parse::<f64>().is_ok_and(|number| (lowest..=highest).contains(&number))
             }
             Boolean => ["true", "false"].iter().any(|word| word.eq_ignore_ascii_case(value.trim())),
-            Choice(words) => words.contains(&value),
+            Choice(words) => words.contains(&value.trim()),
             List(words) => words.is_empty() || items(value).all(|item| words.contains(&item)),
         };
         if is_right { Ok(()) } else { Err(self.expected()) }

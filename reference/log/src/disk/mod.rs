@@ -76,6 +76,15 @@ pub trait File: fmt::Debug + Send + Sync + 'static {
 
     /// As [`File::sync`], though not before [`Disk::end_deferral`] if there is one.
     fn sync_soon(&self) -> io::Result<()>;
+
+    /// When it was last written, in milliseconds since 1970; `None` on a disk without a clock.
+    fn modified_ms(&self) -> io::Result<Option<i64>> {
+        Ok(None)
+    }
+
+    /// Marks the handle as long-lived, and promises that the file is not renamed. A disk that is short of descriptors may then
+    /// reopen the file for each use, so it may not be readable once it is removed.
+    fn keep(&mut self) {}
 }
 
 /// The whole of a file; `None` if there is no such file. Refused if it holds more than `size_max` bytes.
@@ -128,4 +137,14 @@ pub fn parent(path: &str) -> &str {
 /// The path of `name` in `directory`.
 pub fn join(directory: &str, name: &str) -> String {
     if directory.is_empty() { name.to_owned() } else { format!("{directory}/{name}") }
+}
+
+/// The longest file name, in bytes.
+const NAME_MAX: usize = 255;
+
+/// `path` with `suffix` appended. A name that would get too long loses its front: its end has the partition's index.
+pub(crate) fn with_suffix(path: &str, suffix: &str) -> String {
+    let mut name = path.rsplit('/').next().unwrap_or(path).chars();
+    while name.as_str().len() + suffix.len() > NAME_MAX && name.next().is_some() {}
+    join(parent(path), &format!("{}{suffix}", name.as_str()))
 }

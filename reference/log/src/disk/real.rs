@@ -5,9 +5,12 @@ use std::io;
 use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::time::UNIX_EPOCH;
 
-use super::{Disk, File, parent};
+use rustix::process::{Resource, getrlimit};
+
+use super::{Disk, File, parent, with_suffix};
 
 /// The file whose lock says that a process uses the directory: Kafka's name.
 const LOCK: &str = ".lock";
@@ -28,6 +31,8 @@ struct Root {
     defers: AtomicBool,
     /// Something was.
     deferred: AtomicBool,
+    /// How many more long-lived files may hold a descriptor.
+    descriptors: AtomicU64,
     /// Held, and let go of with the last handle.
     _lock: fs::File,
 }
@@ -35,8 +40,44 @@ struct Root {
 /// A file of the file system.
 #[derive(Debug)]
 pub struct RealFile {
-    file: fs::File,
+    descriptor: Descriptor,
+    path: PathBuf,
     root: Arc<Root>,
+}
+
+#[derive(Debug)]
+enum Descriptor {
+    /// Of a short-lived handle.
+    Uncounted(fs::File),
+    /// One of [`Root::descriptors`].
+    Counted(fs::File),
+    /// The file is opened for each use.
+    Closed,
+}
+
+impl RealFile {
+    fn with<T>(&self, act: impl FnOnce(&fs::File) -> io::Result<T>) -> io::Result<T> {
+        match &self.descriptor {
+            Descriptor::Uncounted(file) | Descriptor::Counted(file) => act(file),
+            Descriptor::Closed => act(&open(&self.path)?),
+        }
+    }
+}
+
+impl Drop for RealFile {
+    fn drop(&mut self) {
+        if let Descriptor::Counted(_) = self.descriptor {
+            self.root.descriptors.fetch_add(1, Ordering::Relaxed);
+        }
+    }
+}
+
+fn open(path: &Path) -> io::Result<fs::File> {
+    match fs::OpenOptions::new().read(true).write(true).open(path) {
+        // Kafka takes the right to write from its snapshots.
+        Err(error) if error.kind() == io::ErrorKind::PermissionDenied => fs::File::open(path),
+        other => other,
+    }
 }
 
 impl Root {
@@ -54,7 +95,15 @@ impl RealDisk {
     /// Uses a directory, which is made if it is not there.
     ///
     /// [`io::ErrorKind::WouldBlock`] if another process uses it.
+    ///
+    /// Clients decide how many segments there are, so segments hold at most half of the process's file descriptors.
     pub fn open(path: impl Into<PathBuf>) -> io::Result<Self> {
+        let limit = getrlimit(Resource::Nofile).current.unwrap_or(u64::MAX);
+        Self::open_with_descriptors(path, limit / 2)
+    }
+
+    /// As [`RealDisk::open`], with at most `descriptors` segments held open. The others are opened for each use.
+    pub fn open_with_descriptors(path: impl Into<PathBuf>, descriptors: u64) -> io::Result<Self> {
         let path = path.into();
         fs::create_dir_all(&path)?;
         let lock = fs::OpenOptions::new().create(true).truncate(false).write(true).open(path.join(LOCK))?;
@@ -72,7 +121,9 @@ impl RealDisk {
             }
         }
         let (defers, deferred) = (AtomicBool::new(false), AtomicBool::new(false));
-        Ok(Self { root: Arc::new(Root { path, defers, deferred, _lock: lock }) })
+        Ok(Self {
+            root: Arc::new(Root { path, defers, deferred, descriptors: descriptors.into(), _lock: lock }),
+        })
     }
 
     /// Where it is.
@@ -106,12 +157,7 @@ impl Disk for RealDisk {
 
     fn open(&self, path: &str) -> io::Result<RealFile> {
         let path = self.at(path);
-        let file = match fs::OpenOptions::new().read(true).write(true).open(&path) {
-            // Kafka takes the right to write from its snapshots.
-            Err(error) if error.kind() == io::ErrorKind::PermissionDenied => fs::File::open(&path)?,
-            other => other?,
-        };
-        Ok(RealFile { file, root: self.root.clone() })
+        Ok(RealFile { descriptor: Descriptor::Uncounted(open(&path)?), path, root: self.root.clone() })
     }
 
     fn create(&self, path: &str) -> io::Result<RealFile> {
@@ -121,8 +167,8 @@ impl Disk for RealDisk {
             Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(error),
             _ => {}
         }
-        let file = fs::OpenOptions::new().read(true).write(true).create_new(true).open(path)?;
-        Ok(RealFile { file, root: self.root.clone() })
+        let file = fs::OpenOptions::new().read(true).write(true).create_new(true).open(&path)?;
+        Ok(RealFile { descriptor: Descriptor::Uncounted(file), path, root: self.root.clone() })
     }
 
     fn rename(&self, from: &str, to: &str) -> io::Result<()> {
@@ -135,7 +181,7 @@ impl Disk for RealDisk {
 
     fn remove_directory(&self, path: &str) -> io::Result<()> {
         // All at once, as far as anybody can see: first it gets a name that says what it is.
-        let removed = self.at(&format!("{path}{REMOVED}"));
+        let removed = self.at(&with_suffix(path, REMOVED));
         fs::rename(self.at(path), &removed)?;
         fs::File::open(self.at(parent(path)))?.sync_all()?;
         fs::remove_dir_all(removed)
@@ -181,13 +227,13 @@ fn sync_all_of(path: &Path) -> io::Result<()> {
 
 impl File for RealFile {
     fn size(&self) -> io::Result<u64> {
-        Ok(self.file.metadata()?.len())
+        Ok(self.with(fs::File::metadata)?.len())
     }
 
     fn read_at(&self, position: u64, buffer: &mut [u8]) -> io::Result<usize> {
         let mut filled = 0;
         while filled < buffer.len() {
-            match self.file.read_at(&mut buffer[filled..], position + filled as u64) {
+            match self.with(|file| file.read_at(&mut buffer[filled..], position + filled as u64)) {
                 Ok(0) => break,
                 Ok(count) => filled += count,
                 Err(error) if error.kind() == io::ErrorKind::Interrupted => {}
@@ -198,15 +244,36 @@ impl File for RealFile {
     }
 
     fn write_at(&self, position: u64, bytes: &[u8]) -> io::Result<()> {
-        self.file.write_all_at(bytes, position)
+        self.with(|file| file.write_all_at(bytes, position))
     }
 
     fn truncate(&self, size: u64) -> io::Result<()> {
-        self.file.set_len(size)
+        self.with(|file| file.set_len(size))
     }
 
     fn sync(&self) -> io::Result<()> {
-        self.file.sync_data()
+        match self.with(fs::File::sync_data) {
+            // The segment was deleted while its flush was queued: nothing is left to sync.
+            Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
+            synced => synced,
+        }
+    }
+
+    fn modified_ms(&self) -> io::Result<Option<i64>> {
+        let since = self.with(fs::File::metadata)?.modified()?.duration_since(UNIX_EPOCH);
+        Ok(since.ok().and_then(|since| i64::try_from(since.as_millis()).ok()))
+    }
+
+    fn keep(&mut self) {
+        let take = || {
+            let left = &self.root.descriptors;
+            left.fetch_update(Ordering::Relaxed, Ordering::Relaxed, |left| left.checked_sub(1)).is_ok()
+        };
+        self.descriptor = match std::mem::replace(&mut self.descriptor, Descriptor::Closed) {
+            Descriptor::Uncounted(file) if take() => Descriptor::Counted(file),
+            Descriptor::Uncounted(_) => Descriptor::Closed,
+            kept => kept,
+        };
     }
 
     fn sync_soon(&self) -> io::Result<()> {

@@ -8,7 +8,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use highwater_core::batch::{BatchHeader, Codec, RecordBatch, batches};
-use highwater_core::{Epoch, Extent, LogView, Offset, OutOfOrder};
+use highwater_core::{Epoch, Extent, LogView, NO_EPOCH, Offset, OutOfOrder};
 
 pub use flush::{Flushed, Flusher};
 pub use recovery::{Cut, Recovery};
@@ -26,7 +26,7 @@ use crate::shared::{LogReader, Shared};
 /// The log of one replica, in a directory of its own: segments, oldest first, the last of which grows.
 ///
 /// # Invariants
-/// - What it holds is whole, sound batches, whose offsets follow one another and whose leader epochs never fall.
+/// - What it holds is whole, sound batches, whose offsets grow (with gaps only where Kafka compacted it) and whose leader epochs never fall.
 /// - All segments but the last are flushed, indexes and leader epochs too: after a crash only the last needs to be looked through.
 /// - After a write or a sync failed nothing is read or written any more ([`LogError::Poisoned`]).
 /// - What the data directory records of it is lowered, durably, before bytes are changed that it speaks of: recovery point and high watermark
@@ -143,7 +143,31 @@ impl<D: Disk> Log<D> {
     /// the batches are at fault. Not flushed, except what [`FlushPolicy`](crate::FlushPolicy) does not decide: ended segments.
     pub fn append(&mut self, bytes: &[u8]) -> Result<(), LogError> {
         self.sound()?;
-        self.check(bytes)?;
+        self.check(bytes, self.view.end(), false)?;
+        self.append_checked(bytes)
+    }
+
+    /// As [`Log::append`], for a follower that copies its leader's log. That log may have gaps, and it may start inside a batch:
+    /// an empty log takes the whole batch that holds its start, and keeps the start.
+    pub fn append_replicated(&mut self, bytes: &[u8]) -> Result<(), LogError> {
+        self.sound()?;
+        let (start, end) = (self.view.start(), self.view.end());
+        match BatchHeader::parse(bytes) {
+            Ok(first) if start == end && first.base_offset < start && start < first.end_offset() => {
+                self.check(bytes, first.base_offset, true)?;
+                // No segment holds offsets below its name.
+                self.restart(first.base_offset, NO_EPOCH)?;
+                self.append_checked(bytes)?;
+                self.forget_before(start)
+            }
+            _ => {
+                self.check(bytes, end, true)?;
+                self.append_checked(bytes)
+            }
+        }
+    }
+
+    fn append_checked(&mut self, bytes: &[u8]) -> Result<(), LogError> {
         let base = self.active().base();
         self.poisoning(|log| log.write(bytes))?;
         if let Some(shared) = &self.shared {
@@ -156,13 +180,13 @@ impl<D: Disk> Log<D> {
         Ok(())
     }
 
-    /// Whether all of these may be appended.
-    fn check(&self, bytes: &[u8]) -> Result<(), LogError> {
-        let (mut end, mut last_epoch) = (self.view.end(), self.view.last_epoch().max(0));
+    /// Whether all of these may be appended at `end`.
+    fn check(&self, bytes: &[u8], mut end: Offset, allow_gaps: bool) -> Result<(), LogError> {
+        let mut last_epoch = self.view.last_epoch().max(0);
         for batch in batches(bytes) {
             let batch = batch?;
             let extent = extent(batch.header());
-            if extent.base != end || extent.epoch < last_epoch {
+            if extent.base < end || extent.base > end && !allow_gaps || extent.epoch < last_epoch {
                 return Err(OutOfOrder { extent, end, last_epoch }.into());
             }
             (end, last_epoch) = (extent.end, extent.epoch);
@@ -188,7 +212,8 @@ impl<D: Disk> Log<D> {
             let position = active.size + (to - from) as u64;
             active.note(&header, position, interval);
             let epoch_before = self.view.epochs().last_epoch();
-            self.view.append(extent(&header))?;
+            // A gap counts as part of the batch after it.
+            self.view.append(Extent { base: self.view.end(), ..extent(&header) })?;
             self.epochs_changed |= self.view.epochs().last_epoch() != epoch_before;
             to += header.size;
         }
@@ -319,6 +344,10 @@ impl<D: Disk> Log<D> {
         if start <= self.view.start() {
             return Ok(());
         }
+        self.drop_before(start)
+    }
+
+    fn drop_before(&mut self, start: Offset) -> Result<(), LogError> {
         // What is forgotten counts as flushed, and after a crash the log must not end before it starts.
         if start > self.view.flushed() {
             self.flush()?;
@@ -378,31 +407,44 @@ impl<D: Disk> Log<D> {
     }
 
     /// Forgets what retention says may be forgotten, below `limit` (the high watermark). `now_ms` is in milliseconds since 1970. Whether
-    /// the log's start moved.
+    /// segments were removed. If the last segment goes too, an empty one takes its place.
     pub fn retain(&mut self, now_ms: i64, limit: Offset) -> Result<bool, LogError> {
         self.sound()?;
         let retention = self.config.retention;
         let mut size = self.size();
-        let mut start = self.view.start();
+        let mut expired_to = None;
         for (index, segment) in self.segments.iter().enumerate() {
-            let Some(next) = self.segments.get(index + 1) else { break };
+            let end = match self.segments.get(index + 1) {
+                Some(next) => next.base(),
+                None if segment.size > 0 => self.view.end(),
+                None => break,
+            };
             let too_big = retention.bytes.is_some_and(|bytes| size - segment.size >= bytes);
-            let latest = self.latest_of(segment)?;
-            let too_old = retention
-                .ms
-                .zip(latest)
-                .is_some_and(|(ms, latest)| i128::from(now_ms) - i128::from(latest) > i128::from(ms));
-            if next.base() > limit || !(too_big || too_old) {
+            if end > limit || !(too_big || end <= self.view.start() || self.is_too_old(segment, now_ms)?) {
                 break;
             }
             size -= segment.size;
-            start = next.base();
+            expired_to = Some(end);
         }
-        let moves = start > self.view.start();
-        if moves {
-            self.forget_before(start)?;
+        let Some(start) = expired_to else { return Ok(false) };
+        if start > self.active().base() {
+            self.poisoning(|log| log.roll(start))?;
+            self.dirty_since_ms = None;
         }
-        Ok(moves)
+        self.drop_before(start)?;
+        Ok(true)
+    }
+
+    /// A segment is as old as its newest record; without timestamps, as its file.
+    fn is_too_old(&self, segment: &Segment<D>, now_ms: i64) -> Result<bool, LogError> {
+        let Some(ms) = self.config.retention.ms else { return Ok(false) };
+        let latest = match self.latest_of(segment)?.filter(|latest| *latest >= 0) {
+            Some(latest) => Some(latest),
+            None => {
+                segment.log.file.modified_ms().map_err(LogError::io(&segment.log.path, "read its time"))?
+            }
+        };
+        Ok(latest.is_some_and(|latest| i128::from(now_ms) - i128::from(latest) > i128::from(ms)))
     }
 
     fn latest_of(&self, segment: &Segment<D>) -> Result<Option<i64>, LogError> {
@@ -426,7 +468,11 @@ impl<D: Disk> Log<D> {
     pub fn offset_for_timestamp(&self, timestamp: i64) -> Result<Option<TimestampOffset>, LogError> {
         self.sound()?;
         for segment in &self.segments {
-            if self.latest_of(segment)?.is_none_or(|latest| latest < timestamp) {
+            let may_hold = match self.latest_of(segment)? {
+                Some(latest) => latest >= timestamp,
+                None => segment.locate(segment.base())?.is_some_and(|(_, first)| lacks_max_timestamp(&first)),
+            };
+            if !may_hold {
                 continue;
             }
             let near = segment.times.last_before(|entry| entry.timestamp >= timestamp)?;
@@ -437,7 +483,7 @@ impl<D: Disk> Log<D> {
                 let at = scan.position();
                 let fault = |error| segment.log.fault(error, at);
                 let Some(header) = scan.header().map_err(fault)? else { break };
-                if header.max_timestamp >= timestamp
+                if (header.max_timestamp >= timestamp || lacks_max_timestamp(&header))
                     && header.last_offset() >= self.view.start()
                     && let Some(batch) = scan.batch().map_err(fault)?
                     && let Some(found) = self.first_since(&batch, timestamp)?
@@ -459,7 +505,9 @@ impl<D: Disk> Log<D> {
         let epoch = header.leader_epoch;
         if header.codec() != Codec::None {
             let offset = header.base_offset.max(self.view.start());
-            return Ok(Some(TimestampOffset { timestamp: header.max_timestamp, offset, epoch }));
+            let known =
+                if lacks_max_timestamp(header) { header.base_timestamp } else { header.max_timestamp };
+            return Ok((known >= timestamp).then_some(TimestampOffset { timestamp: known, offset, epoch }));
         }
         for (index, record) in (0..).zip(batch.records()?) {
             let record =
@@ -577,4 +625,9 @@ impl<D: Disk> Log<D> {
 /// The records of a batch.
 fn extent(header: &BatchHeader) -> Extent {
     Extent { epoch: header.leader_epoch, base: header.base_offset, end: header.end_offset() }
+}
+
+/// Whether the records have timestamps but the header has no maximum. Sarama sends such batches, and earlier versions stored them so.
+fn lacks_max_timestamp(header: &BatchHeader) -> bool {
+    header.max_timestamp < 0 && header.base_timestamp >= 0
 }

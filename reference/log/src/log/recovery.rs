@@ -6,13 +6,15 @@
 //! |---|---|
 //! | last segment, after a crash: a batch that is not sound, at or behind the recovery point | cut there, and said so |
 //! | any other batch that is not sound; segments that overlap | refused |
+//! | a gap between the offsets of sound batches, as compaction leaves | kept; in the metadata log it is damage |
+//! | intact records in a format that is not read here | refused, never cut |
 //! | an index that is missing or cannot be one | made anew |
-//! | an index without a log; `.deleted`, `.tmp` | removed |
-//! | `.swap`, `.cleaned`: a compaction that was cut off | refused |
+//! | an index without a log; `.deleted`, `.tmp`, `.cleaned` | removed |
+//! | `.swap`: a compaction that was cut off | refused |
 //! | leader epochs missing, or not those of the batches | made anew |
 //! | an end below the recovery point: a segment was removed by hand | both recorded offsets that are above are lowered |
 //!
-//! What a checksum does not cover is held against what else is known: base offsets must follow one another; leader epochs must not
+//! What a checksum does not cover is held against what else is known: batches must not overlap; leader epochs must not
 //! fall, and below the recovery point must be those of `leader-epoch-checkpoint`.
 
 use std::sync::Arc;
@@ -29,7 +31,7 @@ use crate::scan::{Scan, ScanError};
 use crate::segment::{
     LOG, Notes, OFFSET_INDEX, SCAN_CHUNK, SIZE_MAX, Segment, SegmentFile, TIME_INDEX, parse_name, stem,
 };
-use crate::{Damage, LogError};
+use crate::{Damage, LogError, METADATA};
 
 /// What had to be done to open a log.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
@@ -194,12 +196,14 @@ impl Names {
         for name in names {
             let path = join(directory, &name);
             match parse_name(&name) {
-                _ if name.ends_with(".swap") || name.ends_with(".cleaned") => {
+                _ if name.ends_with(".swap") => {
                     let cure = "A compaction was cut off, which only Kafka can end: start Kafka once on this directory, or \
                                 remove the directory and let the replica be replicated anew.";
                     return Err(Damage::new(&path, "a file of a compaction", "segments only", cure).into());
                 }
-                _ if name.ends_with(TEMPORARY) || name.ends_with(".deleted") => found.leftovers.push(path),
+                _ if [TEMPORARY, ".deleted", ".cleaned"].iter().any(|suffix| name.ends_with(suffix)) => {
+                    found.leftovers.push(path)
+                }
                 Some((base, LOG)) => {
                     found.bases.push(base);
                     found.files.push(path);
@@ -239,7 +243,7 @@ impl<D: Disk> Looker<'_, D> {
         let path = self.path(base, LOG);
         let file = self.disk.open(&path).map_err(LogError::io(&path, "open it"))?;
         let file_size = file.size().map_err(LogError::io(&path, "read its size"))?;
-        let log = Arc::new(SegmentFile { base, path, file });
+        let log = SegmentFile::new(base, path, file);
         if file_size > SIZE_MAX {
             let cure = "No segment is that large: it was not written by a broker. Remove it.";
             let found = format!("{file_size} bytes");
@@ -326,7 +330,10 @@ impl<D: Disk> Looker<'_, D> {
                 Ok(None) => break,
                 Ok(Some(batch)) => {
                     let header = *batch.header();
-                    match fits(&header, contents.end, epoch, bounds.next_base) {
+                    let skips = header.base_offset > contents.end
+                        && self.may_follow_gap(log, &header, position, bounds, contents.end)?;
+                    let expected = if skips { header.base_offset } else { contents.end };
+                    match fits(&header, expected, epoch, bounds.next_base) {
                         Ok(()) => {
                             self.hold_against_saved(log, &header, position)?;
                             contents.note(log.base, &header, position, interval);
@@ -340,6 +347,11 @@ impl<D: Disk> Looker<'_, D> {
                 Err(ScanError::Batch(error)) => error,
                 Err(error) => return Err(log.fault(error, position)),
             };
+            if is_of_old_kafka(log, error, position, bounds.file_size)? {
+                let cure = "These records are intact, but only Kafka reads them. Copy them to a new topic with Kafka first.";
+                let expected = "record batch format 2 with a leader epoch";
+                return Err(Damage::new(&log.path, error.to_string(), expected, cure).at(position).into());
+            }
             let is_tail = bounds.next_base.is_none();
             if self.recorded.clean || !is_tail || contents.end < self.recorded.recovery_point {
                 return Err(log.fault(ScanError::Batch(error), position));
@@ -362,6 +374,27 @@ impl<D: Disk> Looker<'_, D> {
         contents.end = bounds.next_base.unwrap_or(contents.end);
         self.recovery.scanned_bytes += contents.size;
         Ok(contents)
+    }
+
+    /// Whether a sound batch that begins after `end` follows a gap. If not, its base offset, which no checksum covers, is damaged.
+    fn may_follow_gap(
+        &self,
+        log: &SegmentFile<D>,
+        header: &BatchHeader,
+        position: u64,
+        bounds: Bounds,
+        end: Offset,
+    ) -> Result<bool, LogError> {
+        if self.directory == METADATA || header.last_offset() - log.base > i64::from(i32::MAX) {
+            return Ok(false);
+        }
+        let after = position + header.size as u64;
+        match Scan::new(&log.file, after, bounds.file_size, 0).header() {
+            // The next batch fits what came before this one, and not this one.
+            Ok(Some(next)) => Ok(!(end + 1..header.end_offset()).contains(&next.base_offset)),
+            Ok(None) | Err(ScanError::Batch(_)) => Ok(true),
+            Err(error) => Err(log.fault(error, after)),
+        }
     }
 
     /// Below the recovery point a batch is of the leader epoch that the checkpoint says.
@@ -536,6 +569,32 @@ fn fits(
     Ok(())
 }
 
+/// Whether what was refused at `position` is intact data of an old Kafka, and so no torn write.
+fn is_of_old_kafka<D: Disk>(
+    log: &SegmentFile<D>,
+    error: BatchError,
+    position: u64,
+    size: u64,
+) -> Result<bool, LogError> {
+    if !matches!(error, BatchError::OldMagic { .. }) {
+        return Ok(error == BatchError::EpochRange { found: NO_EPOCH });
+    }
+    // Formats 0 and 1: offset (8 bytes), length (4), and a CRC-32 (4) of the rest.
+    let read = |at, bytes: &mut [u8]| {
+        log.file.read_at(position + at, bytes).map_err(LogError::io(&log.path, "read it"))
+    };
+    let mut length = [0; 4];
+    read(8, &mut length)?;
+    let length = u32::from_be_bytes(length);
+    if position + 12 + u64::from(length) > size {
+        return Ok(false);
+    }
+    let mut message = vec![0; length as usize];
+    read(12, &mut message)?;
+    let crc = crc::Crc::<u32>::new(&crc::CRC_32_ISO_HDLC);
+    Ok(message.split_first_chunk().is_some_and(|(sum, rest)| u32::from_be_bytes(*sum) == crc.checksum(rest)))
+}
+
 /// How far behind damage a sound batch is looked for, in bytes.
 const LOOK_BEHIND: u64 = 1 << 16;
 
@@ -578,6 +637,10 @@ fn view<D: Disk>(
     let first = segments.first().map_or(0, Segment::base);
     let end = segments.last().map_or(first, |segment| segment.end);
     let mut start = first.max(recorded.start).min(end);
+    if directory != METADATA && segments.iter().all(|segment| segment.size == 0) {
+        // Compaction left no record.
+        start = end;
+    }
     let before = epochs.iter().rev().find(|entry| entry.start < start).map(|entry| entry.epoch);
     // A crash may bring back records that a snapshot stands for, but not the epoch before them, which diverging replicas need.
     if let Some((offset, _)) = recorded.base
@@ -594,7 +657,8 @@ fn view<D: Disk>(
     let holding = epochs.partition_point(|entry| entry.start <= start).saturating_sub(1);
     let mut starts = epochs.get(holding..).unwrap_or_default().to_vec();
     if let Some(first) = starts.first_mut() {
-        first.start = first.start.max(start);
+        // A compacted log may begin with a gap.
+        first.start = if directory == METADATA { first.start.max(start) } else { start };
     }
     if start == end {
         starts.clear();

@@ -59,6 +59,8 @@ struct Found<D: Disk> {
     near: u64,
     size: u64,
     end: Offset,
+    /// Where the next segment begins.
+    next: Option<Offset>,
     truncations: u64,
 }
 
@@ -86,10 +88,20 @@ impl<D: Disk> LogReader<D> {
 
     /// As [`Log::read`](crate::Log::read); [`LogError::Truncated`] if the owner truncated meanwhile, and nobody knows what the bytes were.
     pub fn read(&self, from: Offset, limit: Offset, bytes_max: usize) -> Result<Bytes, LogError> {
-        let Some(found) = self.shared.read(|table| table.find(from))? else { return Ok(Bytes::new()) };
-        let bytes = found.read(from, limit, bytes_max);
-        let is_same = self.shared.read(|table| table.truncations == found.truncations && !table.is_closed);
-        if is_same { bytes } else { Err(LogError::Truncated) }
+        let mut next = Some(from);
+        while let Some(from) = next {
+            let Some(found) = self.shared.read(|table| table.find(from))? else { break };
+            let bytes = found.read(from, limit, bytes_max);
+            if !self.shared.read(|table| table.truncations == found.truncations && !table.is_closed) {
+                return Err(LogError::Truncated);
+            }
+            if !bytes.as_ref().is_ok_and(Bytes::is_empty) {
+                return bytes;
+            }
+            // The segment may end in a gap.
+            next = found.next.filter(|next| *next < limit);
+        }
+        Ok(Bytes::new())
     }
 }
 
@@ -132,7 +144,8 @@ impl<D: Disk> Table<D> {
         };
         let near = near.map_or(0, |entry| u64::from(entry.position));
         let (log, truncations) = (segment.log.clone(), self.truncations);
-        Ok(Some(Found { log, near, size: segment.size, end, truncations }))
+        let next = self.segments.get(after).map(|next| next.log.base);
+        Ok(Some(Found { log, near, size: segment.size, end, next, truncations }))
     }
 }
 

@@ -5,9 +5,11 @@ mod support;
 
 mod files;
 mod flushes;
+mod foreign;
 mod model;
 mod operations;
 mod producers;
 mod properties;
 mod recorded;
 mod recovery;
+mod retention;

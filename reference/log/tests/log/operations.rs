@@ -126,7 +126,7 @@ on_both_disks! {
         assert!(log.retain(1000 + second - 1 + 101, Offset::MAX).expect("retained"));
         assert_eq!(log.view().start(), second);
         log.retain(1_000_000, Offset::MAX).expect("retained");
-        assert_eq!(log.segment_bases().count(), 1, "the last segment stays");
+        assert_eq!((log.view().start(), log.size()), (30, 0), "the last segment goes too");
     }
 }
 

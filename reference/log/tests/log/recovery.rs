@@ -100,7 +100,9 @@ proptest! {
         let (bytes, ends) = one_segment(&disk);
         // The format leaves the leader epoch out of the checksum: there a flip cannot be seen.
         let in_epoch = |at: u64| ends.iter().any(|start| (start + 12..start + 16).contains(&(at as usize)));
-        for (at, bit) in flips.iter().filter(|(at, _)| !in_epoch(*at)) {
+        // Nor does it cover the base offset. Only the next batch shows that one is too large, and no gap: see `foreign`.
+        let in_base = |at: u64| ends.iter().any(|start| (start + 4..start + 8).contains(&(at as usize)));
+        for (at, bit) in flips.iter().filter(|(at, _)| !in_epoch(*at) && !in_base(*at)) {
             disk.flip_bit(LAST, *at, *bit);
         }
         let (log, _) = open(&disk, small());

@@ -512,7 +512,7 @@ impl Cluster {
 pub(crate) fn records(values: &[&str]) -> Bytes {
     let mut batch = BatchBuilder::new(0, NO_EPOCH);
     for value in values {
-        batch.record(0, None, Some(value.as_bytes()));
+        batch.record(0, Some(b""), Some(value.as_bytes()));
     }
     batch.build().into()
 }

@@ -183,11 +183,15 @@ fn epochs_end_where_the_next_begins() {
 
 // ---- deleting ----
 
-fn delete_request(partition: TopicPartition, before: Option<Offset>, timeout_ms: u32) -> ClientRequest {
+pub(crate) fn delete_request(
+    partition: TopicPartition,
+    before: Option<Offset>,
+    timeout_ms: u32,
+) -> ClientRequest {
     ClientRequest::DeleteRecords(DeleteRecords { timeout_ms, partitions: vec![(partition, before)] })
 }
 
-fn deleted(response: ClientResponse) -> Result<Offset, PartitionError> {
+pub(crate) fn deleted(response: ClientResponse) -> Result<Offset, PartitionError> {
     match response {
         ClientResponse::DeleteRecords(answers) if answers.len() == 1 => answers[0].1,
         other => panic!("{other:?}"),
@@ -202,7 +206,7 @@ fn with_records(cluster: &mut Cluster, count: usize) -> TopicPartition {
     partition
 }
 
-fn start(cluster: &Cluster, id: i32, partition: TopicPartition) -> Offset {
+pub(crate) fn start(cluster: &Cluster, id: i32, partition: TopicPartition) -> Offset {
     cluster.node(id).replica(partition).expect("a replica").log.start()
 }
 

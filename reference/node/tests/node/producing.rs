@@ -5,7 +5,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use highwater_core::NodeId;
 use highwater_core::batch::{self, RecordBatch, TimestampType};
-use highwater_core::controller::{ConfigResource, ControllerRequest, ControllerResponse, NewTopic};
+use highwater_core::controller::ConfigResource;
 use highwater_core::partition::{Acks, PartitionError};
 use highwater_node::message::{
     ClientRequest, ClientResponse, LogId, Produce, Produced, Refusal, TopicPartition,
@@ -145,27 +145,13 @@ fn batch_of_a_codec_that_nobody_knows_is_refused() {
 }
 
 #[test]
-fn compressed_bytes_pass_through_unopened() {
-    let mut cluster = settled();
-    let partition = cluster.create_topic(1, "orders", &[1, 2, 3]);
-    for codec in 1..=4 {
-        // Not really compressed by it: nobody looks.
-        let sent = with_attributes(&["a"], codec);
-        let answers = produce(&mut cluster, 1, Acks::All, vec![(partition, sent.clone())]);
-        assert_eq!(error_of(&answers), None, "codec {codec}");
-        let (_, read) = cluster.fetch(1, partition, i64::from(codec) - 1, 0);
-        assert_eq!(read[21..], sent[21..], "codec {codec}");
-    }
-}
-
-#[test]
 fn batches_that_a_producer_must_not_send_are_refused() {
     let mut cluster = settled();
     let partition = cluster.create_topic(1, "orders", &[1, 2, 3]);
     let two = [records(&["a"]), records(&["b"])].concat();
     let late = {
         let mut bytes = records(&["a"]).to_vec();
-        bytes[35..43].copy_from_slice(&i64::MAX.to_be_bytes());
+        bytes[27..35].copy_from_slice(&i64::MAX.to_be_bytes());
         batch::seal(&mut bytes);
         bytes
     };
@@ -196,22 +182,4 @@ fn largest_batch_of_a_topic_is_as_configured() {
     cluster.configure(ConfigResource::Topic("small".to_owned()), "max.message.bytes", "1000");
     let answers = produce(&mut cluster, 1, Acks::All, vec![(partitions[0], larger)]);
     assert_eq!(error_of(&answers), None);
-}
-
-#[test]
-fn topic_that_is_to_be_compressed_anew_is_refused_by_name() {
-    let mut cluster = settled();
-    let topic = NewTopic {
-        name: "orders".to_owned(),
-        partitions: 1,
-        replication_factor: 1,
-        assignments: Vec::new(),
-        configs: vec![("compression.type".to_owned(), "gzip".to_owned())],
-    };
-    let request = ControllerRequest::CreateTopics { topics: vec![topic], validate_only: false };
-    let Some(ControllerResponse::CreateTopics(Ok(results))) = cluster.controller_request(1, request) else {
-        panic!("no answer");
-    };
-    let error = results[0].as_ref().expect_err("refused");
-    assert!(error.message.contains("compression.type") && error.message.contains("producer"), "{error:?}");
 }

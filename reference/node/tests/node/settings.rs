@@ -246,3 +246,50 @@ fn leader_of_the_quorum_knows_voters_and_observers_and_when_they_fetched() {
     let gone = replicas.iter().find(|replica| replica.key.id.0 == follower).expect("a voter");
     assert!(gone.last_fetch.expect("fetched") <= gone_at, "{gone:?}");
 }
+
+#[test]
+fn values_that_only_kafka_refuses_work_with_a_warning() {
+    let mut cluster = settled();
+    let odd = [
+        ("cleanup.policy", "delete,"),
+        ("compression.gzip.level", "0"),
+        ("leader.replication.throttled.replicas", "all"),
+        ("min.compaction.lag.ms", "2"),
+        ("segment.bytes", "1000"),
+    ];
+    let fine = [("max.compaction.lag.ms", "1"), ("follower.replication.throttled.replicas", "0:1, 1:2")];
+    cluster.create_topic_with(1, "t", &[&[1]], &[&odd[..], &fine].concat());
+    let warnings: Vec<_> = cluster.reports.iter().filter(|(id, _)| *id == NodeId(1)).collect();
+    assert_eq!(warnings.len(), odd.len(), "{warnings:?}");
+    for ((key, value), (_, warning)) in odd.iter().zip(warnings) {
+        assert!(warning.starts_with(&format!("topic t: {key}={value} ")), "{warning}");
+    }
+}
+
+#[test]
+fn values_are_read_as_kafka_reads_them() {
+    let mut cluster = settled();
+    let values = [
+        ("compression.type", " zstd ", "zstd"),
+        ("cleanup.policy", "compact, delete", "compact,delete"),
+        ("remote.storage.enable", "False", "false"),
+        ("local.retention.ms", "+05", "5"),
+        ("min.cleanable.dirty.ratio", "1", "1.0"),
+        ("internal.segment.bytes", "100", "100"),
+    ];
+    cluster.create_topic_with(1, "t", &[&[1]], &values.map(|(key, given, _)| (key, given)));
+    let entries = cluster.node(1).topic_config("t");
+    for (key, _, read) in values {
+        assert_eq!(entries.iter().find(|entry| entry.key.name == key).expect(key).value, read);
+    }
+}
+
+#[test]
+fn every_topic_setting_is_documented_with_its_default() {
+    let page = include_str!("../../../../specs/topic-settings.md");
+    for key in TOPIC_CONFIG {
+        let default = key.default.replace(&i64::MAX.to_string(), "no limit");
+        let row = format!("| `{}` | {default} |", key.name);
+        assert!(page.contains(&row), "specs/topic-settings.md lacks {row}");
+    }
+}

@@ -177,3 +177,33 @@ fn disk_with_the_metadata_of_a_quorum_is_refused() {
     let refused = open(&disk).expect_err("it has another past").to_string();
     assert!(refused.contains("process.roles"), "{refused}");
 }
+
+#[test]
+fn topic_that_was_recreated_unnoticed_starts_empty_with_its_own_settings() {
+    for restarts in [true, false] {
+        let disk = SimulatedDisk::new(1);
+        let mut node = registered(&disk);
+        tell(&mut node, told(3));
+        assert_eq!(produce(&mut node), Ok(0));
+        if restarts {
+            node = registered(&disk);
+        }
+        let values = BTreeMap::from([("retention.ms".to_owned(), "-1".to_owned())]);
+        tell(&mut node, Told { configs: vec![(ConfigKey::topic("t"), values)], ..Told::default() });
+        let mut again = told(0);
+        again.topics[0].id = Uuid(6);
+        tell(&mut node, again);
+        assert!(!node.stopped());
+        assert_eq!(node.replicas().map(|replica| replica.log.end()).collect::<Vec<_>>(), [0]);
+        assert_eq!(node.image().topic_config("t", "retention.ms"), Some("-1"));
+    }
+}
+
+#[test]
+fn topic_with_the_name_of_the_metadata_log_gets_no_replica() {
+    let mut node = registered(&SimulatedDisk::new(1));
+    let mut reserved = told(0);
+    reserved.topics[0].name = "__cluster_metadata".into();
+    tell(&mut node, reserved);
+    assert!(!node.stopped() && node.replica(PARTITION).is_none());
+}

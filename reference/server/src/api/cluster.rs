@@ -1,6 +1,6 @@
 //! What several APIs say of brokers and partitions, as a listener's clients may see them.
 
-use highwater_core::controller::{Endpoint, Image, PartitionRegistration};
+use highwater_core::controller::{Endpoint, INTERNAL_TOPICS, Image, PartitionRegistration};
 use highwater_core::partition::PartitionState;
 use highwater_core::{NodeId, Uuid};
 use highwater_log::disk::RealDisk;
@@ -122,7 +122,7 @@ pub(super) fn is_valid_name(name: &str) -> bool {
 
 /// Topics of the cluster's own.
 pub(super) fn is_internal(name: &str) -> bool {
-    matches!(name, "__consumer_offsets" | "__transaction_state" | "__share_group_state")
+    INTERNAL_TOPICS.contains(&name)
 }
 
 /// The error to a topic of this name that there is not.

@@ -6,7 +6,9 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use highwater_core::Uuid;
-use highwater_core::controller::{ControllerError, ControllerRequest, ControllerResponse, NewTopic};
+use highwater_core::controller::{
+    ControllerError, ControllerRequest, ControllerResponse, METADATA_TOPIC, NewTopic,
+};
 use highwater_wire::{ErrorCode, Str};
 
 use super::{Begun, Client, Context, cluster, controller};
@@ -24,8 +26,10 @@ pub(super) async fn create_missing(
 ) -> Result<Vec<(Str, ErrorCode)>, Begun> {
     let asked: Vec<&Str> = names.iter().collect();
     let ids = context.state.topics.ids(&context.node, &asked).await?;
-    let missing =
-        asked.into_iter().zip(ids).filter(|(name, id)| *id == Uuid::ZERO && cluster::is_valid_name(name));
+    let missing = asked
+        .into_iter()
+        .zip(ids)
+        .filter(|(name, id)| *id == Uuid::ZERO && cluster::is_valid_name(name) && **name != METADATA_TOPIC);
     let topics: Vec<NewTopic> = missing.map(|(name, _)| automatic(&context.config, name)).collect();
     if topics.is_empty() {
         return Ok(Vec::new());

@@ -26,15 +26,16 @@ pub(super) async fn begin(
     let request: DeleteRecordsRequest = decode(header, body)?;
     let names: Vec<&Str> = request.topics.iter().map(|topic| &topic.name).collect();
     let ids = context.state.topics.ids(&context.node, &names).await?;
-    let refusal = |id: Uuid, offset: Offset| match (id, offset) {
-        (Uuid::ZERO, _) => Some(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION),
-        (_, ..HIGH_WATERMARK) => Some(ErrorCode::OFFSET_OUT_OF_RANGE),
+    let catalog = context.node.catalog();
+    let refusal = |id: Uuid, partition: i32| match id {
+        Uuid::ZERO => Some(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION),
+        _ if catalog.is_internal(id, partition) => Some(ErrorCode::INVALID_TOPIC_EXCEPTION),
         _ => None,
     };
     let mut asked = Vec::new();
     for (topic, id) in request.topics.iter().zip(&ids) {
         for partition in &topic.partitions {
-            if refusal(*id, partition.offset).is_none() {
+            if refusal(*id, partition.partition_index).is_none() {
                 let offset = Some(partition.offset).filter(|offset| *offset != HIGH_WATERMARK);
                 asked.push((TopicPartition { topic: *id, partition: partition.partition_index }, offset));
             }
@@ -48,7 +49,7 @@ pub(super) async fn begin(
     let mut results = results.into_iter().map(|(_, result)| result);
     let topics = request.topics.iter().zip(ids).map(|(topic, id)| {
         let partitions = topic.partitions.iter().map(|partition| {
-            let result = match refusal(id, partition.offset) {
+            let result = match refusal(id, partition.partition_index) {
                 Some(error) => Err(error),
                 None => match results.next() {
                     Some(result) => result.map_err(|error| context.state.topics.error(&topic.name, error)),

@@ -99,10 +99,15 @@ pub(super) async fn begin(
         _ => return refuse(header, &request, ErrorCode::INVALID_REQUIRED_ACKS, "acks are 0, 1 or -1"),
     };
     let ids = topic_ids(context, header.version, &request.topic_data).await?;
+    let catalog = context.node.catalog();
     let mut asked = Vec::new();
     let topics = request.topic_data.into_iter().zip(ids).map(|(topic, id)| {
         let partitions = topic.partition_data.into_iter().map(|partition| {
             let outcome = match check(header.version, id, partition.records) {
+                Ok(_) if catalog.is_internal(id, partition.index) => Outcome::Refused(
+                    ErrorCode::INVALID_TOPIC_EXCEPTION,
+                    "clients cannot write to an internal topic",
+                ),
                 Ok(records) => {
                     let sent = Sent::of(&records);
                     asked.push((TopicPartition { topic: id, partition: partition.index }, records));

@@ -1,12 +1,13 @@
 //! The ids of topics by name.
 //!
 //! Producers and consumers before versions 13 name topics, while the node knows them by id. To ask the node for each request
-//! would cost as much as the request, so ids are kept here. They are never wrong: an id belongs to one topic for ever, and a topic that was deleted
-//! is not there under its old id. Who is told so has the name [forgotten](Topics::forget), and asks anew.
+//! would cost as much as the request, so ids are kept here. An entry counts only while the metadata are those that it was looked up
+//! in: after any change the topic may have been deleted, or created again with another id.
 
 use std::collections::HashMap;
 use std::sync::RwLock;
 
+use highwater_core::Offset;
 use highwater_core::partition::PartitionError;
 use highwater_wire::{ErrorCode, Str, Uuid};
 
@@ -18,15 +19,18 @@ const NAMES_MAX: usize = 100_000;
 /// Ids of topics by name.
 #[derive(Debug, Default)]
 pub(crate) struct Topics {
-    ids: RwLock<HashMap<Str, Uuid>>,
+    /// With each id, up to where the metadata were applied when it was looked up.
+    ids: RwLock<HashMap<Str, (Uuid, Offset)>>,
 }
 
 impl Topics {
     /// The id of each topic, in the order of names; [`Uuid::ZERO`] of those that there are not.
     pub(crate) async fn ids(&self, node: &NodeHandle, names: &[&Str]) -> Result<Vec<Uuid>, Stopped> {
+        let applied = node.catalog().applied;
         let mut found: Vec<Uuid> = {
             let ids = self.ids.read().unwrap_or_else(|poisoned| poisoned.into_inner());
-            names.iter().map(|name| ids.get(*name).copied().unwrap_or(Uuid::ZERO)).collect()
+            let current = |name: &Str| ids.get(name).filter(|(_, seen)| *seen == applied);
+            names.iter().map(|name| current(name).map_or(Uuid::ZERO, |(id, _)| *id)).collect()
         };
         let missing = found.iter().zip(names).filter(|(id, _)| **id == Uuid::ZERO);
         // A name is kept: it must not keep the frame that it came in.
@@ -45,7 +49,9 @@ impl Topics {
         if ids.len() + answered.len() > NAMES_MAX {
             ids.clear();
         }
-        ids.extend(answered.into_iter().filter(|(id, _)| *id != Uuid::ZERO).map(|(id, name)| (name, id)));
+        ids.extend(
+            answered.into_iter().filter(|(id, _)| *id != Uuid::ZERO).map(|(id, name)| (name, (id, applied))),
+        );
         Ok(found)
     }
 

@@ -237,7 +237,7 @@ impl Coordinator {
             Done::Read(_, Piece::Failed(error)) => self.give_up(&format!("reading it failed with {error:?}")),
             Done::Read(from, Piece::Batches(bytes)) => {
                 let Stage::Loading { loaded, .. } = &mut self.stage else { return };
-                match load::load(&mut self.core, &bytes, from, loaded) {
+                match load::load(self.partition, &mut self.core, &bytes, from, loaded) {
                     Ok(end) => self.load_from(end),
                     Err(why) => self.give_up(&why),
                 }

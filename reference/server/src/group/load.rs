@@ -3,14 +3,14 @@
 use std::time::Duration;
 
 use bytes::Bytes;
-use highwater_codec::{DECOMPRESSED_MAX, readable};
-use highwater_core::batch::{BatchError, RecordBatch, RecordError, batches};
+use highwater_codec::{DECOMPRESSED_MAX, decompress};
+use highwater_core::batch::{RecordBatch, Records, batches};
 use highwater_core::group::{Groups, LoadError, Loaded};
 use highwater_core::partition::{PartitionError, PartitionFetch};
 use highwater_core::{NO_EPOCH, Offset};
 use highwater_node::message::{ClientRequest, ClientResponse, Fetch, FetchPartition, FetchReader};
 
-use crate::runtime::{NodeHandle, Term};
+use crate::runtime::{NodeHandle, OFFSETS_TOPIC, Term};
 
 /// How many bytes are read at once.
 const PIECE: u32 = 256 << 10;
@@ -88,9 +88,12 @@ pub(super) async fn piece(node: NodeHandle, term: Term, from: Offset) -> Piece {
 
 /// Gives batches to a core; where they end. They may be compressed, as Kafka writes them with `offsets.topic.compression.codec`. What is before `from` is passed over.
 ///
+/// Records that no coordinator wrote are skipped with a warning: earlier versions let clients produce to the topic.
+///
 /// # Errors
-/// A sentence, if they hold what no coordinator wrote.
+/// A sentence, if a batch is damaged.
 pub(super) fn load(
+    partition: i32,
     core: &mut Groups,
     bytes: &[u8],
     from: Offset,
@@ -104,21 +107,40 @@ pub(super) fn load(
         if header.is_control() {
             continue;
         }
-        let base = header.base_offset;
-        let unsound = |error: BatchError| format!("the batch at offset {base}: {error}");
-        let readable = readable(batch.bytes(), header.codec(), true, DECOMPRESSED_MAX);
-        let readable = readable.map_err(|error| format!("the batch at offset {base}: {error}"))?;
-        let batch = RecordBatch::parse(&readable).map_err(unsound)?;
-        let records = batch.records().map_err(unsound)?;
-        let records = records.collect::<Result<Vec<_>, RecordError>>();
-        let records = records.map_err(|error| format!("the batch at offset {base}: {error}"))?;
-        let wanted = records.iter().filter(|record| record.offset >= from);
-        let loaded = core.load(wanted.map(|record| (record.key, record.value)));
-        let loaded = loaded.map_err(|error: LoadError| format!("the batch at offset {base}: {error}"))?;
-        total.applied += loaded.applied;
-        for (kind, count) in loaded.passed_over {
-            *total.passed_over.entry(kind).or_default() += count;
+        if let Err(why) = load_batch(core, &batch, from, total) {
+            let base = header.base_offset;
+            tracing::warn!(
+                "{OFFSETS_TOPIC}-{partition}: skipped what no coordinator wrote in the batch at offset {base}: {why}"
+            );
         }
     }
     Ok(end)
+}
+
+/// Loads every record of a batch that can be read. The error is that of the first which cannot.
+fn load_batch(
+    core: &mut Groups,
+    batch: &RecordBatch<'_>,
+    from: Offset,
+    total: &mut Loaded,
+) -> Result<(), String> {
+    let payload = decompress(batch.header().codec(), batch.payload(), DECOMPRESSED_MAX);
+    let payload = payload.map_err(|error| error.to_string())?;
+    let mut result = Ok(());
+    for record in Records::new(batch.header(), &payload) {
+        let record = record.map_err(|error| error.to_string())?;
+        if record.offset < from {
+            continue;
+        }
+        match core.load([(record.key, record.value)]) {
+            Ok(loaded) => {
+                total.applied += loaded.applied;
+                for (kind, count) in loaded.passed_over {
+                    *total.passed_over.entry(kind).or_default() += count;
+                }
+            }
+            Err(LoadError { error, .. }) => result = result.and(Err(error.to_string())),
+        }
+    }
+    result
 }

@@ -13,6 +13,7 @@ use highwater_node::Node;
 use highwater_node::message::{ClientRequest, ClientResponse, Input, PeerRequest, PeerResponse};
 use tokio::sync::{mpsc, oneshot, watch};
 
+use super::catalog::Catalog;
 use super::leads::{Leads, Term};
 
 /// Looks at the node.
@@ -40,6 +41,7 @@ pub struct NodeHandle {
     jobs: mpsc::Sender<Job>,
     tokens: Arc<AtomicU64>,
     leads: watch::Receiver<Leads>,
+    catalog: watch::Receiver<Catalog>,
 }
 
 /// The node has stopped, or stopped before it answered: what became of the request is not known.
@@ -63,8 +65,17 @@ pub struct Pending<R = ClientResponse> {
 }
 
 impl NodeHandle {
-    pub(super) fn new(jobs: mpsc::Sender<Job>, leads: watch::Receiver<Leads>) -> Self {
-        Self { jobs, tokens: Arc::default(), leads }
+    pub(super) fn new(
+        jobs: mpsc::Sender<Job>,
+        leads: watch::Receiver<Leads>,
+        catalog: watch::Receiver<Catalog>,
+    ) -> Self {
+        Self { jobs, tokens: Arc::default(), leads, catalog }
+    }
+
+    /// What the node last published of its metadata.
+    pub(crate) fn catalog(&self) -> Catalog {
+        *self.catalog.borrow()
     }
 
     /// What the broker leads of `__consumer_offsets`.

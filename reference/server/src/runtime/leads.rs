@@ -11,8 +11,7 @@ use highwater_node::message::TopicPartition;
 use highwater_node::{Node, Role};
 use tokio::sync::watch;
 
-/// The topic of groups' offsets.
-pub(crate) const OFFSETS_TOPIC: &str = "__consumer_offsets";
+pub(crate) use highwater_core::controller::OFFSETS_TOPIC;
 
 /// What this broker leads of `__consumer_offsets`.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]

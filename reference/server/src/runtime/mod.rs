@@ -14,6 +14,7 @@
 //! - A flush never holds up the node's task: a thread does it, and tells.
 //! - Time never goes back, and starts near zero: its origin is in the node's configuration.
 
+mod catalog;
 mod flush;
 mod handle;
 mod leads;

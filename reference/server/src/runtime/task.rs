@@ -10,6 +10,7 @@ use highwater_node::message::{ClientResponse, Input, Output, PeerRequest, PeerRe
 use highwater_node::{Node, OpenError};
 use tokio::sync::{mpsc, oneshot, watch};
 
+use super::catalog::Catalog;
 use super::flush::Flushers;
 use super::handle::{Job, NodeHandle};
 use super::leads::Observer;
@@ -46,6 +47,7 @@ struct Driver<P: Peers> {
     waiting: Waiting,
     flushers: Flushers,
     observer: Observer,
+    catalog: watch::Sender<Catalog>,
 }
 
 /// Opens a node, and runs it as a task of the runtime that this is called on: in step with the connections that a thread serves, so that a request
@@ -62,7 +64,8 @@ pub(crate) async fn spawn<P: Peers>(
 ) -> Result<NodeTask, OpenError> {
     let (sender, jobs) = mpsc::channel(jobs_max.max(1));
     let (observer, leads) = Observer::new();
-    let handle = NodeHandle::new(sender, leads);
+    let catalog = watch::Sender::new(Catalog::default());
+    let handle = NodeHandle::new(sender, leads, catalog.subscribe());
     let (ending, ended) = watch::channel(None);
     let (opening, opened) = oneshot::channel();
     let peers = peers(handle.clone());
@@ -72,7 +75,8 @@ pub(crate) async fn spawn<P: Peers>(
             Ok(node) => {
                 // Whoever started it may be gone.
                 let _ = opening.send(Ok(()));
-                let driver = Driver { node, peers, origin, waiting: Waiting::default(), flushers, observer };
+                let driver =
+                    Driver { node, peers, origin, waiting: Waiting::default(), flushers, observer, catalog };
                 driver.run(jobs).await
             }
             Err(error) => {
@@ -160,13 +164,23 @@ impl<P: Peers> Driver<P> {
                 self.waiting.peers.insert(token, reply);
                 self.node.handle(now, Input::Request { token, from, request });
             }
-            Job::Look(look) => look(&self.node),
+            Job::Look(look) => {
+                self.publish_catalog();
+                look(&self.node);
+            }
             Job::Abandon => {}
+        }
+    }
+
+    fn publish_catalog(&self) {
+        if self.catalog.borrow().applied != self.node.metadata_applied() {
+            self.catalog.send_replace(Catalog::of(&self.node));
         }
     }
 
     /// Hands out what the node wants said; its end, if that is among it. Who has stopped to wait is no concern.
     fn hand_out(&mut self) -> Option<Result<(), String>> {
+        self.publish_catalog();
         self.observer.look(&self.node);
         while let Some(output) = self.node.poll() {
             match output {

@@ -69,13 +69,9 @@ pub(crate) fn now_ms() -> i64 {
     now.as_millis() as i64
 }
 
-/// The same, as if it were compressed by this codec: what is in it is not looked at.
+/// The same, compressed.
 pub(crate) fn compressed(values: &[&str], codec: Codec) -> Bytes {
-    let mut bytes = batch(values).to_vec();
-    bytes[22] |= codec as u8;
-    let crc = highwater_core::batch::crc32c(&bytes[21..]);
-    bytes[17..21].copy_from_slice(&crc.to_be_bytes());
-    bytes.into()
+    highwater_codec::compressed(batch(values).to_vec(), codec).expect("compressed").into()
 }
 
 /// A request to append to partition 0 of a topic, by its name or id.

@@ -5,6 +5,7 @@ mod configs;
 mod forwarding;
 mod harness;
 mod metadata;
+mod names;
 mod offsets;
 mod produce;
 mod reading;

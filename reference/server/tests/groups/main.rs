@@ -4,6 +4,7 @@ mod coordinators;
 mod harness;
 mod members;
 mod offsets;
+mod strays;
 #[path = "../server/support.rs"]
 #[allow(dead_code, reason = "shared with the tests of the server")]
 mod support;

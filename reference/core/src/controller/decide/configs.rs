@@ -170,7 +170,7 @@ fn changed_value(old: Option<&str>, change: &ConfigChange) -> Result<Option<Stri
         if !is_list {
             return Err(invalid(format!("{} is no list: nothing can be appended or removed", change.key)));
         }
-        let mut list: Vec<&str> = items(old.unwrap_or_default()).collect();
+        let mut list: Vec<&str> = items(old.or(key.map(|key| key.default)).unwrap_or_default()).collect();
         list.retain(|item| keep_new || !items(value).any(|removed| removed == *item));
         if keep_new {
             for item in items(value) {

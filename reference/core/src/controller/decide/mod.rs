@@ -86,11 +86,13 @@ impl Decision<'_> {
     /// What holds for a topic by its own configuration, that of all brokers, or this controller's file, in this order.
     fn topic_rules(&self, topic: Uuid) -> TopicRules {
         let name = self.image.topic(topic).map_or("", |topic| topic.name.as_str());
-        let min_isr = self.image.topic_config(name, configs::MIN_ISR).and_then(|value| value.parse().ok());
+        let min_isr =
+            self.image.topic_config(name, configs::MIN_ISR).and_then(|value| value.trim().parse().ok());
         let unclean = self.image.topic_config(name, configs::UNCLEAN_ELECTION);
         TopicRules {
             min_isr: min_isr.unwrap_or(self.config.min_isr),
-            unclean: unclean.map_or(self.config.unclean_election, |value| value.eq_ignore_ascii_case("true")),
+            unclean: unclean
+                .map_or(self.config.unclean_election, |value| value.trim().eq_ignore_ascii_case("true")),
         }
     }
 

@@ -8,6 +8,7 @@ use alloc::vec::Vec;
 use super::placement::Placement;
 use super::{Decision, PARTITIONS_PER_REQUEST_MAX, listed};
 use crate::controller::image::PartitionRegistration;
+use crate::controller::internal::{INTERNAL_TOPICS, METADATA_TOPIC};
 use crate::controller::message::{ControllerError, MorePartitions, NewTopic, TopicReference};
 use crate::controller::record::{RemoveTopicRecord, TopicRecord};
 use crate::controller::rules::FirstIsr;
@@ -17,6 +18,9 @@ use crate::{NodeId, Uuid};
 /// The longest topic name, so that it fits a file name together with a partition's index.
 const NAME_MAX: usize = 249;
 
+/// The longest name of a partition's directory, `TOPIC-INDEX`.
+const DIRECTORY_NAME_MAX: usize = 255;
+
 fn error(code: i16, message: impl Into<String>) -> ControllerError {
     ControllerError::new(code, message)
 }
@@ -25,6 +29,10 @@ fn error(code: i16, message: impl Into<String>) -> ControllerError {
 fn check_name(name: &str) -> Result<(), ControllerError> {
     let is_allowed = |letter: char| letter.is_ascii_alphanumeric() || ['.', '_', '-'].contains(&letter);
     let message = match name {
+        METADATA_TOPIC => {
+            let message = format!("{name} is reserved for the cluster's metadata log; choose another name");
+            return Err(error(ControllerError::INVALID_REQUEST, message));
+        }
         "" => "a topic's name is not empty".into(),
         "." | ".." => format!("no topic is called {name}"),
         _ if name.len() > NAME_MAX => {
@@ -89,6 +97,10 @@ impl Decision<'_> {
                 ControllerError::TOPIC_ALREADY_EXISTS,
                 format!("Topic '{name}' already exists."),
             ));
+        }
+        if INTERNAL_TOPICS.contains(&name) {
+            // Otherwise a client's `__consumer.offsets` would keep all groups from working.
+            return Ok(());
         }
         let Some(at) = name.find(['.', '_']) else { return Ok(()) };
         let prefix = &name[..at];
@@ -242,10 +254,24 @@ impl Decision<'_> {
                 format!("topic {} has {count} partitions, {} would not be more", more.name, more.count);
             return Err(error(ControllerError::INVALID_PARTITIONS, message));
         }
+        if INTERNAL_TOPICS.contains(&more.name.as_str()) {
+            let message = format!(
+                "internal topic {} keeps its {count} partitions: with more, coordinators would not find what they stored",
+                more.name
+            );
+            return Err(error(ControllerError::INVALID_TOPIC, message));
+        }
         let additional = wanted - count;
         if additional > *left {
             let message = format!("more than {PARTITIONS_PER_REQUEST_MAX} new partitions in one request");
             return Err(error(ControllerError::POLICY_VIOLATION, message));
+        }
+        if format!("{}-{}", more.name, wanted - 1).len() > DIRECTORY_NAME_MAX {
+            let message = format!(
+                "the directory of partition {} would have a name of more than {DIRECTORY_NAME_MAX} bytes; use a topic with a shorter name",
+                wanted - 1
+            );
+            return Err(error(ControllerError::INVALID_PARTITIONS, message));
         }
         let first = partitions.and_then(|partitions| partitions.values().next());
         let factor = first.map_or(1, |partition| partition.state.replicas.len());

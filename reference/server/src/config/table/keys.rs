@@ -16,7 +16,7 @@ const QUOTAS: &str = "there are no quotas here";
 const THREADS: &str = "the node is one task, on the threads of num.network.threads";
 const PURGATORY: &str = "requests that were answered are forgotten at once";
 const METRICS: &str = "metrics are read at highwater.metrics.listener, in the format of Prometheus";
-const CODECS: &str = "the broker never compresses anew";
+const CODECS: &str = "lz4 and zstd have one level here, and coordinators do not compress";
 const TOKENS: &str = "there are no delegation tokens here";
 const METADATA_LOG: &str =
     "the metadata log is cut at each snapshot, and a snapshot is taken for its size only";
@@ -44,8 +44,6 @@ const NO_PLUGINS: &str = "Take it out: no Java classes are loaded here.";
 const NO_AUTHORIZER: &str =
     "Take it out: there is no access control here; bind to loopback or a network of your own.";
 const NO_TIERED: &str = "Take it out: there is no tiered storage here.";
-const NO_RECOMPRESSION: &str =
-    "Take it out, and set compression.type of the producers: the broker keeps batches as they come.";
 const STATIC_VOTERS: &str =
     "Take it out, and list all voters in controller.quorum.voters: voters are static here.";
 const NO_CORDONS: &str = "Take it out: every log directory takes new replicas.";
@@ -68,9 +66,9 @@ pub(super) const KEYS: &[Key] = &[
     text("broker.rack"),
     int("broker.session.timeout.ms").or("9000"),
     class("client.quota.callback.class").ignored(QUOTAS),
-    int("compression.gzip.level").or("-1").within(-1, 9).ignored(CODECS).dynamic(),
+    int("compression.gzip.level").or("-1").within(-1, 9).dynamic(),
     int("compression.lz4.level").or("9").within(1, 17).ignored(CODECS).dynamic(),
-    text("compression.type").or("producer").one_of(&["uncompressed", "zstd", "lz4", "snappy", "gzip", "producer"]).only_default(NO_RECOMPRESSION).dynamic(),
+    text("compression.type").or("producer").one_of(&["uncompressed", "zstd", "lz4", "snappy", "gzip", "producer"]).dynamic(),
     int("compression.zstd.level").or("3").within(-131072, 22).ignored(CODECS).dynamic(),
     list("config.providers").or(EMPTY).dynamic(),
     int("connection.failed.authentication.delay.ms").or("100").from(0).ignored(NO_AUTHENTICATION),

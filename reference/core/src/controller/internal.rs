@@ -1,0 +1,10 @@
+//! The names of the topics that belong to the cluster itself.
+
+/// The name of the metadata log. No topic may have it: its first partition would share the log's directory.
+pub const METADATA_TOPIC: &str = "__cluster_metadata";
+
+/// The topic of consumer groups and their offsets.
+pub const OFFSETS_TOPIC: &str = "__consumer_offsets";
+
+/// Topics that only coordinators write to. A key's partition is its hash modulo the partition count, so that count never changes.
+pub const INTERNAL_TOPICS: [&str; 3] = [OFFSETS_TOPIC, "__transaction_state", "__share_group_state"];

@@ -1,0 +1,123 @@
+//! What Kafka leaves in a data directory: gaps in offsets, old formats, directories that are not served.
+
+use highwater_core::{NodeId, Offset, Uuid};
+use highwater_log::disk::{Disk, File, Loss, RealDisk, SimulatedDisk};
+use highwater_log::files::meta_properties::MetaProperties;
+use highwater_log::{DataDirectory, Log, LogError, METADATA, Recorded};
+
+use crate::support::{Directory, all, batch, open, shape, small};
+
+fn write(disk: &impl Disk, directory: &str, base: Offset, bytes: &[u8]) {
+    disk.create_directory(directory).expect("made");
+    let file = disk.create(&format!("{directory}/{base:020}.log")).expect("made");
+    file.write_at(0, bytes).expect("written");
+}
+
+/// Batches of two records at these offsets, with a new leader epoch every ten offsets.
+fn at(bases: &[Offset]) -> Vec<u8> {
+    bases.iter().flat_map(|base| batch(*base, (base / 10) as i32, 2, 5)).collect()
+}
+
+#[test]
+fn gaps_before_between_and_inside_segments_lose_nothing() {
+    let disk = SimulatedDisk::new(1);
+    write(&disk, "topic-0", 0, &at(&[3, 12]));
+    write(&disk, "topic-0", 20, &at(&[21, 23, 40, 50]));
+    disk.create("topic-0/00000000000000000000.log.cleaned").expect("made");
+    let bases = [3, 12, 21, 23, 40, 50];
+    for (clean, recovery_point) in [(false, 0), (true, 52), (false, 52)] {
+        let recorded = Recorded { clean, recovery_point, ..Recorded::default() };
+        let (mut log, recovery) = Log::open(&disk, "topic-0", small(), recorded).expect("opened");
+        assert_eq!((recovery.cut, log.view().start(), all(&log)), (None, 0, at(&bases)));
+        for from in 0..52 {
+            let read = log.read(from, Offset::MAX, 1).expect("read");
+            assert_eq!(Some(shape(&read)[0].0), bases.into_iter().find(|base| base + 2 > from));
+            assert_eq!(log.reader().read(from, Offset::MAX, 1).expect("read"), read);
+        }
+        log.close().expect("closed");
+    }
+}
+
+#[test]
+fn damaged_base_offset_is_not_taken_for_a_gap() {
+    for (byte, bit) in (0..8).flat_map(|byte| (0..8).map(move |bit| (byte, bit))) {
+        let disk = SimulatedDisk::new(1);
+        let mut bytes = at(&[0, 2, 4]);
+        bytes[at(&[0]).len() + byte] ^= 1 << bit;
+        write(&disk, "topic-0", 0, &bytes);
+        assert_eq!(all(&open(&disk, small()).0), at(&[0]), "byte {byte}, bit {bit}");
+    }
+}
+
+#[test]
+fn metadata_log_has_no_gaps() {
+    let disk = SimulatedDisk::new(1);
+    write(&disk, METADATA, 0, &at(&[0, 5]));
+    let (log, _) = Log::open(&disk, METADATA, small(), Recorded::default()).expect("opened");
+    assert_eq!(log.view().end(), 2);
+}
+
+#[test]
+fn intact_records_of_an_old_kafka_are_refused_and_not_cut() {
+    // Format 0: magic, attributes, no key, a value of one byte.
+    let body = [0, 0, 0xff, 0xff, 0xff, 0xff, 0, 0, 0, 1, b'x'];
+    let sum = crc::Crc::<u32>::new(&crc::CRC_32_ISO_HDLC).checksum(&body);
+    let message = [&[0; 8][..], &15_u32.to_be_bytes(), &sum.to_be_bytes(), &body].concat();
+    for bytes in [message, batch(0, -1, 1, 1)] {
+        let disk = SimulatedDisk::new(1);
+        write(&disk, "topic-0", 0, &bytes);
+        let before = disk.files();
+        let opened = Log::open(&disk, "topic-0", small(), Recorded::default());
+        assert!(matches!(opened, Err(LogError::Damaged(_))));
+        assert_eq!(disk.files(), before);
+    }
+}
+
+#[test]
+fn directories_that_are_not_served_are_left_alone() {
+    let disk = SimulatedDisk::new(1);
+    let properties = MetaProperties { cluster_id: "c".to_owned(), node_id: NodeId(1), directory_id: None };
+    DataDirectory::format(&disk, &properties).expect("formatted");
+    for name in ["t-0.1f-stray", "t-0.1f-future", "t-0.1f-delete", "remote-log-index-cache", ".snapshot"] {
+        write(&disk, name, 0, &at(&[0]));
+    }
+    let mut directory = DataDirectory::open(&disk, "c", NodeId(1)).expect("opened");
+    for topic in [".hidden", "t-stray"] {
+        directory.create(topic, 0, Uuid(7)).expect("made");
+    }
+    let found: Vec<String> =
+        directory.partitions().expect("listed").iter().map(|found| found.name()).collect();
+    assert_eq!(found, [".hidden-0", "t-stray-0"]);
+}
+
+#[test]
+fn replicated_log_may_start_inside_a_batch_and_skip_any_distance() {
+    let disk = SimulatedDisk::new(1);
+    let recorded = Recorded { start: 1, ..Recorded::default() };
+    let (mut log, _) = Log::open(&disk, "topic-0", small(), recorded).expect("opened");
+    let bytes = at(&[0, 15, 1 << 32]);
+    log.append_replicated(&bytes).expect("appended");
+    assert!(log.append_replicated(&at(&[(1 << 32) + 1])).is_err(), "an overlap");
+    log.flush().expect("flushed");
+    disk.crash(Loss::Everything);
+    let (mut log, _) = Log::open(&disk, "topic-0", small(), recorded).expect("opened");
+    assert_eq!((log.view().start(), all(&log)), (1, bytes));
+    assert_eq!(log.truncate(7).expect("cut in a gap"), 7);
+    assert_eq!(all(&log), at(&[0]));
+}
+
+#[test]
+#[cfg(target_os = "linux")]
+fn log_may_have_more_segments_than_descriptors() {
+    let directory = Directory::new();
+    let (mut log, _) = open(&RealDisk::open_with_descriptors(&directory.0, 2).expect("opened"), small());
+    let bytes: Vec<u8> = (0..6).flat_map(|base| batch(base, 0, 1, 900)).collect();
+    log.append(&bytes).expect("appended");
+    assert_eq!((log.segment_bases().count(), all(&log)), (6, bytes));
+    let home = directory.0.join("topic-0").canonicalize().expect("there");
+    let held = std::fs::read_dir("/proc/self/fd").expect("listed").flatten();
+    assert_eq!(held.flat_map(|fd| fd.path().read_link()).filter(|path| path.starts_with(&home)).count(), 2);
+    let flusher = log.flusher().expect("sound").expect("something to flush");
+    log.truncate(3).expect("cut");
+    assert_eq!(log.flushed(flusher.flush()).expect("a removed segment needs no flush"), 3);
+}

@@ -1,0 +1,202 @@
+//! Validation of a producer's batch, and the form in which it is stored.
+//!
+//! The header is not trusted: every record is read, compressed or not. The batch is stored as it came unless its maximum timestamp is
+//! wrong, the topic asks for another codec, or its compressed records are numbered wrongly.
+
+use std::borrow::Cow;
+
+use highwater_codec::{CodecError, DECOMPRESSED_MAX};
+use highwater_core::batch::{
+    self, BatchBuilder, BatchError, BatchHeader, Codec, RecordBatch, RecordError, Records, TimestampType,
+};
+use highwater_core::partition::PartitionError;
+
+use crate::message::Refusal;
+use crate::settings::TopicSettings;
+
+/// No timestamp.
+pub(crate) const NO_TIMESTAMP: i64 = -1;
+
+/// A batch that may be appended once it has its offsets.
+pub(crate) struct Valid {
+    pub(crate) bytes: Vec<u8>,
+    pub(crate) count: u32,
+}
+
+/// How many more bytes the batches of one request may decompress to. It bounds the time that the node spends on a request.
+#[derive(Debug)]
+pub(crate) struct Budget(usize);
+
+impl Default for Budget {
+    fn default() -> Self {
+        Self(DECOMPRESSED_MAX)
+    }
+}
+
+impl Budget {
+    fn decompress<'a>(&mut self, batch: &RecordBatch<'a>) -> Result<Cow<'a, [u8]>, Refusal> {
+        match highwater_codec::decompress(batch.header().codec(), batch.payload(), self.0) {
+            Ok(payload) => {
+                self.0 = self.0.saturating_sub(payload.len());
+                Ok(payload)
+            }
+            Err(CodecError::TooLarge { .. }) => {
+                self.0 = 0;
+                let message = format!(
+                    "the records of this request take more than {DECOMPRESSED_MAX} bytes uncompressed; send smaller requests"
+                );
+                Err(refused(PartitionError::MessageTooLarge, message))
+            }
+            Err(error) => {
+                // How much was decoded before the error is not known. Halving bounds the sum, and leaves room for other batches.
+                self.0 /= 2;
+                Err(refused(PartitionError::InvalidRecord, error))
+            }
+        }
+    }
+}
+
+/// Validates what a producer sent for a partition: one batch, as Kafka has it since format 2.
+pub(crate) fn validate(
+    sent: &[u8],
+    settings: &TopicSettings,
+    now_ms: i64,
+    budget: &mut Budget,
+) -> Result<Valid, Refusal> {
+    let batch = one_batch(sent)?;
+    let header = batch.header();
+    check_size(header.size, settings, "")?;
+    check_header(header)?;
+    let payload = budget.decompress(&batch)?;
+    let records = Records::new(header, &payload);
+    let codec = settings.compression.unwrap_or(header.codec());
+    let is_misnumbered = |record| matches!(record, Err(RecordError::OffsetDelta { .. }));
+    let (mut bytes, latest) = match check_records(records.clone(), settings, now_ms) {
+        Ok(latest) if codec == header.codec() => (sent.to_vec(), latest),
+        Ok(latest) => (compress(sent, &payload, codec, settings)?, latest),
+        // Some old clients leave the offset deltas of compressed records at 0. Kafka renumbers them too.
+        Err(_) if header.codec() != Codec::None && records.clone().any(is_misnumbered) => {
+            let latest = check_records(records.clone().renumbered(), settings, now_ms)?;
+            let rebuilt = rebuild(header, records.renumbered());
+            (compress(&rebuilt, &rebuilt[batch::HEADER_SIZE..], codec, settings)?, latest)
+        }
+        Err(refusal) => return Err(refusal),
+    };
+    if latest != header.max_timestamp {
+        batch::set_max_timestamp(&mut bytes, latest);
+    }
+    Ok(Valid { bytes, count: header.count.cast_unsigned() })
+}
+
+fn one_batch(sent: &[u8]) -> Result<RecordBatch<'_>, Refusal> {
+    let mut batches = batch::batches(sent);
+    let batch = batches.next().unwrap_or(Err(BatchError::Empty)).map_err(unsound)?;
+    match batches.next().transpose().map_err(unsound)? {
+        None => Ok(batch),
+        Some(_) => {
+            Err(refused(PartitionError::InvalidRecord, "found several batches, expected one for a partition"))
+        }
+    }
+}
+
+fn check_size(size: usize, settings: &TopicSettings, when: &str) -> Result<(), Refusal> {
+    let largest = settings.max_message_bytes;
+    if size <= largest {
+        return Ok(());
+    }
+    let message = format!(
+        "found a batch of {size} bytes{when}, expected at most {largest} (max.message.bytes of the topic)"
+    );
+    Err(refused(PartitionError::MessageTooLarge, message))
+}
+
+fn check_header(header: &BatchHeader) -> Result<(), Refusal> {
+    if header.is_control() {
+        return Err(unsound(BatchError::Control));
+    }
+    if !header.is_dense() {
+        return Err(unsound(BatchError::Sparse {
+            count: header.count,
+            last_offset_delta: header.last_offset_delta,
+        }));
+    }
+    if header.base_offset != 0 {
+        let message = format!("found base offset {}, expected 0 of a producer", header.base_offset);
+        return Err(refused(PartitionError::InvalidRecord, message));
+    }
+    if header.is_transactional() {
+        let message = "found a batch of a transaction, expected none: transactions are not supported";
+        return Err(refused(PartitionError::InvalidTxnState, message));
+    }
+    if header.timestamp_type() == TimestampType::LogAppendTime {
+        let message = "found timestamp type LogAppendTime, expected CreateTime of a producer";
+        return Err(refused(PartitionError::InvalidTimestamp, message));
+    }
+    Ok(())
+}
+
+/// Checks every record, and returns the largest timestamp. As in Kafka, a bad timestamp outranks another record's missing key.
+fn check_records(records: Records<'_>, settings: &TopicSettings, now_ms: i64) -> Result<i64, Refusal> {
+    let allowed = settings.timestamps_around(now_ms);
+    let checks_time = settings.timestamp_type == TimestampType::CreateTime;
+    let (mut latest, mut keyless) = (NO_TIMESTAMP, None);
+    for (index, record) in (0..).zip(records) {
+        let record = record.map_err(|error| unsound(BatchError::Record { index, error }))?;
+        let timestamp = record.timestamp;
+        if settings.compacts && record.key.is_none() {
+            keyless.get_or_insert(index);
+        } else if checks_time && timestamp != NO_TIMESTAMP && !allowed.contains(&timestamp) {
+            let (from, to) = allowed.into_inner();
+            let message = format!(
+                "record {index}: found timestamp {timestamp}, expected {from} to {to} (message.timestamp.before.max.ms, message.timestamp.after.max.ms)"
+            );
+            return Err(refused(PartitionError::InvalidTimestamp, message));
+        }
+        latest = latest.max(timestamp);
+    }
+    let Some(index) = keyless else { return Ok(latest) };
+    let message =
+        format!("record {index}: found no key, expected one in a topic with cleanup.policy=compact");
+    Err(refused(PartitionError::InvalidRecord, message))
+}
+
+/// An uncompressed batch of these checked records, from the same producer.
+fn rebuild(header: &BatchHeader, records: Records<'_>) -> Vec<u8> {
+    let mut batch =
+        BatchBuilder::default().producer(header.producer_id, header.producer_epoch, header.base_sequence);
+    for record in records.flatten() {
+        let headers: Vec<_> = record.headers.iter().map(|header| (header.key, header.value)).collect();
+        batch.record_with_headers(record.timestamp, record.key, record.value, &headers);
+    }
+    batch.build()
+}
+
+/// The header of `batch` with these records, compressed.
+fn compress(
+    batch: &[u8],
+    records: &[u8],
+    codec: Codec,
+    settings: &TopicSettings,
+) -> Result<Vec<u8>, Refusal> {
+    let header = batch.first_chunk().ok_or_else(|| unsound(BatchError::Empty))?;
+    let bytes = highwater_codec::assemble(header, records, codec, settings.gzip_level);
+    let bytes = bytes.map_err(|error| refused(PartitionError::InvalidRecord, error))?;
+    check_size(bytes.len(), settings, " in the topic's compression.type")?;
+    Ok(bytes)
+}
+
+fn refused(error: PartitionError, message: impl ToString) -> Refusal {
+    Refusal { error, message: Some(message.to_string().into()) }
+}
+
+/// The refusal of bytes that are no batch of a producer.
+fn unsound(error: BatchError) -> Refusal {
+    let code = match error {
+        BatchError::UnknownCodec { .. } => PartitionError::UnsupportedCompressionType,
+        BatchError::Truncated { .. } | BatchError::Length { .. } | BatchError::Checksum { .. } => {
+            PartitionError::CorruptMessage
+        }
+        _ => PartitionError::InvalidRecord,
+    };
+    refused(code, error)
+}
