@@ -3,6 +3,9 @@
 //! A fetch is answered at once if there are its minimum of bytes, if any partition has something else to say (an error, that logs diverge), or
 //! if it may not wait. Else it waits in the cores of its partitions, which wake it; then what woke it is looked at again, and
 //! nothing else.
+//!
+//! The minimum is compared with what the logs hold, not with what one answer carries: an answer has whole batches of one segment only, so it
+//! can stay below the minimum however long the fetch waits.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -59,7 +62,10 @@ impl<D: Disk> Broker<D> {
         max_wait_ms: u32,
     ) -> Result<(), Fatal> {
         let evaluated = self.evaluate(ports, image, &reading)?;
-        let enough = evaluated.says || evaluated.bytes >= u64::from(reading.min_bytes);
+        let enough = evaluated.says
+            || evaluated.bytes >= u64::from(reading.min_bytes)
+            || evaluated.bytes > 0
+                && self.holds_minimum(reading.reader, &reading.partitions, reading.min_bytes)?;
         if enough
             || max_wait_ms == 0
             || reading.partitions.is_empty()
@@ -78,6 +84,22 @@ impl<D: Disk> Broker<D> {
         let deadline = ports.now + Duration::from_millis(max_wait_ms.into());
         self.waiting.insert(reading, available, deadline, ports);
         Ok(())
+    }
+
+    /// Whether the logs already hold a fetch's minimum of bytes.
+    pub(crate) fn holds_minimum<'a>(
+        &self,
+        reader: Reader,
+        parts: impl IntoIterator<Item = &'a FetchPartition>,
+        min_bytes: u32,
+    ) -> Result<bool, Fatal> {
+        let mut bytes = 0;
+        for part in parts {
+            if let Some(replica) = self.replicas.get(&part.partition) {
+                bytes += available(replica, reader, part, min_bytes)?.unwrap_or(0);
+            }
+        }
+        Ok(bytes >= u64::from(min_bytes))
     }
 
     /// A partition has something for a fetch that waits: it is answered if that is enough.
@@ -227,19 +249,35 @@ fn wait<D: Disk>(
     reading: &Reading,
     part: &FetchPartition,
 ) -> Result<Option<u64>, Fatal> {
-    let core = &mut replica.core;
-    let limit = match reading.reader {
+    let offset = part.fetch.offset.max(readable_end(&replica.core, reading.reader));
+    replica.core.wait(reading.token, reading.reader, &PartitionFetch { offset, ..part.fetch });
+    available(replica, reading.reader, part, reading.min_bytes)
+}
+
+fn readable_end(core: &Partition, reader: Reader) -> Offset {
+    match reader {
         Reader::Consumer => core.high_watermark(),
         Reader::Replica { .. } | Reader::Debug => core.log().end(),
-    };
-    let from = part.fetch.offset;
-    let beyond = PartitionFetch { offset: from.max(limit), ..part.fetch };
-    core.wait(reading.token, reading.reader, &beyond);
-    if from < core.log().start() {
+    }
+}
+
+/// How many bytes one partition counts towards a fetch's minimum; none if the offset is not there.
+fn available<D: Disk>(
+    replica: &Replica<D>,
+    reader: Reader,
+    part: &FetchPartition,
+    min_bytes: u32,
+) -> Result<Option<u64>, Fatal> {
+    let (from, limit) = (part.fetch.offset, readable_end(&replica.core, reader));
+    if from < replica.core.log().start() {
         return Ok(None);
     }
     if from >= limit {
         return Ok(Some(0));
+    }
+    if replica.log.segment_bases().any(|base| from < base && base <= limit) {
+        // The fetch reads a closed segment, which waiting cannot make longer.
+        return Ok(Some(min_bytes.into()));
     }
     let bytes = replica.log.bytes_between(from, limit);
     let bytes = bytes.map_err(|error| {

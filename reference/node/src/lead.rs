@@ -27,6 +27,7 @@ struct Looked {
 
 /// What there is of one partition.
 struct Part {
+    asked: FetchPartition,
     seen: FetchedPartition,
     /// Nothing will come of another look before something moves.
     settled: bool,
@@ -60,14 +61,18 @@ impl<D: Disk> Broker<D> {
         }
         self.note_starts(ports, image, follower, fetch);
         let looked = self.look_at_line(ports, image, follower)?;
-        let enough = looked.says || looked.bytes >= u64::from(fetch.min_bytes);
+        let reader = Reader::Replica { id: follower, broker_epoch: fetch.broker_epoch };
+        let asked = looked.parts.iter().map(|part| &part.asked);
+        let enough = looked.says
+            || looked.bytes >= u64::from(fetch.min_bytes)
+            || looked.bytes > 0 && self.holds_minimum(reader, asked, fetch.min_bytes)?;
         let waiting = self.waiting.len() + self.sessions.waiting();
         if begins || enough || fetch.max_wait_ms == 0 || waiting >= config.waiting_requests_max {
             self.answer_in_session(ports, image, token, follower, looked);
             return Ok(());
         }
         let mut available = BTreeMap::new();
-        for Part { seen, settled } in looked.parts {
+        for Part { seen, settled, .. } in looked.parts {
             let id = seen.partition;
             if !seen.records.is_empty() {
                 available.insert(id, seen.records.len() as u64);
@@ -146,7 +151,7 @@ impl<D: Disk> Broker<D> {
             let in_isr = self.replicas.get(&id).is_some_and(|replica| replica.core.isr().contains(&follower));
             looked.says |= says;
             looked.bytes += seen.records.len() as u64;
-            looked.parts.push(Part { seen, settled: in_isr && !says && !has_records });
+            looked.parts.push(Part { asked: part, seen, settled: in_isr && !says && !has_records });
         }
         Ok(looked)
     }
@@ -161,7 +166,7 @@ impl<D: Disk> Broker<D> {
         looked: Looked,
     ) {
         let mut answers = Vec::with_capacity(looked.parts.len());
-        for Part { seen, settled } in looked.parts {
+        for Part { seen, settled, .. } in looked.parts {
             let FetchedPartition { partition: id, answer, records, .. } = seen;
             if settled {
                 self.watch(follower, id);

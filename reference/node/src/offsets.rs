@@ -90,7 +90,12 @@ fn list<D: Disk>(replica: &Replica<D>, reader: OffsetReader, query: &OffsetQuery
         }
         OffsetAt::Earliest => {
             let offset = core.log().start();
-            let leader_epoch = core.log().epochs().epoch_at(offset).unwrap_or(NO_EPOCH);
+            let leader_epoch = if offset == core.log().end() && core.role() == Role::Leader {
+                // The log is empty, and its first record will have this epoch.
+                core.leader_epoch()
+            } else {
+                core.log().epochs().epoch_at(offset).unwrap_or(NO_EPOCH)
+            };
             return Ok(Ok(Some(ListedOffset { timestamp: -1, offset, leader_epoch })));
         }
         OffsetAt::Timestamp(timestamp) => by_time(timestamp)?,
