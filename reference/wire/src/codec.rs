@@ -111,12 +111,22 @@ impl std::error::Error for EncodeError {}
 pub struct Input {
     bytes: Bytes,
     structure: usize,
+    lenient: bool,
 }
 
 impl Input {
     /// Reads these.
     pub fn new(bytes: Bytes) -> Self {
-        Self { bytes, structure: 0 }
+        Self { bytes, structure: 0, lenient: false }
+    }
+
+    /// Reads these as Kafka does, which tolerates more than the protocol allows:
+    /// - bytes that are not UTF-8 become U+FFFD;
+    /// - any negative length or structure marker is null, and any other marker means that the structure follows;
+    /// - the bits of a variable-length number beyond 32 are dropped;
+    /// - the declared size of a known tagged field is ignored.
+    pub fn lenient(bytes: Bytes) -> Self {
+        Self { lenient: true, ..Self::new(bytes) }
     }
 
     /// How many bytes are left.
@@ -146,7 +156,7 @@ impl Input {
         for shift in [0, 7, 14, 21, 28] {
             self.want(1)?;
             let byte = self.bytes.get_u8();
-            if shift == 28 && byte > 0x0f {
+            if shift == 28 && byte > 0x0f && !self.lenient {
                 return Err(DecodeError::Varint);
             }
             value |= u32::from(byte & 0x7f) << shift;
@@ -159,7 +169,9 @@ impl Input {
 
     /// A length, `short` being how strings have it where the form is not flexible; `None` for null.
     fn length(&mut self, form: Form, short: bool) -> Result<Option<usize>, DecodeError> {
-        let found = if form.flexible {
+        let found = if form.flexible && self.lenient {
+            i64::from(self.varint()?.cast_signed().wrapping_sub(1))
+        } else if form.flexible {
             i64::from(self.varint()?) - 1
         } else if short {
             i64::from(i16::take(form, self)?)
@@ -168,18 +180,21 @@ impl Input {
         };
         match usize::try_from(found) {
             Ok(length) => Ok(Some(length)),
-            Err(_) if found == -1 => Ok(None),
+            Err(_) if found == -1 || self.lenient => Ok(None),
             Err(_) => Err(DecodeError::Count { found }),
         }
+    }
+
+    /// Counts memory that is about to be allocated against [`STRUCTURE_MAX`].
+    fn reserve(&mut self, bytes: usize) -> Result<(), DecodeError> {
+        self.structure = self.structure.saturating_add(bytes);
+        if self.structure > STRUCTURE_MAX { Err(DecodeError::TooMuch) } else { Ok(()) }
     }
 
     fn elements<T: Wire>(&mut self, form: Form, count: usize) -> Result<Vec<T>, DecodeError> {
         // No element is shorter than a byte.
         self.want(count)?;
-        self.structure = self.structure.saturating_add(count.saturating_mul(size_of::<T>()));
-        if self.structure > STRUCTURE_MAX {
-            return Err(DecodeError::TooMuch);
-        }
+        self.reserve(count.saturating_mul(size_of::<T>()))?;
         let mut elements = Vec::with_capacity(count);
         for _ in 0..count {
             elements.push(T::take(form, self)?);
@@ -196,7 +211,13 @@ impl Input {
         for _ in 0..count {
             let tag = self.varint()?;
             let length = self.varint()? as usize;
-            let mut value = Input { bytes: self.take(length)?, structure: self.structure };
+            if self.lenient {
+                if !known(tag, self)? {
+                    self.take(length)?;
+                }
+                continue;
+            }
+            let mut value = Input { bytes: self.take(length)?, ..*self };
             if known(tag, &mut value)? && value.left() > 0 {
                 return Err(DecodeError::Trailing { bytes: value.left() });
             }
@@ -210,6 +231,8 @@ impl Input {
         match i8::take(form, self)? {
             1 => T::take(form, self).map(Some),
             -1 if form.nullable => Ok(None),
+            0.. if self.lenient => T::take(form, self).map(Some),
+            ..0 if self.lenient && form.nullable => Ok(None),
             found => Err(DecodeError::Count { found: found.into() }),
         }
     }
@@ -459,7 +482,15 @@ impl Counted for ByteString {
     }
 
     fn take_content(_: Form, count: usize, input: &mut Input) -> Result<Self, DecodeError> {
-        Self::try_from(input.take(count)?).map_err(|_| DecodeError::NotUtf8)
+        let bytes = input.take(count)?;
+        match Self::try_from(bytes.clone()) {
+            Ok(text) => Ok(text),
+            Err(_) if input.lenient => {
+                input.reserve(count.saturating_mul(char::REPLACEMENT_CHARACTER.len_utf8()))?;
+                Ok(String::from_utf8_lossy(&bytes).into_owned().into())
+            }
+            Err(_) => Err(DecodeError::NotUtf8),
+        }
     }
 }
 

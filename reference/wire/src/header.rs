@@ -82,7 +82,7 @@ impl RequestHeader {
     /// # Errors
     /// If there is none, or no message of this number and version is known.
     pub fn decode(frame: Bytes) -> Result<(Self, Bytes), HeaderError> {
-        let mut input = Input::new(frame);
+        let mut input = Input::lenient(frame);
         let key = i16::take(PLAIN, &mut input)?;
         let version = i16::take(PLAIN, &mut input)?;
         let correlation = i32::take(PLAIN, &mut input)?;

@@ -43,6 +43,17 @@ pub trait Message: Wire + Default {
         input.end()?;
         Ok(message)
     }
+
+    /// The message that these bytes begin with, read [as Kafka does](Input::lenient). Trailing bytes are ignored; librdkafka sends some.
+    ///
+    /// # Errors
+    /// If they do not begin with one.
+    fn decode_lenient(version: i16, bytes: Bytes) -> Result<Self, DecodeError> {
+        if !Self::VERSIONS.contains(&version) {
+            return Err(DecodeError::Version { found: version });
+        }
+        Self::take(form::<Self>(version), &mut Input::lenient(bytes))
+    }
 }
 
 /// The form of a message at this version.

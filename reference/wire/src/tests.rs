@@ -219,6 +219,10 @@ fn every_prefix_of_a_message_is_refused_and_none_panics() {
                 }
                 let mut longer = bytes.to_vec();
                 longer.push(0);
+                assert_eq!(
+                    $request::decode_lenient(version, longer.clone().into()),
+                    $request::decode(version, bytes)
+                );
                 assert_eq!($request::decode(version, longer.into()), Err(DecodeError::Trailing { bytes: 1 }));
             }
         };
@@ -236,6 +240,7 @@ fn bytes_at_random_never_panic() {
             ($api:ident, $request:ident, $response:ident) => {
                 for version in Api::$api.versions() {
                     let _ = $request::decode(version, bytes.clone());
+                    let _ = $request::decode_lenient(version, bytes.clone());
                     let _ = $response::decode(version, bytes.clone());
                 }
             };
@@ -261,6 +266,27 @@ fn structures_that_take_too_much_memory_are_refused() {
     bytes.resize(4 + count as usize, 0);
     assert_eq!(MetadataRequest::decode(1, bytes.into()), Err(DecodeError::TooMuch));
     const { assert!(STRUCTURE_MAX < size_of::<metadata::request::MetadataRequestTopic>() << 25) };
+}
+
+#[test]
+fn lenient_decoding_takes_the_irregular_encodings_that_kafka_takes() {
+    fn same<M: Message + PartialEq + std::fmt::Debug>(version: i16, irregular: &[u8], regular: &[u8]) {
+        let regular = M::decode(version, Bytes::copy_from_slice(regular)).expect("a message");
+        let irregular = Bytes::copy_from_slice(irregular);
+        assert!(M::decode(version, irregular.clone()).is_err());
+        assert_eq!(M::decode_lenient(version, irregular), Ok(regular));
+    }
+    // Null as -2, and as a compact length that overflows.
+    same::<MetadataRequest>(1, b"\xff\xff\xff\xfe", b"\xff\xff\xff\xff");
+    same::<MetadataRequest>(13, b"\xff\xff\xff\xff\x7f\0\0\0", b"\0\0\0\0");
+    // A Latin-1 string.
+    same::<FindCoordinatorRequest>(0, b"\0\x01\xe9", "\0\x03\u{fffd}".as_bytes());
+    // Structure markers of -2 and 0.
+    same::<DescribeTopicPartitionsRequest>(0, b"\x01size\xfe\0", b"\x01size\xff\0");
+    same::<DescribeTopicPartitionsRequest>(0, b"\x01size\0\x01part\0\0", b"\x01size\x01\x01part\0\0");
+    // The tagged cluster id "c", with a wrong size.
+    let fetch = |size: u8| [&[0; 25][..], &[1, 1, 1, 1, 0, size, 2, b'c']].concat();
+    same::<FetchRequest>(12, &fetch(9), &fetch(2));
 }
 
 #[test]

@@ -26,7 +26,7 @@ pub(super) fn describe(groups: &BTreeMap<Arc<str>, Group>, ids: &[String]) -> Gr
 /// ListGroups.
 pub(super) fn list(groups: &BTreeMap<Arc<str>, Group>, request: &ListGroups) -> GroupResponse {
     let has = |filter: &[String], name: &str| {
-        filter.is_empty() || filter.iter().any(|wanted| wanted.eq_ignore_ascii_case(name))
+        filter.is_empty() || filter.iter().any(|wanted| wanted.trim().eq_ignore_ascii_case(name))
     };
     let listed = |group: &Group| ListedGroup {
         group_id: (*group.id).into(),

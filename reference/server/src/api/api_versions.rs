@@ -98,8 +98,16 @@ fn served(kind: ListenerKind) -> Vec<ApiVersion> {
     let apis = Api::ALL.iter().filter(|api| is_served(kind, **api));
     let versions = apis.map(|api| ApiVersion {
         api_key: api.key(),
-        min_version: *api.versions().start(),
+        // Like Kafka, advertise Produce from version 0 without serving it: otherwise older librdkafka silently turns compression off (KAFKA-18659).
+        min_version: if *api == Api::Produce { 0 } else { *api.versions().start() },
         max_version: *api.versions().end(),
     });
-    versions.collect()
+    let refused = super::unsupported::apis(kind).iter().map(|api| ApiVersion {
+        api_key: api.key,
+        min_version: *api.versions.start(),
+        max_version: *api.versions.end(),
+    });
+    let mut all: Vec<ApiVersion> = versions.chain(refused).collect();
+    all.sort_by_key(|api| api.api_key);
+    all
 }

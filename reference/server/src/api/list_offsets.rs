@@ -51,6 +51,17 @@ enum Asked {
     Refused(ErrorCode),
 }
 
+impl Asked {
+    /// What the node is asked. Even where there is no offset to find, it checks partition, leader and epoch.
+    fn query(&self) -> Option<OffsetAt> {
+        match self {
+            Self::Node(at) => Some(*at),
+            Self::Nothing => Some(OffsetAt::Earliest),
+            Self::Refused(_) => None,
+        }
+    }
+}
+
 /// Answers.
 pub(super) async fn begin(
     context: &Arc<Context>,
@@ -61,12 +72,17 @@ pub(super) async fn begin(
     let names: Vec<&Str> = request.topics.iter().map(|topic| &topic.name).collect();
     let ids = context.state.topics.ids(&context.node, &names).await?;
     let mut seen = HashSet::new();
+    let named = request
+        .topics
+        .iter()
+        .flat_map(|topic| topic.partitions.iter().map(|partition| (&topic.name, partition.partition_index)));
+    let repeated: HashSet<_> = named.filter(|key| !seen.insert(*key)).collect();
     let (mut queries, mut ats, mut parts) = (Vec::new(), Vec::new(), Vec::new());
     for (topic, id) in request.topics.iter().zip(ids) {
         for partition in &topic.partitions {
-            let is_first = seen.insert((&topic.name, partition.partition_index));
-            let asked = asked(header.version, partition, id, is_first);
-            if let Asked::Node(at) = asked {
+            let is_repeated = repeated.contains(&(&topic.name, partition.partition_index));
+            let asked = asked(header.version, partition, id, is_repeated);
+            if let Some(at) = asked.query() {
                 let leader_epoch = partition.current_leader_epoch;
                 ats.push(at);
                 let partition = TopicPartition { topic: id, partition: partition.partition_index };
@@ -97,18 +113,18 @@ pub(super) async fn begin(
                 ..Default::default()
             };
             match parts.next() {
-                Some(Asked::Node(_)) => match found.next() {
-                    Some(Ok(Some(found))) => {
+                Some(asked @ (Asked::Node(_) | Asked::Nothing)) => match found.next() {
+                    Some(Ok(Some(found))) if matches!(asked, Asked::Node(_)) => {
                         answer.timestamp = found.timestamp;
                         answer.offset = found.offset;
                         answer.leader_epoch = found.leader_epoch;
                     }
-                    Some(Ok(None)) => {}
+                    Some(Ok(_)) => {}
                     Some(Err(error)) => answer.error_code = error_code(context, header, &topic.name, error).0,
                     None => answer.error_code = ErrorCode::UNKNOWN_SERVER_ERROR.0,
                 },
                 Some(Asked::Refused(error)) => answer.error_code = error.0,
-                Some(Asked::Nothing) | None => {}
+                None => {}
             }
             answer
         });
@@ -118,17 +134,17 @@ pub(super) async fn begin(
     ready::<ListOffsetsRequest>(header, &response)
 }
 
-fn asked(version: i16, partition: &ListOffsetsPartition, topic: Uuid, is_first: bool) -> Asked {
-    if !is_first {
+fn asked(version: i16, partition: &ListOffsetsPartition, topic: Uuid, is_repeated: bool) -> Asked {
+    if is_repeated {
         return Asked::Refused(ErrorCode::INVALID_REQUEST);
-    }
-    if topic == Uuid::ZERO {
-        return Asked::Refused(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION);
     }
     let named = [MAX_TIMESTAMP, EARLIEST_LOCAL, LATEST_TIERED, EARLIEST_PENDING_UPLOAD];
     let timestamp = partition.timestamp;
-    if named.iter().any(|&(named, since)| timestamp == named && version < since) {
+    if timestamp < EARLIEST && !named.iter().any(|&(named, since)| timestamp == named && version >= since) {
         return Asked::Refused(ErrorCode::UNSUPPORTED_VERSION);
+    }
+    if topic == Uuid::ZERO {
+        return Asked::Refused(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION);
     }
     match timestamp {
         LATEST => Asked::Node(OffsetAt::Latest),

@@ -11,7 +11,7 @@
 //! - What a connection asks reaches the node in the order in which it was asked.
 //! - A request that cannot be read closes its connection, and no other; so does one that the listener does not serve.
 //! - ApiVersions in a version that is not known is answered, in version 0 with UNSUPPORTED_VERSION (KIP-511); nothing else unknown is.
-//! - Which APIs ApiVersions names is which are served: one table, [`is_served`], for both.
+//! - ApiVersions names the APIs that are served ([`is_served`]), and a few that are always refused so that clients fail fast.
 //! - An answer is bounded: by what a fetch may bring, by what there is, or by what was asked, never by a number in the request alone.
 //!
 //! # Where it differs from Kafka
@@ -68,6 +68,7 @@ mod produce;
 mod sync_group;
 mod topics;
 mod unregister_broker;
+mod unsupported;
 mod update_features;
 mod zookeeper;
 
@@ -219,10 +220,14 @@ impl Client {
 
 /// Begins to answer the request that a frame (without its length) holds.
 pub async fn answer(context: &Arc<Context>, client: &mut Client, frame: Bytes) -> Begun {
-    match RequestHeader::decode(frame) {
+    match RequestHeader::decode(frame.clone()) {
         Ok((header, body)) => begin(context, client, header, body).await,
         Err(HeaderError::UnknownVersion { api: Api::ApiVersions, correlation, .. }) => {
             api_versions::unsupported(client.kind, correlation)
+        }
+        Err(error @ HeaderError::UnknownApi { key, version }) => {
+            unsupported::refuse(client.kind, key, version, &frame)
+                .unwrap_or_else(|| Begun::Close(error.to_string()))
         }
         Err(error) => Begun::Close(error.to_string()),
     }
@@ -246,7 +251,10 @@ pub async fn begin(context: &Arc<Context>, client: &mut Client, header: RequestH
         Api::OffsetForLeaderEpoch => offset_for_leader_epoch::begin(context, &header, body).await,
         Api::CreateTopics => create_topics::begin(context, client, &header, body).await,
         Api::CreatePartitions => create_partitions::begin(context, client, &header, body).await,
-        Api::DeleteTopics => delete_topics::begin(context, client, &header, body).await,
+        Api::DeleteTopics => {
+            let begun = delete_topics::begin(context, client, &header, body).await;
+            context.state.coordinators.forget_deleted_topics().await.map_err(Begun::from).and(begun)
+        }
         Api::DeleteRecords => delete_records::begin(context, &header, body).await,
         Api::InitProducerId => init_producer_id::begin(context, client, &header, body).await,
         Api::FindCoordinator => find_coordinator::begin(context, client, &header, body).await,
@@ -359,7 +367,7 @@ pub fn is_served(kind: ListenerKind, api: Api) -> bool {
 
 /// Reads a request, or closes its connection.
 pub(crate) fn decode<R: Request>(header: &RequestHeader, body: Bytes) -> Result<R, Begun> {
-    R::decode(header.version, body)
+    R::decode_lenient(header.version, body)
         .map_err(|error| Begun::Close(format!("{} v{} {error}", header.api.name(), header.version)))
 }
 

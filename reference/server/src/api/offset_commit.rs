@@ -84,6 +84,7 @@ pub(super) async fn begin(
         names_missing_group: header.version >= MISSING_IS_ERROR_SINCE,
         topics: asked,
     };
+    context.state.coordinators.forget_deleted_topics().await?;
     let reply = ask(context, &request.group_id, GroupRequest::OffsetCommit(commit)).await;
     Ok(later::<OffsetCommitRequest>(header, reply, |response| match response {
         GroupResponse::OffsetCommit(committed) => Some(respond(committed)),

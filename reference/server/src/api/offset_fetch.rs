@@ -47,6 +47,7 @@ pub(super) async fn begin(
     let request: OffsetFetchRequest = decode(header, body)?;
     let version = header.version;
     let require_stable = request.require_stable;
+    context.state.coordinators.forget_deleted_topics().await?;
     let mut open = Vec::new();
     for asked in groups_of(request, version) {
         open.push(begin_group(context, version, require_stable, asked).await?);

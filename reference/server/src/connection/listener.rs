@@ -3,9 +3,11 @@
 use std::collections::HashMap;
 use std::io;
 use std::net::{IpAddr, SocketAddr, TcpListener as StdListener, ToSocketAddrs};
+use std::os::fd::AsRawFd;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
+use rustix::process::{Resource, getrlimit};
 use socket2::{Domain, Protocol, SockRef, Socket, TcpKeepalive, Type};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::watch;
@@ -161,7 +163,7 @@ fn admit(
     context: &Arc<Context>,
     doors: &Arc<Doors>,
 ) {
-    let entry = match doors.enter(address.ip()) {
+    let entry = match leaves_descriptors(&stream).and_then(|()| doors.enter(address.ip())) {
         Ok(entry) => entry,
         Err(reason) => return doors.reasons.tell(address, name, &reason),
     };
@@ -186,6 +188,19 @@ fn admit(
             }
         }
     });
+}
+
+/// Keeps the last eighth of the process's file descriptors from connections, since a node that cannot open a file stops.
+///
+/// The kernel hands out the lowest free descriptor, so all below this stream's are in use.
+fn leaves_descriptors(stream: &TcpStream) -> Result<(), String> {
+    let used = u64::from(stream.as_raw_fd().unsigned_abs());
+    match getrlimit(Resource::Nofile).current {
+        Some(limit) if used >= limit - limit / 8 => Err(format!(
+            "{used} of {limit} file descriptors are in use, and the rest are kept for logs: raise ulimit -n"
+        )),
+        _ => Ok(()),
+    }
 }
 
 fn prepare(stream: &TcpStream, limits: &Limits) -> io::Result<()> {

@@ -25,8 +25,7 @@
 //! - Kafka loads up to the end of the log, committed or not. Here clients are told that the coordinator loads until the high watermark is there: a
 //!   leader that can commit nothing, since its ISR is too small, can serve no commits either.
 //! - A new epoch of the same leader loads the log anew. Kafka keeps what it has.
-//! - Deleted topics are looked for twice a second ([`TOPICS_INTERVAL`]), not with each change of the metadata. One that was created since, had offsets
-//!   committed and was deleted again is not noticed: its offsets stay until their retention ends.
+//! - Deleted topics are looked for before offsets are committed or read, and twice a second ([`TOPICS_INTERVAL`]), not with each change of the metadata.
 //!
 //! # Not implemented
 //! - Writing compressed records (`offsets.topic.compression.codec`). They are read.
@@ -60,6 +59,8 @@ const TOPICS_INTERVAL: Duration = Duration::from_millis(500);
 pub(crate) struct Coordinators {
     leads: watch::Receiver<Leads>,
     routes: Arc<Routes>,
+    /// Asks the keeper to look for deleted topics now, and to say when it has.
+    checks: mpsc::Sender<oneshot::Sender<()>>,
 }
 
 /// The coordinators by partition.
@@ -96,8 +97,17 @@ impl Coordinators {
             commit_timeout: config.groups.commit_timeout,
             origin: Instant::now(),
         };
-        tokio::spawn(keeper.run());
-        Self { leads, routes }
+        let (checks, asked) = mpsc::channel(QUEUE);
+        tokio::spawn(keeper.run(asked));
+        Self { leads, routes, checks }
+    }
+
+    /// Returns once the coordinators have been told of every topic deleted so far. A request submitted afterwards cannot mix up the offsets
+    /// of a deleted topic with those of a new topic of the same name.
+    pub(crate) async fn forget_deleted_topics(&self) -> Result<(), Stopped> {
+        let (done, checked) = oneshot::channel();
+        self.checks.send(done).await.map_err(|_| Stopped)?;
+        checked.await.map_err(|_| Stopped)
     }
 
     /// The partition of a group; none if nothing is known of `__consumer_offsets`.
@@ -137,12 +147,20 @@ struct Keeper {
 
 impl Keeper {
     /// Until the node stops.
-    async fn run(mut self) {
+    async fn run(mut self, mut asked: mpsc::Receiver<oneshot::Sender<()>>) {
         let mut ticks = interval(TOPICS_INTERVAL);
         ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
         let mut topics = Topics::default();
+        let mut waiting: Vec<oneshot::Sender<()>> = Vec::new();
         loop {
+            for done in waiting.drain(..) {
+                // The client may have gone.
+                let _ = done.send(());
+            }
             tokio::select! {
+                count = asked.recv_many(&mut waiting, QUEUE) => if count == 0 {
+                    return;
+                },
                 changed = self.leads.changed() => if changed.is_err() {
                     return;
                 },

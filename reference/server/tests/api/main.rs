@@ -1,6 +1,7 @@
 //! The APIs of clients, over real sockets: what is asked byte for byte, and what is answered.
 
 mod admin;
+mod compatibility;
 mod configs;
 mod forwarding;
 mod harness;

@@ -138,6 +138,23 @@ fn offsets_of_a_deleted_topic_are_forgotten() {
     });
 }
 
+#[test]
+fn recreated_topic_keeps_its_own_offsets_and_none_of_its_predecessor() {
+    with_node(async |_server, mut connection| {
+        let c = &mut connection;
+        for round in 0..4 {
+            // Commit for one partition, in turns. The other's offset belongs to the topic deleted before.
+            let mut commit = Member::of("g").commit(round.into());
+            commit.topics[0].partitions[0].partition_index = round % 2;
+            assert_eq!(committed(&c.ask(&commit, 9).await), ErrorCode::NONE);
+            assert_eq!(fetched(c, "g", 1 - round % 2).await, (0, -1));
+            assert_eq!(fetched(c, "g", round % 2).await, (0, round.into()));
+            delete(c).await;
+            create(c, "t", 1).await;
+        }
+    });
+}
+
 async fn delete(connection: &mut Connection) {
     let request =
         DeleteTopicsRequest { topic_names: vec!["t".into()], timeout_ms: 5_000, ..Default::default() };

@@ -36,9 +36,11 @@ const IDS_SINCE: i16 = 13;
 const FOLLOWERS_SINCE: i16 = 11;
 /// From here on errors come with the current leader (KIP-951).
 const LEADERS_SINCE: i16 = 16;
-/// Replica ids: a consumer's, and that of tools which want to see all that a replica has.
-const CONSUMER: i32 = -1;
+/// The replica ids with which tools see all that a replica has. Any other negative id is a consumer's.
 const DEBUG: i32 = -2;
+const FUTURE_REPLICA: i32 = -3;
+/// The isolation level whose answers list aborted transactions.
+const READ_COMMITTED: i8 = 1;
 
 /// A request that the node has.
 struct Open {
@@ -46,6 +48,7 @@ struct Open {
     header: RequestHeader,
     listener: Arc<str>,
     scope: Scope,
+    read_committed: bool,
     /// With the topic's id, if there is one.
     partitions: Vec<(Key, Wanted, Uuid)>,
 }
@@ -59,9 +62,9 @@ pub(super) async fn begin(
 ) -> Result<Begun, Begun> {
     let (version, uses_ids) = (header.version, header.version >= IDS_SINCE);
     let reader = match if version >= 15 { request.replica_state.replica_id } else { request.replica_id } {
-        CONSUMER if version < FOLLOWERS_SINCE || request.rack_id.is_empty() => FetchReader::ConsumerOfLeader,
-        CONSUMER => FetchReader::Consumer,
-        DEBUG => FetchReader::Debug,
+        DEBUG | FUTURE_REPLICA => FetchReader::Debug,
+        ..0 if version < FOLLOWERS_SINCE => FetchReader::ConsumerOfLeader,
+        ..0 => FetchReader::Consumer,
         id => return Err(Begun::Close(format!("a fetch of replica {id} is none of a consumer"))),
     };
     let session = (request.session_id, request.session_epoch);
@@ -92,7 +95,9 @@ pub(super) async fn begin(
     };
     let pending = context.node.submit(ClientRequest::Fetch(fetch)).await?;
     let (context, listener) = (context.clone(), client.listener.clone());
-    let open = Open { context, header: header.clone(), listener, scope: begun.scope, partitions };
+    let read_committed = request.isolation_level == READ_COMMITTED;
+    let open =
+        Open { context, read_committed, header: header.clone(), listener, scope: begun.scope, partitions };
     let later: Later = Box::pin(open.answer(pending));
     Ok(Begun::Later(later))
 }
@@ -151,13 +156,19 @@ impl Open {
         let mut kept = Vec::new();
         for (key, wanted, id) in self.partitions {
             let answer = if id == Uuid::ZERO { None } else { fetched.next() };
-            let data = match answer {
+            let mut data = match answer {
                 Some(answer) => data(&key, answer, version, &mut leaders),
                 None if version >= IDS_SINCE => refused(key.partition, ErrorCode::UNKNOWN_TOPIC_ID),
                 None => refused(key.partition, ErrorCode::UNKNOWN_TOPIC_OR_PARTITION),
             };
             if id != Uuid::ZERO && data.error_code == ErrorCode::UNKNOWN_TOPIC_OR_PARTITION.0 {
                 self.context.state.topics.forget(&key.name);
+            }
+            if self.read_committed
+                && data.error_code == ErrorCode::NONE.0
+                && data.diverging_epoch.end_offset < 0
+            {
+                data.aborted_transactions = Some(Vec::new());
             }
             let bytes = data.records.as_ref().map_or(0, |records| records.len() as u64);
             self.context.metrics.bytes_out.inc_by(bytes);
@@ -195,11 +206,13 @@ impl Open {
 }
 
 fn refused(partition_index: i32, error: ErrorCode) -> PartitionData {
+    // Null or empty, exactly where Kafka sends each.
+    let is_unknown = matches!(error, ErrorCode::UNKNOWN_TOPIC_ID | ErrorCode::UNKNOWN_TOPIC_OR_PARTITION);
     PartitionData {
         partition_index,
         error_code: error.0,
         high_watermark: -1,
-        aborted_transactions: None,
+        aborted_transactions: is_unknown.then(Vec::new),
         records: Some(Bytes::new()),
         ..Default::default()
     }
@@ -218,15 +231,18 @@ fn data(
         Some(PartitionError::UnknownTopicId) if version < IDS_SINCE => ErrorCode::UNKNOWN_TOPIC_OR_PARTITION,
         Some(error) => ErrorCode(error as i16),
     };
-    let mut data = PartitionData {
-        partition_index: key.partition,
-        error_code: error.0,
-        high_watermark: answer.high_watermark,
-        last_stable_offset: answer.high_watermark,
-        log_start_offset: answer.log_start,
-        aborted_transactions: None,
-        records: Some(fetched.records),
-        ..Default::default()
+    let mut data = if error != ErrorCode::NONE {
+        refused(key.partition, error)
+    } else {
+        PartitionData {
+            partition_index: key.partition,
+            high_watermark: answer.high_watermark,
+            last_stable_offset: answer.high_watermark,
+            log_start_offset: answer.log_start,
+            aborted_transactions: None,
+            records: Some(fetched.records),
+            ..Default::default()
+        }
     };
     if let Some(diverging) = answer.diverging {
         data.diverging_epoch = EpochEndOffset { epoch: diverging.epoch, end_offset: diverging.end };

@@ -1,0 +1,74 @@
+//! APIs that are advertised only so that they can be refused, as Kafka does when the feature is off.
+//!
+//! Clients report most missing APIs at once. For the ones here they do not: librdkafka retries a group heartbeat that it cannot send, silently and
+//! for ever, and Sarama sends a SASL handshake without checking and reports only a closed connection.
+
+use std::ops::RangeInclusive;
+
+use highwater_wire::codec::{Form, Output, Wire};
+use highwater_wire::frame::Frame;
+use highwater_wire::{ErrorCode, Str};
+
+use super::{Begun, ListenerKind};
+
+/// An API whose requests all get the same error.
+pub(super) struct Unsupported {
+    pub(super) key: i16,
+    pub(super) versions: RangeInclusive<i16>,
+    /// Writes the response after its correlation id.
+    refusal: fn(&mut Output),
+}
+
+static APIS: [Unsupported; 3] = [
+    Unsupported { key: 17, versions: 0..=1, refusal: sasl_handshake },
+    Unsupported { key: 68, versions: 0..=1, refusal: consumer_group_heartbeat },
+    Unsupported { key: 76, versions: 1..=1, refusal: share_group_heartbeat },
+];
+
+const PLAIN: Form = Form { version: 0, flexible: false, nullable: true };
+const FLEXIBLE: Form = Form { flexible: true, ..PLAIN };
+
+/// Those that a listener of this kind refuses.
+pub(super) fn apis(kind: ListenerKind) -> &'static [Unsupported] {
+    if kind == ListenerKind::Controller { &[] } else { &APIS }
+}
+
+/// The refusal of the request in `frame`, if it is for one of these APIs.
+pub(super) fn refuse(kind: ListenerKind, key: i16, version: i16, frame: &[u8]) -> Option<Begun> {
+    let api = apis(kind).iter().find(|api| api.key == key && api.versions.contains(&version))?;
+    let correlation = frame.get(4..8)?;
+    let mut out = Output::frame();
+    out.put(correlation);
+    (api.refusal)(&mut out);
+    Some(match out.finish_frame() {
+        Ok(pieces) => Begun::Ready(Frame { pieces }),
+        Err(error) => Begun::Close(format!("the refusal of API {key} has {error}")),
+    })
+}
+
+fn sasl_handshake(out: &mut Output) {
+    let mechanisms: Vec<Str> = Vec::new();
+    ErrorCode::ILLEGAL_SASL_STATE.0.put(PLAIN, out);
+    mechanisms.put(PLAIN, out);
+}
+
+fn consumer_group_heartbeat(out: &mut Output) {
+    heartbeat(out, "this broker does not support group.protocol=consumer: set group.protocol=classic");
+}
+
+fn share_group_heartbeat(out: &mut Output) {
+    heartbeat(out, "this broker does not support share groups: use a consumer group");
+}
+
+/// Both heartbeat responses have the same fields.
+fn heartbeat(out: &mut Output, message: &'static str) {
+    out.put_varint(0); // tagged fields of the header
+    0_i32.put(FLEXIBLE, out); // throttle time
+    ErrorCode::UNSUPPORTED_VERSION.0.put(FLEXIBLE, out);
+    Str::from_static(message).put(FLEXIBLE, out);
+    None::<Str>.put(FLEXIBLE, out); // member id
+    0_i32.put(FLEXIBLE, out); // member epoch
+    0_i32.put(FLEXIBLE, out); // heartbeat interval
+    (-1_i8).put(FLEXIBLE, out); // no assignment
+    out.put_varint(0); // tagged fields
+}

@@ -1,0 +1,128 @@
+//! Where clients depend on what Kafka does rather than on what its protocol guide says. `.ci/differential` compares much more, with the real Kafka.
+
+use highwater_wire::messages::*;
+use highwater_wire::{Api, ErrorCode, Uuid};
+
+use crate::harness::{batch, create, fetch, fetched, produce, produced, with_node};
+use crate::support::{Connection, api_versions};
+
+/// Sends a request with the correlation id 7. `rest` starts with the client id.
+async fn send_raw(connection: &mut Connection, key: i16, version: i16, rest: &[u8]) {
+    let frame = [&key.to_be_bytes()[..], &version.to_be_bytes(), &[0, 0, 0, 7], rest].concat();
+    connection.write(&[&(frame.len() as u32).to_be_bytes()[..], &frame].concat()).await;
+}
+
+/// Appends batches of one record with a value of `size` bytes to the topic `t`.
+async fn fill(connection: &mut Connection, id: Uuid, batches: usize, size: usize) {
+    let request = produce("t", id, -1, Some(batch(&[&"v".repeat(size)])));
+    for _ in 0..batches {
+        assert_eq!(produced(&connection.ask(&request, 12).await).0, ErrorCode::NONE);
+    }
+}
+
+#[test]
+fn librdkafkas_metadata_request_with_trailing_bytes_lists_all_topics() {
+    with_node(&[], async |_server, mut connection| {
+        create(&mut connection, "t", 1, 1).await;
+        send_raw(&mut connection, 3, 13, &[0, 0, 0, /* body */ 0, 0, 0, 0, 1, 0, 0]).await;
+        let response = connection.receive::<MetadataRequest>(13).await;
+        assert_eq!(response.topics[0].name.as_deref(), Some("t"));
+    });
+}
+
+#[test]
+fn client_id_need_not_be_utf8() {
+    with_node(&[], async |_server, mut connection| {
+        send_raw(&mut connection, 18, 0, b"\0\x04caf\xe9").await;
+        assert_eq!(connection.receive::<ApiVersionsRequest>(0).await.error_code, 0);
+    });
+}
+
+#[test]
+fn newer_group_protocols_and_sasl_are_advertised_and_refused() {
+    with_node(&[], async |_server, mut connection| {
+        let advertised = connection.ask(&api_versions(), 4).await.api_keys;
+        let heartbeat = &[0, 0, 0, 7, 0, 0, 0, 0, 0, 0, 35][..];
+        let handshake = &[0, 0, 0, 7, 0, 34][..];
+        for (key, start, advice) in
+            [(68, heartbeat, "group.protocol=classic"), (76, heartbeat, "share groups"), (17, handshake, "")]
+        {
+            assert!(advertised.iter().any(|api| api.api_key == key), "{key}");
+            send_raw(&mut connection, key, 1, &[0, 0, 0]).await;
+            let answer = connection.frame().await.expect("an answer");
+            assert!(
+                answer.starts_with(start) && String::from_utf8_lossy(&answer).contains(advice),
+                "{answer:?}"
+            );
+        }
+    });
+}
+
+#[test]
+fn produce_is_advertised_from_version_0() {
+    with_node(&[], async |_server, mut connection| {
+        let advertised = connection.ask(&api_versions(), 4).await.api_keys;
+        assert_eq!((advertised[0].api_key, advertised[0].min_version), (Api::Produce.key(), 0));
+    });
+}
+
+#[test]
+fn fetch_does_not_wait_when_the_log_holds_its_minimum() {
+    with_node(&[], async |_server, mut connection| {
+        let id = create(&mut connection, "t", 1, 1).await;
+        fill(&mut connection, id, 5, 1000).await;
+        // Whole batches never add up to exactly the limit, whether that is the partition's or the request's.
+        for (partition_max_bytes, max_bytes) in [(3000, i32::MAX), (i32::MAX, 3000)] {
+            let mut request =
+                FetchRequest { min_bytes: 3000, max_bytes, max_wait_ms: i32::MAX, ..fetch("t", id, 0) };
+            request.topics[0].partitions[0].partition_max_bytes = partition_max_bytes;
+            assert_eq!(fetched(&connection.ask(&request, 12).await).2.len() / 1000, 2);
+        }
+    });
+}
+
+#[test]
+fn fetch_from_a_closed_segment_does_not_wait() {
+    with_node(&[("log.segment.bytes", "1048576")], async |_server, mut connection| {
+        let id = create(&mut connection, "t", 1, 1).await;
+        fill(&mut connection, id, 2, 600_000).await;
+        let request = FetchRequest { min_bytes: 10 << 20, max_wait_ms: i32::MAX, ..fetch("t", id, 0) };
+        assert_eq!(fetched(&connection.ask(&request, 12).await).2.len() / 1000, 600);
+    });
+}
+
+#[test]
+fn fetch_takes_any_negative_replica_id() {
+    with_node(&[], async |_server, mut connection| {
+        let id = create(&mut connection, "t", 1, 1).await;
+        fill(&mut connection, id, 1, 1).await;
+        for replica_id in [-3, -4, i32::MIN] {
+            let request = FetchRequest { replica_id, ..fetch("t", id, 0) };
+            assert!(!fetched(&connection.ask(&request, 12).await).2.is_empty());
+        }
+    });
+}
+
+#[test]
+fn list_offsets_checks_its_queries_as_kafka_does() {
+    use list_offsets::request::{ListOffsetsPartition, ListOffsetsTopic};
+    with_node(&[], async |_server, mut connection| {
+        create(&mut connection, "t", 1, 1).await;
+        // Partition, timestamp and how often it is asked for; the error and the leader epoch.
+        for (partition_index, timestamp, times, expected) in [
+            (0, -2, 1, (ErrorCode::NONE, 0)),
+            (0, -2, 2, (ErrorCode::INVALID_REQUEST, -1)),
+            (0, -7, 1, (ErrorCode::UNSUPPORTED_VERSION, -1)),
+            (1, -5, 1, (ErrorCode::UNKNOWN_TOPIC_OR_PARTITION, -1)),
+        ] {
+            let partitions =
+                vec![ListOffsetsPartition { partition_index, timestamp, ..Default::default() }; times];
+            let topics = vec![ListOffsetsTopic { name: "t".into(), partitions }];
+            let response = connection
+                .ask(&ListOffsetsRequest { replica_id: -1, topics, ..Default::default() }, 10)
+                .await;
+            let first = &response.topics[0].partitions[0];
+            assert_eq!((ErrorCode(first.error_code), first.leader_epoch), expected, "{timestamp}");
+        }
+    });
+}
