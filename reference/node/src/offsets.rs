@@ -1,9 +1,12 @@
 //! Offsets: where logs begin and end, by time, and where leader epochs end.
 
+use highwater_codec::{DECOMPRESSED_MAX, decompress};
+use highwater_core::batch::{Codec, RecordBatch, Records};
 use highwater_core::controller::Image;
 use highwater_core::partition::{Partition, PartitionError, Role};
-use highwater_core::{Epoch, EpochEnd, NO_EPOCH};
+use highwater_core::{Epoch, EpochEnd, NO_EPOCH, Offset};
 use highwater_log::disk::Disk;
+use highwater_log::{Log, LogError, TimestampOffset};
 
 use crate::broker::Broker;
 use crate::fetching::absence;
@@ -78,7 +81,7 @@ fn list<D: Disk>(replica: &Replica<D>, reader: OffsetReader, query: &OffsetQuery
     // A new leader does not know how far records of earlier epochs are committed before its own are: what it would say might go back.
     let lags = is_client && core.epoch_start().is_some_and(|start| start > core.high_watermark());
     let by_time = |timestamp| {
-        replica.log.offset_for_timestamp(timestamp).map_err(|error| {
+        first_since(&replica.log, replica.core.log().start(), timestamp).map_err(|error| {
             Fatal::new(format!("searching {}-{}", replica.topic, query.partition.partition), error)
         })
     };
@@ -117,6 +120,31 @@ fn list<D: Disk>(replica: &Replica<D>, reader: OffsetReader, query: &OffsetQuery
         _ if lags => Err(PartitionError::OffsetNotAvailable),
         _ => Ok(None),
     })
+}
+
+/// Looks up a time. The log judges a compressed batch by its header, which misleads if the log starts inside it and the newer records are deleted.
+fn first_since<D: Disk>(
+    log: &Log<D>,
+    start: Offset,
+    timestamp: i64,
+) -> Result<Option<TimestampOffset>, LogError> {
+    let found = log.offset_for_timestamp(timestamp)?;
+    if found.is_none_or(|found| found.offset != start) {
+        return Ok(found);
+    }
+    let bytes = log.read(start, Offset::MAX, 1)?;
+    let batch = RecordBatch::parse(&bytes)?;
+    let header = batch.header();
+    // A batch that cannot be decompressed stays the answer: a consumer that starts there misses nothing.
+    if header.base_offset < start
+        && header.codec() != Codec::None
+        && let Ok(payload) = decompress(header.codec(), batch.payload(), DECOMPRESSED_MAX)
+        && Records::new(header, &payload)
+            .all(|record| record.is_ok_and(|record| record.offset < start || record.timestamp < timestamp))
+    {
+        return log.offset_for_timestamp_from(timestamp, header.end_offset());
+    }
+    Ok(found)
 }
 
 /// The largest epoch not above this one that a leader's log knows, and where it ends. An epoch below all that are known ends where those begin,

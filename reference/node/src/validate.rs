@@ -65,6 +65,7 @@ pub(crate) fn validate(
 ) -> Result<Valid, Refusal> {
     let batch = one_batch(sent)?;
     let header = batch.header();
+    let sent = &sent[..header.size];
     check_size(header.size, settings, "")?;
     check_header(header)?;
     let payload = budget.decompress(&batch)?;
@@ -88,12 +89,14 @@ pub(crate) fn validate(
     Ok(Valid { bytes, count: header.count.cast_unsigned() })
 }
 
+/// The batch that `sent` begins with. As in Kafka, trailing bytes that are less than a batch are dropped.
 fn one_batch(sent: &[u8]) -> Result<RecordBatch<'_>, Refusal> {
     let mut batches = batch::batches(sent);
     let batch = batches.next().unwrap_or(Err(BatchError::Empty)).map_err(unsound)?;
-    match batches.next().transpose().map_err(unsound)? {
-        None => Ok(batch),
-        Some(_) => {
+    match batches.next() {
+        None | Some(Err(BatchError::Truncated { .. })) => Ok(batch),
+        Some(Err(error)) => Err(unsound(error)),
+        Some(Ok(_)) => {
             Err(refused(PartitionError::InvalidRecord, "found several batches, expected one for a partition"))
         }
     }
@@ -193,9 +196,7 @@ fn refused(error: PartitionError, message: impl ToString) -> Refusal {
 fn unsound(error: BatchError) -> Refusal {
     let code = match error {
         BatchError::UnknownCodec { .. } => PartitionError::UnsupportedCompressionType,
-        BatchError::Truncated { .. } | BatchError::Length { .. } | BatchError::Checksum { .. } => {
-            PartitionError::CorruptMessage
-        }
+        BatchError::Length { .. } | BatchError::Checksum { .. } => PartitionError::CorruptMessage,
         _ => PartitionError::InvalidRecord,
     };
     refused(code, error)

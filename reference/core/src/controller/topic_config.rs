@@ -49,6 +49,11 @@ pub struct TopicConfigKey {
     supported: Option<(&'static str, &'static str)>,
 }
 
+/// A number as Java parses it, which allows a type suffix: `0.5f`.
+fn double(value: &str) -> Option<f64> {
+    value.strip_suffix(['f', 'F', 'd', 'D']).unwrap_or(value).parse().ok()
+}
+
 /// How many replicas must be in the ISR for `acks=all`.
 pub const MIN_ISR: &str = "min.insync.replicas";
 
@@ -186,7 +191,7 @@ impl TopicConfigKey {
         let value = value.trim();
         let written = match self.kind {
             Int(..) | Long(..) => value.parse::<i64>().ok().map(|number| number.to_string()),
-            Double(..) => value.parse::<f64>().ok().map(|number| format!("{number:?}")),
+            Double(..) => double(value).map(|number| format!("{number:?}")),
             Boolean => Some(value.to_ascii_lowercase()),
             Choice(_) => None,
             List(_) => {
@@ -223,7 +228,7 @@ impl ConfigKind {
                 value.trim().parse::<i64>().is_ok_and(|number| (lowest..=highest).contains(&number))
             }
             Double(lowest, highest) => {
-                value.trim().parse::<f64>().is_ok_and(|number| (lowest..=highest).contains(&number))
+                double(value.trim()).is_some_and(|number| (lowest..=highest).contains(&number))
             }
             Boolean => ["true", "false"].iter().any(|word| word.eq_ignore_ascii_case(value.trim())),
             Choice(words) => words.contains(&value.trim()),

@@ -466,7 +466,17 @@ impl<D: Disk> Log<D> {
 
     /// The first record, at or behind the log's start, whose timestamp is at least this. Of a compressed batch that holds it, its first.
     pub fn offset_for_timestamp(&self, timestamp: i64) -> Result<Option<TimestampOffset>, LogError> {
+        self.offset_for_timestamp_from(timestamp, self.view.start())
+    }
+
+    /// As [`Log::offset_for_timestamp`], among the records from `start` on.
+    pub fn offset_for_timestamp_from(
+        &self,
+        timestamp: i64,
+        start: Offset,
+    ) -> Result<Option<TimestampOffset>, LogError> {
         self.sound()?;
+        let start = start.max(self.view.start());
         for segment in &self.segments {
             let may_hold = match self.latest_of(segment)? {
                 Some(latest) => latest >= timestamp,
@@ -484,9 +494,9 @@ impl<D: Disk> Log<D> {
                 let fault = |error| segment.log.fault(error, at);
                 let Some(header) = scan.header().map_err(fault)? else { break };
                 if (header.max_timestamp >= timestamp || lacks_max_timestamp(&header))
-                    && header.last_offset() >= self.view.start()
+                    && header.last_offset() >= start
                     && let Some(batch) = scan.batch().map_err(fault)?
-                    && let Some(found) = self.first_since(&batch, timestamp)?
+                    && let Some(found) = Self::first_since(&batch, timestamp, start)?
                 {
                     return Ok(Some(found));
                 }
@@ -497,14 +507,14 @@ impl<D: Disk> Log<D> {
     }
 
     fn first_since(
-        &self,
         batch: &RecordBatch<'_>,
         timestamp: i64,
+        start: Offset,
     ) -> Result<Option<TimestampOffset>, LogError> {
         let header = batch.header();
         let epoch = header.leader_epoch;
         if header.codec() != Codec::None {
-            let offset = header.base_offset.max(self.view.start());
+            let offset = header.base_offset.max(start);
             let known =
                 if lacks_max_timestamp(header) { header.base_timestamp } else { header.max_timestamp };
             return Ok((known >= timestamp).then_some(TimestampOffset { timestamp: known, offset, epoch }));
@@ -512,7 +522,7 @@ impl<D: Disk> Log<D> {
         for (index, record) in (0..).zip(batch.records()?) {
             let record =
                 record.map_err(|error| highwater_core::batch::BatchError::Record { index, error })?;
-            if record.timestamp >= timestamp && record.offset >= self.view.start() {
+            if record.timestamp >= timestamp && record.offset >= start {
                 let (timestamp, offset) = (record.timestamp, record.offset);
                 return Ok(Some(TimestampOffset { timestamp, offset, epoch }));
             }

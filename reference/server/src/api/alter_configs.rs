@@ -3,7 +3,6 @@
 //! A topic's configuration, and what stands for it in brokers', can change while brokers run: nothing else can, and is refused with where it is
 //! set instead.
 
-use std::collections::HashSet;
 use std::sync::Arc;
 
 use bytes::Bytes;
@@ -19,7 +18,7 @@ use highwater_wire::messages::{
 };
 use highwater_wire::{ErrorCode, Str};
 
-use super::{Begun, Client, Context, controller, decode, ready};
+use super::{Begun, Client, Context, cluster, controller, decode, ready};
 use crate::config::table;
 use crate::translate::{self, configs};
 
@@ -112,15 +111,12 @@ async fn alter(
 ) -> Result<Vec<Result<(), ControllerError>>, Begun> {
     let keys = wanted.iter().flatten().map(|(_, changes)| changes.len()).sum::<usize>();
     let bound = controller::check_parts(names.len().max(keys));
-    let mut seen = HashSet::new();
+    let once = controller::named_once(names);
     let checked: Vec<Wanted> = names
         .iter()
         .zip(wanted)
         .map(|(name, wanted)| {
-            if !seen.insert(name) {
-                let message = "the resource stands in the request twice".to_owned();
-                return Err(ControllerError { code: ErrorCode::INVALID_REQUEST.0, message });
-            }
+            once(&name)?;
             bound.clone()?;
             let (resource, changes) = wanted?;
             check(&resource, &changes)?;
@@ -147,9 +143,19 @@ async fn alter(
     Ok(merged.collect())
 }
 
-/// What a controller does not check: configuration of brokers.
+/// What a controller does not check: names of topics, and configuration of brokers.
 fn check(resource: &ConfigResource, changes: &[ConfigChange]) -> Result<(), ControllerError> {
-    let ConfigResource::Broker(_) = resource else { return Ok(()) };
+    if let ConfigResource::Topic(name) = resource {
+        if cluster::is_valid_name(name) {
+            return Ok(());
+        }
+        let code =
+            if name.is_empty() { ErrorCode::INVALID_REQUEST } else { ErrorCode::INVALID_TOPIC_EXCEPTION };
+        let message =
+            "a topic's name has 1 to 249 ASCII letters, digits, '.', '_' and '-', and is not \".\" or \"..\""
+                .to_owned();
+        return Err(ControllerError { code: code.0, message });
+    }
     for ConfigChange { key, operation } in changes {
         let refused = |code: ErrorCode, message: String| Err(ControllerError { code: code.0, message });
         let Some((of_topics, synonym)) = topic_config_of_broker(key) else {

@@ -1,5 +1,7 @@
 //! What only the controller decides: requests are sent on to it, and what it answers is waited for.
 
+use std::collections::HashSet;
+use std::hash::Hash;
 use std::time::Duration;
 
 use highwater_core::NodeId;
@@ -44,6 +46,21 @@ pub(super) fn check_parts(count: usize) -> Result<(), ControllerError> {
     }
     let message = format!("{count} topics or resources in one request, at most {PARTS_MAX} may be");
     Err(ControllerError { code: ErrorCode::POLICY_VIOLATION.0, message })
+}
+
+/// A check that refuses every mention of a topic or resource that is among `names` more than once. Kafka acts on none of them either.
+pub(super) fn named_once<K: Eq + Hash>(
+    names: impl IntoIterator<Item = K>,
+) -> impl Fn(&K) -> Result<(), ControllerError> {
+    let mut seen = HashSet::new();
+    let repeated: HashSet<K> = names.into_iter().filter_map(|name| seen.replace(name)).collect();
+    move |name| {
+        if !repeated.contains(name) {
+            return Ok(());
+        }
+        let message = "it is named twice in the request; name it once".to_owned();
+        Err(ControllerError { code: ErrorCode::INVALID_REQUEST.0, message })
+    }
 }
 
 /// By when a broker that is well knows what the controller decided.

@@ -1,11 +1,9 @@
 //! CreatePartitions: more partitions of topics (KIP-195).
 
-use std::collections::HashSet;
 use std::sync::Arc;
 
 use bytes::Bytes;
 use highwater_core::controller::{ControllerError, ControllerRequest, ControllerResponse, MorePartitions};
-use highwater_wire::ErrorCode;
 use highwater_wire::header::RequestHeader;
 use highwater_wire::messages::{CreatePartitionsRequest, CreatePartitionsResponse};
 
@@ -22,17 +20,11 @@ pub(super) async fn begin(
     let request: CreatePartitionsRequest = decode(header, body)?;
     let deadline = controller::deadline(request.timeout_ms);
     let bound = controller::check_parts(request.topics.len());
-    let mut seen = HashSet::new();
+    let once = controller::named_once(request.topics.iter().map(|topic| &topic.name));
     let read: Vec<Result<MorePartitions, ControllerError>> = request
         .topics
         .iter()
-        .map(|topic| match seen.insert(&topic.name) {
-            true => bound.clone().map(|()| topics::more_partitions(topic)),
-            false => {
-                let message = format!("topic {} stands in the request twice", topic.name);
-                Err(ControllerError { code: ErrorCode::INVALID_REQUEST.0, message })
-            }
-        })
+        .map(|topic| once(&&topic.name).and(bound.clone()).map(|()| topics::more_partitions(topic)))
         .collect();
     let asked: Vec<MorePartitions> = read.iter().flatten().cloned().collect();
     let results = if asked.is_empty() {

@@ -1,5 +1,6 @@
 //! CreateTopics (KIP-4, KIP-195, KIP-464, KIP-525).
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use bytes::Bytes;
@@ -26,8 +27,13 @@ pub(super) async fn begin(
     let deadline = controller::deadline(request.timeout_ms);
     let validate_only = request.validate_only;
     let bound = controller::check_parts(request.topics.len());
-    let read = |topic| bound.clone().and_then(|()| topics::new_topic(topic));
-    let read: Vec<Result<NewTopic, ControllerError>> = request.topics.iter().map(read).collect();
+    let once = controller::named_once(request.topics.iter().map(|topic| &topic.name));
+    let read: Vec<Result<NewTopic, ControllerError>> = request
+        .topics
+        .iter()
+        .map(|topic| bound.clone().and(once(&&topic.name)).and_then(|()| topics::new_topic(topic)))
+        .map(|topic| topic.map(last_of_each_config))
+        .collect();
     let asked: Vec<NewTopic> = read.iter().flatten().cloned().collect();
     let results = if asked.is_empty() {
         Vec::new()
@@ -66,6 +72,12 @@ pub(super) async fn begin(
     }
     let response = CreateTopicsResponse { topics: answers, ..Default::default() };
     ready::<CreateTopicsRequest>(header, &response)
+}
+
+/// Where a setting is given twice, the last value counts, as in Kafka.
+fn last_of_each_config(topic: NewTopic) -> NewTopic {
+    let configs: BTreeMap<String, String> = topic.configs.into_iter().collect();
+    NewTopic { configs: configs.into_iter().collect(), ..topic }
 }
 
 /// What is created, or would be.

@@ -235,7 +235,8 @@ pub(super) fn of_new_topic(
     let config = |entry: TopicConfigEntry| {
         let own = own.iter().find(|(key, _)| key == entry.key.name);
         let (value, source) = match own {
-            Some((_, value)) => (entry.key.canonical(value).into(), ConfigSource::Topic),
+            // Kafka echoes the value as it was written here, though not in DescribeConfigs.
+            Some((_, value)) => (value.as_str().into(), ConfigSource::Topic),
             None => (entry.value.as_str().into(), entry.source()),
         };
         CreatableTopicConfigs {

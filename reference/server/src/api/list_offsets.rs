@@ -4,6 +4,7 @@ use std::collections::HashSet;
 use std::sync::Arc;
 
 use bytes::Bytes;
+use highwater_codec::DECOMPRESSED_MAX;
 use highwater_core::batch::{Codec, RecordBatch};
 use highwater_core::partition::PartitionError;
 use highwater_log::disk::RealDisk;
@@ -22,9 +23,6 @@ use highwater_wire::{ErrorCode, Str, Uuid};
 
 use super::{Begun, Context, decode, ready};
 use crate::runtime::Stopped;
-
-/// As much as a batch may take that is opened to find a record: sixteen times what producers may send by default.
-const DECOMPRESSED_MAX: usize = 16 << 20;
 
 /// Replica ids: a client's, and that of tools which want to know of any replica.
 const CLIENT: i32 = -1;

@@ -94,7 +94,6 @@ pub(crate) fn created(
     let mut answer = topics_response::CreatableTopicResult {
         name: name.into(),
         error_message: None,
-        configs: None,
         ..Default::default()
     };
     match result {

@@ -1,10 +1,14 @@
 //! Where clients depend on what Kafka does rather than on what its protocol guide says. `.ci/differential` compares much more, with the real Kafka.
 
+use highwater_core::batch::{BatchBuilder, Codec};
+use highwater_wire::messages::create_topics::request::{CreatableTopic, CreatableTopicConfig};
+use highwater_wire::messages::delete_records::request::{DeleteRecordsPartition, DeleteRecordsTopic};
+use highwater_wire::messages::list_offsets::request::{ListOffsetsPartition, ListOffsetsTopic};
 use highwater_wire::messages::*;
 use highwater_wire::{Api, ErrorCode, Uuid};
 
-use crate::harness::{batch, create, fetch, fetched, produce, produced, with_node};
-use crate::support::{Connection, api_versions};
+use crate::harness::{batch, create, fetch, fetched, now_ms, produce, produced, with_node};
+use crate::support::{Connection, address, api_versions, places, run, until};
 
 /// Sends a request with the correlation id 7. `rest` starts with the client id.
 async fn send_raw(connection: &mut Connection, key: i16, version: i16, rest: &[u8]) {
@@ -105,7 +109,6 @@ fn fetch_takes_any_negative_replica_id() {
 
 #[test]
 fn list_offsets_checks_its_queries_as_kafka_does() {
-    use list_offsets::request::{ListOffsetsPartition, ListOffsetsTopic};
     with_node(&[], async |_server, mut connection| {
         create(&mut connection, "t", 1, 1).await;
         // Partition, timestamp and how often it is asked for; the error and the leader epoch.
@@ -123,6 +126,99 @@ fn list_offsets_checks_its_queries_as_kafka_does() {
                 .await;
             let first = &response.topics[0].partitions[0];
             assert_eq!((ErrorCode(first.error_code), first.leader_epoch), expected, "{timestamp}");
+        }
+    });
+}
+
+#[test]
+fn lookup_by_time_skips_the_deleted_part_of_a_compressed_batch() {
+    with_node(&[], async |_server, mut connection| {
+        let (id, now) = (create(&mut connection, "t", 1, 1).await, now_ms());
+        let mut records = BatchBuilder::new(0, -1);
+        records.record(now, None, None);
+        records.record(now - 5, None, None);
+        let records = highwater_codec::compressed(records.build(), Codec::Gzip).expect("compressed");
+        let request = produce("t", id, -1, Some(records.into()));
+        for base in [0, 2] {
+            assert_eq!(produced(&connection.ask(&request, 12).await), (ErrorCode::NONE, base));
+        }
+        let partitions = vec![DeleteRecordsPartition { partition_index: 0, offset: 1 }];
+        let topics = vec![DeleteRecordsTopic { name: "t".into(), partitions }];
+        connection.ask(&DeleteRecordsRequest { topics, timeout_ms: 10_000 }, 2).await;
+        for (timestamp, expected) in [(now, 2), (now - 5, 1)] {
+            let partitions = vec![ListOffsetsPartition { timestamp, ..Default::default() }];
+            let topics = vec![ListOffsetsTopic { name: "t".into(), partitions }];
+            let response = connection
+                .ask(&ListOffsetsRequest { replica_id: -1, topics, ..Default::default() }, 10)
+                .await;
+            assert_eq!(response.topics[0].partitions[0].offset, expected);
+        }
+    });
+}
+
+#[test]
+fn bytes_after_a_produced_batch_are_dropped() {
+    with_node(&[], async |_server, mut connection| {
+        let (id, whole) = (create(&mut connection, "t", 1, 1).await, batch(&["v"]));
+        let request = produce("t", id, -1, Some([&whole[..], &[0; 3]].concat().into()));
+        assert_eq!(produced(&connection.ask(&request, 12).await), (ErrorCode::NONE, 0));
+        assert_eq!(fetched(&connection.ask(&fetch("t", id, 0), 12).await).2.len(), whole.len());
+    });
+}
+
+#[test]
+fn new_topic_takes_the_last_value_of_a_repeated_setting() {
+    with_node(&[], async |_server, mut connection| {
+        let name = "min.cleanable.dirty.ratio";
+        let configs = ["x", "0.25f"]
+            .map(|value| CreatableTopicConfig { name: name.into(), value: Some(value.into()) })
+            .into();
+        let topic = CreatableTopic {
+            name: "t".into(),
+            num_partitions: 1,
+            replication_factor: 1,
+            configs,
+            ..Default::default()
+        };
+        let response =
+            connection.ask(&CreateTopicsRequest { topics: vec![topic], ..Default::default() }, 7).await;
+        let set = response.topics[0].configs.iter().flatten().find(|config| config.name == name);
+        assert_eq!(set.and_then(|config| config.value.as_deref()), Some("0.25f"), "{response:?}");
+    });
+}
+
+#[test]
+fn topic_named_twice_gets_no_partitions() {
+    with_node(&[], async |_server, mut connection| {
+        create(&mut connection, "t", 1, 1).await;
+        let topic = create_partitions::request::CreatePartitionsTopic {
+            name: "t".into(),
+            count: 2,
+            assignments: None,
+        };
+        let request =
+            CreatePartitionsRequest { topics: vec![topic; 2], timeout_ms: 10_000, validate_only: false };
+        assert_eq!(connection.ask(&request, 3).await.results[0].error_code, ErrorCode::INVALID_REQUEST.0);
+    });
+}
+
+#[test]
+fn follower_serves_a_consumer_without_a_rack() {
+    run(async {
+        let places = places(2, &[]);
+        let servers = [places[0].start().await, places[1].start().await];
+        let mut connections = Vec::new();
+        for server in &servers {
+            server.serves().await.expect("it serves");
+            connections.push(Connection::open(address(server, "PLAINTEXT")).await);
+        }
+        let id = create(&mut connections[0], "t", 1, 2).await;
+        let request = FetchRequest { max_wait_ms: 0, ..fetch("t", id, 0) };
+        for connection in &mut connections {
+            until("the replica serves", async || {
+                fetched(&connection.ask(&request, 12).await).0 == ErrorCode::NONE
+            })
+            .await;
         }
     });
 }

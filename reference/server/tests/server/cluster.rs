@@ -56,8 +56,7 @@ fn leader_of_three_dies_and_another_leads() {
     run(async {
         let places = places(3, QUICK);
         let mut servers = start(&places).await;
-        until("somebody leads", async || leader(&servers[0]).await.is_some()).await;
-        let first = leader(&servers[0]).await.expect("a leader");
+        let first = crate::support::found("somebody leads", async || leader(&servers[0]).await).await;
         let position = servers.iter().position(|server| server.config().node_id == first);
         servers.remove(position.expect("one of them")).abandon().await;
         for server in &servers {
