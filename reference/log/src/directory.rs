@@ -24,7 +24,7 @@ fn is_passed_over(name: &str) -> bool {
 }
 
 /// The inverse of [`directory_name`].
-fn parse_name(name: &str) -> Option<(&str, i32)> {
+pub(crate) fn parse_name(name: &str) -> Option<(&str, i32)> {
     let (topic, partition) = name.rsplit_once('-')?;
     let partition = partition.parse().ok().filter(|index| *index >= 0)?;
     (!topic.is_empty() && directory_name(topic, partition) == name).then_some((topic, partition))
@@ -280,7 +280,7 @@ fn record<D: Disk>(
     Ok(offsets)
 }
 
-fn check(found: &MetaProperties, cluster_id: &str, node_id: NodeId) -> Result<(), LogError> {
+pub(crate) fn check(found: &MetaProperties, cluster_id: &str, node_id: NodeId) -> Result<(), LogError> {
     let differs = |property: &str, found: String, expected: String| {
         let cure = "This is another's data directory: mount the right one, or correct the configuration.";
         let (found, expected) = (format!("{property}={found}"), format!("{property}={expected}"));

@@ -31,6 +31,8 @@ pub(crate) const ELR_FEATURE: &str = "eligible.leader.replicas.version";
 #[derive(Debug)]
 pub(crate) struct Broker<D: Disk> {
     pub(crate) lifecycle: Lifecycle,
+    /// See [`Disk::adopted_directories`].
+    adopted_directories: Vec<Uuid>,
     pub(crate) replicas: BTreeMap<TopicPartition, Replica<D>>,
     pub(crate) fetchers: Fetchers,
     pub(crate) sessions: Sessions,
@@ -106,9 +108,14 @@ impl Dirty {
 }
 
 impl<D: Disk> Broker<D> {
-    pub(crate) fn new(lifecycle: Lifecycle, replicas: BTreeMap<TopicPartition, Replica<D>>) -> Self {
+    pub(crate) fn new(
+        lifecycle: Lifecycle,
+        adopted_directories: Vec<Uuid>,
+        replicas: BTreeMap<TopicPartition, Replica<D>>,
+    ) -> Self {
         Self {
             lifecycle,
+            adopted_directories,
             replicas,
             fetchers: Fetchers::default(),
             sessions: Sessions::default(),
@@ -168,7 +175,8 @@ impl<D: Disk> Broker<D> {
     ) -> Option<(Caller, ControllerRequest)> {
         if let Some(call) = self.lifecycle.next_call(ports, config, applied, registration) {
             return Some(match call {
-                Call::Register(attempt, register) => {
+                Call::Register(attempt, mut register) => {
+                    register.directories.extend(&self.adopted_directories);
                     (Caller::Register(attempt), ControllerRequest::RegisterBroker(*register))
                 }
                 Call::Heartbeat(attempt, heartbeat) => {

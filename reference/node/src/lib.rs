@@ -59,7 +59,7 @@
 //!
 //! # What is not implemented
 //! - Authentication, quotas, fetch sessions of clients (KIP-227): they come with the server. Transactions: their batches are refused.
-//! - Several log directories (KIP-113, 858); tiered storage (KIP-405); compaction (a compacted log keeps everything).
+//! - Moving replicas between log directories, and surviving the failure of one (KIP-113, 858); tiered storage (KIP-405); compaction (a compacted log keeps everything).
 //! - What of a topic's configuration has no effect is said in `settings`.
 //! - A bound on producers that wait for the ISR of one partition; each waits for its own time at most.
 //! - Reads beside the step: [`Node::reader`] gives what it takes; fetches themselves read in the step, which is what the figures in

@@ -51,7 +51,7 @@ pub(crate) fn open<D: Disk>(
         let replicas = open_replicas(&config, rules, &metadata.image, &mut directory, &mut ports)?;
         let incarnation = Uuid(u128::from(ports.dice.roll()) << 64 | u128::from(ports.dice.roll()));
         let lifecycle = Lifecycle::new(&config, incarnation, previous_broker_epoch, &mut ports);
-        Some(Broker::new(lifecycle, replicas))
+        Some(Broker::new(lifecycle, disk.adopted_directories(), replicas))
     } else {
         None
     };

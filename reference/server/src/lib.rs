@@ -25,6 +25,7 @@
 pub mod api;
 pub mod config;
 mod connection;
+mod directories;
 mod group;
 mod metrics;
 mod peer;

@@ -23,12 +23,12 @@ use tokio::time::timeout;
 use crate::api::{Context, ListenerKind};
 use crate::config::{Bootstrap, ServerConfig};
 use crate::connection::{Doors, bind, listen};
-use crate::metrics;
 use crate::peer::TcpPeers;
 use crate::runtime::{NodeHandle, NodeTask, spawn};
 use crate::stopping::nobody_answers;
 use crate::translate::{FETCH_OF_KAFKA_3, Speaker};
 use crate::zookeeper::{self, Surroundings, Ways};
+use crate::{directories, metrics};
 
 /// How long connections may take to be told what they wait for, once the node has stopped.
 const DRAIN_MAX: Duration = Duration::from_secs(2);
@@ -143,9 +143,11 @@ impl Server {
         };
         let config = Arc::new(config);
         if let Some((_, cluster_id)) = &joined {
-            format_if_new(&config, cluster_id)?;
+            for directory in config.directories() {
+                directories::format_if_new(directory, config.node_id, cluster_id).map_err(StartError)?;
+            }
         }
-        let (disk, identity) = open_disk(&config)?;
+        let (disk, identity) = directories::open(&config).map_err(StartError)?;
         let mut bound = Vec::new();
         for listener in &config.listeners {
             let socket = match sockets.remove(&listener.name) {
@@ -317,50 +319,6 @@ async fn node_ended(node: &mut NodeTask, config: &ServerConfig) -> Result<(), St
 /// Why the node ended, with the directory that files are named from.
 fn placed(config: &ServerConfig, why: &str) -> String {
     format!("in {}: {why}", config.log_directory.display())
-}
-
-/// A broker on ZooKeeper finds out its cluster when it starts, so nobody formats its directory before.
-fn format_if_new(config: &ServerConfig, cluster_id: &str) -> Result<(), StartError> {
-    let place = config.log_directory.display();
-    let told = |why: String| StartError(format!("{place}: {why}"));
-    std::fs::create_dir_all(&config.log_directory).map_err(|error| told(error.to_string()))?;
-    let disk = RealDisk::open(&config.log_directory);
-    let disk = disk.map_err(|error| told(format!("{error}. {}", highwater_log::cure(&error))))?;
-    if let Some(found) = meta_properties::load(&disk).map_err(|error| told(error.to_string()))? {
-        if found.cluster_id == cluster_id {
-            return Ok(());
-        }
-        return Err(told(format!(
-            "found the cluster id {}, expected {cluster_id}, which ZooKeeper says. Name another directory in log.dirs, or the right \
-             zookeeper.connect.",
-            found.cluster_id
-        )));
-    }
-    let identity = MetaProperties {
-        cluster_id: cluster_id.to_owned(),
-        node_id: config.node_id,
-        directory_id: Some(zookeeper::random_uuid()),
-    };
-    meta_properties::save(&disk, &identity).map_err(|error| told(error.to_string()))
-}
-
-/// Opens the data directory, which must be formatted.
-fn open_disk(config: &ServerConfig) -> Result<(RealDisk, MetaProperties), StartError> {
-    let place = config.log_directory.display();
-    let format = "Format it with `highwater storage format`, or name another directory in log.dirs.";
-    if !config.log_directory.join(meta_properties::NAME).exists() {
-        return Err(StartError(format!(
-            "{place}: found no {}, expected a formatted directory. {format}",
-            meta_properties::NAME
-        )));
-    }
-    let disk = RealDisk::open(&config.log_directory)
-        .map_err(|error| StartError(format!("{place}: {error}. {}", highwater_log::cure(&error))))?;
-    match meta_properties::load(&disk) {
-        Ok(Some(identity)) => Ok((disk, identity)),
-        Ok(None) => Err(StartError(format!("{place}: found nothing. {format}"))),
-        Err(error) => Err(StartError(format!("{place}: {error}"))),
-    }
 }
 
 /// Binds `highwater.metrics.listener`, if there is one.

@@ -304,13 +304,8 @@ fn mistakes_are_told_with_line_key_value_and_cure() {
         ),
         (
             BROKER,
-            "log.dirs=/a,/b",
-            "s.properties:6: log.dirs: found /a, /b, expected one directory. Name one; to use several disks, join them below the file system.",
-        ),
-        (
-            BROKER,
-            "metadata.log.dir=/b",
-            "s.properties:6: metadata.log.dir: found \"/b\", expected /tmp/kafka-logs, as log.dir has it. Take metadata.log.dir out: there is one directory for all logs.",
+            "log.dirs=/a,/a/",
+            "s.properties:6: log.dirs: found /a/ twice, expected each directory once. Take one of them out.",
         ),
         (
             BROKER,
@@ -371,7 +366,7 @@ fn mistakes_are_told_with_line_key_value_and_cure() {
 #[test]
 fn mistakes_are_told_all_at_once_by_line() {
     let text =
-        "num.partitions=x\nprocess.roles=broker\nlog.dirs=/a,/b\nauthorizer.class.name=A\nlisteners=\n";
+        "num.partitions=x\nprocess.roles=broker\nlog.dirs=/a,/a/\nauthorizer.class.name=A\nlisteners=\n";
     let told = errors(text);
     let begins: Vec<&str> = told.lines().map(|line| line.split(": found").next().unwrap_or(line)).collect();
     assert_eq!(

@@ -10,6 +10,7 @@
 
 mod real;
 mod simulated;
+pub(crate) mod spread;
 
 use std::fmt;
 use std::io;
@@ -55,6 +56,11 @@ pub trait Disk: fmt::Debug + Clone + Send + Sync + 'static {
 
     /// Makes everything durable that was put off, all at once.
     fn end_deferral(&self) -> io::Result<()>;
+
+    /// The ids of further directories that a broker registers beside its own (KIP-858).
+    fn adopted_directories(&self) -> Vec<highwater_core::Uuid> {
+        Vec::new()
+    }
 }
 
 /// An open file. All methods may be called by several threads; who reads what another just writes gets the one or the other.

@@ -8,8 +8,10 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::UNIX_EPOCH;
 
+use highwater_core::Uuid;
 use rustix::process::{Resource, getrlimit};
 
+use super::spread::Spread;
 use super::{Disk, File, parent, with_suffix};
 
 /// The file whose lock says that a process uses the directory: Kafka's name.
@@ -21,6 +23,8 @@ const REMOVED: &str = ".0-delete";
 /// A directory of the file system, locked against other processes.
 #[derive(Debug, Clone)]
 pub struct RealDisk {
+    /// Set if partitions are spread over further directories.
+    spread: Option<Arc<Spread>>,
     root: Arc<Root>,
 }
 
@@ -122,6 +126,7 @@ impl RealDisk {
         }
         let (defers, deferred) = (AtomicBool::new(false), AtomicBool::new(false));
         Ok(Self {
+            spread: None,
             root: Arc::new(Root { path, defers, deferred, descriptors: descriptors.into(), _lock: lock }),
         })
     }
@@ -131,8 +136,28 @@ impl RealDisk {
         &self.root.path
     }
 
+    /// One disk over this directory and `others`.
+    pub(crate) fn spanning(
+        &self,
+        others: &[Self],
+        takes_partitions: bool,
+        adopted: Vec<Uuid>,
+    ) -> io::Result<Self> {
+        let disks = std::iter::once(self).chain(others).cloned().collect();
+        Ok(Self {
+            spread: Some(Arc::new(Spread::new(disks, takes_partitions, adopted)?)),
+            root: self.root.clone(),
+        })
+    }
+
+    /// Each directory by itself.
+    fn parts(&self) -> &[Self] {
+        self.spread.as_ref().map_or(std::slice::from_ref(self), |spread| &spread.disks)
+    }
+
     fn at(&self, path: &str) -> PathBuf {
-        if path.is_empty() { self.root.path.clone() } else { self.root.path.join(path) }
+        let root = self.spread.as_ref().map_or(self, |spread| spread.disk_of(path)).path();
+        if path.is_empty() { root.to_owned() } else { root.join(path) }
     }
 }
 
@@ -147,11 +172,17 @@ impl Disk for RealDisk {
                 names.push(name);
             }
         }
+        if let (Some(spread), "") = (&self.spread, directory) {
+            spread.complete(&mut names);
+        }
         names.sort_unstable();
         Ok(names)
     }
 
     fn create_directory(&self, path: &str) -> io::Result<()> {
+        if let Some(spread) = &self.spread {
+            spread.place(path);
+        }
         fs::create_dir_all(self.at(path))
     }
 
@@ -172,6 +203,9 @@ impl Disk for RealDisk {
     }
 
     fn rename(&self, from: &str, to: &str) -> io::Result<()> {
+        if let Some(spread) = &self.spread {
+            return spread.disk_of(from).rename(from, to).map(|()| spread.forget(from));
+        }
         fs::rename(self.at(from), self.at(to))
     }
 
@@ -180,6 +214,9 @@ impl Disk for RealDisk {
     }
 
     fn remove_directory(&self, path: &str) -> io::Result<()> {
+        if let Some(spread) = &self.spread {
+            return spread.disk_of(path).remove_directory(path).map(|()| spread.forget(path));
+        }
         // All at once, as far as anybody can see: first it gets a name that says what it is.
         let removed = self.at(&with_suffix(path, REMOVED));
         fs::rename(self.at(path), &removed)?;
@@ -188,11 +225,18 @@ impl Disk for RealDisk {
     }
 
     fn sync_directory(&self, path: &str) -> io::Result<()> {
+        if let (Some(spread), "") = (&self.spread, path) {
+            return spread.disks.iter().try_for_each(|disk| disk.sync_directory(""));
+        }
         fs::File::open(self.at(path))?.sync_all()
     }
 
     fn sync_directory_soon(&self, path: &str) -> io::Result<()> {
         if self.root.defer() { Ok(()) } else { self.sync_directory(path) }
+    }
+
+    fn adopted_directories(&self) -> Vec<Uuid> {
+        self.spread.as_ref().map(|spread| spread.adopted.clone()).unwrap_or_default()
     }
 
     fn begin_deferral(&self) {
@@ -201,7 +245,11 @@ impl Disk for RealDisk {
 
     fn end_deferral(&self) -> io::Result<()> {
         self.root.defers.store(false, Ordering::Release);
-        if self.root.deferred.swap(false, Ordering::AcqRel) { sync_all_of(&self.root.path) } else { Ok(()) }
+        if self.root.deferred.swap(false, Ordering::AcqRel) {
+            self.parts().iter().try_for_each(|part| sync_all_of(part.path()))
+        } else {
+            Ok(())
+        }
     }
 }
 

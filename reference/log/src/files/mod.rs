@@ -10,6 +10,7 @@
 //! | `.kafka_cleanshutdown` | that the last stop was in good order | taken for such without a broker epoch |
 //! | `OFFSET-EPOCH.checkpoint` | a snapshot | refused |
 //! | `OFFSET.snapshot` | the idempotent producers of a log below an offset | removed: an older one is taken, or the log |
+//! | `log-directories` (ours) | which further directories the node has | refused |
 //! | `restart-offset` (ours; Kafka leaves it alone) | that the log is being dropped, and where it goes on | refused |
 //!
 //! Each has a `decode`, which takes any bytes and says in words what it found instead, and an `encode`.
@@ -17,6 +18,7 @@
 mod checkpoint;
 pub mod clean_shutdown;
 pub mod epochs;
+pub mod log_directories;
 pub mod meta_properties;
 pub mod offsets;
 pub mod partition_metadata;

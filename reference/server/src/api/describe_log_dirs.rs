@@ -1,10 +1,11 @@
-//! DescribeLogDirs: the data directory, and how large the replicas in it are (KIP-113, KIP-827).
+//! DescribeLogDirs: the log directories, and how large the replicas in them are (KIP-113, KIP-827).
 
 use std::collections::HashSet;
 use std::path::Path;
 use std::sync::Arc;
 
 use bytes::Bytes;
+use highwater_log::directory_name;
 use highwater_log::disk::RealDisk;
 use highwater_node::Node;
 use highwater_node::message::{LogId, TopicPartition};
@@ -36,10 +37,18 @@ pub(super) async fn begin(
             .flat_map(|topic| topic.partitions.iter().map(|index| (topic.topic.to_string(), *index)));
         partitions.collect()
     });
-    let held = context.node.look(move |node| held(node, wanted.as_ref())).await?;
-    let directory = context.config.log_directory.clone();
-    let response =
-        DescribeLogDirsResponse { results: vec![describe(&directory, held)], ..Default::default() };
+    let mut held = context.node.look(move |node| held(node, wanted.as_ref())).await?;
+    let config = &context.config;
+    let mut results = Vec::new();
+    for directory in config.directories().skip(1) {
+        let here =
+            held.extract_if(.., |(topic, index, ..)| directory.join(directory_name(topic, *index)).is_dir());
+        results.push(describe(directory, here.collect()));
+    }
+    if !held.is_empty() || config.partition_directories().any(|directory| directory == config.log_directory) {
+        results.insert(0, describe(&config.log_directory, held));
+    }
+    let response = DescribeLogDirsResponse { results, ..Default::default() };
     ready::<DescribeLogDirsRequest>(header, &response)
 }
 

@@ -1,6 +1,6 @@
 //! Values, each checked by itself, into a configuration whose parts fit each other.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 use std::time::Duration;
 
@@ -36,7 +36,10 @@ pub(super) fn build(mut values: Values) -> Result<ServerConfig, ConfigError> {
     let voters = if zookeeper.is_some() { no_voters(&mut values) } else { voters(&mut values, node_id) };
     check_voters(&mut values, node_id, roles, &voters);
     let listeners = Listeners::read(&mut values, roles, zookeeper.is_some());
-    let log_directory = log_directory(&mut values);
+    let (log_directory, mut further_directories) = log_directories(&mut values);
+    let main_takes_partitions = further_directories.contains(&log_directory);
+    // A controller has no partitions.
+    further_directories.retain(|directory| roles.broker && *directory != log_directory);
     let mut node = node(&mut values, node_id, roles, &voters);
     if zookeeper.is_some() {
         node.zookeeper = true;
@@ -57,6 +60,8 @@ pub(super) fn build(mut values: Values) -> Result<ServerConfig, ConfigError> {
         coordination,
         voters,
         log_directory,
+        further_directories,
+        main_takes_partitions,
         listeners: listeners.bound,
         advertised_listeners: listeners.advertised,
         controller_listener_names: listeners.controller_names,
@@ -207,23 +212,25 @@ fn check_voters(values: &mut Values, id: NodeId, roles: Roles, voters: &[VoterAd
     }
 }
 
-/// The one data directory.
-fn log_directory(values: &mut Values) -> PathBuf {
+/// The main directory, and all of `log.dirs`.
+fn log_directories(values: &mut Values) -> (PathBuf, Vec<PathBuf>) {
     let key = if values.some_text("log.dirs").is_some() { "log.dirs" } else { "log.dir" };
-    let directories = values.list(key);
-    let directory = directories.first().cloned().unwrap_or_default();
-    if directories.len() != 1 {
-        let found = if directories.is_empty() { "nothing".to_owned() } else { directories.join(", ") };
-        let cure = "Name one; to use several disks, join them below the file system.";
-        values.refuse(key, found, "one directory", cure);
+    let directories: Vec<PathBuf> = values.list(key).into_iter().map(PathBuf::from).collect();
+    if directories.is_empty() {
+        values.refuse(key, "nothing", "directories, with commas between", "Name one at least.");
     }
-    if let Some(metadata) = values.some_text("metadata.log.dir").map(str::to_owned)
-        && metadata != directory
-    {
-        let cure = "Take metadata.log.dir out: there is one directory for all logs.";
-        values.refuse("metadata.log.dir", shown(&metadata), format!("{directory}, as {key} has it"), cure);
+    let main =
+        values.some_text("metadata.log.dir").map(PathBuf::from).or_else(|| directories.first().cloned());
+    let mut seen = BTreeSet::new();
+    if let Some(twice) = directories.iter().find(|directory| !seen.insert(*directory)) {
+        values.refuse(
+            key,
+            format!("{} twice", twice.display()),
+            "each directory once",
+            "Take one of them out.",
+        );
     }
-    PathBuf::from(directory)
+    (main.unwrap_or_default(), directories)
 }
 
 /// How long a voter waits at most that starts and knows of no leader. Kafka waits for an election timeout; but with pre-vote, to ask at once

@@ -23,7 +23,7 @@
 //!   what stands in a `zoo.cfg`. There is no such server without.
 //! - A key that is set twice is warned of, by both its lines. Kafka takes the last, too, but says nothing.
 //! - Kafka tells the first fault only, without its line.
-//! - `log.dirs` has one directory. Voters are static: `controller.quorum.bootstrap.servers` is refused.
+//! - The directories of `log.dirs` fail as a unit. Voters are static: `controller.quorum.bootstrap.servers` is refused.
 //!
 //! - A file without `process.roles` is that of a broker on ZooKeeper, as in Kafka before 4.0: it has `zookeeper.connect`, and `broker.id` or `node.id`.
 //!
@@ -69,7 +69,7 @@ pub struct ServerConfig {
     pub coordination: Option<ServiceConfig>,
     /// `controller.quorum.voters`, in the order of ids. A node with the role of a controller is one of them, no other is.
     pub voters: Vec<VoterAddress>,
-    /// `log.dirs`, or `log.dir`: the one data directory.
+    /// The main data directory: `metadata.log.dir`, or else the first of `log.dirs`.
     pub log_directory: PathBuf,
     /// `listeners`: where to listen, controllers' listeners included. A port of 0 is any that is free.
     pub listeners: Vec<Listener>,
@@ -92,6 +92,10 @@ pub struct ServerConfig {
     pub controlled_shutdown: bool,
     /// What to know, though nothing is wrong: keys without effect, unknown ones, those that are set twice. Sorted by line.
     pub warnings: Vec<Warning>,
+    /// The rest of `log.dirs`.
+    further_directories: Vec<PathBuf>,
+    /// Whether the main directory is one of `log.dirs`.
+    main_takes_partitions: bool,
     /// The node's part, without what only its data directory knows.
     node: NodeConfig,
     settings: BTreeMap<&'static str, (String, Place)>,
@@ -273,6 +277,16 @@ impl ServerConfig {
             eligible_leader_replicas: bootstrap.eligible_leader_replicas,
             ..self.node.clone()
         })
+    }
+
+    /// All data directories, the main one first.
+    pub fn directories(&self) -> impl Iterator<Item = &Path> {
+        std::iter::once(&self.log_directory).chain(&self.further_directories).map(PathBuf::as_path)
+    }
+
+    /// The directories that take partitions: `log.dirs`.
+    pub fn partition_directories(&self) -> impl Iterator<Item = &Path> {
+        self.directories().skip(usize::from(!self.main_takes_partitions))
     }
 
     /// Sets the id that the file left open.

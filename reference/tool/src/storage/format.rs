@@ -31,24 +31,23 @@ pub(super) fn run(
             "--cluster-id: found {cluster_id:?}, expected an id, as `highwater storage random-uuid` prints one."
         )));
     }
-    let directory = config.log_directory.as_path();
-    if is_formatted(directory, cluster_id, config)? {
-        if !args.ignore_formatted {
+    let mut blank = Vec::new();
+    for directory in config.directories() {
+        if !is_formatted(directory, cluster_id, config)? {
+            blank.push(directory);
+        } else if !args.ignore_formatted {
             return Err(ToolError::Refused(format!(
                 "Log directory {} is already formatted. Use --ignore-formatted to ignore this directory and format the others.",
                 directory.display()
             )));
         }
+    }
+    if blank.is_empty() {
         writeln!(out, "All of the log directories are already formatted.")?;
         return Ok(ExitKind::Success);
     }
-    let unwritable = |error: io::Error| {
-        ToolError::Refused(format!(
-            "{}: could not format it: {error}. Name a directory in log.dirs that can be written, and that no broker uses.",
-            directory.display()
-        ))
-    };
-    let disk = RealDisk::open(directory).map_err(unwritable)?;
+    let open = |directory| RealDisk::open(directory).map_err(|error| unwritable(directory, &error));
+    let disks = blank.into_iter().map(open).collect::<Result<Vec<_>, _>>()?;
     write!(out, "Bootstrap metadata: BootstrapMetadata(records=[")?;
     for (index, record) in bootstrap.records().iter().enumerate() {
         let comma = if index > 0 { ", " } else { "" };
@@ -60,21 +59,32 @@ pub(super) fn run(
     }
     let version = bootstrap.metadata_version;
     writeln!(out, "], metadataVersionLevel={version}, source=format command)")?;
-    writeln!(
-        out,
-        "Formatting metadata directory {} with metadata.version {}.",
-        directory.display(),
-        release::release_name(version)
-    )?;
-    replace(&disk, Bootstrap::FILE, &bootstrap.encode(now_ms())).map_err(unwritable)?;
-    let properties = MetaProperties {
-        cluster_id: cluster_id.to_owned(),
-        node_id: config.node_id,
-        directory_id: Some(random_uuid()),
-    };
-    meta_properties::save(&disk, &properties)
-        .map_err(|error| unwritable(io::Error::other(error.to_string())))?;
+    for disk in disks {
+        let directory = disk.path();
+        let kind = if directory == config.log_directory { "metadata" } else { "data" };
+        let release = release::release_name(version);
+        writeln!(
+            out,
+            "Formatting {kind} directory {} with metadata.version {release}.",
+            directory.display()
+        )?;
+        replace(&disk, Bootstrap::FILE, &bootstrap.encode(now_ms()))
+            .map_err(|error| unwritable(directory, &error))?;
+        let properties = MetaProperties {
+            cluster_id: cluster_id.to_owned(),
+            node_id: config.node_id,
+            directory_id: Some(random_uuid()),
+        };
+        meta_properties::save(&disk, &properties).map_err(|error| unwritable(directory, &error))?;
+    }
     Ok(ExitKind::Success)
+}
+
+fn unwritable(directory: &Path, error: &dyn std::fmt::Display) -> ToolError {
+    ToolError::Refused(format!(
+        "{}: could not format it: {error}. Name a directory in log.dirs that can be written, and that no broker uses.",
+        directory.display()
+    ))
 }
 
 fn refuse_what_is_not_here(args: &FormatArgs) -> Result<(), ToolError> {
@@ -95,7 +105,7 @@ fn refuse_what_is_not_here(args: &FormatArgs) -> Result<(), ToolError> {
 fn is_formatted(directory: &Path, cluster_id: &str, config: &ServerConfig) -> Result<bool, ToolError> {
     let refuse = |message: String| Err(ToolError::Refused(message));
     let path = directory.join(meta_properties::NAME);
-    let bytes = match std::fs::read(&path) {
+    let bytes = match highwater_text::read_bytes(&path, highwater_settings::FILE_SIZE_MAX) {
         Ok(bytes) => bytes,
         Err(error) if error.kind() == io::ErrorKind::NotFound => {
             return match log_in(directory) {

@@ -22,7 +22,8 @@ pub(super) fn run(directory: &Path, out: &mut dyn Write) -> Result<ExitKind, Too
         if !path.exists() {
             problem = Some(format!("{place} is not formatted."));
         } else {
-            let read = std::fs::read(&path).map_err(|error| error.to_string());
+            let read = highwater_text::read_bytes(&path, highwater_settings::FILE_SIZE_MAX)
+                .map_err(|error| error.to_string());
             match read.and_then(|bytes| meta_properties::decode(&bytes)) {
                 Ok(found) => {
                     let directory_id =

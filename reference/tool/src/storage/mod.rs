@@ -53,9 +53,9 @@ pub struct StorageArgs {
 pub enum StorageCommand {
     /// Print a random id, for a new cluster
     RandomUuid,
-    /// Make the log directory of a property file this node's
+    /// Make the log directories of a property file this node's
     Format(FormatArgs),
-    /// Say what is in the log directory of a property file
+    /// Say what is in the log directories of a property file
     Info(InfoArgs),
 }
 
@@ -113,7 +113,13 @@ pub fn run(args: &StorageArgs, out: &mut dyn Write, err: &mut dyn Write) -> Resu
         }
         StorageCommand::Info(args) => {
             let config = load(&args.config, err)?;
-            info::run(&config.log_directory, out)
+            let mut exit = ExitKind::Success;
+            for directory in config.directories() {
+                if info::run(directory, out)? == ExitKind::Problems {
+                    exit = ExitKind::Problems;
+                }
+            }
+            Ok(exit)
         }
     }
 }

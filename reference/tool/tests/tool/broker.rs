@@ -83,6 +83,15 @@ impl Broker {
         self.runtime.block_on(self.server.stop()).unwrap();
     }
 
+    /// How many directory ids the broker registered with.
+    pub(crate) fn registered_directories(&self) -> usize {
+        let look = self
+            .server
+            .node()
+            .look(|node| node.image().brokers().values().map(|broker| broker.directories.len()).sum());
+        self.runtime.block_on(look).unwrap()
+    }
+
     /// Completes a command line with this broker's address and directory.
     pub(crate) fn line(&self, line: &str) -> String {
         let line = line.replace("HOME", self.home.to_str().unwrap());

@@ -2,6 +2,7 @@
 
 mod broker;
 mod codec;
+mod directories;
 mod dump_log;
 mod files;
 mod metadata;

@@ -1,0 +1,71 @@
+//! `log-directories`: the other directories of a node that has several. The main one lists all the rest; each of those lists
+//! the main one.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use highwater_core::Uuid;
+
+use super::{SIZE_MAX, uuid};
+use crate::disk::{Disk, read_whole, replace};
+use crate::{Damage, LogError};
+
+/// The file's name.
+pub const NAME: &str = "log-directories";
+
+const VERSION: &str = "version 1";
+
+/// What the file says.
+#[derive(Debug, Clone, PartialEq, Eq, Default)]
+#[non_exhaustive]
+pub struct LogDirectories {
+    /// `member ID PATH`: directories without which the node must not start. The path is for messages.
+    pub members: BTreeMap<Uuid, String>,
+    /// `adopted ID`: directories that came with replicas. The controller may know those by this id (KIP-858), so the broker
+    /// registers it. All other replicas count as being in the main directory.
+    pub adopted: BTreeSet<Uuid>,
+}
+
+/// Reads the bytes of the file; what was found instead, if they are none.
+pub fn decode(bytes: &[u8]) -> Result<LogDirectories, String> {
+    let text = String::from_utf8_lossy(bytes);
+    let mut lines = text.lines().filter(|line| !line.trim().is_empty());
+    if lines.next() != Some(VERSION) {
+        return Err("another first line".to_owned());
+    }
+    let mut found = LogDirectories::default();
+    for line in lines {
+        let mut fields = line.splitn(3, ' ');
+        match (fields.next(), fields.next().and_then(uuid::parse), fields.next()) {
+            (Some("member"), Some(id), Some(path)) => _ = found.members.insert(id, path.to_owned()),
+            (Some("adopted"), Some(id), None) => _ = found.adopted.insert(id),
+            _ => return Err(format!("the line {line:?}")),
+        }
+    }
+    Ok(found)
+}
+
+/// The bytes of the file.
+pub fn encode(directories: &LogDirectories) -> Vec<u8> {
+    let mut text = format!("{VERSION}\n");
+    for (id, path) in &directories.members {
+        text += &format!("member {} {}\n", uuid::format(*id), path.replace('\n', " "));
+    }
+    for id in &directories.adopted {
+        text += &format!("adopted {}\n", uuid::format(*id));
+    }
+    text.into_bytes()
+}
+
+/// Reads it; empty for a node that has one directory.
+pub fn load<D: Disk>(disk: &D) -> Result<LogDirectories, LogError> {
+    let bytes = read_whole(disk, NAME, SIZE_MAX).map_err(LogError::io(NAME, "read it"))?;
+    let Some(bytes) = bytes else { return Ok(LogDirectories::default()) };
+    let expected = "version 1, then lines `member ID PATH` or `adopted ID`";
+    let cure = "Correct it; or check that log.dirs names every directory of this node, and remove it.";
+    Ok(decode(&bytes).map_err(|found| Damage::new(NAME, found, expected, cure))?)
+}
+
+/// Replaces it.
+pub(crate) fn save<D: Disk>(disk: &D, directories: &LogDirectories) -> Result<(), LogError> {
+    replace(disk, NAME, &encode(directories)).map_err(LogError::io(NAME, "replace it"))
+}
