@@ -15,7 +15,7 @@ use highwater_wire::messages::incremental_alter_configs::request::AlterableConfi
 
 use crate::online::{Place, block_on};
 use crate::settings::Settings;
-use crate::topics::refusal;
+use crate::topics::{refusal, warn_if_kafka_refuses};
 use crate::{ExitKind, ToolError};
 
 /// The arguments of `configs`.
@@ -102,6 +102,11 @@ impl EntityType {
 pub fn run(args: &ConfigsArgs, out: &mut dyn Write, err: &mut dyn Write) -> Result<ExitKind, ToolError> {
     let (entity, name) = args.entity();
     let changes = if args.alter { args.changes()? } else { Vec::new() };
+    for change in &changes {
+        if let (EntityType::Topics, Some(value)) = (entity, &change.value) {
+            warn_if_kafka_refuses(&change.name, value, err)?;
+        }
+    }
     block_on(async {
         let admin = Admin::new(args.place.cluster(err).await?);
         if args.alter {

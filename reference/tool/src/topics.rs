@@ -18,6 +18,7 @@ use std::io::Write;
 
 use clap::Args;
 use highwater_client::admin::{Admin, ConfigResource};
+use highwater_core::controller::topic_config_key;
 use highwater_log::files::uuid;
 use highwater_wire::messages::create_partitions::request::{
     CreatePartitionsAssignment, CreatePartitionsTopic,
@@ -102,6 +103,9 @@ pub struct TopicsArgs {
 /// # Errors
 /// If it cannot.
 pub fn run(args: &TopicsArgs, out: &mut dyn Write, err: &mut dyn Write) -> Result<ExitKind, ToolError> {
+    for (key, value) in &args.config {
+        warn_if_kafka_refuses(key, value, err)?;
+    }
     let done = block_on(async {
         let admin = Admin::new(args.place.cluster(err).await?);
         match () {
@@ -124,6 +128,14 @@ pub fn run(args: &TopicsArgs, out: &mut dyn Write, err: &mut dyn Write) -> Resul
         }
         Err(error) => Err(error),
     }
+}
+
+/// Warns of a topic setting that works here but would not on Kafka.
+pub(crate) fn warn_if_kafka_refuses(key: &str, value: &str, err: &mut dyn Write) -> Result<(), ToolError> {
+    if let Some(expected) = topic_config_key(key).and_then(|key| key.kafka_expects(value)) {
+        writeln!(err, "warning: Kafka refuses {key}={value}; it expects {expected}")?;
+    }
+    Ok(())
 }
 
 /// The broker's words, or the name of its error.

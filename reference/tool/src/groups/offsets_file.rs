@@ -47,7 +47,8 @@ fn parse(text: &str, groups: &[Str]) -> Result<BTreeMap<Str, Plan>, String> {
                 .insert(TopicPartition::new(topic.as_str(), partition), offset);
         }
     }
-    if plans.is_empty() {
+    // `--export` prints nothing for a group without offsets.
+    if plans.is_empty() && !text.trim().is_empty() {
         return Err(
             " found no offsets for the chosen groups; check --group against the first column".to_owned()
         );

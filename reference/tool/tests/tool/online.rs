@@ -40,6 +40,10 @@ fn options_and_files_are_read_as_kafkas_tools_read_them() {
     assert_eq!(broker.run("consume --topic t --group g --max-messages 1"), "2\n");
     broker.run("configs --alter --topic t --add-config-file HOME/topic");
     assert!(broker.run("elect --election-type preferred --path-to-json-file HOME/elect").contains("t-0"));
+    for line in ["topics --create --topic small --config", "configs --alter --topic t --add-config"] {
+        let (_, warning) = broker.feed(&format!("{line} segment.bytes=1000"), io::empty());
+        assert!(warning.starts_with("warning: Kafka refuses segment.bytes=1000"), "{warning}");
+    }
 
     for (line, expected) in [
         ("topics --list --command-config /dev/zero", "limit of 1 MiB"),
