@@ -132,7 +132,10 @@ fn entries(
 fn of_topic(entry: TopicConfigEntry) -> DescribeConfigsResourceResult {
     let synonym = |said: &highwater_node::ConfigValue| DescribeConfigsSynonym {
         name: Str::from_static(said.name),
-        value: Some(said.value.as_str().into()),
+        value: Some(match said.source {
+            ConfigSource::Topic => entry.value.as_str().into(),
+            _ => said.value.as_str().into(),
+        }),
         source: said.source as i8,
     };
     DescribeConfigsResourceResult {
