@@ -1,0 +1,134 @@
+"""confluent-kafka (librdkafka) against the broker at $BOOTSTRAP. Run by .ci/current-clients."""
+
+import os
+import socket
+import time
+import unittest
+import uuid
+from collections.abc import Callable
+from concurrent.futures import Future
+from typing import Any
+
+from confluent_kafka import Consumer, ConsumerGroupTopicPartitions, KafkaError, KafkaException, Message, Producer, ShareConsumer, TopicPartition, admin
+
+BROKER = {"bootstrap.servers": os.environ["BOOTSTRAP"]}
+PATIENCE = 45
+
+
+def only(futures: dict[Any, Future[Any]]) -> Any:
+    (future,) = futures.values()
+    return future.result(PATIENCE)
+
+
+def until(what: str, look: Callable[[], Any]) -> Any:
+    deadline = time.monotonic() + PATIENCE
+    while time.monotonic() < deadline:
+        if (found := look()) is not None:
+            return found
+    raise AssertionError(f"timed out waiting for {what}")
+
+
+def receive(consumer: Consumer) -> Message:
+    message = until("a message or an error", lambda: consumer.poll(0.1))
+    if message.error():
+        raise KafkaException(message.error())
+    return message
+
+
+class Confluent(unittest.TestCase):
+    def setUp(self) -> None:
+        self.admin = admin.AdminClient(BROKER)
+        self.topic = self.group = f"confluent-{uuid.uuid4()}"
+        only(self.admin.create_topics([admin.NewTopic(self.topic, 1)]))
+
+    def produce(self, values: list[bytes], settings: dict[str, Any] | None = None) -> None:
+        producer = Producer(BROKER | (settings or {}))
+        producer.list_topics(self.topic, PATIENCE)
+        errors: list[KafkaError | None] = []
+        for value in values:
+            producer.produce(self.topic, value, b"key", headers={"h": b"1"}, on_delivery=lambda error, _: errors.append(error))
+        producer.flush(PATIENCE)
+        self.assertEqual(errors, [None] * len(values))
+
+    def consumer(self, settings: dict[str, Any] | None = None, subscription: str | None = None) -> Consumer:
+        consumer = Consumer(BROKER | {"group.id": self.group, "auto.offset.reset": "earliest", "check.crcs": True} | (settings or {}))
+        self.addCleanup(consumer.close)
+        consumer.subscribe([subscription or self.topic])
+        return consumer
+
+    def test_lists_all_topics(self) -> None:
+        self.assertIn(self.topic, self.admin.list_topics(timeout=PATIENCE).topics)
+
+    def test_subscribes_by_pattern(self) -> None:
+        self.produce([b"matched"])
+        self.assertEqual(receive(self.consumer(subscription=f"^{self.topic[:-3]}.*")).value(), b"matched")
+
+    def test_every_codec_round_trips(self) -> None:
+        codecs = ["none", "gzip", "snappy", "lz4", "zstd"]
+        for codec in codecs:
+            self.produce([codec.encode() * 100], {"compression.type": codec, "enable.idempotence": codec == "zstd"})
+        consumer = self.consumer()
+        for codec in codecs:
+            message = receive(consumer)
+            self.assertEqual((message.key(), message.value(), message.headers()), (b"key", codec.encode() * 100, [("h", b"1")]))
+
+    def test_group_resumes_at_its_commit(self) -> None:
+        self.produce([b"first", b"second"])
+        settings = {"enable.auto.commit": False, "partition.assignment.strategy": "cooperative-sticky"}
+        consumer = self.consumer(settings)
+        consumer.commit(receive(consumer), asynchronous=False)
+        self.assertEqual(len(only(self.admin.describe_consumer_groups([self.group])).members), 1)
+        self.assertIn(self.group, [group.group_id for group in self.admin.list_consumer_groups().result(PATIENCE).valid])
+        committed = only(self.admin.list_consumer_group_offsets([ConsumerGroupTopicPartitions(self.group)]))
+        self.assertEqual([one.offset for one in committed.topic_partitions], [1])
+        consumer.close()
+        self.assertEqual(receive(self.consumer(settings)).value(), b"second")
+
+    def test_administers_a_topic(self) -> None:
+        self.produce([b"a", b"b", b"c"])
+        self.assertEqual(only(self.admin.delete_records([TopicPartition(self.topic, 0, 2)])).low_watermark, 2)
+        self.assertEqual(only(self.admin.list_offsets({TopicPartition(self.topic, 0): admin.OffsetSpec.earliest()})).offset, 2)
+        entry = admin.ConfigEntry("retention.ms", "3600000", incremental_operation=admin.AlterConfigOpType.SET)
+        only(self.admin.incremental_alter_configs([admin.ConfigResource("topic", self.topic, incremental_configs=[entry])]))
+        resource = admin.ConfigResource("topic", self.topic)
+        until("the setting", lambda: only(self.admin.describe_configs([resource]))["retention.ms"].value == "3600000" or None)
+        only(self.admin.create_partitions([admin.NewPartitions(self.topic, 3)]))
+        until("the partitions", lambda: self.admin.list_topics(self.topic, PATIENCE).topics[self.topic].partitions.get(2))
+        only(self.admin.delete_topics([self.topic]))
+
+    def test_large_fetch_min_bytes_does_not_stall_on_a_backlog(self) -> None:
+        self.produce([b"v" * 1000] * 1000, {"batch.num.messages": 7})
+        # A single fetch that waits would outlast the test's patience.
+        waits = {"fetch.wait.max.ms": 200_000, "socket.timeout.ms": 300_000}
+        consumer = self.consumer({"fetch.min.bytes": 100_000, "max.partition.fetch.bytes": 100_000} | waits)
+        self.assertEqual([receive(consumer).offset() for _ in range(800)], list(range(800)))
+
+    def test_with_too_many_connections_the_broker_can_still_open_files(self) -> None:
+        host, port = BROKER["bootstrap.servers"].split(":")
+        connections = [self.enterContext(socket.create_connection((host, int(port)), PATIENCE)) for _ in range(260)]
+        self.assertEqual(connections[-1].recv(1), b"")
+        only(self.admin.create_topics([admin.NewTopic(self.topic + "-more", 1)]))
+
+    def test_consumer_group_protocol_is_refused(self) -> None:
+        with self.assertRaisesRegex(KafkaException, "not supported"):
+            receive(self.consumer({"group.protocol": "consumer"}))
+
+    def test_share_groups_are_refused(self) -> None:
+        consumer = ShareConsumer(BROKER | {"group.id": self.group})
+        consumer.subscribe([self.topic])
+        with self.assertRaisesRegex(KafkaException, "not supported"):
+            until("an error", lambda: consumer.poll(0.1) or None)
+
+    def test_transactions_are_refused(self) -> None:
+        with self.assertRaisesRegex(KafkaException, "transactions are not supported"):
+            Producer(BROKER | {"transactional.id": self.topic}).init_transactions(PATIENCE)
+
+    def test_acls_and_scram_are_refused(self) -> None:
+        anything = (admin.ResourceType.ANY, None, admin.ResourcePatternType.ANY, None, None, admin.AclOperation.ANY, admin.AclPermissionType.ANY)
+        for future in (self.admin.describe_acls(admin.AclBindingFilter(*anything)), self.admin.describe_user_scram_credentials()):
+            with self.assertRaisesRegex(KafkaException, "not supported"):
+                future.result(PATIENCE)
+
+
+if __name__ == "__main__":
+    unittest.main()
