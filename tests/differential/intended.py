@@ -1,0 +1,189 @@
+"""Recognises the intended differences. The list, with the reasons, is the table in specs/kafka-compatibility.md; a test keeps the two in step."""
+
+import re
+from collections.abc import Callable
+from dataclasses import dataclass
+from fnmatch import fnmatchcase
+
+from batches import RARE_FLAWS
+from compare import Difference, identity
+from driver import error_codes
+from operations import OFFSETS
+from protocol import Message
+
+UNKNOWN_SERVER_ERROR, NONE, CORRUPT_MESSAGE, UNKNOWN_TOPIC, TOO_LARGE, INVALID_TOPIC, LARGER_THAN_SEGMENT = -1, 0, 2, 3, 10, 17, 18
+INVALID_ACKS, ILLEGAL_GENERATION, INCONSISTENT_PROTOCOL, UNKNOWN_MEMBER, INVALID_TIMESTAMP, INVALID_ASSIGNMENT, INVALID_CONFIG = 21, 22, 23, 25, 32, 39, 40
+INVALID_REQUEST, OUT_OF_ORDER, OLD_PRODUCER_EPOCH, GROUP_NOT_FOUND, UNSUPPORTED_COMPRESSION, INVALID_RECORD, UNKNOWN_TOPIC_ID = 42, 45, 47, 69, 76, 87, 100
+
+PRODUCE_ERROR = "Produce.Responses.PartitionResponses.ErrorCode"
+CREATE_ERROR = "CreateTopics.Topics.ErrorCode"
+ALTER_ERROR = "*AlterConfigs.Responses.ErrorCode"
+GROW_ERROR = "CreatePartitions.Results.ErrorCode"
+LISTED_OFFSET = ["ListOffsets.*.Offset", "ListOffsets.*.Timestamp", "ListOffsets.*.LeaderEpoch"]
+
+# Kafka's complaints about values that Highwater accepts.
+TOLERATED_SETTINGS = re.compile(
+    r"Invalid value (1000|1048575) for configuration segment\.bytes"
+    r"|Invalid value 0 for configuration compression\.gzip\.level"
+    r"|replication\.throttled\.replicas"
+    r"|min\.compaction\.lag\.ms \(\d+\) > max\.compaction\.lag\.ms"
+    r"|'cleanup\.policy' values must not be empty"
+)
+
+
+@dataclass
+class Rule:
+    name: str
+    paths: list[str]
+    applies: Callable[[Difference], bool]
+    # The brokers hold different data afterwards, so the sequence ends.
+    diverges: bool = False
+
+
+def codes(kafka: list[int], highwater: list[int]) -> Callable[[Difference], bool]:
+    return lambda d: d.kafka in kafka and d.highwater in highwater
+
+
+def restarts(d: Difference) -> list[Message]:
+    return [operation.body for operation in d.history if operation.api == "Restart"]
+
+
+def epoch_after_restart(d: Difference) -> bool:
+    if d.path.endswith("EndOffset"):
+        return any(not restart["Kafka"] for restart in restarts(d)) and 0 <= d.highwater < d.kafka
+    # A request for all topics includes the two that Kafka keeps from one sequence to the next.
+    all_topics = d.operation.api in ("Metadata", "DescribeTopicPartitions") and not d.operation.body["Topics"]
+    return min(d.kafka, d.highwater) >= 0 and (bool(restarts(d)) or all_topics)
+
+
+def created_at_once(d: Difference) -> bool:
+    return d.operation.body["AllowAutoTopicCreation"] and d.kafka == UNKNOWN_TOPIC and d.highwater in (NONE, INVALID_TOPIC)
+
+
+def vacant_group(d: Difference) -> bool:
+    if d.path == "ListGroups.Groups":
+        return not d.highwater and all(group["GroupId"] not in d.used_groups for group in d.kafka)
+    group = d.kafka_parent.get("GroupId", d.operation.body.get("GroupId"))
+    if d.operation.api == "OffsetCommit":
+        unknown = d.kafka == UNKNOWN_MEMBER and d.highwater in (GROUP_NOT_FOUND, ILLEGAL_GENERATION)
+    elif d.operation.api == "JoinGroup":
+        unknown = (d.kafka, d.highwater) == (INCONSISTENT_PROTOCOL, UNKNOWN_MEMBER)
+    else:
+        unknown = (d.kafka, d.highwater) in (("Empty", "Dead"), (NONE, GROUP_NOT_FOUND))
+    return unknown and group.encode(errors="surrogateescape").decode(errors="replace") not in d.used_groups
+
+
+def repeated_refusal(d: Difference) -> bool:
+    both_refuse = all(INVALID_REQUEST in error_codes(answer) for answer in (d.kafka_parent, d.highwater_parent))
+    return both_refuse and set(error_codes([d.kafka, d.highwater])) <= {INVALID_REQUEST}
+
+
+def repeated_delete(d: Difference) -> bool:
+    names = d.operation.body["TopicNames"]
+    return len(set(names)) < len(names)
+
+
+def segments_resized(d: Difference) -> bool:
+    return any("'Name': 'segment." in str(operation.body) and not operation.body["ValidateOnly"] for operation in d.history)
+
+
+def deleted_records(d: Difference) -> bool:
+    return any(operation.api == "DeleteRecords" for operation in d.history)
+
+
+def lookup_past_deleted(d: Difference) -> bool:
+    return d.kafka_parent["Offset"] == -1 and d.highwater_parent["Offset"] > 0 and segments_resized(d) and deleted_records(d)
+
+
+def older_duplicate(d: Difference) -> bool:
+    # Kafka answers a duplicate with the timestamp of the original.
+    is_duplicate = d.kafka == NONE and d.kafka_parent["LogAppendTimeMs"] != -1
+    return is_duplicate and d.highwater == OUT_OF_ORDER and any(not restart["Kafka"] for restart in restarts(d))
+
+
+def producer_of_deleted_records(d: Difference) -> bool:
+    killed = any(restart["Kill"] for restart in restarts(d))
+    trimmed = deleted_records(d) and d.kafka_parent.get("LogStartOffset") != 0
+    remembered = d.kafka_parent["ErrorCode"] in (NONE, OUT_OF_ORDER, OLD_PRODUCER_EPOCH) and d.highwater_parent["ErrorCode"] == NONE
+    return killed and trimmed and remembered and any("ProducerId" in batch for batch in batches_sent(d))
+
+
+def segment_boundary(d: Difference) -> bool:
+    return segments_resized(d) and bool(d.kafka_parent["Records"] and d.highwater_parent["Records"])
+
+
+def deleted_max_timestamp(d: Difference) -> bool:
+    return 0 <= d.kafka_parent["Offset"] < d.kafka_parent.get("LogStart", 0)
+
+
+def batches_sent(d: Difference) -> list[Message]:
+    partitions = [partition for topic in d.operation.body["TopicData"] for partition in topic["PartitionData"]]
+    return [partition["Records"] for partition in partitions if d.kafka_parent.get("Index") in (None, partition["Index"])]
+
+
+def misleading_batch(d: Difference) -> bool:
+    refused = d.highwater in (True, INVALID_RECORD, INVALID_TIMESTAMP) or d.kafka in (True, UNKNOWN_SERVER_ERROR)
+    return refused and any(batch.get("Flaw") in RARE_FLAWS for batch in batches_sent(d))
+
+
+def batch_with_two_faults(d: Difference) -> bool:
+    flaws = [{batch.get("Flaw"), "empty" if not batch["Entries"] else "no sequence" if batch.get("Sequence") == -1 else None} for batch in batches_sent(d)]
+    malformed = any(found & {"empty", "no sequence", "base offset", "cut short", "two batches", "count too high", "checksum"} for found in flaws)
+    # One broker names that fault. The other names the batch's size, codec, timestamps or topic, or the request's acks.
+    others = {TOO_LARGE, UNSUPPORTED_COMPRESSION, INVALID_TIMESTAMP, INVALID_TOPIC, INVALID_ACKS}
+    both = {d.kafka, d.highwater}
+    if both == {INVALID_RECORD, CORRUPT_MESSAGE}:
+        return any({"empty", "checksum"} <= found for found in flaws)
+    return malformed and bool(both & {INVALID_RECORD, CORRUPT_MESSAGE} and both & others)
+
+
+def highwater_says(d: Difference, pattern: str) -> bool:
+    return bool(re.search(pattern, d.highwater_parent["ErrorMessage"] or ""))
+
+
+def tolerated_setting(d: Difference) -> bool:
+    return d.kafka == INVALID_CONFIG and bool(TOLERATED_SETTINGS.search(d.kafka_parent["ErrorMessage"]))
+
+
+def default_synonym(d: Difference) -> bool:
+    synonyms = d.kafka + d.highwater if d.path.endswith("Synonyms") else [d.kafka_parent, d.highwater_parent]
+    return all(synonym["Source"] == 5 for synonym in synonyms)
+
+
+RULES = [
+    Rule("error-text", ["*ErrorMessage"], lambda d: True),
+    Rule("refusal-details", ["Produce.*.RecordErrors", "Produce.*.LogStartOffset"], lambda d: d.kafka_parent["ErrorCode"] != NONE and d.highwater in ([], -1)),
+    Rule("several-faults", [PRODUCE_ERROR], codes([UNKNOWN_TOPIC, UNKNOWN_TOPIC_ID, UNSUPPORTED_COMPRESSION], [INVALID_ACKS, UNSUPPORTED_COMPRESSION])),
+    Rule("several-faults", [PRODUCE_ERROR], batch_with_two_faults),
+    Rule("several-faults", [CREATE_ERROR], lambda d: d.kafka != NONE and highwater_says(d, "without a gap|has no value")),
+    Rule("several-faults", [ALTER_ERROR], codes([INVALID_CONFIG, INVALID_REQUEST], [UNKNOWN_TOPIC, INVALID_TOPIC])),
+    Rule("several-faults", [ALTER_ERROR], lambda d: d.highwater == INVALID_CONFIG and "duplicate config keys" in str(d.kafka_parent["ErrorMessage"])),
+    Rule("null-setting", [ALTER_ERROR], lambda d: d.kafka == INVALID_REQUEST and highwater_says(d, "has no value")),
+    Rule(
+        "repeated-refusal",
+        ["ListOffsets.Topics", "DescribeTopicPartitions.Topics", "CreateTopics.Topics", "CreatePartitions.Results"],
+        repeated_refusal,
+    ),
+    Rule("repeated-delete", ["DeleteTopics.*"], repeated_delete, diverges=True),
+    Rule("kafka-internal-error", ["DescribeGroups.Groups.ErrorCode", "DescribeTopicPartitions.Topics.ErrorCode"], lambda d: d.kafka == UNKNOWN_SERVER_ERROR),
+    Rule("kafka-internal-error", ["DescribeTopicPartitions.*"], lambda d: (d.kafka_parent.get("NextCursor") or d.kafka_parent).get("PartitionIndex", 0) < 0),
+    Rule("created-at-once", ["Metadata.Topics.ErrorCode"], created_at_once),
+    Rule("internal-partitions", [GROW_ERROR], lambda d: identity(d.kafka_parent) == OFFSETS and d.highwater == INVALID_TOPIC),
+    Rule("empty-assignment", [GROW_ERROR], lambda d: d.highwater == NONE and "only 0 assignment" in d.kafka_parent["ErrorMessage"], diverges=True),
+    Rule("tolerated-setting", [CREATE_ERROR, ALTER_ERROR], tolerated_setting, diverges=True),
+    Rule("default-synonym", ["DescribeConfigs.*.Synonyms*"], default_synonym),
+    Rule("batch-over-segment", [PRODUCE_ERROR], codes([LARGER_THAN_SEGMENT], [NONE]), diverges=True),
+    Rule("misleading-batch", [PRODUCE_ERROR, "Produce.Closed"], misleading_batch, diverges=True),
+    Rule("segment-boundary", ["Fetch.Responses.Partitions.Records"], segment_boundary),
+    Rule("deleted-max-timestamp", LISTED_OFFSET, deleted_max_timestamp),
+    Rule("lookup-past-deleted", LISTED_OFFSET, lookup_past_deleted),
+    Rule("producer-after-restart", [PRODUCE_ERROR], older_duplicate),
+    Rule("producer-after-restart", [PRODUCE_ERROR, "Produce.*.BaseOffset", "Produce.*.LogAppendTimeMs"], producer_of_deleted_records, diverges=True),
+    Rule("epoch-after-restart", ["*.LeaderEpoch", "OffsetForLeaderEpoch.*.EndOffset"], epoch_after_restart),
+    Rule("vacant-group", ["ListGroups.Groups", "DescribeGroups.Groups.*", "DeleteGroups.*Code", "OffsetDelete.ErrorCode", "OffsetCommit.*Code", "JoinGroup.*Code"], vacant_group),
+]
+
+
+def rule_for(difference: Difference) -> Rule | None:
+    matching = (rule for rule in RULES if any(fnmatchcase(difference.path, path) for path in rule.paths))
+    return next((rule for rule in matching if rule.applies(difference)), None)

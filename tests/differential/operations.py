@@ -1,0 +1,262 @@
+"""Seeded sequences of operations. A sequence depends only on its seed, never on a broker's answers, so any part of it can be replayed."""
+
+import random
+from collections import Counter
+from collections.abc import Callable
+from dataclasses import dataclass, field
+from typing import Any
+
+import values
+from batches import FLAWS, RARE_FLAWS
+from protocol import QUIRKS, Message, Schemas
+from values import INT_MAX, LONG_MAX
+
+OFFSETS = "__consumer_offsets"
+CURRENT = "<current>"
+LENGTH = 250
+# Starting Kafka costs as much as thousands of requests, so it restarts only in seeds that are multiples of this. Highwater restarts in all.
+KAFKA_RESTART_SEEDS = 50
+TIMEOUT = {"TimeoutMs": 30_000}
+
+
+@dataclass
+class Operation:
+    """A request, or "Restart" or "Audit". The body may hold the fields of all versions; those of other versions are not sent."""
+
+    api: str
+    version: int = 0
+    body: Message = field(default_factory=dict)
+    quirk: str | None = None
+
+
+class Generator:
+    def __init__(self, schemas: Schemas, seed: int) -> None:
+        self.schemas, self.seed, self.random = schemas, seed, random.Random(seed)
+        self.topics = self.random.sample(values.TOPICS, 3)
+        self.groups = self.random.sample(values.GROUPS, 2)
+        self.sequences: Counter[tuple[str, int]] = Counter()
+        self.version = 0
+
+    def sequence(self) -> list[Operation]:
+        apis: dict[str, tuple[int, Callable[[], Message]]] = {
+            "Produce": (60, self.produce),
+            "Fetch": (30, self.fetch),
+            "ListOffsets": (20, self.list_offsets),
+            "DeleteRecords": (8, lambda: {"Topics": self.by_partition(lambda: {"Offset": self.offset()}), **TIMEOUT}),
+            "OffsetForLeaderEpoch": (2, lambda: {"ReplicaId": -1, "Topics": self.by_partition(lambda: {"LeaderEpoch": self.pick(0, -1, 1000)})}),
+            "DescribeProducers": (2, lambda: {"Topics": self.indexes()}),
+            "InitProducerId": (1, lambda: {"TransactionalId": None, "ProducerId": self.mostly(-1, 5), "ProducerEpoch": self.mostly(-1, 0)}),
+            "CreateTopics": (12, self.create_topics),
+            "DeleteTopics": (3, self.delete_topics),
+            "CreatePartitions": (3, self.create_partitions),
+            "Metadata": (8, self.metadata),
+            "DescribeTopicPartitions": (2, self.describe_topic_partitions),
+            "IncrementalAlterConfigs": (8, lambda: self.alter_configs(self.some(self.topic))),
+            # Kafka never answers an AlterConfigs that names a topic twice.
+            "AlterConfigs": (2, lambda: self.alter_configs(self.distinct(self.topic))),
+            "DescribeConfigs": (4, self.describe_configs),
+            "OffsetCommit": (14, self.offset_commit),
+            "OffsetFetch": (10, self.offset_fetch),
+            "OffsetDelete": (2, lambda: {"GroupId": self.group(), "Topics": self.by_partition(dict)}),
+            "FindCoordinator": (1, lambda: {"Key": self.group(), "CoordinatorKeys": self.some(self.group)}),
+            "JoinGroup": (4, self.join_group),
+            "Heartbeat": (2, self.member),
+            "LeaveGroup": (3, lambda: {**(member := self.member()), "Members": [member]}),
+            "DescribeGroups": (2, lambda: {"Groups": self.some(self.group), "IncludeAuthorizedOperations": self.chance(0.3)}),
+            "ListGroups": (2, lambda: {"StatesFilter": self.pick([], ["Empty"], [" stable"], ["x"]), "TypesFilter": self.mostly([], ["Classic"], ["consumer"])}),
+            "DeleteGroups": (2, lambda: {"GroupsNames": self.some(self.group)}),
+            "ConsumerGroupHeartbeat": (1, lambda: {"GroupId": self.group(), "MemberId": "stranger", "SubscribedTopicNames": self.topics}),
+            "DescribeCluster": (1, lambda: {"IncludeClusterAuthorizedOperations": self.chance(0.5), "EndpointType": self.mostly(1, 2, 9)}),
+        }
+        operations = []
+        for api in ["CreateTopics"] * 6 + self.random.choices(list(apis), [weight for weight, _ in apis.values()], k=LENGTH - 9):
+            versions = self.schemas.versions(api)
+            self.version = self.pick(versions[-1], self.pick(*versions), self.pick(*versions))
+            operations.append(Operation(api, self.version, apis[api][1](), self.mostly(None, *QUIRKS)))
+        with_kafka = self.seed % KAFKA_RESTART_SEEDS == 0
+        restart = Operation("Restart", body={"Kafka": with_kafka, "Kill": self.chance(0.5) and not with_kafka})
+        at = self.random.randrange(LENGTH // 3, len(operations))
+        return [*operations[:at], restart, Operation("Audit"), *operations[at:], Operation("Audit")]
+
+    def chance(self, probability: float) -> bool:
+        return self.random.random() < probability
+
+    def pick(self, *choices: Any) -> Any:
+        return self.random.choice(choices)
+
+    def mostly(self, usual: Any, *rare: Any) -> Any:
+        return self.pick(*rare) if self.chance(0.08) else usual
+
+    def some(self, make: Callable[[], Any]) -> list[Any]:
+        return [make() for _ in range(self.mostly(1, 0, 2, 2, 3))]
+
+    def distinct(self, make: Callable[[], Any]) -> list[Any]:
+        return list(dict.fromkeys(self.some(make)))
+
+    def topic(self) -> str:
+        return self.mostly(self.pick(*self.topics), *values.BAD_TOPICS)
+
+    def group(self) -> str:
+        return self.pick(*self.groups)
+
+    def partition(self) -> int:
+        return self.mostly(self.pick(0, 0, 0, 0, 1), -1, 2, 10, INT_MAX)
+
+    def offset(self) -> int:
+        return self.mostly(self.pick(0, self.random.randrange(4), self.random.randrange(16)), -1, -1, -2, 1000, LONG_MAX)
+
+    def timestamp(self) -> int | str:
+        return self.mostly(f"recent+{self.random.randrange(20)}", *values.TIMESTAMPS)
+
+    def by_partition(self, make: Callable[[], Message]) -> list[Message]:
+        def partitions() -> list[Message]:
+            return [{"Partition": index, "PartitionIndex": index, **make()} for index in self.distinct(self.partition) or [0]]
+
+        return [{"Name": name, "Topic": name, "TopicId": name, "Partitions": partitions()} for name in self.distinct(self.topic)]
+
+    def indexes(self) -> list[Message]:
+        return [{"Name": name, "TopicId": name, "PartitionIndexes": self.distinct(self.partition)} for name in self.distinct(self.topic)]
+
+    def record(self) -> Message:
+        value = self.mostly(f"v{self.random.randrange(1000)}", None, "", 127, 128, 5000, self.mostly(20_000, 600_000, 1_100_000))
+        headers = self.mostly([], [{"Key": "", "Value": None}], [{"Key": "h", "Value": "1"}, {"Key": "h", "Value": ""}])
+        return {"Timestamp": self.timestamp(), "Key": self.mostly("k", None, None, ""), "Value": value, "Headers": headers}
+
+    def batch(self, topic: str, partition: int, acks: int) -> Message:
+        entries = [self.record() for _ in range(self.mostly(self.pick(1, 2, 3), 0, 10, 10))]
+        batch = {"Entries": entries, "Codec": self.pick(0, self.random.randrange(5))}
+        if self.chance(0.15):
+            batch["Flaw"] = self.pick("no max timestamp", self.pick(*FLAWS), self.mostly(self.pick(*FLAWS), *RARE_FLAWS))
+        elif acks == -1 and self.chance(0.2):
+            # A producer whose last batch has an old timestamp is expired by a timer.
+            for entry in entries:
+                entry["Timestamp"] = f"recent+{self.random.randrange(20)}"
+            expected = self.sequences[topic, partition]
+            sequence = self.mostly(self.pick(expected, expected, 0), -1, (expected + 1) & INT_MAX, INT_MAX)
+            self.sequences[topic, partition] = (sequence + len(entries)) & INT_MAX
+            batch |= {"ProducerId": 1 << 40, "ProducerEpoch": self.mostly(0, 1, 2), "Sequence": sequence}
+        return batch
+
+    def produce(self) -> Message:
+        acks = self.mostly(-1, 0, 0, 0, 1, 1, 1, 2)
+
+        def partitions(name: str) -> list[Message]:
+            return [{"Index": index, "Records": self.batch(name, index, acks)} for index in self.distinct(self.partition) or [0]]
+
+        names = [OFFSETS] if self.chance(0.01) else self.distinct(self.topic)
+        topics = [{"Name": name, "TopicId": name, "PartitionData": partitions(name)} for name in names]
+        return {"Acks": acks, "TopicData": topics, **TIMEOUT}
+
+    def fetch(self) -> Message:
+        def partition() -> Message:
+            return {"FetchOffset": self.offset(), "PartitionMaxBytes": self.mostly(1 << 24, 0, 1, INT_MAX), "CurrentLeaderEpoch": self.mostly(-1, 1000)}
+
+        return {
+            "ReplicaId": self.mostly(-1, -2, -5), "MaxWaitMs": self.mostly(0, -1, 1), "MinBytes": self.mostly(1, -1, 0, INT_MAX),
+            "MaxBytes": self.mostly(INT_MAX, 0, 1), "IsolationLevel": self.pick(0, 1), "RackId": self.mostly("", "rack"),
+            "Topics": self.by_partition(partition),
+        }
+
+    def list_offsets(self) -> Message:
+        def partition() -> Message:
+            timestamp = self.mostly(self.pick(-1, -2, -3, self.timestamp(), self.timestamp()), -4, -5, -6, -7, LONG_MAX)
+            return {"Timestamp": timestamp, "CurrentLeaderEpoch": self.mostly(-1, 1000)}
+
+        topics = self.by_partition(partition) * (2 if self.chance(0.02) else 1)
+        return {"ReplicaId": self.mostly(-1, -2, 0), "IsolationLevel": self.pick(0, 1), "Topics": topics, **TIMEOUT}
+
+    def settings(self, edgy: bool) -> list[Message]:
+        """Edge values go only into requests that validate, so that a value only one broker accepts does not end the sequence."""
+
+        def setting() -> Message:
+            name = self.pick(*self.pick(values.SETTINGS, values.SETTINGS if edgy else values.PRODUCE_SETTINGS))
+            good, edges = values.SETTINGS[name]
+            if edgy:
+                value = self.pick(*self.pick(good, edges, edges, values.ODD_VALUES))
+                return {"Name": self.mostly(name, *values.UNKNOWN_SETTINGS), "Value": value, "ConfigOperation": self.mostly(0, 1, 2, 3)}
+            operation = self.pick(0, 0, 1, 2, 3) if name == "cleanup.policy" else self.pick(0, 0, 1)
+            return {"Name": name, "Value": self.pick(*good), "ConfigOperation": operation}
+
+        return [setting() for _ in range(self.pick(0, 1, 1, 2))]
+
+    def create_topics(self) -> Message:
+        validate = self.chance(0.25)
+
+        def topic() -> Message:
+            name = OFFSETS if self.chance(0.02) else "validated" if validate and self.chance(0.7) else self.topic()
+            topic = {"Name": name, "Configs": self.settings(validate)}
+            if self.chance(0.1):
+                indexes = self.pick([0], [0, 1], [1, 0], [1], [0, 0])
+                assignments = [{"PartitionIndex": index, "BrokerIds": self.mostly([1], [], [1, 1], [2])} for index in indexes]
+                return topic | {"NumPartitions": self.mostly(-1, 1), "ReplicationFactor": self.mostly(-1, 1), "Assignments": assignments}
+            return topic | {"NumPartitions": self.mostly(self.pick(-1, 2, 2), 0, -2, 11), "ReplicationFactor": self.mostly(self.pick(1, -1), 0, 2, -2)}
+
+        return {"Topics": self.some(topic), "validateOnly": validate, "ValidateOnly": validate}
+
+    def delete_topics(self) -> Message:
+        names = self.some(self.topic)
+        topics = [self.mostly(self.pick({"Name": name}, {"TopicId": name}), {}, {"Name": name, "TopicId": name}) for name in names]
+        return {"TopicNames": names, "Topics": topics, **TIMEOUT}
+
+    def create_partitions(self) -> Message:
+        validate = self.chance(0.3)
+
+        def topic() -> Message:
+            assignments = self.mostly(None, [], [{"BrokerIds": [1]}], [{"BrokerIds": [2]}])
+            name = self.mostly(self.topic(), OFFSETS) if validate else self.topic()
+            return {"Name": name, "Count": self.mostly(self.pick(2, 3), -1, 0, 1, 11), "Assignments": assignments}
+
+        return {"Topics": self.some(topic), "ValidateOnly": validate, **TIMEOUT}
+
+    def metadata(self) -> Message:
+        by_id = self.version >= 10 and self.chance(0.2)
+        topics = [{"TopicId": name, "Name": None} if by_id else {"Name": name} for name in self.some(self.topic)]
+        return {
+            "Topics": self.mostly(topics, None), "AllowAutoTopicCreation": self.version < 4 or self.chance(0.4),
+            "IncludeTopicAuthorizedOperations": self.chance(0.2), "IncludeClusterAuthorizedOperations": self.chance(0.2),
+        }
+
+    def describe_topic_partitions(self) -> Message:
+        names = self.pick(self.some(self.topic), self.topics)
+        cursor = self.pick(None, None, {"TopicName": self.topic(), "PartitionIndex": self.partition()})
+        return {"Topics": [{"Name": name} for name in names], "ResponsePartitionLimit": self.pick(2000, 2000, 0, 1, 2), "Cursor": cursor}
+
+    def alter_configs(self, names: list[str]) -> Message:
+        validate = self.chance(0.5)
+        resources = [{"ResourceType": 2, "ResourceName": name, "Configs": self.settings(validate)} for name in names]
+        return {"Resources": resources, "ValidateOnly": validate}
+
+    def describe_configs(self) -> Message:
+        keys = self.pick(None, self.some(lambda: self.pick(*values.SETTINGS, *values.UNKNOWN_SETTINGS)), values.PRODUCE_SETTINGS)
+        resources = [{"ResourceType": 2, "ResourceName": name, "ConfigurationKeys": keys} for name in self.distinct(self.topic)]
+        return {"Resources": resources, "IncludeSynonyms": self.chance(0.3)}
+
+    def member(self) -> Message:
+        generation = self.mostly(CURRENT, -1, -2, 0, 1000)
+        return {
+            "GroupId": self.group(), "MemberId": self.mostly(CURRENT, "", "stranger"), "GroupInstanceId": self.mostly(None, "static"),
+            "GenerationId": generation, "GenerationIdOrMemberEpoch": generation,
+        }
+
+    def offset_commit(self) -> Message:
+        def partition() -> Message:
+            metadata = self.pick("", "m", self.pick(None, "m" * 4096, "m" * 4097, "é" * 4096, "caf\udce9"))
+            return {"CommittedOffset": self.offset(), "CommittedLeaderEpoch": self.mostly(-1, -2, 0, INT_MAX), "CommittedMetadata": metadata}
+
+        return {**self.member(), "Topics": self.by_partition(partition)}
+
+    def offset_fetch(self) -> Message:
+        def group(name: str) -> Message:
+            return {"GroupId": name, "Topics": self.pick(None, self.indexes(), self.indexes())}
+
+        groups = [group(name) for name in self.distinct(self.group) or self.groups]
+        return {"RequireStable": self.chance(0.5), **({"Groups": groups} if self.version >= 8 else groups[0])}
+
+    def join_group(self) -> Message:
+        topic = min(self.topics, key=len)[:100]
+        subscription = f"\0\0\0\0\0\1\0{chr(len(topic))}{topic}\0\0\0\0"
+        return {
+            "GroupId": self.group(), "MemberId": self.mostly(CURRENT, "stranger"), "GroupInstanceId": self.mostly(None, "static"),
+            "SessionTimeoutMs": self.mostly(1_800_000, -1, 5999, 1_800_001), "RebalanceTimeoutMs": 30_000,
+            "ProtocolType": self.mostly("consumer", "", "connect"), "Protocols": self.mostly([{"Name": "range", "Metadata": subscription}], []),
+        }
