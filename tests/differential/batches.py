@@ -4,8 +4,9 @@ import io
 import struct
 from collections.abc import Callable
 
-from crc32c import crc32c
-from kafka import codec
+# These are installed only in the test's own environment.
+from crc32c import crc32c  # type: ignore[import-not-found, import-untyped, unused-ignore]
+from kafka import codec  # type: ignore[import-not-found, import-untyped, unused-ignore]
 
 from protocol import Message, read_varint, varint
 
@@ -33,7 +34,7 @@ def sized(text: str | int | None) -> bytes:
 
 
 def build(batch: Message) -> bytes:
-    flaw, records = batch.get("Flaw"), batch["Entries"]
+    flaw, records = batch.get("Flaw", ""), batch["Entries"]
     times = [record["Timestamp"] for record in records] or [-1]
     data = b""
     for index, record in enumerate(records):

@@ -83,7 +83,7 @@ class Driver:
 
     def offsets(self, topics: list[Message], timestamp: int) -> list[Message]:
         asked = [{**topic, "Partitions": [{**partition, "Timestamp": timestamp} for partition in topic["Partitions"]]} for topic in topics]
-        return self.ask("ListOffsets", 3, {"ReplicaId": -1, "Topics": asked})["Topics"]
+        return list(self.ask("ListOffsets", 3, {"ReplicaId": -1, "Topics": asked})["Topics"])
 
     def used_groups(self) -> set[str]:
         """The groups that hold offsets or have had a member."""
@@ -98,7 +98,7 @@ class Driver:
         """
         resource = {"ResourceType": 2, "ResourceName": BARRIER, "ConfigurationKeys": ["retention.bytes"]}
 
-        def shown() -> str:
+        def shown() -> object:
             return self.ask("DescribeConfigs", 1, {"Resources": [resource]})["Results"][0]["Configs"][0]["Value"]
 
         for _ in range(2 if self.broker.name == "kafka" else 1):
@@ -128,7 +128,7 @@ class Driver:
 
     def run(self, operation: Operation) -> Message:
         try:
-            return self.abstract(self.audit() if operation.api == "Audit" else self.request(operation))
+            return dict(self.abstract(self.audit() if operation.api == "Audit" else self.request(operation)))
         except ConnectionError:
             self.broker.wait_until("it accepted a connection", lambda: self.ask("Metadata", 1, {"Topics": []}))
             self.wait_for_high_watermarks()

@@ -63,7 +63,7 @@ def created_at_once(d: Difference) -> bool:
 def vacant_group(d: Difference) -> bool:
     if d.path == "ListGroups.Groups":
         return not d.highwater and all(group["GroupId"] not in d.used_groups for group in d.kafka)
-    group = d.kafka_parent.get("GroupId", d.operation.body.get("GroupId"))
+    group = (d.operation.body | d.kafka_parent)["GroupId"]
     if d.operation.api == "OffsetCommit":
         unknown = d.kafka == UNKNOWN_MEMBER and d.highwater in (GROUP_NOT_FOUND, ILLEGAL_GENERATION)
     elif d.operation.api == "JoinGroup":
@@ -113,7 +113,7 @@ def segment_boundary(d: Difference) -> bool:
 
 
 def deleted_max_timestamp(d: Difference) -> bool:
-    return 0 <= d.kafka_parent["Offset"] < d.kafka_parent.get("LogStart", 0)
+    return d.kafka_parent["Offset"] in range(d.kafka_parent.get("LogStart", 0))
 
 
 def batches_sent(d: Difference) -> list[Message]:

@@ -2,14 +2,16 @@
 
 import random
 from collections import Counter
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field
-from typing import Any
+from typing import Any, TypeVar
 
 import values
 from batches import FLAWS, RARE_FLAWS
 from protocol import QUIRKS, Message, Schemas
 from values import INT_MAX, LONG_MAX
+
+T = TypeVar("T")
 
 OFFSETS = "__consumer_offsets"
 CURRENT = "<current>"
@@ -81,10 +83,10 @@ class Generator:
     def chance(self, probability: float) -> bool:
         return self.random.random() < probability
 
-    def pick(self, *choices: Any) -> Any:
+    def pick(self, *choices: T) -> T:
         return self.random.choice(choices)
 
-    def mostly(self, usual: Any, *rare: Any) -> Any:
+    def mostly(self, usual: T, *rare: T) -> T:
         return self.pick(*rare) if self.chance(0.08) else usual
 
     def some(self, make: Callable[[], Any]) -> list[Any]:
@@ -169,10 +171,11 @@ class Generator:
         """Edge values go only into requests that validate, so that a value only one broker accepts does not end the sequence."""
 
         def setting() -> Message:
-            name = self.pick(*self.pick(values.SETTINGS, values.SETTINGS if edgy else values.PRODUCE_SETTINGS))
+            name = self.pick(*self.pick([*values.SETTINGS], [*values.SETTINGS] if edgy else values.PRODUCE_SETTINGS))
             good, edges = values.SETTINGS[name]
             if edgy:
-                value = self.pick(*self.pick(good, edges, edges, values.ODD_VALUES))
+                pool: Sequence[str | None] = self.pick(good, edges, edges, values.ODD_VALUES)
+                value = self.pick(*pool)
                 return {"Name": self.mostly(name, *values.UNKNOWN_SETTINGS), "Value": value, "ConfigOperation": self.mostly(0, 1, 2, 3)}
             operation = self.pick(0, 0, 1, 2, 3) if name == "cleanup.policy" else self.pick(0, 0, 1)
             return {"Name": name, "Value": self.pick(*good), "ConfigOperation": operation}

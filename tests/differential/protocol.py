@@ -60,7 +60,8 @@ class Schemas:
 
     @functools.cache
     def spec(self, message: str) -> Message:
-        return json.loads(re.sub(r"(?m)^\s*//.*$", "", self.jar.read(f"common/message/{message}.json").decode()))
+        spec: Message = json.loads(re.sub(r"(?m)^\s*//.*$", "", self.jar.read(f"common/message/{message}.json").decode()))
+        return spec
 
     def versions(self, api: str) -> range:
         spec = self.spec(api + "Request")
@@ -205,7 +206,7 @@ class Connection:
             raise ValueError(f"{api} v{version}: the response belongs to another request")
         if api != "ApiVersions":
             reader.value([])
-        response = reader.value(self.schemas.fields(api + "Response", version))
+        response: Message = reader.value(self.schemas.fields(api + "Response", version))
         if reader.source.read():
             raise ValueError(f"{api} v{version}: the response has trailing bytes")
         return response

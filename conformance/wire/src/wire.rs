@@ -302,7 +302,7 @@ impl Wire {
         Ok(answer.topics.into_iter().flat_map(|topic| topic.partitions).next())
     }
 
-    /// Records of partition 0 as a consumer reads them, without waiting. Who names a rack may read of followers.
+    /// Records of partition 0 as a consumer reads them, without waiting. Followers answer too.
     pub(crate) async fn fetch(
         &mut self,
         node: Member,
