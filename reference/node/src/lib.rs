@@ -52,9 +52,8 @@
 //! - A heartbeat or a registration counts as lost after half the session timeout, so that the next still comes in time.
 //! - Replicas that metadata do not know are deleted at once, not after a while; so are segments (`file.delete.delay.ms`).
 //! - A new replica is durable with its first flush, as its records are (Kafka writes `partition.metadata` through).
-//! - A batch of a codec that is not known is refused with `UNSUPPORTED_COMPRESSION_TYPE` (Kafka: `UNKNOWN_SERVER_ERROR`). Compressed records are not
-//!   opened, so their timestamps and keys are not checked; a search by time finds the front of such a batch.
-//! - Of timestamps the largest of a batch is checked, as the batch says it. Records without a key enter compacted topics.
+//! - A batch of a codec that is not known is refused with `UNSUPPORTED_COMPRESSION_TYPE` (Kafka: `UNKNOWN_SERVER_ERROR`). One that does not
+//!   decompress is refused with `INVALID_RECORD`. A search by time finds the front of a compressed batch; the server looks inside.
 //! - The followers of a log whose start is moved by DeleteRecords hear of it at once, not with their next records.
 //!
 //! # What is not implemented

@@ -154,7 +154,7 @@ fn asked(version: i16, partition: &ListOffsetsPartition, topic: Uuid, is_repeate
     }
 }
 
-/// The record itself where the node found the compressed batch that holds it: nodes open no records.
+/// The record itself where the node found the compressed batch that holds it: its search does not decompress.
 async fn exact(
     context: &Context,
     partition: TopicPartition,

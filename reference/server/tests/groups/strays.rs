@@ -15,8 +15,9 @@ fn stray_record_does_not_end_the_groups_of_its_partition() {
         let (place, server, mut connection) = one().await;
         let topic = server.node().look(|node| node.image().topic_id("__consumer_offsets")).await;
         let topic = topic.expect("it runs").expect("the topic");
+        let now = std::time::UNIX_EPOCH.elapsed().expect("after 1970").as_millis() as i64;
         let mut stray = BatchBuilder::default();
-        stray.record(0, Some(b"k"), Some(b"hello")).record(0, Some(b"\0\x01cut"), None);
+        stray.record(now, Some(b"k"), Some(b"hello")).record(now, Some(b"\0\x01cut"), None);
         // Straight to the node, since Produce refuses it.
         let partitions =
             vec![(TopicPartition { topic, partition: partition_of("g", PARTITIONS) }, stray.build().into())];
