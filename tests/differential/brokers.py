@@ -32,6 +32,7 @@ group.coordinator.rebalance.protocols=classic
 group.coordinator.append.linger.ms=0
 controller.quorum.append.linger.ms=0
 log.initial.task.delay.ms={NEVER_MS}
+metadata.log.max.snapshot.interval.ms=1000
 log.cleaner.enable=false
 num.io.threads=2
 num.network.threads=1

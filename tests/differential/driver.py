@@ -54,6 +54,8 @@ class Driver:
         self.wait_until_ready()
 
     def restart(self, kill: bool) -> None:
+        if self.broker.name == "kafka":
+            self.wait_for_snapshot()
         self.broker.stop(kill)
         if kill:
             # A killed broker must wait until its old session expires. Recover with a short session, then return to one that survives a busy machine.
@@ -62,6 +64,12 @@ class Driver:
             self.broker.stop(kill=False)
         self.broker.start()
         self.wait_until_ready()
+
+    def wait_for_snapshot(self) -> None:
+        """Kafka 4.3.1 gives a topic the settings of deleted topics of its name if a start replays their deletion. A fresh snapshot avoids the replay."""
+        applied = self.ask("ApiVersions", 3, {"ClientSoftwareName": "differential", "ClientSoftwareVersion": "1"})["FinalizedFeaturesEpoch"]
+        directory = self.broker.data / "__cluster_metadata-0"
+        self.broker.wait_until("it had taken a snapshot", lambda: any(int(path.name[:20]) > applied for path in directory.glob("0*.checkpoint")))
 
     def wait_until_ready(self) -> None:
         wait = self.broker.wait_until

@@ -104,6 +104,8 @@ def older_duplicate(d: Difference) -> bool:
 def producer_of_deleted_records(d: Difference) -> bool:
     killed = any(restart["Kill"] for restart in restarts(d))
     trimmed = deleted_records(d) and d.kafka_parent.get("LogStartOffset") != 0
+    if d.operation.api == "DescribeProducers":
+        return killed and trimmed and not d.highwater
     remembered = d.kafka_parent["ErrorCode"] in (NONE, OUT_OF_ORDER, OLD_PRODUCER_EPOCH) and d.highwater_parent["ErrorCode"] == NONE
     return killed and trimmed and remembered and any("ProducerId" in batch for batch in batches_sent(d))
 
@@ -128,7 +130,7 @@ def misleading_batch(d: Difference) -> bool:
 
 def batch_with_two_faults(d: Difference) -> bool:
     flaws = [{batch.get("Flaw"), "empty" if not batch["Entries"] else "no sequence" if batch.get("Sequence") == -1 else None} for batch in batches_sent(d)]
-    malformed = any(found & {"empty", "no sequence", "base offset", "cut short", "two batches", "count too high", "checksum"} for found in flaws)
+    malformed = any(found & {"empty", "no sequence", "base offset", "cut short", "two batches", "count too high", "checksum", "control"} for found in flaws)
     # One broker names that fault. The other names the batch's size, codec, timestamps or topic, or the request's acks.
     others = {TOO_LARGE, UNSUPPORTED_COMPRESSION, INVALID_TIMESTAMP, INVALID_TOPIC, INVALID_ACKS}
     both = {d.kafka, d.highwater}
@@ -179,6 +181,8 @@ RULES = [
     Rule("lookup-past-deleted", LISTED_OFFSET, lookup_past_deleted),
     Rule("producer-after-restart", [PRODUCE_ERROR], older_duplicate),
     Rule("producer-after-restart", [PRODUCE_ERROR, "Produce.*.BaseOffset", "Produce.*.LogAppendTimeMs"], producer_of_deleted_records, diverges=True),
+    Rule("producer-after-restart", ["DescribeProducers.*.ActiveProducers"], producer_of_deleted_records),
+    Rule("no-aborted-list", ["Fetch.*.AbortedTransactions"], lambda d: (d.kafka, d.highwater, d.kafka_parent["Records"]) == (None, [], [])),
     Rule("epoch-after-restart", ["*.LeaderEpoch", "OffsetForLeaderEpoch.*.EndOffset"], epoch_after_restart),
     Rule("vacant-group", ["ListGroups.Groups", "DescribeGroups.Groups.*", "DeleteGroups.*Code", "OffsetDelete.ErrorCode", "OffsetCommit.*Code", "JoinGroup.*Code"], vacant_group),
 ]
