@@ -154,6 +154,7 @@ fn members_may_be_in_a_dynamic_file() {
 fn tls_and_sasl_are_refused_even_behind_a_byte_order_mark() {
     for (line, reason) in [
         ("secureClientPort=2281", "TLS is not supported"),
+        ("sslquorum=true", "Is it sslQuorum"),
         ("sslQuorum=True", "TLS is not supported"),
         ("requireClientAuthScheme=sasl", "SASL is not supported"),
         ("zookeeper.sessionRequireClientSASLAuth=true", "SASL is not supported"),

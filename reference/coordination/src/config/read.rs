@@ -42,7 +42,11 @@ pub(super) fn read(
 ) -> Result<ServiceConfig, ConfigError> {
     let mut reader = Reader::new(file);
     for (key, (place, value)) in reader.findings.last_values(bytes, overrides, name) {
-        if table::find(&key).is_some() {
+        let meant = || table::nearest(&key).and_then(table::find);
+        // A misspelt request for TLS or SASL is refused like the real one.
+        if table::find(&key).is_some()
+            || meant().is_some_and(|meant| matches!(meant.support, Support::Only(..)))
+        {
             reader.take(place, key, value);
         } else {
             // ZooKeeper takes any key, so files in use carry stray and misspelt ones.

@@ -66,7 +66,7 @@ pub(super) async fn run(
             continue;
         }
         let plan = match &file {
-            Some(plans) => plans.get(group).cloned().unwrap_or_default(),
+            Some(plans) => within_logs(admin, plans.get(group).cloned().unwrap_or_default()).await?,
             None => plan(args, admin, group).await?,
         };
         if args.execute {
@@ -192,6 +192,18 @@ async fn by_time(admin: &Admin, partitions: &[TopicPartition], timestamp: i64) -
         .into_iter()
         .map(|(of, offset)| (of.clone(), if offset < 0 { end(&of) } else { offset }))
         .collect())
+}
+
+/// Moves each offset into the range that its log has, as Kafka's tool does.
+async fn within_logs(admin: &Admin, mut plan: Plan) -> Result<Plan, ToolError> {
+    let partitions: Vec<TopicPartition> = plan.keys().cloned().collect();
+    check_partitions(admin, &partitions).await?;
+    let starts = list(admin, &partitions, OffsetSpec::Earliest).await?;
+    for (of, end) in list(admin, &partitions, OffsetSpec::Latest).await? {
+        let start = starts.get(&of).copied().unwrap_or(0);
+        plan.entry(of).and_modify(|offset| *offset = start.max(*offset).min(end));
+    }
+    Ok(plan)
 }
 
 /// Refuses partitions that do not exist. Asking for their offsets would retry until the timeout.

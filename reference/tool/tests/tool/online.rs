@@ -18,6 +18,8 @@ fn options_and_files_are_read_as_kafkas_tools_read_them() {
         ("client", "security.protocol: plaintext\nacks = ALL \nssl.truststore.type=JKS\n"),
         ("format", "print.key TRUE\nkey.separator=\\t\\\n  → \n"),
         ("offsets", "t;0;1\n"),
+        ("beyond", "t,0,99"),
+        ("total", "t,0,1\nTotal,0,1"),
         ("topic", "retention.ms = 86400000 \n"),
         ("elect", r#"{"partitions": [{"topic": "t", "partition": 0}]}"#),
     ] {
@@ -38,6 +40,10 @@ fn options_and_files_are_read_as_kafkas_tools_read_them() {
         "\"t\",0,1\n"
     );
     assert_eq!(broker.run("consume --topic t --group g --max-messages 1"), "2\n");
+    assert_eq!(
+        broker.run("groups --reset-offsets --group h --from-file HOME/beyond --export"),
+        "\"t\",0,2\n"
+    );
     broker.run("configs --alter --topic t --add-config-file HOME/topic");
     assert!(broker.run("elect --election-type preferred --path-to-json-file HOME/elect").contains("t-0"));
     for line in ["topics --create --topic small --config", "configs --alter --topic t --add-config"] {
@@ -46,6 +52,7 @@ fn options_and_files_are_read_as_kafkas_tools_read_them() {
     }
 
     for (line, expected) in [
+        ("groups --reset-offsets --group h --from-file HOME/total", "topic Total"),
         ("topics --list --command-config /dev/zero", "limit of 1 MiB"),
         ("groups --reset-offsets --group g --from-file /dev/zero", "limit of 64 MiB"),
         ("groups --reset-offsets --group h --topic t:9 --to-latest", "has no partition 9"),
