@@ -128,8 +128,9 @@ class Driver:
         ]
         if any(error_codes(answers)):
             raise self.broker.failure(f"refused to delete its topics and groups: {answers}")
-        # A refused commit can leave a group in Kafka that ListGroups does not show yet.
-        self.ask("DeleteGroups", 2, {"GroupsNames": GROUPS})
+        if self.broker.name == "kafka":
+            # A refused commit can leave a group in Kafka that ListGroups does not show yet.
+            self.ask("DeleteGroups", 2, {"GroupsNames": GROUPS})
         self.began_ms, self.topic_ids, self.members = now_ms, {}, {}
         self.placeholders = {bytes(16): "no id", "": "", "stranger": "stranger"}
         self.settle()

@@ -160,6 +160,7 @@ RULES = [
     Rule("several-faults", [CREATE_ERROR], lambda d: d.kafka != NONE and highwater_says(d, "without a gap|has no value")),
     Rule("several-faults", [ALTER_ERROR], codes([INVALID_CONFIG, INVALID_REQUEST], [UNKNOWN_TOPIC, INVALID_TOPIC])),
     Rule("several-faults", [ALTER_ERROR], lambda d: d.highwater == INVALID_CONFIG and "duplicate config keys" in str(d.kafka_parent["ErrorMessage"])),
+    Rule("several-faults", [ALTER_ERROR], lambda d: (d.kafka, d.highwater, identity(d.kafka_parent)) == (INVALID_CONFIG, INVALID_REQUEST, "")),
     Rule("null-setting", [ALTER_ERROR], lambda d: d.kafka == INVALID_REQUEST and highwater_says(d, "has no value")),
     Rule(
         "repeated-refusal",
