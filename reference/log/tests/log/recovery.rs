@@ -124,7 +124,9 @@ proptest! {
         let recorded = Recorded { clean, ..Recorded::default() };
         // Opened or refused, and read or refused.
         if let Ok((log, _)) = Log::open(&disk, "topic-0", small(), recorded) {
-            for from in log.view().start()..log.view().end() {
+            // A flipped bit in the last base offset reads as a gap, which may be billions of offsets wide.
+            let (start, end) = (log.view().start(), log.view().end());
+            for from in (start..end).take(500).chain((start..end).rev().take(10)) {
                 let _ = log.read(from, Offset::MAX, 500);
                 let _ = log.offset_for_timestamp(1000 + from);
             }
