@@ -38,6 +38,9 @@ pub fn admit(trace: &Trace, rules: Rules) -> Admission {
     if trace.quorum.len() > NODES_MAX || trace.quorum.is_empty() {
         return incomplete(0, format!("the model has room for 1 to {NODES_MAX} voters"));
     }
+    if trace.events.is_empty() {
+        return incomplete(0, "the trace has no events, so nothing was checked".to_owned());
+    }
     if let Err((at, because)) = complete(trace) {
         return incomplete(at, because);
     }

@@ -50,6 +50,17 @@ pub struct Improvised {
     pub taken: Vec<Step>,
 }
 
+impl Improvised {
+    /// The result for a written scenario, which does not pass if none of its steps could be taken.
+    pub(super) fn judged(mut self) -> Played {
+        if self.played.verdict == Verdict::Pass && self.taken.is_empty() {
+            let because = "not one of the steps could be taken here".to_owned();
+            self.played.verdict = Verdict::Inconclusive { because };
+        }
+        self.played
+    }
+}
+
 /// Plays steps as `next` gives them, until it gives none or an invariant is broken. Of the scenario only the head counts.
 pub fn improvise(
     head: &Scenario,
@@ -97,11 +108,7 @@ impl Player {
             let place = improvised.played.scenes.len().saturating_sub(1);
             *line = steps.get(place).map_or(0, |at| at.line);
         }
-        if improvised.played.verdict == Verdict::Pass && improvised.taken.is_empty() && !steps.is_empty() {
-            let because = "not one of the steps could be taken here".to_owned();
-            improvised.played.verdict = Verdict::Inconclusive { because };
-        }
-        improvised.played
+        improvised.judged()
     }
 
     fn improvise(mut self, next: &mut dyn FnMut(&Situation) -> Option<Step>) -> Improvised {

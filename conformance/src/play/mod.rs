@@ -176,7 +176,7 @@ impl From<Fault> for End {
 
 /// Plays a scenario on a fresh system.
 pub fn play(scenario: &Scenario, builder: &mut dyn Builder, seed: u64) -> Played {
-    match open(scenario, builder, seed) {
+    let mut played = match open(scenario, builder, seed) {
         Err(verdict) => Played { verdict, scenes: Vec::new(), events: Vec::new() },
         Ok(system) if scenario.about() == About::Cluster => cluster::play(system, scenario),
         Ok(system) if scenario.about() == About::Ensemble => ensemble::play(system, scenario),
@@ -187,7 +187,12 @@ pub fn play(scenario: &Scenario, builder: &mut dyn Builder, seed: u64) -> Played
                 Judge::Invariants => player.play_what_can_be(&scenario.steps),
             }
         }
+    };
+    if played.verdict == Verdict::Pass && scenario.steps.is_empty() {
+        let because = "the scenario has no steps, so nothing was tested".to_owned();
+        played.verdict = Verdict::Inconclusive { because };
     }
+    played
 }
 
 /// A fresh system for a scenario, if the target has all that it needs.

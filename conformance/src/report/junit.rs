@@ -31,7 +31,14 @@ pub fn render(report: &Report) -> Result<String, String> {
         }
     }
     document.add_test_suites(groups);
-    document.to_string().map_err(|error| format!("JUnit XML cannot be made of this run: {error}"))
+    let xml =
+        document.to_string().map_err(|error| format!("JUnit XML cannot be made of this run: {error}"))?;
+    Ok(xml.replace(|character| !is_xml(character), "\u{fffd}"))
+}
+
+/// The production `Char` of XML 1.0. No escape makes any other character legal.
+fn is_xml(character: char) -> bool {
+    matches!(character, '\t' | '\n' | '\r' | ' '..='\u{fffd}' | '\u{10000}'..)
 }
 
 fn test_case(case: &CaseReport) -> TestCase {

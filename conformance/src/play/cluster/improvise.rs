@@ -20,7 +20,7 @@ pub(super) fn play_what_can_be(system: Box<dyn System>, scenario: &Scenario) -> 
     {
         failure.line = said;
     }
-    improvised.played
+    improvised.judged()
 }
 
 /// What stands where a step would, once all are done.
