@@ -1,12 +1,12 @@
 //! `highwater admit`: whether what was seen is a behaviour of the model.
 
 use std::path::Path;
-use std::{fs, io};
 
 use highwater_conformance::admission::{Admission, Trace, admit};
 use highwater_model::kraft::Rules;
 
 use crate::arguments::AdmitArguments;
+use crate::input;
 use crate::output::{self, Exit, Failure};
 
 pub(crate) fn run(arguments: &AdmitArguments) -> Result<Exit, Failure> {
@@ -33,16 +33,12 @@ pub(crate) fn run(arguments: &AdmitArguments) -> Result<Exit, Failure> {
 }
 
 fn read(path: &Path) -> Result<Trace, Failure> {
-    let text = match path.to_str() {
-        Some("-") => io::read_to_string(io::stdin().lock()),
-        _ => fs::read_to_string(path),
-    };
     let refused = |error: &dyn std::fmt::Display| {
         Failure::usage(format!(
             "{}: cannot be read: {error}; give a trace as specs/trace.schema.json has it, such as `highwater replay SCENARIO --target reference --events FILE` writes",
             path.display()
         ))
     };
-    let text = text.map_err(|error| refused(&error))?;
+    let text = input::read(path, input::LARGE).map_err(|error| refused(&error))?;
     serde_json::from_str(&text).map_err(|error| refused(&error))
 }

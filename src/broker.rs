@@ -23,7 +23,7 @@ pub(crate) fn run(arguments: &BrokerArguments) -> Result<Exit, Failure> {
         end_with_input()?;
     }
     let runtime = runtime(config.limits.network_threads)?;
-    let exit = runtime.block_on(serve(config));
+    let exit = highwater_server::block_on(&runtime, serve(config));
     // What is left are connections whose clients do not listen.
     runtime.shutdown_background();
     exit

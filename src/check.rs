@@ -1,22 +1,23 @@
 //! `highwater check`: searches, and tells what they found.
 
-use std::fmt::Write as _;
+mod junit;
+#[cfg(feature = "full")]
+mod shared;
+mod terminal;
 
-use bytesize::ByteSize;
+#[cfg(feature = "suite")]
 use highwater_conformance::counterexample;
 use highwater_model::catalogue;
-use highwater_model::check::{Checkpoints, ClaimVerdict, Cut, Options, Peers, Verdict};
-use highwater_model::family::{
-    self, Family, Planned, PropertyReport, Report, Request, RunReport, RunScale, Searches,
-};
+use highwater_model::check::{Checkpoints, Options, Peers, Verdict};
+use highwater_model::family::{self, Family, Planned, Report, Request, RunReport, RunScale, Searches};
 use highwater_model::kraft::Kraft;
 use highwater_model::trace::layout::Frame;
-use highwater_model::trace::{Story, html, svg, text};
-use indicatif::HumanCount;
+use highwater_model::trace::{Story, html, svg};
 
-use crate::arguments::{CheckArguments, SearchChoice};
+use self::terminal::{summary, told};
+use crate::arguments::{CheckArguments, Saving, SearchChoice};
+use crate::features::Feature;
 use crate::output::{self, Exit, Failure, Sink};
-use crate::processes::{Company, Saving};
 use crate::progress::Shown;
 use crate::searching;
 
@@ -25,8 +26,9 @@ const SAFETY: &str = "safety";
 
 pub(crate) fn run(arguments: &CheckArguments) -> Result<Exit, Failure> {
     let planned = plan(arguments)?;
-    if let Some(company) = Company::of(&arguments.sharing)? {
-        return run_shared(arguments, &planned, company);
+    #[cfg(feature = "full")]
+    if let Some(company) = crate::processes::Company::of(&arguments.sharing)? {
+        return shared::run(arguments, &planned, company);
     }
     let sinks = Sinks::open(arguments)?;
     let options = Options { symmetry: !arguments.no_symmetry, ..searching::options(&arguments.resources)? };
@@ -45,7 +47,8 @@ pub(crate) fn run(arguments: &CheckArguments) -> Result<Exit, Failure> {
             break;
         }
     }
-    sinks.write(&report)?;
+    sinks.write(&report, planned.len())?;
+    #[cfg(feature = "suite")]
     if let Some(sink) = &sinks.scenario {
         let request = request(arguments)?;
         match counterexample::seek(&request, &Options { observer: None, ..options }) {
@@ -64,64 +67,6 @@ pub(crate) fn run(arguments: &CheckArguments) -> Result<Exit, Failure> {
         Verdict::Holds if !all_ran => Exit::Incomplete,
         verdict => verdict.into(),
     })
-}
-
-/// The search for safety alone, by several processes. All of them come to the same report.
-fn run_shared(
-    arguments: &CheckArguments,
-    planned: &[Box<dyn Planned>],
-    company: Company,
-) -> Result<Exit, Failure> {
-    let is_member = arguments.sharing.member.is_some();
-    let Some(search) = planned.iter().find(|search| search.search() == SAFETY) else {
-        return Err(Failure::usage(
-            "the search for liveness keeps the whole graph in one process; leave --processes or --hosts out, or use --search safety",
-        ));
-    };
-    let sinks = if is_member { Sinks::default() } else { Sinks::open(arguments)? };
-    let neighbours = company.on_this_machine(&arguments.sharing);
-    let options = searching::options(&arguments.resources)?;
-    let options = Options {
-        symmetry: !arguments.no_symmetry,
-        threads: arguments.resources.threads.map_or((options.threads / neighbours).max(1), usize::from),
-        memory_bytes_max: match arguments.resources.memory {
-            Some(memory) => Some(memory.as_u64()),
-            None => options.memory_bytes_max.map(|bytes| bytes / neighbours as u64),
-        },
-        ..options
-    };
-    let checkpoints = checkpoints(&arguments.saving)?;
-    let mut charter = search.charter(&options);
-    charter.add("--checkpoint", if checkpoints.is_some() { "given" } else { "not given" });
-    charter.add("--resume", if arguments.saving.resume { "given" } else { "not given" });
-    // The processes that were started here end once this one has left the flow, which is dropped first.
-    let (_started, mut flow) = company.meet(&arguments.sharing, &charter)?;
-    let run = if is_member {
-        search.run_in(&options, Some(&mut flow), checkpoints).map_err(Failure::from)
-    } else {
-        run_in(search.as_ref(), &options, Some(&mut flow), checkpoints)
-    };
-    if is_member {
-        // The process that started this one says all that there is to say.
-        return Ok(run.map_or_else(|failure| failure.exit, |run| run.verdict.into()));
-    }
-    let report = Report { runs: vec![run?] };
-    if !sinks.takes_stdout() {
-        output::print(&told(&report.runs[0]))?;
-        output::print(&summary(&report, 1))?;
-    }
-    sinks.write(&report)?;
-    output::say(&format!("this process sent {} to the others", ByteSize(flow.sent_bytes())));
-    if let Some(lost) = flow.lost() {
-        output::complain(&lost.to_string());
-    }
-    if planned.len() > 1 {
-        output::say(&format!(
-            "liveness was not searched: that takes one process; highwater check {} --search liveness",
-            search.model()
-        ));
-    }
-    Ok(report.verdict().into())
 }
 
 /// Where checkpoints go; the directory is made if it is not there.
@@ -148,6 +93,15 @@ fn request(arguments: &CheckArguments) -> Result<Request, Failure> {
 
 /// Everything that can be refused is refused here, before the first search.
 fn plan(arguments: &CheckArguments) -> Result<Vec<Box<dyn Planned>>, Failure> {
+    for (flag, is_given, feature) in [
+        ("--scenario", arguments.scenario.is_some(), Feature::Suite),
+        ("--processes", arguments.sharing.processes.is_some(), Feature::Full),
+        ("--hosts", arguments.sharing.hosts.is_some(), Feature::Full),
+    ] {
+        if is_given && !feature.is_built() {
+            return Err(Failure::usage(feature.lacks(flag)));
+        }
+    }
     let request = request(arguments)?;
     if let (Some(model), Some(_)) = (&arguments.model, &arguments.scenario)
         && model != Kraft::NAME
@@ -196,6 +150,7 @@ fn run_in(
 #[derive(Default)]
 struct Sinks {
     json: Option<Sink>,
+    junit: Option<Sink>,
     svg: Option<Sink>,
     html: Option<Sink>,
     scenario: Option<Sink>,
@@ -203,20 +158,27 @@ struct Sinks {
 
 impl Sinks {
     fn open(arguments: &CheckArguments) -> Result<Self, Failure> {
-        let [json, svg, html, scenario] = output::open_all([
+        let [json, junit, svg, html, scenario] = output::open_all([
             ("--json", &arguments.json),
+            ("--junit", &arguments.junit),
             ("--svg", &arguments.svg),
             ("--html", &arguments.html),
             ("--scenario", &arguments.scenario),
         ])?;
-        Ok(Self { json, svg, html, scenario })
+        Ok(Self { json, junit, svg, html, scenario })
     }
 
     fn takes_stdout(&self) -> bool {
-        [&self.json, &self.svg, &self.html, &self.scenario].into_iter().flatten().any(Sink::is_stdout)
+        [&self.json, &self.junit, &self.svg, &self.html, &self.scenario]
+            .into_iter()
+            .flatten()
+            .any(Sink::is_stdout)
     }
 
-    fn write(&self, report: &Report) -> Result<(), Failure> {
+    fn write(&self, report: &Report, planned: usize) -> Result<(), Failure> {
+        if let Some(sink) = &self.junit {
+            sink.write(&junit::render(report, planned)?)?;
+        }
         if let Some(sink) = &self.json {
             let json = serde_json::to_string_pretty(report).expect("a report is JSON");
             sink.write(&format!("{json}\n"))?;
@@ -232,102 +194,4 @@ impl Sinks {
         }
         Ok(())
     }
-}
-
-/// One run, for people.
-fn told(run: &RunReport) -> String {
-    let mut text = String::new();
-    let switched = run.switched.as_deref().map_or(String::new(), |switched| format!("  ({switched})"));
-    let grain = if run.grain == "fine" { String::new() } else { format!("  grain {}", run.grain) };
-    let _ = writeln!(
-        text,
-        "{:<14} {:<9} {}{switched}{grain}",
-        run.model,
-        run.search,
-        match run.verdict {
-            Verdict::Holds => "holds",
-            Verdict::Violated => "VIOLATED",
-            Verdict::Incomplete => "INCOMPLETE",
-        }
-    );
-    let bounds = run.bounds.iter().map(|(name, value)| format!("{name}={value}")).collect::<Vec<_>>();
-    let _ = writeln!(text, "  {}", bounds.join(" "));
-    let _ = writeln!(
-        text,
-        "  {} {} of {} generated, depth {}, {:.1} s, {}, chance of a collision {:.0e}",
-        HumanCount(run.unique),
-        if run.symmetry { "orbits of states" } else { "states" },
-        HumanCount(run.generated),
-        run.depth,
-        run.seconds,
-        ByteSize(run.memory_bytes_peak),
-        run.collision_probability,
-    );
-    if let Some(cut) = run.cut {
-        let _ = writeln!(text, "  {}", cut_reason(cut));
-    }
-    if let Some(level) = run.checkpoint {
-        let _ = writeln!(text, "  the same command with --resume goes on after level {level}");
-    }
-    let undecided = |property: &&PropertyReport| property.verdict == ClaimVerdict::Unknown;
-    for property in run.properties.iter().filter(|property| !undecided(property)) {
-        let (mark, steps) = match (property.verdict, property.kind.as_str()) {
-            (ClaimVerdict::Holds, "sometimes") => ("✓ seen  ", String::new()),
-            (ClaimVerdict::Holds, _) => ("✓ holds ", String::new()),
-            (_, "sometimes") => ("✗ NEVER ", String::new()),
-            (_, _) => {
-                ("✗ BROKEN", property.steps.map_or(String::new(), |steps| format!("  after {steps} steps")))
-            }
-        };
-        let _ = writeln!(text, "  {mark} {:<34} {}{steps}", property.name, property.clause);
-    }
-    let unknown: Vec<&str> =
-        run.properties.iter().filter(undecided).map(|property| property.name.as_str()).collect();
-    if !unknown.is_empty() {
-        let _ = writeln!(text, "  ? unknown {}: the search ended before it could tell", unknown.join(", "));
-    }
-    let never: Vec<&str> =
-        run.actions.iter().filter(|action| action.fired == 0).map(|action| action.name.as_str()).collect();
-    if !never.is_empty() && run.verdict == Verdict::Holds {
-        let _ = writeln!(text, "  never fired at these bounds: {}", never.join(", "));
-    }
-    if let Some(story) = &run.counterexample {
-        text.push('\n');
-        text.push_str(&text::render(story, &output::text_style()));
-    }
-    text.push('\n');
-    text
-}
-
-fn cut_reason(cut: Cut) -> &'static str {
-    match cut {
-        Cut::Memory => {
-            "out of memory: smaller bounds, or --memory with more, let it finish; until then it proves nothing"
-        }
-        Cut::Time => {
-            "out of time: smaller bounds, or --time with more, let it finish; until then it proves nothing"
-        }
-        Cut::Interrupted => "interrupted: what was searched until then proves nothing",
-        Cut::PeerLost => {
-            "a process that shared the search was lost: what was searched until then proves nothing"
-        }
-    }
-}
-
-/// The last line: what all runs come to.
-fn summary(report: &Report, planned: usize) -> String {
-    let count = |verdict: Verdict| report.runs.iter().filter(|run| run.verdict == verdict).count();
-    let skipped = planned - report.runs.len();
-    let mut line = format!(
-        "{} searches: {} hold, {} violated, {} incomplete",
-        planned,
-        count(Verdict::Holds),
-        count(Verdict::Violated),
-        count(Verdict::Incomplete),
-    );
-    if skipped > 0 {
-        let _ = write!(line, ", {skipped} not begun");
-    }
-    line.push('\n');
-    line
 }

@@ -1,6 +1,5 @@
 //! `highwater conformance`: the suite's cases on a target.
 
-use std::fs;
 use std::io::IsTerminal;
 use std::path::Path;
 use std::sync::Mutex;
@@ -16,7 +15,7 @@ use indicatif::{ProgressBar, ProgressStyle};
 
 use crate::arguments::{ConformanceArguments, RandomOf};
 use crate::output::{self, Exit, Failure, Sink};
-use crate::{searching, targets, witness};
+use crate::{input, searching, targets, witness};
 
 pub(crate) fn run(arguments: &ConformanceArguments) -> Result<Exit, Failure> {
     if let Some(schedules) = arguments.random {
@@ -119,7 +118,7 @@ fn options(arguments: &ConformanceArguments, items: &[Item]) -> Result<Options, 
     let defaults = Options::default();
     let expected = match &arguments.expected_failures {
         None => defaults.expected,
-        Some(path) => suite::expected_failures(&read(path)?, items)
+        Some(path) => suite::expected_failures(&read(path, input::SMALL)?, items)
             .map_err(|error| Failure::usage(format!("{}: {error}", path.display())))?,
     };
     Ok(Options {
@@ -132,8 +131,8 @@ fn options(arguments: &ConformanceArguments, items: &[Item]) -> Result<Options, 
     })
 }
 
-fn read(path: &Path) -> Result<String, Failure> {
-    fs::read_to_string(path)
+pub(crate) fn read(path: &Path, limit_bytes: u64) -> Result<String, Failure> {
+    input::read(path, limit_bytes)
         .map_err(|error| Failure::usage(format!("{}: cannot be read: {error}", path.display())))
 }
 
@@ -144,7 +143,7 @@ fn read_report(path: &Path) -> Result<Report, Failure> {
             path.display()
         ))
     };
-    Report::from_json(&read(path)?).map_err(refused)
+    Report::from_json(&read(path, input::LARGE)?).map_err(refused)
 }
 
 /// Shows runs that were made before. It comes to the worst of them.
@@ -272,7 +271,7 @@ impl Observer for Watch {
 
 /// Plays every flaw of the reference against the cases.
 fn kill_matrix(arguments: &ConformanceArguments, items: &[Item], options: &Options) -> Result<Exit, Failure> {
-    let expected = arguments.check.as_deref().map(read).transpose()?;
+    let expected = arguments.check.as_deref().map(|path| read(path, input::MEDIUM)).transpose()?;
     prepare()?;
     let watch = Watch::new("kill matrix".to_owned());
     let matrix = kill::matrix(&targets::registry(), items, options, &watch);

@@ -22,7 +22,7 @@ pub(crate) fn run(arguments: &CoordinationArguments) -> Result<Exit, Failure> {
         end_with_input()?;
     }
     let runtime = runtime()?;
-    let exit = runtime.block_on(serve(config));
+    let exit = highwater_server::block_on(&runtime, serve(config));
     // What is left are connections whose clients do not listen.
     runtime.shutdown_background();
     exit

@@ -2,22 +2,21 @@
 
 use std::path::Path;
 
-use clap::CommandFactory;
 use highwater_model::family::Report;
 use highwater_model::trace::Story;
 
-use crate::arguments::{Arguments, SchemaOf};
+use crate::arguments::{self, SchemaOf};
 use crate::output::{self, Exit, Failure};
 
 pub(crate) fn completions(shell: clap_complete::Shell) -> Result<Exit, Failure> {
     let mut script = Vec::new();
-    clap_complete::generate(shell, &mut Arguments::command(), "highwater", &mut script);
+    clap_complete::generate(shell, &mut arguments::command(), "highwater", &mut script);
     output::print(&String::from_utf8_lossy(&script))?;
     Ok(Exit::Holds)
 }
 
 pub(crate) fn man(directory: &Path) -> Result<Exit, Failure> {
-    clap_mangen::generate_to(Arguments::command(), directory).map_err(|error| {
+    clap_mangen::generate_to(arguments::command(), directory).map_err(|error| {
         Failure::usage(format!("{}: the man pages cannot be written there: {error}", directory.display()))
     })?;
     Ok(Exit::Holds)
@@ -27,10 +26,16 @@ pub(crate) fn schema(which: SchemaOf) -> Result<Exit, Failure> {
     let schema = match which {
         SchemaOf::Report => schemars::schema_for!(Report),
         SchemaOf::Story => schemars::schema_for!(Story),
+        #[cfg(feature = "suite")]
         SchemaOf::Conformance => schemars::schema_for!(highwater_conformance::report::Report),
+        #[cfg(feature = "suite")]
         SchemaOf::Scenario => schemars::schema_for!(highwater_conformance::scenario::Scenario),
+        #[cfg(feature = "suite")]
         SchemaOf::Adapter => schemars::schema_for!(highwater_conformance::target::exec::protocol::Message),
+        #[cfg(feature = "suite")]
         SchemaOf::Trace => schemars::schema_for!(highwater_conformance::admission::Trace),
+        #[cfg(not(feature = "suite"))]
+        _ => return Err(Failure::usage(crate::features::Feature::Suite.lacks("this schema"))),
     };
     let text = serde_json::to_string_pretty(&schema).expect("a schema is JSON");
     output::print(&format!("{text}\n"))?;

@@ -1,29 +1,40 @@
 //! `highwater flaws`: the catalogue of flaws, and the kill matrix of the models.
 
 use std::fmt::Write as _;
+use std::path::Path;
 
 use comfy_table::{ContentArrangement, Table, presets};
 use highwater_model::catalogue;
 use highwater_model::check::{ClaimVerdict, Options, Verdict};
 use highwater_model::family::{self, Card, ControlReport, Entry, FlawReport};
-use serde_json::json;
+use serde_json::{Value, json};
 
 use crate::arguments::FlawsArguments;
-use crate::output::{self, Exit, Failure};
+use crate::output::{self, Exit, Failure, Sink};
 use crate::searching;
 
 pub(crate) fn run(arguments: &FlawsArguments) -> Result<Exit, Failure> {
-    let entries: Vec<&'static dyn Entry> = match &arguments.model {
+    let (model, json) = model_and_json(arguments);
+    let json = json.map(Sink::open).transpose()?;
+    let entries: Vec<&'static dyn Entry> = match model {
         Some(name) => vec![family::find(name)?],
         None => catalogue().to_vec(),
     };
     if arguments.check {
-        return check(&entries, arguments);
+        return check(&entries, arguments, json.as_ref());
     }
     let cards: Vec<Card> = entries.iter().map(|entry| entry.card()).collect();
-    let listed = if arguments.json { list_json(&cards) } else { list(&cards) };
-    output::print(&listed)?;
+    output::report(json.as_ref(), &list_json(&cards), &list(&cards))?;
     Ok(Exit::Holds)
+}
+
+/// In `flaws --json kraft`, the word after the flag names a model and not a file.
+fn model_and_json(arguments: &FlawsArguments) -> (Option<&str>, Option<&Path>) {
+    let (model, json) = (arguments.model.as_deref(), arguments.json.as_deref());
+    match json.and_then(Path::to_str) {
+        Some(name) if model.is_none() && family::find(name).is_ok() => (Some(name), Some(Path::new("-"))),
+        _ => (model, json),
+    }
 }
 
 fn list(cards: &[Card]) -> String {
@@ -48,7 +59,7 @@ fn list(cards: &[Card]) -> String {
     format!("{table}\n{count} flaws; `highwater check MODEL --flaw ID` shows one, specs/flaws/ tells it\n")
 }
 
-fn list_json(cards: &[Card]) -> String {
+fn list_json(cards: &[Card]) -> Value {
     let flaws: Vec<_> = cards
         .iter()
         .flat_map(|card| &card.flaws)
@@ -62,32 +73,36 @@ fn list_json(cards: &[Card]) -> String {
             })
         })
         .collect();
-    format!("{:#}\n", json!({ "flaws": flaws }))
+    json!({ "flaws": flaws })
 }
 
 /// Runs the matrix. A survivor or a broken control is a violation; a cut search is incomplete, never a pass.
-fn check(entries: &[&'static dyn Entry], arguments: &FlawsArguments) -> Result<Exit, Failure> {
+fn check(
+    entries: &[&'static dyn Entry],
+    arguments: &FlawsArguments,
+    json: Option<&Sink>,
+) -> Result<Exit, Failure> {
     let options = searching::options(&arguments.resources)?;
     let mut matrix = Matrix { flaws: Vec::new(), controls: Vec::new(), gaps: Vec::new() };
     for entry in entries {
         let card = entry.card();
         for flaw in &card.flaws {
             let row = entry.check_flaw(flaw.id, &options)?;
-            if !arguments.json {
+            if !json.is_some_and(Sink::is_stdout) {
                 output::print(&flaw_line(&row))?;
             }
             matrix.flaws.push(row);
         }
         for (name, _) in &card.controls {
             let row = entry.check_control(name, &Options { ..options })?;
-            if !arguments.json {
+            if !json.is_some_and(Sink::is_stdout) {
                 output::print(&control_line(&row))?;
             }
             matrix.controls.push(row);
         }
         matrix.gaps.extend(gaps(&card));
     }
-    output::print(&if arguments.json { matrix.json() } else { matrix.told() })?;
+    output::report(json, &matrix.json(), &matrix.told())?;
     Ok(matrix.exit())
 }
 
@@ -151,8 +166,8 @@ impl Matrix {
         text
     }
 
-    fn json(&self) -> String {
-        format!("{:#}\n", json!({"flaws": self.flaws, "controls": self.controls, "gaps": self.gaps}))
+    fn json(&self) -> Value {
+        json!({"flaws": self.flaws, "controls": self.controls, "gaps": self.gaps})
     }
 }
 

@@ -4,38 +4,64 @@
 
 use std::process::ExitCode;
 
-use clap::{CommandFactory, FromArgMatches};
+use clap::FromArgMatches;
 
+#[cfg(feature = "suite")]
 mod adapter;
+#[cfg(feature = "suite")]
 mod admit;
 mod arguments;
+#[cfg(feature = "full")]
 mod broker;
 mod check;
+#[cfg(feature = "full")]
 mod cluster;
+#[cfg(feature = "full")]
 mod compare;
+#[cfg(feature = "suite")]
 mod conformance;
+#[cfg(feature = "full")]
 mod coordination;
 mod documentation;
 mod explore;
+mod features;
 mod flaws;
+mod help;
+mod input;
 mod models;
 mod output;
+#[cfg(feature = "full")]
 mod processes;
 mod progress;
+#[cfg(feature = "suite")]
 mod replay;
 mod searching;
+#[cfg(feature = "suite")]
 mod simulate;
+#[cfg(feature = "suite")]
 mod targets;
+#[cfg(feature = "full")]
 mod tool;
+#[cfg(feature = "suite")]
 mod witness;
+#[cfg(feature = "full")]
 mod zk;
 
 use arguments::{Arguments, Subcommand};
+#[cfg(feature = "full")]
 use highwater_tool::{configs, consume, dump_log, elect, groups, metadata, produce, quorum, storage, topics};
 use output::Exit;
 
 fn main() -> ExitCode {
-    let arguments = match Arguments::command()
+    let Some(first) = std::env::args_os().nth(1) else {
+        output::say(&help::first_steps());
+        return Exit::Usage.into();
+    };
+    if let Some(feature) = first.to_str().and_then(help::missing_feature) {
+        output::complain(&feature.lacks(&format!("`{}`", first.display())));
+        return Exit::Usage.into();
+    }
+    let arguments = match arguments::command()
         .try_get_matches()
         .and_then(|mut m| Arguments::from_arg_matches_mut(&mut m))
     {
@@ -51,27 +77,47 @@ fn main() -> ExitCode {
         Subcommand::Flaws(arguments) => flaws::run(arguments),
         Subcommand::Models { model } => models::run(model.as_deref()),
         Subcommand::Explore(arguments) => explore::run(arguments),
+        #[cfg(feature = "suite")]
         Subcommand::Simulate(arguments) => simulate::run_command(arguments),
+        #[cfg(feature = "suite")]
         Subcommand::Conformance(arguments) => conformance::run(arguments),
+        #[cfg(feature = "suite")]
         Subcommand::Replay(arguments) => replay::run(arguments),
+        #[cfg(feature = "suite")]
         Subcommand::Admit(arguments) => admit::run(arguments),
+        #[cfg(feature = "suite")]
         Subcommand::Adapter { subcommand } => adapter::run(subcommand),
+        #[cfg(feature = "full")]
         Subcommand::Broker(arguments) => broker::run(arguments),
+        #[cfg(feature = "full")]
         Subcommand::Cluster(arguments) => cluster::run(arguments),
+        #[cfg(feature = "full")]
         Subcommand::Compare(arguments) => compare::run(arguments),
+        #[cfg(feature = "full")]
         Subcommand::Coordination(arguments) => coordination::run(arguments),
+        #[cfg(feature = "full")]
         Subcommand::Zk(arguments) => zk::run(arguments),
+        #[cfg(feature = "full")]
         Subcommand::Storage(arguments) => tool::run(|out, err| storage::run(arguments, out, err)),
+        #[cfg(feature = "full")]
         Subcommand::Topics(arguments) => tool::run(|out, err| topics::run(arguments, out, err)),
+        #[cfg(feature = "full")]
         Subcommand::Produce(arguments) => {
             tool::run(|out, err| produce::run(arguments, &mut std::io::stdin().lock(), out, err))
         }
+        #[cfg(feature = "full")]
         Subcommand::Consume(arguments) => tool::run(|out, err| consume::run(arguments, out, err)),
+        #[cfg(feature = "full")]
         Subcommand::Groups(arguments) => tool::run(|out, err| groups::run(arguments, out, err)),
+        #[cfg(feature = "full")]
         Subcommand::Quorum(arguments) => tool::run(|out, err| quorum::run(arguments, out, err)),
+        #[cfg(feature = "full")]
         Subcommand::Elect(arguments) => tool::run(|out, err| elect::run(arguments, out, err)),
+        #[cfg(feature = "full")]
         Subcommand::Configs(arguments) => tool::run(|out, err| configs::run(arguments, out, err)),
+        #[cfg(feature = "full")]
         Subcommand::DumpLog(arguments) => tool::run(|out, err| dump_log::run(arguments, out, err)),
+        #[cfg(feature = "full")]
         Subcommand::Metadata(arguments) => tool::talk(|out, err| metadata::run(arguments, out, err)),
         Subcommand::Completions { shell } => documentation::completions(*shell),
         Subcommand::Man { directory } => documentation::man(directory),

@@ -163,3 +163,11 @@ impl Sink {
         Ok(())
     }
 }
+
+/// Writes `json` where `--json` says, and prints `text` unless the JSON went to standard output.
+pub(crate) fn report(sink: Option<&Sink>, json: &serde_json::Value, text: &str) -> Result<(), Failure> {
+    if let Some(sink) = sink {
+        sink.write(&format!("{json:#}\n"))?;
+    }
+    if sink.is_some_and(Sink::is_stdout) { Ok(()) } else { print(text) }
+}

@@ -5,64 +5,25 @@
 //! another one ends by itself.
 
 use std::cell::RefCell;
-use std::fs;
 use std::io;
 use std::net::TcpListener;
 use std::os::fd::{AsFd, OwnedFd};
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
 
-use clap::{Args, value_parser};
 use highwater_dataflow::{Flow, Meeting, meet};
 use highwater_model::check::Charter;
 
+use crate::arguments::Sharing;
 use crate::output::{self, Failure};
-use crate::searching;
+use crate::{input, searching};
 
 /// More processes than this are a mistake in the file.
 const HOSTS_MAX: usize = 1024;
 
 /// How long the processes that this one started have to end after it did.
 const ENDING_MAX: Duration = Duration::from_secs(15);
-
-/// Among which processes the search for safety is shared out. Each of them owns an equal part of the states.
-#[derive(Debug, Args)]
-#[command(next_help_heading = "Several processes")]
-pub(crate) struct Sharing {
-    /// Share the search out among so many processes on this machine
-    #[arg(long, value_name = "N", value_parser = value_parser!(u16).range(1..=64), requires = "model",
-        conflicts_with_all = ["hosts", "scenario"])]
-    pub(crate) processes: Option<u16>,
-    /// Share it out among machines: HOST:PORT of each, a line each; the same file and arguments everywhere. The links are plain TCP,
-    /// for networks that you trust
-    #[arg(long, value_name = "FILE", requires_all = ["model", "process"], conflicts_with = "scenario")]
-    pub(crate) hosts: Option<PathBuf>,
-    /// Which line of the file is this process, from 0; it listens at that address
-    #[arg(long, value_name = "I", requires = "hosts")]
-    pub(crate) process: Option<usize>,
-    /// How long to wait for processes that are missing
-    #[arg(long, value_name = "TIME", default_value = "5m", value_parser = humantime::parse_duration)]
-    pub(crate) wait: Duration,
-    /// Started by `--processes`: a number and all addresses; the socket to listen at is standard input
-    #[arg(long, hide = true)]
-    pub(crate) member: Option<String>,
-}
-
-/// What is kept of a search for safety that may be interrupted.
-#[derive(Debug, Args)]
-#[command(next_help_heading = "Checkpoints")]
-pub(crate) struct Saving {
-    /// Write checkpoints of the search for safety into this directory; they go once it has ended by itself
-    #[arg(long, value_name = "DIR", requires = "model")]
-    pub(crate) checkpoint: Option<PathBuf>,
-    /// The time between two; they are written at the end of a level
-    #[arg(long, value_name = "TIME", default_value = "10m", value_parser = humantime::parse_duration)]
-    pub(crate) checkpoint_every: Duration,
-    /// Go on from the last checkpoint, in any number of processes
-    #[arg(long, requires = "checkpoint")]
-    pub(crate) resume: bool,
-}
 
 /// The processes of a search that is shared out, before they have met.
 pub(crate) struct Company {
@@ -189,7 +150,7 @@ impl Drop for Started {
 /// The addresses in a file: one a line, without empty lines and comments.
 fn hosts(file: &Path) -> Result<Vec<String>, Failure> {
     let refuse = |problem: String| Failure::usage(format!("--hosts {}: {problem}", file.display()));
-    let text = fs::read_to_string(file).map_err(|error| refuse(format!("cannot be read: {error}")))?;
+    let text = input::read(file, input::SMALL).map_err(|error| refuse(format!("cannot be read: {error}")))?;
     let mut addresses: Vec<String> = Vec::new();
     for (number, line) in text.lines().enumerate() {
         let address = line.split('#').next().unwrap_or_default().trim();

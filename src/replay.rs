@@ -1,7 +1,5 @@
 //! `highwater replay`: a scenario from a file on a target.
 
-use std::fs::File;
-use std::io::Read;
 use std::path::Path;
 
 use highwater_conformance::admission::Trace;
@@ -15,10 +13,7 @@ use highwater_model::trace::{html as page, svg, text};
 use crate::arguments::ReplayArguments;
 use crate::conformance::{Watch, exit, prepare};
 use crate::output::{self, Exit, Failure};
-use crate::targets;
-
-/// A file larger than this is no scenario.
-const BYTES_MAX: u64 = 4 << 20;
+use crate::{input, targets};
 
 pub(crate) fn run(arguments: &ReplayArguments) -> Result<Exit, Failure> {
     let path = &arguments.scenario;
@@ -109,18 +104,5 @@ fn read(path: &Path) -> Result<String, Failure> {
             path.display()
         ))
     };
-    let mut text = String::new();
-    let read = if path == Path::new("-") {
-        std::io::stdin().lock().take(BYTES_MAX).read_to_string(&mut text)
-    } else {
-        let file = File::open(path).map_err(|error| refused(&error))?;
-        file.take(BYTES_MAX).read_to_string(&mut text)
-    };
-    let bytes = read.map_err(|error| refused(&error))?;
-    if bytes as u64 == BYTES_MAX {
-        return Err(refused(&format!(
-            "it has {BYTES_MAX} bytes or more, and a scenario has thousands at most"
-        )));
-    }
-    Ok(text)
+    input::read(path, input::MEDIUM).map_err(|error| refused(&error))
 }

@@ -1,7 +1,6 @@
 //! What subcommands that search have in common: resources, interruption, the request.
 
 use std::fs;
-use std::io::Read;
 use std::path::Path;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread;
@@ -11,6 +10,7 @@ use highwater_model::check::Options;
 use highwater_model::family::{Request, Switch};
 
 use crate::arguments::{Resources, Shape};
+use crate::input;
 use crate::output::Failure;
 
 /// The least memory that a search is given to work with; below it not even small models fit.
@@ -24,6 +24,7 @@ pub(crate) fn catch_interrupts() -> Result<(), Failure> {
     ctrlc::set_handler(|| {
         if INTERRUPTED.swap(true, Ordering::Relaxed) {
             // Adapters are in process groups of their own, which this does not reach otherwise.
+            #[cfg(feature = "suite")]
             highwater_conformance::target::exec::end_all();
             std::process::exit(3);
         }
@@ -84,9 +85,6 @@ pub(crate) fn request(shape: &Shape) -> Result<Request, Failure> {
     })
 }
 
-/// A file larger than this is no state of a model.
-const STATE_BYTES_MAX: u64 = 1 << 20;
-
 fn read_state(path: &Path) -> Result<String, Failure> {
     let refuse = |error: &dyn std::fmt::Display| {
         Failure::usage(format!(
@@ -94,16 +92,5 @@ fn read_state(path: &Path) -> Result<String, Failure> {
             path.display()
         ))
     };
-    let mut text = String::new();
-    let read = if path == Path::new("-") {
-        std::io::stdin().lock().take(STATE_BYTES_MAX).read_to_string(&mut text)
-    } else {
-        let file = fs::File::open(path).map_err(|error| refuse(&error))?;
-        file.take(STATE_BYTES_MAX).read_to_string(&mut text)
-    };
-    let bytes = read.map_err(|error| refuse(&error))?;
-    if bytes as u64 == STATE_BYTES_MAX {
-        return Err(refuse(&format!("it has {STATE_BYTES_MAX} bytes or more, and a state has hundreds")));
-    }
-    Ok(text)
+    input::read(path, input::SMALL).map_err(|error| refuse(&error))
 }

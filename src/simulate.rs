@@ -1,7 +1,6 @@
 //! `highwater simulate`: whole clusters from seeds, under faults.
 
 use std::fmt::Write as _;
-use std::fs;
 use std::path::{Path, PathBuf};
 use std::time::Instant;
 
@@ -10,8 +9,9 @@ use highwater_simulation::{Scenario, Shrunk, Sweep, Wishes, kill, pace, run, shr
 use serde_json::json;
 
 use crate::arguments::SimulateArguments;
+use crate::conformance::read;
 use crate::output::{self, Exit, Failure, Sink};
-use crate::searching;
+use crate::{input, searching};
 
 /// How many seeds are run if nothing is said.
 const SEEDS: u64 = 100;
@@ -20,8 +20,9 @@ pub(crate) fn run_command(arguments: &SimulateArguments) -> Result<Exit, Failure
     searching::catch_interrupts()?;
     // A panic of a node is a violation, and told as one.
     std::panic::set_hook(Box::new(|_| {}));
+    let json = arguments.json.as_deref().map(Sink::open).transpose()?;
     if let Some(path) = &arguments.scenario {
-        return replay(arguments, path);
+        return replay(arguments, json.as_ref(), path);
     }
     if arguments.kill_table {
         return kill_table(arguments);
@@ -38,7 +39,7 @@ pub(crate) fn run_command(arguments: &SimulateArguments) -> Result<Exit, Failure
         }
         let failed = outcome.violation.is_some().then(|| (seed, outcome.clone()));
         let sweep = Sweep { seeds: 1, counts: outcome.counts, failed, stopped: false };
-        return tell(arguments, seed, 1, &sweep);
+        return tell(arguments, json.as_ref(), seed, 1, &sweep);
     }
     let (from, count) = (arguments.from, arguments.seeds.unwrap_or(SEEDS));
     let began = Instant::now();
@@ -52,7 +53,7 @@ pub(crate) fn run_command(arguments: &SimulateArguments) -> Result<Exit, Failure
         seconds,
         sweep.counts.events as f64 / seconds.max(1e-9)
     ));
-    tell(arguments, from, count, &sweep)
+    tell(arguments, json.as_ref(), from, count, &sweep)
 }
 
 /// What clients notice when something goes wrong. A table that is not what a file says is a violation.
@@ -70,11 +71,7 @@ fn pace(arguments: &SimulateArguments) -> Result<Exit, Failure> {
 
 /// The text that a table has to stand in, if any.
 fn expected(arguments: &SimulateArguments) -> Result<Option<String>, Failure> {
-    let read = |path: &PathBuf| {
-        fs::read_to_string(path)
-            .map_err(|error| Failure::usage(format!("{}: cannot be read: {error}", path.display())))
-    };
-    arguments.check.as_ref().map(read).transpose()
+    arguments.check.as_ref().map(|path| read(path, input::MEDIUM)).transpose()
 }
 
 /// Prints a table. It has to stand in the text that is expected.
@@ -137,72 +134,69 @@ fn wishes(arguments: &SimulateArguments) -> Wishes {
 }
 
 /// Runs a scenario from a file.
-fn replay(arguments: &SimulateArguments, path: &Path) -> Result<Exit, Failure> {
+fn replay(arguments: &SimulateArguments, json: Option<&Sink>, path: &Path) -> Result<Exit, Failure> {
     let refused = |error: String| Failure::usage(format!("{}: {error}", path.display()));
-    let text = fs::read_to_string(path).map_err(|error| refused(format!("cannot be read: {error}")))?;
+    let text = read(path, input::LARGE)?;
     let scenario = Scenario::from_json(&text).map_err(|error| refused(format!("is no scenario: {error}")))?;
     let outcome = run(&scenario, arguments.trace).map_err(|error| Failure::usage(error.to_string()))?;
     if let Some(trace) = &outcome.trace {
         output::print(trace)?;
     }
-    let command = format!("highwater simulate --scenario {}", path.display());
-    if arguments.json {
-        let report = json!({
-            "scenario": path.display().to_string(),
-            "counts": outcome.counts,
-            "violation": violation_json(&outcome, &command),
-        });
-        output::print(&format!("{report:#}\n"))?;
-    } else {
-        let mut text = String::new();
-        if outcome.violation.is_some() {
-            text.push_str(&violation(&outcome, scenario.seed, &command));
-        }
-        text.push_str(&counts(&outcome.counts));
-        output::print(&text)?;
+    let command = format!("highwater simulate --replay {}", path.display());
+    let report = json!({
+        "scenario": path.display().to_string(),
+        "counts": outcome.counts,
+        "violation": violation_json(&outcome, &command),
+    });
+    let mut text = String::new();
+    if outcome.violation.is_some() {
+        text.push_str(&violation(&outcome, scenario.seed, &command));
     }
+    text.push_str(&counts(&outcome.counts));
+    output::report(json, &report, &text)?;
     Ok(if outcome.violation.is_some() { Exit::Violated } else { Exit::Holds })
 }
 
 /// Tells what the seeds came to; shrinks and writes what failed.
-fn tell(arguments: &SimulateArguments, from: u64, count: u64, sweep: &Sweep) -> Result<Exit, Failure> {
+fn tell(
+    arguments: &SimulateArguments,
+    json: Option<&Sink>,
+    from: u64,
+    count: u64,
+    sweep: &Sweep,
+) -> Result<Exit, Failure> {
     let failed = sweep.failed.as_ref();
     let shrunk = failed.and_then(|(_, outcome)| shrink(outcome, arguments.shrink_runs));
     let written = match (failed, &shrunk) {
         (Some((seed, _)), Some(shrunk)) => Some(write(arguments, *seed, shrunk)?),
         _ => None,
     };
-    let text = if arguments.json {
-        let failure = failed.map(|(seed, outcome)| {
-            json!({
-                "seed": seed,
-                "violation": violation_json(outcome, &repeat(arguments, *seed)),
-                "shrunk": shrunk.as_ref().map(|shrunk| json!({
-                    "step": shrunk.outcome.place.step,
-                    "happenings": script(shrunk).0,
-                    "messages": script(shrunk).1,
-                    "found": shrunk.outcome.violation.as_ref().map(|violation| &violation.found),
-                    "scenario": written.as_ref().map(|path| path.display().to_string()),
-                })),
-            })
-        });
-        let report = json!({
-            "from": from, "seeds": count, "ran": sweep.seeds, "counts": sweep.counts, "failed": failure,
-        });
-        format!("{report:#}\n")
-    } else {
-        let mut text = String::new();
-        if let Some((seed, outcome)) = failed {
-            text.push_str(&violation(outcome, *seed, &repeat(arguments, *seed)));
-            if let (Some(shrunk), Some(path)) = (&shrunk, &written) {
-                text.push_str(&shrinking(shrunk, path));
-            }
+    let failure = failed.map(|(seed, outcome)| {
+        json!({
+            "seed": seed,
+            "violation": violation_json(outcome, &repeat(arguments, *seed)),
+            "shrunk": shrunk.as_ref().map(|shrunk| json!({
+                "step": shrunk.outcome.place.step,
+                "happenings": script(shrunk).0,
+                "messages": script(shrunk).1,
+                "found": shrunk.outcome.violation.as_ref().map(|violation| &violation.found),
+                "scenario": written.as_ref().map(|path| path.display().to_string()),
+            })),
+        })
+    });
+    let report = json!({
+        "from": from, "seeds": count, "ran": sweep.seeds, "counts": sweep.counts, "failed": failure,
+    });
+    let mut text = String::new();
+    if let Some((seed, outcome)) = failed {
+        text.push_str(&violation(outcome, *seed, &repeat(arguments, *seed)));
+        if let (Some(shrunk), Some(path)) = (&shrunk, &written) {
+            text.push_str(&shrinking(shrunk, path));
         }
-        text.push_str(&counts(&sweep.counts));
-        text.push_str(&verdict(from, count, sweep));
-        text
-    };
-    output::print(&text)?;
+    }
+    text.push_str(&counts(&sweep.counts));
+    text.push_str(&verdict(from, count, sweep));
+    output::report(json, &report, &text)?;
     Ok(match failed {
         Some(_) => Exit::Violated,
         None if sweep.stopped || sweep.seeds < count => Exit::Incomplete,
@@ -274,7 +268,7 @@ fn shrinking(shrunk: &Shrunk, path: &Path) -> String {
     let (happenings, messages) = script(shrunk);
     let found = shrunk.outcome.violation.as_ref().map_or("", |violation| &violation.found);
     format!(
-        "  shrunk    to {happenings} faults and operations and {messages} messages gone astray, {} steps, in {} runs: {found}\n  replay    highwater simulate --scenario {}\n",
+        "  shrunk    to {happenings} faults and operations and {messages} messages gone astray, {} steps, in {} runs: {found}\n  replay    highwater simulate --replay {}\n",
         shrunk.outcome.place.step,
         shrunk.tries,
         path.display(),

@@ -8,6 +8,7 @@ use clap::{Args, Parser};
 use tokio::runtime::Builder;
 use zookeeper_client::{Acls, Client, CreateMode, Error, Stat};
 
+use crate::input;
 use crate::output::{self, Exit, Failure};
 
 /// How long the service may take to end the session.
@@ -109,7 +110,7 @@ pub(crate) fn run(arguments: &ZkArguments) -> Result<Exit, Failure> {
         } else if io::stdin().is_terminal() {
             talk(&client, edited()?).await
         } else {
-            talk(&client, Box::new(io::stdin().lock().lines().map_while(Result::ok))).await
+            talk(&client, Box::new(std::iter::from_fn(|| piped().transpose()))).await
         };
         close(client).await;
         done
@@ -125,22 +126,34 @@ async fn close(client: Client) {
     let _ = tokio::time::timeout(CLOSING_MAX, closed).await;
 }
 
+type Lines = Box<dyn Iterator<Item = io::Result<String>>>;
+
+/// The next line of a script on standard input.
+fn piped() -> io::Result<Option<String>> {
+    let mut line = Vec::new();
+    if io::Read::take(io::stdin().lock(), input::LARGE + 1).read_until(b'\n', &mut line)? == 0 {
+        return Ok(None);
+    }
+    highwater_text::read_from(&line[..], input::LARGE).map(Some)
+}
+
 /// Lines of a person, with an editor.
-fn edited() -> Result<Box<dyn Iterator<Item = String>>, Failure> {
+fn edited() -> Result<Lines, Failure> {
     let mut editor = rustyline::DefaultEditor::new()
         .map_err(|error| Failure::usage(format!("the terminal cannot be used: {error}")))?;
     Ok(Box::new(std::iter::from_fn(move || {
         let line = editor.readline("zk> ").ok()?;
         // Only what is remembered is at stake.
         let _ = editor.add_history_entry(&line);
-        Some(line)
+        Some(Ok(line))
     })))
 }
 
 /// Runs lines until they end. What fails is told, and the next is read; the exit code says whether all went well.
-async fn talk(client: &Client, lines: Box<dyn Iterator<Item = String>>) -> Result<Exit, Failure> {
+async fn talk(client: &Client, lines: Lines) -> Result<Exit, Failure> {
     let mut exit = Exit::Holds;
     for line in lines {
+        let line = line.map_err(|error| Failure::usage(format!("standard input: {error}")))?;
         let Some(words) = shlex::split(&line) else {
             output::complain("a quote that does not end");
             exit = Exit::Violated;

@@ -25,3 +25,7 @@ pub mod scenario;
 pub mod suite;
 pub mod target;
 pub mod witness;
+
+#[cfg(doctest)]
+#[doc = include_str!("../README.md")]
+struct Readme;

@@ -1,4 +1,4 @@
-//! Executable specifications of Kafka's three leader elections, and the checker that exhausts them.
+#![doc = include_str!("../README.md")]
 //!
 //! This crate is the oracle of Highwater: small abstract models, one a protocol, and nothing of any
 //! implementation. Read it in this order:
@@ -15,20 +15,15 @@
 //! never reads a flaw, only a rule. A bound is a parameter of the model, never a cap on the search.
 //! Nothing here prints.
 
-pub mod check;
-pub mod coordination;
 pub mod family;
-pub mod isr;
-pub mod kip320;
-pub mod kraft;
-pub mod orders;
-pub mod raft;
-pub mod slots;
-pub mod trace;
-pub mod voting;
-mod whole_words;
-pub mod zab;
-pub mod zk_controller;
-pub mod zk_election;
 
 pub use family::catalogue;
+#[doc(inline)]
+pub use highwater_protocols::{
+    coordination, isr, kip320, kraft, orders, raft, slots, voting, whole_words, zab, zk_controller,
+    zk_election,
+};
+#[doc(inline)]
+pub use highwater_search as check;
+#[doc(inline)]
+pub use highwater_story::{self as trace, explorer_views};

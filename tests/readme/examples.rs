@@ -1,4 +1,4 @@
-//! The examples of the README: how they are read, and how they are run.
+//! The examples of the README and the manual: how they are read, and how they are run.
 
 use std::fs;
 use std::io::{BufRead, BufReader};
@@ -17,9 +17,9 @@ const PATIENCE: Duration = Duration::from_secs(300);
 
 /// A command of the README, and what it is said to do.
 pub(crate) struct Example {
-    pub(crate) line_number: usize,
-    /// The headings before it.
-    chapter: usize,
+    line_number: usize,
+    /// Its page, and the number of headings before it.
+    chapter: (String, usize),
     pub(crate) command: String,
     pub(crate) exit: i32,
     /// It goes on until it is interrupted, which happens when all examples have run.
@@ -35,10 +35,11 @@ const OF_WHAT_SHIPS: [&str; 4] = [
     "highwater check raft --from",
 ];
 
-/// What other steps of CI run; of the kill matrix `tests/conformance.rs` does.
-const ELSEWHERE: [&str; 4] = [
+/// What other steps of CI run; of the kill matrix `tests/command/conformance.rs` does.
+const ELSEWHERE: [&str; 5] = [
     "cargo test",
-    "cargo bench",
+    "cargo install --locked --path .",
+    ".ci/release",
     "bash .ci/run",
     "cargo run --release --features flaws -- conformance --kill-matrix",
 ];
@@ -66,8 +67,23 @@ pub(crate) fn readme() -> String {
     fs::read_to_string(root().join("README.md")).expect("README.md")
 }
 
-/// Its examples: the commands of `console` blocks, and the step for GitHub.
-pub(crate) fn examples(text: &str) -> Vec<Example> {
+/// The README and the pages of the manual, from the root.
+pub(crate) fn pages() -> Vec<String> {
+    let manual = fs::read_dir(root().join("specs/manual")).expect("the manual");
+    let mut pages: Vec<String> =
+        manual.map(|page| format!("specs/manual/{}", page.expect("a page").file_name().display())).collect();
+    pages.push("README.md".to_owned());
+    pages.sort();
+    pages
+}
+
+/// The commands in the `console` blocks of all pages.
+pub(crate) fn examples() -> Vec<Example> {
+    pages().iter().flat_map(|page| examples_of(page)).collect()
+}
+
+fn examples_of(page: &str) -> Vec<Example> {
+    let text = fs::read_to_string(root().join(page)).expect(page);
     let mut examples: Vec<Example> = Vec::new();
     let (mut block, mut fresh, mut chapter) = (None, true, 0);
     let mut lines = text.lines().enumerate();
@@ -77,7 +93,7 @@ pub(crate) fn examples(text: &str) -> Vec<Example> {
             fresh = true;
             assert!(
                 matches!(block, None | Some("console" | "yaml")),
-                "README.md line {}: a block of {language:?}, which no test runs; make it one of console",
+                "{page} line {}: a block of {language:?}, which no test runs; make it one of console",
                 index + 1
             );
         } else if block.is_none() && (line.starts_with("## ") || line.starts_with("### ")) {
@@ -101,10 +117,10 @@ pub(crate) fn examples(text: &str) -> Vec<Example> {
             let exit =
                 note.strip_prefix("exit ").map_or(0, |exit| exit.trim().parse().expect("an exit code"));
             let stays = note == "until Ctrl-C";
-            assert!(stays || note.starts_with("exit "), "README.md line {}: {note:?}", index + 1);
+            assert!(stays || note.starts_with("exit "), "{page} line {}: {note:?}", index + 1);
             examples.push(Example {
                 line_number: index + 1,
-                chapter,
+                chapter: (page.to_owned(), chapter),
                 command,
                 exit,
                 stays,
@@ -146,8 +162,7 @@ impl Example {
 
     /// The main job, which exhausts every model.
     pub(crate) fn is_main_job(&self) -> bool {
-        let words = self.command.strip_prefix("cargo run --release -- check");
-        words.is_some_and(|words| words.is_empty() || words.starts_with(" --"))
+        self.command == "cargo checker check"
     }
 
     /// Whether it takes kcat or Kafka's tools.
@@ -214,14 +229,14 @@ impl Scene {
     /// Runs an example, and holds its output against what the README shows.
     pub(crate) fn run(&mut self, example: &Example) {
         let command = self.here(&example.command);
-        let own = ["cargo run --release --features flaws -- ", "cargo run --release -- "];
+        let own = ["cargo run --release --features flaws -- ", "cargo checker ", "cargo suite "];
         let words = own.iter().find_map(|own| command.strip_prefix(own));
         let command = words.map_or(command.clone(), |words| format!("highwater {words}"));
         let mut shown: Vec<String> = example.shown.iter().map(|line| self.here(line)).collect();
         shown.retain(|line| line.trim() != "…");
         let mut running = Running::start(&command, example.stays, self.directory.path(), &self.programs);
         let ended = running.read(!example.stays, &mut shown);
-        let place = format!("README.md line {}: {command}", example.line_number);
+        let place = format!("{} line {}: {command}", example.chapter.0, example.line_number);
         if let Some(missing) = shown.first() {
             panic!("{place}: does not print, or not in this order:\n{missing}\nbut:\n{}", running.output);
         }

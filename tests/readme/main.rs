@@ -1,8 +1,8 @@
-//! Every example in the README is run, and what the README shows of its output is in its output.
+//! Every example in the README and the manual is run, and what they show of its output is in its output.
 //!
 //! A `console` block holds commands after `$ `, each with the lines of its output that are worth showing, in
 //! order; `…` stands for what may differ. `# exit N` behind a command names an exit code that is not 0; one
-//! `# until Ctrl-C` goes on while the others run, and is interrupted in the end. Other blocks are not allowed, but for the step for GitHub.
+//! `# until Ctrl-C` goes on while the others run, and is interrupted in the end. Other blocks are not allowed, but for the steps for GitHub, whose script `tests/command` runs.
 //!
 //! Examples run in bash, those of a chapter one after the other in one directory, chapters beside each other. Two things are not as in the README: `/tmp/` is a directory of the
 //! test, and ports 909x and 919x are others, which are free ([`examples::Scene::new`]).
@@ -11,8 +11,8 @@
 //! |---|---|
 //! | any, those that want `--features flaws` too | this test: what `cargo test` builds has the flaws |
 //! | with kcat or Kafka's tools | the same test, ignored unless `.ci/clients` runs it |
-//! | the main job, with the step for GitHub, and what else takes minutes; what is refused since what ships has no flaws | a test that builds what ships, ignored unless `.ci/run` runs it |
-//! | `cargo test`, `cargo bench`, `.ci/run` itself; the kill matrix | `.ci/run`; `tests/conformance.rs` |
+//! | the main job, and what else takes minutes; what is refused since what ships has no flaws | a test that builds what ships, ignored unless `.ci/run` runs it |
+//! | `cargo test`, `cargo install`, `.ci/release`, `.ci/run` itself; the kill matrix | `.ci/run` |
 
 mod examples;
 
@@ -22,7 +22,7 @@ use std::process::Command;
 use std::sync::Mutex;
 use std::thread;
 
-use examples::{Example, Scene, chapters, examples, readme, root};
+use examples::{Example, Scene, chapters, examples, pages, readme, root};
 
 /// Where the command is that `cargo test` has built.
 fn programs() -> &'static Path {
@@ -30,7 +30,7 @@ fn programs() -> &'static Path {
 }
 
 fn run_examples(with_clients: bool) {
-    let mut here = examples(&readme());
+    let mut here = examples();
     here.retain(|example| example.is_run_here(with_clients));
     assert!(here.len() >= 30, "the README has {} examples that run; the test reads it wrong", here.len());
     let mut chapters = chapters(here);
@@ -41,7 +41,7 @@ fn run_examples(with_clients: bool) {
     let chapters = Mutex::new(chapters.into_iter());
     let next = || chapters.lock().expect("no chapter panics while it is fetched").next();
     thread::scope(|scope| {
-        for _ in 0..thread::available_parallelism().map_or(2, usize::from) {
+        for _ in 0..thread::available_parallelism().map_or(2, usize::from).max(4) {
             scope.spawn(|| {
                 while let Some(chapter) = next() {
                     run_chapter(&chapter)
@@ -74,25 +74,61 @@ fn with_clients_examples_run_and_print_what_the_readme_shows() {
 }
 
 #[test]
-#[ignore = "builds what ships, and exhausts every model, which takes minutes: .ci/run"]
+#[ignore = "builds what ships: .ci/run"]
 fn what_ships_prints_what_the_readme_shows() {
-    let built = Command::new(env!("CARGO")).current_dir(root()).args(["build", "--release"]).status();
+    let built = Command::new(env!("CARGO"))
+        .current_dir(root())
+        .args(["build", "--release", "--package", "highwater"])
+        .status();
     assert!(built.expect("cargo runs").success(), "what ships is built");
     let mut scene = Scene::new(&programs().with_file_name("release"));
-    let mut of_what_ships = examples(&readme());
+    let mut of_what_ships = examples();
     of_what_ships.retain(Example::is_of_what_ships);
-    // The step for GitHub is the main job, with a limit and a report: once is enough for both.
-    let is_step = |example: &Example| example.is_main_job() && !example.command.ends_with("check");
-    let step = of_what_ships.iter().position(is_step).expect("the step for GitHub");
-    let mut step = of_what_ships.remove(step);
-    let job = of_what_ships.iter().position(Example::is_main_job).expect("the main job");
-    step.shown = of_what_ships.remove(job).shown;
-    assert!(!step.shown.is_empty(), "the README shows what the main job prints");
-    scene.run(&step);
-    assert!(scene.directory().join("report.json").exists(), "the report was written");
+    of_what_ships.retain(|example| !example.is_main_job());
     assert!(!of_what_ships.is_empty(), "the README shows that what ships has no flaws");
     of_what_ships.iter().for_each(|example| scene.run(example));
     scene.end();
+}
+
+#[test]
+#[ignore = "builds the checker alone and exhausts every model: .ci/run"]
+fn what_ships_as_the_checker_alone_does_the_main_job() {
+    // In a folder of its own, since other tests use the full command meanwhile.
+    let target = programs().with_file_name("checker");
+    for (words, remedy) in [
+        ("cluster", "--features full"),
+        ("conformance --list", "cargo suite"),
+        ("check kraft --processes 2", "--features full"),
+        ("check kraft --scenario -", "cargo suite"),
+    ] {
+        let mut cargo = Command::new(env!("CARGO"));
+        cargo.current_dir(root()).env("CARGO_TARGET_DIR", &target).arg("checker").args(words.split(' '));
+        let output = cargo.output().expect("cargo runs");
+        let said = String::from_utf8_lossy(&output.stderr);
+        assert!(output.status.code() == Some(2) && said.contains(remedy), "{words}: {said}");
+    }
+    let mut scene = Scene::new(&target.join("release"));
+    let mut of_the_checker = examples();
+    of_the_checker.retain(|example| example.command.starts_with("cargo checker "));
+    assert!(of_the_checker.iter().any(|example| example.is_main_job() && !example.shown.is_empty()));
+    of_the_checker.iter().for_each(|example| scene.run(example));
+    scene.end();
+}
+
+#[test]
+fn readme_is_short_and_links_lead_to_files() {
+    assert!(readme().lines().count() <= 150);
+    for page in pages() {
+        assert!(
+            page == "README.md" || readme().contains(&format!("]({page})")),
+            "the README does not list {page}"
+        );
+        let path = root().join(&page);
+        for link in fs::read_to_string(&path).unwrap().split("](").skip(1) {
+            let file = link.split([')', '#']).next().unwrap();
+            assert!(path.parent().unwrap().join(file).exists(), "{page}: there is no {file}");
+        }
+    }
 }
 
 #[test]

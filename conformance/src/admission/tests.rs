@@ -68,7 +68,8 @@ fn what_the_reference_does_is_a_behaviour_of_the_model() {
 }
 
 #[test]
-fn what_a_flawed_model_does_is_refused() {
+#[ignore = "slow: .ci/slow-tests"]
+fn slow_what_a_flawed_model_does_is_refused() {
     let admitted =
         |flaw: &&str| !is_refused(flaw, &mut KraftModel::with_flaw(flaw).expect("the model has it"));
     let all: Vec<&str> = Kraft::flaws().iter().map(|flaw| flaw.id).filter(admitted).collect();
@@ -78,7 +79,8 @@ fn what_a_flawed_model_does_is_refused() {
 
 #[cfg(feature = "flaws")]
 #[test]
-fn what_the_flawed_reference_does_is_refused() {
+#[ignore = "slow: .ci/slow-tests"]
+fn slow_what_the_flawed_reference_does_is_refused() {
     let ids = highwater_core::quorum::FLAWS.iter().map(|flaw| flaw.id);
     let admitted = |flaw: &&str| !is_refused(flaw, &mut ReferenceQuorum::with_flaw(flaw).expect("it has it"));
     let all: Vec<&str> = ids.filter(admitted).collect();

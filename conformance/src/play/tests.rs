@@ -30,7 +30,8 @@ fn model_passes_every_case() {
 }
 
 #[test]
-fn reference_passes_every_case_whatever_the_seed() {
+#[ignore = "slow: .ci/slow-tests"]
+fn slow_reference_passes_every_case_whatever_the_seed() {
     (1..=3).for_each(|seed| all_pass(&mut Reference::default(), seed));
 }
 

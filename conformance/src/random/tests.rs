@@ -22,7 +22,8 @@ fn holds(target: &str, plan: &Plan) {
 }
 
 #[test]
-fn model_and_reference_hold() {
+#[ignore = "slow: .ci/slow-tests"]
+fn slow_model_and_reference_hold() {
     holds("model", &plan(Of::Quorums, 300));
     holds("reference", &plan(Of::Quorums, 300));
     holds("reference", &plan(Of::Clusters, 100));

@@ -8,7 +8,8 @@ fn of(steps: &str) -> Result<Witness, String> {
 }
 
 #[test]
-fn case_that_is_told_of_has_a_witness_or_a_reason() {
+#[ignore = "slow: .ci/slow-tests"]
+fn slow_case_that_is_told_of_has_a_witness_or_a_reason() {
     let mut reasons = unwitnessed();
     let mut wrong = Vec::new();
     for case in cases().expect("cases that can be read") {

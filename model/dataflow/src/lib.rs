@@ -36,5 +36,5 @@ mod meeting;
 mod packet;
 
 pub use flow::{Flow, Lost};
-pub use highwater_model::check::Peers;
+pub use highwater_search::Peers;
 pub use meeting::{Meeting, meet};

@@ -8,7 +8,7 @@ use std::net::{TcpListener, TcpStream, ToSocketAddrs};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use highwater_model::check::Charter;
+use highwater_search::Charter;
 use serde::{Deserialize, Serialize};
 use socket2::{SockRef, TcpKeepalive};
 

@@ -3,7 +3,7 @@
 use std::io::Write;
 use std::sync::Arc;
 
-use highwater_model::check::Parcel;
+use highwater_search::Parcel;
 use timely::Accountable;
 use timely::bytes::arc::Bytes;
 use timely::communication::Push;

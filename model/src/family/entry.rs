@@ -3,6 +3,7 @@
 use std::marker::PhantomData;
 use std::net::SocketAddr;
 
+use highwater_protocols::compiled::Compiled;
 use serde_json::{Map, Value};
 
 use super::matrix::{self, ControlReport, FlawReport};
@@ -141,7 +142,7 @@ impl<F> Of<F> {
     pub(super) const NEW: Self = Self(PhantomData);
 }
 
-impl<F: Family> Entry for Of<F> {
+impl<F: Compiled> Entry for Of<F> {
     fn name(&self) -> &'static str {
         F::NAME
     }
@@ -164,6 +165,9 @@ impl<F: Family> Entry for Of<F> {
                 grain: resolved.grain,
                 switched: resolved.switched.clone(),
                 goal,
+                owes_witnesses: !resolved.has_own_bounds
+                    && request.from.is_none()
+                    && !matches!(request.switch, Switch::Control(_)),
                 command: command_line::<F>(request),
             }));
         }
@@ -369,10 +373,12 @@ struct Run<F> {
     grain: &'static str,
     switched: Option<String>,
     goal: Option<Goal>,
+    /// Preset bounds are chosen so that every witness is reached. Other bounds, a given start or a control may leave no room for one.
+    owes_witnesses: bool,
     command: String,
 }
 
-impl<F: Family> Planned for Run<F> {
+impl<F: Compiled> Planned for Run<F> {
     fn model(&self) -> &'static str {
         F::NAME
     }
@@ -423,7 +429,7 @@ impl<F: Family> Planned for Run<F> {
         let goal = self.goal.map(|goal| [goal.claim]);
         let options = self.own_options(options, goal.as_ref());
         let setting = Setting { charter: &charter, peers, checkpoints };
-        let outcome = check::search_in(&self.model, &options, setting).map_err(Usage)?;
+        let outcome = self.model.search_in(&options, setting).map_err(Usage)?;
         Ok(self.told(&options, &outcome))
     }
 }
@@ -442,8 +448,18 @@ impl<F: Family> Run<F> {
         let story = told.and_then(|claim| self.story(claim));
         let mut report =
             report(&self.model, self.kind, self.grain, self.switched.clone(), options, outcome, story);
-        // One walk proves a witness; the search that stops there has decided all that was asked of it.
         let is_goal = |property: &PropertyReport| self.goal.is_some_and(|goal| property.name == goal.claim);
+        if !self.owes_witnesses && report.verdict == Verdict::Violated {
+            // A witness is only ever refuted by a complete search, so what remains is decided.
+            let is_violated = |property: &PropertyReport| property.verdict == ClaimVerdict::Violated;
+            report.properties.retain(|property| {
+                property.kind != "sometimes" || !is_violated(property) || is_goal(property)
+            });
+            if !report.properties.iter().any(is_violated) {
+                report.verdict = Verdict::Holds;
+            }
+        }
+        // One walk proves a witness; the search that stops there has decided all that was asked of it.
         if report.verdict == Verdict::Incomplete
             && report.cut.is_none()
             && report
@@ -498,10 +514,10 @@ fn told<'o, F: Family>(outcome: &'o Outcome<F>, goal: Option<&str>) -> Option<&'
     at_goal.or_else(violated)
 }
 
-pub(super) fn run_search<F: Family>(model: &F, kind: SearchKind, options: &Options<'_>) -> Outcome<F> {
+pub(super) fn run_search<F: Compiled>(model: &F, kind: SearchKind, options: &Options<'_>) -> Outcome<F> {
     match kind {
-        SearchKind::Safety => check::search(model, options),
-        SearchKind::Liveness => check::liveness(model, options),
+        SearchKind::Safety => model.search(options),
+        SearchKind::Liveness => model.liveness(options),
     }
 }
 

@@ -1,6 +1,7 @@
 //! The kill matrix of the models: every flaw must break what it says, in as many steps as it says, and keep
 //! what it says; every control must break nothing.
 
+use highwater_protocols::compiled::Compiled;
 use serde::Serialize;
 
 use super::entry::{SearchKind, all_claims, run_search};
@@ -66,7 +67,7 @@ pub struct ControlReport {
     pub incomplete: bool,
 }
 
-pub(super) fn check_flaw<F: Family>(id: &str, options: &Options<'_>) -> Result<FlawReport, Usage> {
+pub(super) fn check_flaw<F: Compiled>(id: &str, options: &Options<'_>) -> Result<FlawReport, Usage> {
     let resolved = resolve::<F>(&Request { switch: Switch::Flaw(id.to_owned()), ..Request::default() })?;
     let flaw = resolved.flaw.expect("a request for a flaw resolves to it");
     let live = live_claims::<F>();
@@ -124,7 +125,7 @@ fn kept_of<F: Family>(claim: &'static str, outcome: &Outcome<F>) -> Kept {
     Kept { claim: claim.to_owned(), verdict: found.map_or(ClaimVerdict::Unknown, |known| known.verdict) }
 }
 
-pub(super) fn check_control<F: Family>(name: &str, options: &Options<'_>) -> Result<ControlReport, Usage> {
+pub(super) fn check_control<F: Compiled>(name: &str, options: &Options<'_>) -> Result<ControlReport, Usage> {
     let resolved = resolve::<F>(&Request { switch: Switch::Control(name.to_owned()), ..Request::default() })?;
     let mut options = *options;
     options.stop = Stop::Exhausted;

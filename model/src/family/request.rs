@@ -81,6 +81,8 @@ pub(super) struct Resolved<F: Family> {
     pub(super) safety: F::Bounds,
     /// Bounds of the liveness search.
     pub(super) liveness: F::Bounds,
+    /// Whether the request changed the preset bounds of the safety search.
+    pub(super) has_own_bounds: bool,
 }
 
 /// The name of the grain that has no name of its own.
@@ -145,7 +147,15 @@ pub(super) fn resolve<F: Family>(request: &Request) -> Result<Resolved<F>, Usage
     let named = if request.searches == Searches::Liveness { &mut liveness } else { &mut safety };
     apply_bounds::<F>(named, &request.bounds)?;
     F::admit(named, &rules).map_err(Usage)?;
-    Ok(Resolved { flaw, switched, rules, grain: grain.map_or(FINE, |grain| grain.name), safety, liveness })
+    Ok(Resolved {
+        flaw,
+        switched,
+        rules,
+        grain: grain.map_or(FINE, |grain| grain.name),
+        has_own_bounds: safety != at(base),
+        safety,
+        liveness,
+    })
 }
 
 fn apply_bounds<F: Family>(bounds: &mut F::Bounds, named: &[(String, i64)]) -> Result<(), Usage> {

@@ -98,7 +98,7 @@ pub(crate) enum OrderArguments {
     Pause(ToNode),
     /// Let a paused node go on
     Resume(ToNode),
-    /// Cut the link between two nodes; with --from, one way
+    /// Cut the link between two nodes; with --sender, one way
     Cut {
         /// A node
         #[arg(value_name = "A")]
@@ -107,7 +107,7 @@ pub(crate) enum OrderArguments {
         #[arg(value_name = "B", required_unless_present = "from")]
         other: Option<i32>,
         /// One way: A hears nothing of B any more
-        #[arg(long, value_name = "B", conflicts_with = "other")]
+        #[arg(long = "sender", alias = "from", value_name = "B", conflicts_with = "other")]
         from: Option<i32>,
         #[command(flatten)]
         place: Place,
@@ -127,9 +127,9 @@ pub(crate) enum OrderArguments {
     },
     /// Say how the cluster is
     Status {
-        /// As JSON
-        #[arg(long)]
-        json: bool,
+        /// Write the status as JSON; to standard output without FILE or with `-`
+        #[arg(long, value_name = "FILE", num_args = 0..=1, default_missing_value = "-")]
+        json: Option<PathBuf>,
         #[command(flatten)]
         place: Place,
     },

@@ -69,8 +69,17 @@ fn give(order: &OrderArguments, out: &mut dyn Write) -> Result<(), ClusterError>
     let (command, place) = order.command();
     let done = control::order(&place.dir, &command)?;
     let text = match (order, done.status, done.done) {
-        (OrderArguments::Status { json: true, .. }, Some(state), _) => {
-            serde_json::to_string_pretty(&state).map_err(|error| ClusterError::Failed(error.to_string()))?
+        (OrderArguments::Status { json: Some(path), .. }, Some(state), _) => {
+            let json = serde_json::to_string_pretty(&state)
+                .map_err(|error| ClusterError::Failed(error.to_string()))?;
+            if path == Path::new("-") {
+                json
+            } else {
+                std::fs::write(path, json + "\n").map_err(|error| {
+                    ClusterError::Refused(format!("{}: cannot be written: {error}", path.display()))
+                })?;
+                status::text(&state)
+            }
         }
         (_, Some(state), _) => status::text(&state),
         (_, None, done) => done.unwrap_or_default(),

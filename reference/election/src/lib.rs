@@ -158,3 +158,7 @@ impl Election {
         Offer::make(client.clone(), &self.parent, &self.name, self.rules).await
     }
 }
+
+#[cfg(doctest)]
+#[doc = include_str!("../README.md")]
+struct Readme;

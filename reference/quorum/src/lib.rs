@@ -116,3 +116,7 @@ pub use machine::StateMachine;
 pub use member::{Addresses, Inbox, Member, Stopped, Tcp, Transport};
 pub use message::{Committed, Input, Output, ProposeError, Status};
 pub use replica::Replica;
+
+#[cfg(doctest)]
+#[doc = include_str!("../README.md")]
+struct Readme;

@@ -23,7 +23,7 @@
 //! - Kafka lets go of the listeners first when it stops; here they serve until the node has stopped.
 
 pub mod api;
-pub mod config;
+mod block_on;
 mod connection;
 mod directories;
 mod group;
@@ -35,4 +35,7 @@ mod stopping;
 mod translate;
 mod zookeeper;
 
+pub use block_on::block_on;
+#[doc(inline)]
+pub use highwater_server_config as config;
 pub use server::{BoundListener, Server, Sockets, StartError};

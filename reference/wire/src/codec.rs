@@ -207,6 +207,15 @@ impl Input {
         &mut self,
         mut known: impl FnMut(u32, &mut Input) -> Result<bool, DecodeError>,
     ) -> Result<(), DecodeError> {
+        self.each_tagged(&mut known)
+    }
+
+    /// One copy of the loop for all structures.
+    #[inline(never)]
+    fn each_tagged(
+        &mut self,
+        known: &mut dyn FnMut(u32, &mut Input) -> Result<bool, DecodeError>,
+    ) -> Result<(), DecodeError> {
         let count = self.varint()?;
         for _ in 0..count {
             let tag = self.varint()?;
@@ -304,6 +313,7 @@ impl Output {
     }
 
     /// An unsigned variable-length number.
+    #[inline(never)]
     pub fn put_varint(&mut self, mut value: u32) {
         while value >= 0x80 {
             self.open.put_u8((value as u8) | 0x80);
@@ -526,15 +536,17 @@ impl<T: Wire> Counted for Vec<T> {
     }
 }
 
-/// Both for the value and for the value or null.
+/// Both for the value and for the value or null. Not inlined: a copy in each field of each message would double the crate.
 macro_rules! counted {
     ($([$($generic:tt)*] $kind:ty;)*) => {
         $(impl<$($generic)*> Wire for $kind {
+            #[inline(never)]
             fn put(&self, form: Form, out: &mut Output) {
                 out.put_length(form, <Self as Counted>::IS_SHORT, Some(self.count()));
                 self.put_content(form, out);
             }
 
+            #[inline(never)]
             fn take(form: Form, input: &mut Input) -> Result<Self, DecodeError> {
                 let count = input.length(form, <Self as Counted>::IS_SHORT)?;
                 Self::take_content(form, count.ok_or(DecodeError::Count { found: -1 })?, input)
@@ -542,6 +554,7 @@ macro_rules! counted {
         }
 
         impl<$($generic)*> Wire for Option<$kind> {
+            #[inline(never)]
             fn put(&self, form: Form, out: &mut Output) {
                 match self {
                     Some(value) => value.put(form, out),
@@ -549,6 +562,7 @@ macro_rules! counted {
                 }
             }
 
+            #[inline(never)]
             fn take(form: Form, input: &mut Input) -> Result<Self, DecodeError> {
                 match input.length(form, <$kind as Counted>::IS_SHORT)? {
                     Some(count) => <$kind>::take_content(form, count, input).map(Some),

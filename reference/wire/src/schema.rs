@@ -107,11 +107,14 @@ macro_rules! structure {
             }
         }
 
+        // Inline, so that it is compiled only for the few structures that can be null.
         impl Wire for Option<$name> {
+            #[inline]
             fn put(&self, form: Form, out: &mut Output) {
                 out.put_structure(form, self.as_ref());
             }
 
+            #[inline]
             fn take(form: Form, input: &mut Input) -> Result<Self, DecodeError> {
                 input.take_structure(form)
             }

@@ -245,7 +245,8 @@ fn every_flaw_breaks_what_holds_without_it() {
 }
 
 #[test]
-fn random_runs_find_flaws_that_break_what_always_holds() {
+#[ignore = "slow: .ci/slow-tests"]
+fn slow_random_runs_find_flaws_that_break_what_always_holds() {
     // B12, B17, B43 and E24 break what brokers hold, of which these runs know nothing.
     let visible = FLAWS.iter().filter(|flaw| !["B12", "B17", "B43", "E24"].contains(&flaw.id));
     for flaw in visible {

@@ -242,59 +242,64 @@ pub async fn begin(context: &Arc<Context>, client: &mut Client, header: RequestH
             client.listener
         ));
     }
-    let begun = match header.api {
-        Api::ApiVersions => api_versions::begin(context, client, &header, body).await,
-        Api::Produce => produce::begin(context, client, &header, body).await,
-        Api::Fetch => fetch(context, client, &header, body).await,
-        Api::Metadata => metadata::begin(context, client, &header, body).await,
-        Api::ListOffsets => list_offsets::begin(context, &header, body).await,
-        Api::OffsetForLeaderEpoch => offset_for_leader_epoch::begin(context, &header, body).await,
-        Api::CreateTopics => create_topics::begin(context, client, &header, body).await,
-        Api::CreatePartitions => create_partitions::begin(context, client, &header, body).await,
-        Api::DeleteTopics => {
+    // Only Produce and Fetch are awaited in place. Inlining every handler makes one huge function, which is slow to compile.
+    let begun: Pin<Box<dyn Future<Output = Result<Begun, Begun>> + Send + '_>> = match header.api {
+        Api::ApiVersions => Box::pin(api_versions::begin(context, client, &header, body)),
+        Api::Produce => {
+            return produce::begin(context, client, &header, body).await.unwrap_or_else(|refused| refused);
+        }
+        Api::Fetch => return fetch(context, client, &header, body).await.unwrap_or_else(|refused| refused),
+        Api::Metadata => Box::pin(metadata::begin(context, client, &header, body)),
+        Api::ListOffsets => Box::pin(list_offsets::begin(context, &header, body)),
+        Api::OffsetForLeaderEpoch => Box::pin(offset_for_leader_epoch::begin(context, &header, body)),
+        Api::CreateTopics => Box::pin(create_topics::begin(context, client, &header, body)),
+        Api::CreatePartitions => Box::pin(create_partitions::begin(context, client, &header, body)),
+        Api::DeleteTopics => Box::pin(async {
             let begun = delete_topics::begin(context, client, &header, body).await;
             context.state.coordinators.forget_deleted_topics().await.map_err(Begun::from).and(begun)
-        }
-        Api::DeleteRecords => delete_records::begin(context, &header, body).await,
-        Api::InitProducerId => init_producer_id::begin(context, client, &header, body).await,
-        Api::FindCoordinator => find_coordinator::begin(context, client, &header, body).await,
-        Api::JoinGroup => join_group::begin(context, client, &header, body).await,
-        Api::SyncGroup => sync_group::begin(context, &header, body).await,
-        Api::Heartbeat => heartbeat::begin(context, &header, body).await,
-        Api::LeaveGroup => leave_group::begin(context, &header, body).await,
-        Api::OffsetCommit => offset_commit::begin(context, &header, body).await,
-        Api::OffsetFetch => offset_fetch::begin(context, &header, body).await,
-        Api::OffsetDelete => offset_delete::begin(context, &header, body).await,
-        Api::DescribeGroups => describe_groups::begin(context, &header, body).await,
-        Api::ListGroups => list_groups::begin(context, &header, body).await,
-        Api::DeleteGroups => delete_groups::begin(context, &header, body).await,
-        Api::DescribeConfigs => describe_configs::begin(context, &header, body).await,
-        Api::IncrementalAlterConfigs => alter_configs::begin(context, client, &header, body).await,
-        Api::AlterConfigs => alter_configs::begin_older(context, client, &header, body).await,
-        Api::DescribeCluster => describe_cluster::begin(context, client, &header, body).await,
+        }),
+        Api::DeleteRecords => Box::pin(delete_records::begin(context, &header, body)),
+        Api::InitProducerId => Box::pin(init_producer_id::begin(context, client, &header, body)),
+        Api::FindCoordinator => Box::pin(find_coordinator::begin(context, client, &header, body)),
+        Api::JoinGroup => Box::pin(join_group::begin(context, client, &header, body)),
+        Api::SyncGroup => Box::pin(sync_group::begin(context, &header, body)),
+        Api::Heartbeat => Box::pin(heartbeat::begin(context, &header, body)),
+        Api::LeaveGroup => Box::pin(leave_group::begin(context, &header, body)),
+        Api::OffsetCommit => Box::pin(offset_commit::begin(context, &header, body)),
+        Api::OffsetFetch => Box::pin(offset_fetch::begin(context, &header, body)),
+        Api::OffsetDelete => Box::pin(offset_delete::begin(context, &header, body)),
+        Api::DescribeGroups => Box::pin(describe_groups::begin(context, &header, body)),
+        Api::ListGroups => Box::pin(list_groups::begin(context, &header, body)),
+        Api::DeleteGroups => Box::pin(delete_groups::begin(context, &header, body)),
+        Api::DescribeConfigs => Box::pin(describe_configs::begin(context, &header, body)),
+        Api::IncrementalAlterConfigs => Box::pin(alter_configs::begin(context, client, &header, body)),
+        Api::AlterConfigs => Box::pin(alter_configs::begin_older(context, client, &header, body)),
+        Api::DescribeCluster => Box::pin(describe_cluster::begin(context, client, &header, body)),
         Api::DescribeTopicPartitions => {
-            describe_topic_partitions::begin(context, client, &header, body).await
+            Box::pin(describe_topic_partitions::begin(context, client, &header, body))
         }
-        Api::DescribeQuorum => describe_quorum::begin(context, client, &header, body).await,
-        Api::DescribeProducers => describe_producers::begin(context, &header, body).await,
-        Api::DescribeLogDirs => describe_log_dirs::begin(context, &header, body).await,
-        Api::ElectLeaders => elect_leaders::begin(context, client, &header, body).await,
-        Api::ListPartitionReassignments => list_partition_reassignments::begin(context, &header, body).await,
-        Api::UpdateFeatures => update_features::begin(context, client, &header, body).await,
-        Api::UnregisterBroker => unregister_broker::begin(context, client, &header, body).await,
+        Api::DescribeQuorum => Box::pin(describe_quorum::begin(context, client, &header, body)),
+        Api::DescribeProducers => Box::pin(describe_producers::begin(context, &header, body)),
+        Api::DescribeLogDirs => Box::pin(describe_log_dirs::begin(context, &header, body)),
+        Api::ElectLeaders => Box::pin(elect_leaders::begin(context, client, &header, body)),
+        Api::ListPartitionReassignments => {
+            Box::pin(list_partition_reassignments::begin(context, &header, body))
+        }
+        Api::UpdateFeatures => Box::pin(update_features::begin(context, client, &header, body)),
+        Api::UnregisterBroker => Box::pin(unregister_broker::begin(context, client, &header, body)),
         Api::Vote | Api::BeginQuorumEpoch | Api::EndQuorumEpoch | Api::FetchSnapshot => {
-            serve::quorum(context, &header, body).await
+            Box::pin(serve::quorum(context, &header, body))
         }
-        Api::BrokerRegistration => serve::broker_registration(context, &header, body).await,
-        Api::BrokerHeartbeat => serve::broker_heartbeat(context, &header, body).await,
-        Api::AlterPartition => serve::alter_partition(context, &header, body).await,
-        Api::AllocateProducerIds => serve::allocate_producer_ids(context, &header, body).await,
-        Api::LeaderAndIsr => zookeeper::leader_and_isr(context, &header, body).await,
-        Api::UpdateMetadata => zookeeper::update_metadata(context, &header, body).await,
-        Api::StopReplica => zookeeper::stop_replica(context, &header, body).await,
-        Api::ControlledShutdown => zookeeper::controlled_shutdown(context, &header, body).await,
+        Api::BrokerRegistration => Box::pin(serve::broker_registration(context, &header, body)),
+        Api::BrokerHeartbeat => Box::pin(serve::broker_heartbeat(context, &header, body)),
+        Api::AlterPartition => Box::pin(serve::alter_partition(context, &header, body)),
+        Api::AllocateProducerIds => Box::pin(serve::allocate_producer_ids(context, &header, body)),
+        Api::LeaderAndIsr => Box::pin(zookeeper::leader_and_isr(context, &header, body)),
+        Api::UpdateMetadata => Box::pin(zookeeper::update_metadata(context, &header, body)),
+        Api::StopReplica => Box::pin(zookeeper::stop_replica(context, &header, body)),
+        Api::ControlledShutdown => Box::pin(zookeeper::controlled_shutdown(context, &header, body)),
     };
-    begun.unwrap_or_else(|refused| refused)
+    begun.await.unwrap_or_else(|refused| refused)
 }
 
 /// Fetch, which asks for different things at different listeners.

@@ -73,6 +73,7 @@ impl Scenario {
     ///
     /// # Errors
     /// What is wrong with the text, for people.
+    #[inline] // Compiled by its caller, which spares optimising serde's code here.
     pub fn from_json(text: &str) -> Result<Self, String> {
         let scenario: Self = serde_json::from_str(text).map_err(|error| error.to_string())?;
         if scenario.version != SCENARIO_VERSION {
@@ -86,6 +87,7 @@ impl Scenario {
     }
 
     /// The scenario as JSON.
+    #[inline] // As `from_json`.
     pub fn to_json(&self) -> String {
         let mut text = serde_json::to_string_pretty(self).expect("a scenario is JSON");
         text.push('\n');

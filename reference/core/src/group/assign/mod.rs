@@ -24,6 +24,8 @@
 //!
 //! # Not implemented
 //! Cooperative rebalancing (KIP-429).
+//!
+//! Only clients run the assignors. They are `#[inline]` so that they are compiled there and not with the broker.
 
 mod protocol;
 mod sticky;
@@ -71,6 +73,7 @@ fn nobody_yet<'a>(members: impl IntoIterator<Item = &'a Member>) -> Assigned {
 
 /// Each topic's partitions, in order, in as many ranges as it has subscribers; the first of them are longer by one where
 /// it does not come out even. `partitions` says how many partitions each topic has.
+#[inline]
 pub fn range(members: &[Member], partitions: &BTreeMap<String, i32>) -> Assigned {
     let mut assigned = nobody_yet(members);
     let members = in_order(members);
@@ -89,6 +92,7 @@ pub fn range(members: &[Member], partitions: &BTreeMap<String, i32>) -> Assigned
 }
 
 /// All partitions in order, each to the next member in turn that subscribes to its topic.
+#[inline]
 pub fn round_robin(members: &[Member], partitions: &BTreeMap<String, i32>) -> Assigned {
     let mut assigned = nobody_yet(members);
     let members = in_order(members);

@@ -19,6 +19,7 @@ pub struct StickyMember {
 
 /// An assignment in which nobody could take a partition from somebody who has two more than itself, and that leaves as much as it can with who
 /// had it.
+#[inline]
 pub fn sticky(members: &[StickyMember], partitions: &BTreeMap<String, i32>) -> Assigned {
     let mut plan = Plan::new(members, partitions);
     plan.keep(members, partitions);
@@ -36,6 +37,7 @@ struct Plan<'a> {
 }
 
 impl<'a> Plan<'a> {
+    #[inline]
     fn new(members: &'a [StickyMember], partitions: &'a BTreeMap<String, i32>) -> Self {
         let mut ids: Vec<&StickyMember> = members.iter().collect();
         ids.sort_by(|one, other| one.member.member_id.cmp(&other.member.member_id));
@@ -51,6 +53,7 @@ impl<'a> Plan<'a> {
     }
 
     /// Everybody keeps what it had, if it still wants it and nobody had it later.
+    #[inline]
     fn keep(&mut self, members: &'a [StickyMember], partitions: &BTreeMap<String, i32>) {
         let mut latest: BTreeMap<&Partition, i32> = BTreeMap::new();
         let mut owners: BTreeMap<&Partition, Option<&'a str>> = BTreeMap::new();
@@ -82,11 +85,13 @@ impl<'a> Plan<'a> {
         }
     }
 
+    #[inline]
     fn load(&self, member: &str) -> usize {
         self.lists.get(member).map_or(0, BTreeSet::len)
     }
 
     /// Partitions without a reader go to whoever has least; topics with few subscribers first, since they have the least choice.
+    #[inline]
     fn fill(&mut self, partitions: &BTreeMap<String, i32>) {
         let mut topics: Vec<(&String, &i32)> = partitions.iter().collect();
         topics.sort_by_key(|(topic, _)| self.readers.get(topic.as_str()).map_or(0, Vec::len));
@@ -107,6 +112,7 @@ impl<'a> Plan<'a> {
 
     /// Moves one partition at a time from somebody to who has at least two fewer. Each move makes the sum of squares of the
     /// loads smaller, so it ends.
+    #[inline]
     fn even_out(&mut self) {
         while let Some((from, to, partition)) = self.next_move() {
             if let Some(list) = self.lists.get_mut(from) {
@@ -119,6 +125,7 @@ impl<'a> Plan<'a> {
     }
 
     /// The move from who has most; of what that has, first what it did not have before, and what its receiver had.
+    #[inline]
     fn next_move(&self) -> Option<(&'a str, &'a str, Partition)> {
         let mut givers: Vec<&'a str> = self.lists.keys().copied().collect();
         givers.sort_by_key(|giver| core::cmp::Reverse(self.load(giver)));

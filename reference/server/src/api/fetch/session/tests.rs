@@ -44,7 +44,8 @@ fn full_cache_gives_no_session_until_one_is_stale() {
 }
 
 #[test]
-fn partitions_of_all_sessions_are_bounded() {
+#[ignore = "slow: .ci/slow-tests"]
+fn slow_partitions_of_all_sessions_are_bounded() {
     let (sessions, now) = (Sessions::new(1000), Instant::now());
     let most = PARTITIONS_MAX as i32;
     assert_ne!(open(&sessions, 0..most, now), NO_SESSION);

@@ -1,0 +1,288 @@
+//! Writing checkpoints.
+
+use std::fs::{self, File};
+use std::io::{self, BufWriter, Write};
+use std::path::{Path, PathBuf};
+use std::time::Instant;
+
+use super::super::charter::Charter;
+use super::super::exchange::{Codec, Exchange};
+use super::super::fingerprint::fingerprint;
+use super::super::options::Observer;
+use super::super::spec::Spec;
+use super::super::sweep::Sweep;
+use super::manifest::{self, FoundBefore, Holds, Manifest};
+use super::{Checkpoints, Saved};
+use crate::Parcel;
+
+/// Bytes that are gathered before they are written.
+const BUFFER_BYTES: usize = 1 << 20;
+
+/// Writes the checkpoints of a search, for one of its processes.
+pub(crate) struct Saver<'a, S> {
+    checkpoints: Checkpoints<'a>,
+    charter: &'a Charter,
+    codec: Codec<S>,
+    observer: Option<&'a dyn Observer>,
+    process: usize,
+    saved: Instant,
+    /// The fingerprints since the last checkpoint; none yet right after it.
+    visited: Option<Writing>,
+    /// All files with fingerprints, of all processes.
+    files: Vec<manifest::File>,
+    /// The level of the last checkpoint.
+    level: Option<u32>,
+    /// Whether something could not be written. The last checkpoint stays, and there are no others.
+    failed: bool,
+}
+
+impl<'a, S> Saver<'a, S> {
+    pub(crate) fn new(
+        checkpoints: Checkpoints<'a>,
+        charter: &'a Charter,
+        codec: Codec<S>,
+        observer: Option<&'a dyn Observer>,
+        process: usize,
+    ) -> Self {
+        Self {
+            checkpoints,
+            charter,
+            codec,
+            observer,
+            process,
+            saved: Instant::now(),
+            visited: None,
+            files: Vec::new(),
+            level: None,
+            failed: false,
+        }
+    }
+
+    /// What was agreed for this search.
+    pub(super) fn terms(&self) -> (Checkpoints<'a>, &'a Charter, Codec<S>) {
+        (self.checkpoints, self.charter, self.codec)
+    }
+
+    /// Goes on from a checkpoint: its fingerprints need not be written again.
+    pub(super) fn resume(&mut self, manifest: &Manifest) {
+        self.level = Some(manifest.level);
+        self.files = manifest.files.iter().filter(|file| file.holds == Holds::Visited).cloned().collect();
+    }
+
+    /// The level after which a search can go on.
+    pub(crate) fn level(&self) -> Option<u32> {
+        self.level
+    }
+
+    /// Called between two levels, by all processes: notes what the last one added, and writes a checkpoint if it is time.
+    pub(crate) fn between_levels<M: Spec<State = S>>(
+        &mut self,
+        sweep: &mut Sweep<'_, M, false>,
+        found: impl FnOnce() -> Vec<FoundBefore>,
+        exchange: &mut Exchange<'_, S>,
+    ) {
+        if self.failed {
+            return;
+        }
+        let noted = self.note(sweep);
+        let due = self.saved.elapsed() >= self.checkpoints.every;
+        let Some(said) = exchange.ask(&[u64::from(due), u64::from(noted.is_err())]) else { return };
+        if said.iter().any(|said| said[1] != 0) {
+            if let Some(complaint) = first_complaint(exchange, noted.err().unwrap_or_default()) {
+                self.fail(&complaint);
+            }
+            return;
+        }
+        if said.iter().all(|said| said[0] == 0) {
+            return;
+        }
+        let began = Instant::now();
+        match self.save(sweep, found(), exchange) {
+            Some(Ok(bytes)) => {
+                let saved = Saved { level: sweep.level(), bytes, took: began.elapsed() };
+                if let Some(observer) = self.observer {
+                    observer.checkpoint(Ok(saved));
+                }
+            }
+            Some(Err(complaint)) => self.fail(&complaint),
+            // A process was lost, as the next level will find.
+            None => {}
+        }
+        self.saved = Instant::now();
+    }
+
+    /// The search ended by itself: there is nothing to go on from.
+    pub(crate) fn finish(self) {
+        remove_outdated(self.checkpoints.directory, u32::MAX, &[]);
+    }
+
+    fn fail(&mut self, complaint: &str) {
+        self.failed = true;
+        self.visited = None;
+        if let Some(observer) = self.observer {
+            observer.checkpoint(Err(complaint));
+        }
+    }
+
+    /// Notes the fingerprints of the states that were found last.
+    fn note<M: Spec<State = S>>(&mut self, sweep: &mut Sweep<'_, M, false>) -> Result<(), String> {
+        let mut visited = match self.visited.take() {
+            Some(visited) => visited,
+            None => Writing::begin(self.checkpoints.directory, "visited", self.process)?,
+        };
+        let mut bytes = Vec::new();
+        for chunk in sweep.waiting() {
+            bytes.clear();
+            bytes.extend(chunk.iter().flat_map(|state| fingerprint(state).to_le_bytes()));
+            visited.write(&bytes)?;
+        }
+        self.visited = Some(visited);
+        Ok(())
+    }
+
+    /// `None` if a process was lost; else the bytes that this one wrote, or what went wrong anywhere.
+    fn save<M: Spec<State = S>>(
+        &mut self,
+        sweep: &mut Sweep<'_, M, false>,
+        found: Vec<FoundBefore>,
+        exchange: &mut Exchange<'_, S>,
+    ) -> Option<Result<u64, String>> {
+        let written = self.write_files(sweep);
+        let (own, complaint) = match written {
+            Ok(files) => (files, String::new()),
+            Err(complaint) => (Vec::new(), complaint),
+        };
+        let complaint = first_complaint(exchange, complaint)?;
+        let said = exchange.ask_bytes(serde_json::to_vec(&own).expect("names and numbers are JSON"))?;
+        if !complaint.is_empty() {
+            return Some(Err(complaint));
+        }
+        let mut files = std::mem::take(&mut self.files);
+        files.extend(files_of(&said));
+        let manifest = Manifest::new(self.charter, sweep.level(), sweep.totals(), found, files);
+        let complaint = first_complaint(
+            exchange,
+            write_manifest(self.checkpoints.directory, self.process, &manifest).err().unwrap_or_default(),
+        )?;
+        if !complaint.is_empty() {
+            return Some(Err(complaint));
+        }
+        remove_outdated(self.checkpoints.directory, manifest.level, &manifest.files);
+        self.resume(&manifest);
+        Some(Ok(own.iter().map(|file| file.bytes).sum()))
+    }
+
+    fn write_files<M: Spec<State = S>>(
+        &mut self,
+        sweep: &mut Sweep<'_, M, false>,
+    ) -> Result<Vec<manifest::File>, String> {
+        let level = sweep.level();
+        let directory = self.checkpoints.directory;
+        let mut files = Vec::new();
+        if let Some(visited) = self.visited.take() {
+            files.push(visited.finish(level, Holds::Visited)?);
+        }
+        let mut waiting = Writing::begin(directory, "waiting", self.process)?;
+        for chunk in sweep.waiting() {
+            waiting.write((self.codec.bytes)(chunk))?;
+        }
+        files.push(waiting.finish(level, Holds::Waiting)?);
+        sync(directory)?;
+        Ok(files)
+    }
+}
+
+/// The files that the processes say they wrote.
+fn files_of(said: &[Parcel]) -> Vec<manifest::File> {
+    let files =
+        |said: &Parcel| serde_json::from_slice::<Vec<manifest::File>>((**said).as_ref()).unwrap_or_default();
+    said.iter().flat_map(files).collect()
+}
+
+fn write_manifest(directory: &Path, process: usize, manifest: &Manifest) -> Result<(), String> {
+    let name = Manifest::name(manifest.level);
+    let partial = directory.join(format!("{name}.partial-{process}"));
+    let write = || -> io::Result<()> {
+        let mut file = File::create(&partial)?;
+        file.write_all(manifest.text().as_bytes())?;
+        file.sync_all()?;
+        fs::rename(&partial, directory.join(&name))
+    };
+    write().map_err(|error| refuse(&partial, &error))?;
+    sync(directory)
+}
+
+/// Removes files of earlier levels that the checkpoint of `level` does not name. Others may do so at the same time.
+fn remove_outdated(directory: &Path, level: u32, keep: &[manifest::File]) {
+    let Ok(entries) = fs::read_dir(directory) else { return };
+    for path in entries.flatten().map(|entry| entry.path()) {
+        let named = keep.iter().any(|file| path.file_name().is_some_and(|name| name == file.name.as_str()));
+        let is_ours = ["manifest", "visited", "waiting"]
+            .iter()
+            .any(|kind| path.extension().is_some_and(|extension| extension == *kind));
+        if is_ours && !named && manifest::level_of(&path).is_some_and(|of| of < level) {
+            let _ = fs::remove_file(path);
+        }
+    }
+}
+
+/// What went wrong in any process, or nothing. `None` if one was lost.
+pub(super) fn first_complaint<S>(exchange: &mut Exchange<'_, S>, own: String) -> Option<String> {
+    let said = exchange.ask_bytes(own.into_bytes())?;
+    let complaints = said.iter().map(|said| String::from_utf8_lossy((**said).as_ref()).into_owned());
+    Some(complaints.into_iter().find(|complaint| !complaint.is_empty()).unwrap_or_default())
+}
+
+/// A file that has no name yet.
+struct Writing {
+    path: PathBuf,
+    process: usize,
+    file: BufWriter<File>,
+    bytes: u64,
+    crc32c: u32,
+}
+
+impl Writing {
+    fn begin(directory: &Path, what: &str, process: usize) -> Result<Self, String> {
+        let path = directory.join(format!("{what}.partial-{process}"));
+        let file = File::create(&path).map_err(|error| refuse(&path, &error))?;
+        Ok(Self { path, process, file: BufWriter::with_capacity(BUFFER_BYTES, file), bytes: 0, crc32c: 0 })
+    }
+
+    fn write(&mut self, bytes: &[u8]) -> Result<(), String> {
+        self.crc32c = crc32c::crc32c_append(self.crc32c, bytes);
+        self.bytes += bytes.len() as u64;
+        self.file.write_all(bytes).map_err(|error| refuse(&self.path, &error))
+    }
+
+    /// Brings it to the disk, and gives it its name.
+    fn finish(mut self, level: u32, holds: Holds) -> Result<manifest::File, String> {
+        let kind = if holds == Holds::Visited { "visited" } else { "waiting" };
+        let name = format!("level-{level}.process-{}.{kind}", self.process);
+        let mut finish = || -> io::Result<()> {
+            self.file.flush()?;
+            self.file.get_ref().sync_all()?;
+            fs::rename(&self.path, self.path.with_file_name(&name))
+        };
+        finish().map_err(|error| refuse(&self.path, &error))?;
+        Ok(manifest::File { name, holds, bytes: self.bytes, crc32c: self.crc32c })
+    }
+}
+
+impl Drop for Writing {
+    /// What has its name by now is not at this path any more.
+    fn drop(&mut self) {
+        let _ = fs::remove_file(&self.path);
+    }
+}
+
+/// Brings the names in a directory to the disk.
+fn sync(directory: &Path) -> Result<(), String> {
+    File::open(directory)
+        .and_then(|directory| directory.sync_all())
+        .map_err(|error| refuse(directory, &error))
+}
+
+fn refuse(path: &Path, error: &io::Error) -> String {
+    format!("{}: cannot be written: {error}", path.display())
+}

@@ -1,0 +1,406 @@
+//! Breadth-first search, level by level, on any number of threads, and in any number of processes.
+//!
+//! A level is worked off in rounds. In a round, workers take chunks of the level's states and insert what they
+//! lead to in the table; new states go to the next level. A round ends when the level does or when the table
+//! has to grow, which only the calling thread does, between rounds. What a worker had in hand stays with it.
+//!
+//! With other processes, each owns a share of all fingerprints: its table and its frontier hold that and nothing else. A
+//! level is over when all processes are done with it and nothing is on its way any more. Then they add up what they found,
+//! so that each knows of the whole search what a search by one process would.
+
+use std::sync::OnceLock;
+use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
+use std::time::Duration;
+
+use super::exchange::{Exchange, Post};
+use super::frontier::{Chunk, Frontier};
+use super::limits::{Limits, Reporter};
+use super::options::Options;
+use super::outcome::Cut;
+use super::peers::Share;
+use super::spec::Spec;
+use super::table::{Insertion, Table};
+use super::worker::{Attendant, Counts, NONE, Quest, Round, Worker};
+
+/// How long a process without work waits for some before it looks at clocks and flags again.
+const PATIENCE: Duration = Duration::from_millis(20);
+
+/// A search in progress. With `LINKS` it keeps how each state was reached.
+pub(crate) struct Sweep<'a, M: Spec, const LINKS: bool> {
+    model: &'a M,
+    symmetry: bool,
+    limits: Limits<'a>,
+    reporter: Reporter<'a>,
+    table: Table,
+    frontier: Frontier<M::State>,
+    post: Post<M::State>,
+    workers: Vec<Worker<M, LINKS>>,
+    counts: Counts,
+    /// The level that is found now: 1 for the initial states.
+    level: u32,
+    /// [`Counts::unique`] when it began.
+    unique_before: u64,
+    /// The same of all processes.
+    all_before: u64,
+    memory_bytes_peak: u64,
+    totals: Totals,
+}
+
+/// Of all processes, as of the last level that they finished.
+#[derive(Debug, Clone, Default, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
+pub(crate) struct Totals {
+    /// Successors generated.
+    pub(crate) generated: u64,
+    /// Distinct states.
+    pub(crate) unique: u64,
+    /// States without successors.
+    pub(crate) terminal: u64,
+    /// Bytes at the peak, of each process its own.
+    pub(crate) memory_bytes_peak: u64,
+    /// How often each kind of action led to a state.
+    pub(crate) fired: Vec<u64>,
+}
+
+/// What a level brought.
+pub(crate) struct Found {
+    /// In the order of the quest; [`NONE`] where nothing was found.
+    pub(crate) fingerprints: Vec<u64>,
+    /// Why the level is not finished.
+    pub(crate) cut: Option<Cut>,
+}
+
+impl<'a, M: Spec, const LINKS: bool> Sweep<'a, M, LINKS> {
+    pub(crate) fn new(
+        model: &'a M,
+        options: &Options<'a>,
+        limits: Limits<'a>,
+        reporter: Reporter<'a>,
+        exchange: &mut Exchange<'_, M::State>,
+    ) -> Self {
+        exchange.begin_sweep();
+        let kinds = model.action_kinds().len();
+        let processes = exchange.share().count;
+        Self {
+            model,
+            symmetry: options.symmetry,
+            limits,
+            reporter,
+            table: Table::new(LINKS),
+            frontier: Frontier::new(),
+            post: Post::new(),
+            workers: (0..options.threads.max(1)).map(|_| Worker::new(kinds, processes)).collect(),
+            counts: Counts::default(),
+            level: 0,
+            unique_before: 0,
+            all_before: 0,
+            memory_bytes_peak: 0,
+            totals: Totals { fired: vec![0; kinds], ..Totals::default() },
+        }
+    }
+
+    /// Finds the initial states.
+    pub(crate) fn begin(&mut self, quest: &Quest<'_, M>, exchange: &mut Exchange<'_, M::State>) -> Found {
+        let share = exchange.share();
+        let mut generated = 0;
+        for state in self.model.init_states() {
+            if self.model.within_boundary(&state) {
+                generated += u64::from(self.workers[0].begin_with(self.model, self.symmetry, share, state));
+            }
+        }
+        *self.counts.generated.get_mut() = generated;
+        self.finish_level(quest, exchange)
+    }
+
+    /// Finds what the states of the last level lead to. `None` when there were none.
+    pub(crate) fn advance(
+        &mut self,
+        quest: &Quest<'_, M>,
+        exchange: &mut Exchange<'_, M::State>,
+    ) -> Option<Found> {
+        (self.totals.unique > self.all_before).then(|| self.finish_level(quest, exchange))
+    }
+
+    /// What all processes have found.
+    pub(crate) fn totals(&self) -> &Totals {
+        &self.totals
+    }
+
+    /// The level that was found last.
+    pub(crate) fn level(&self) -> u32 {
+        self.level
+    }
+
+    /// Levels that have a state.
+    pub(crate) fn depth(&self) -> u32 {
+        self.level.saturating_sub(u32::from(self.totals.unique == self.all_before))
+    }
+
+    /// The level of a fingerprint and the least of those that led to it from the level before, as far as this process knows.
+    pub(crate) fn link(&self, fingerprint: u64) -> Option<(u32, u64)> {
+        self.table.link(fingerprint)
+    }
+
+    /// The states of this process that were found last.
+    pub(crate) fn waiting(&mut self) -> &[Chunk<M::State>] {
+        self.frontier.waiting_chunks()
+    }
+
+    /// Takes fingerprints that were visited before this search began.
+    pub(crate) fn restore_visited(&mut self, fingerprints: impl Iterator<Item = u64>) -> Result<(), Cut> {
+        for fingerprint in fingerprints {
+            let segment = loop {
+                match self.table.insert(fingerprint) {
+                    Insertion::Known => break None,
+                    Insertion::New(segment) => break Some(segment),
+                    Insertion::Full => self.make_room()?,
+                }
+            };
+            if let Some(segment) = segment {
+                *self.counts.unique.get_mut() += 1;
+                if self.table.note_one(segment) {
+                    self.make_room()?;
+                }
+            }
+        }
+        Ok(())
+    }
+
+    /// Takes states that were still to be expanded.
+    pub(crate) fn restore_frontier(&mut self, states: &[M::State]) -> Result<(), Cut> {
+        for state in states {
+            let out = &mut self.workers[0].out;
+            if out.len() == out.capacity() {
+                let full = std::mem::replace(out, self.frontier.blank());
+                self.frontier.add(full);
+            }
+            out.push(*state);
+        }
+        let bytes = self.note_memory();
+        self.limits.out_of_memory(bytes).map_or(Ok(()), Err)
+    }
+
+    /// Goes on after `level`, with what was restored. Of the states that all processes visited, `waiting` are still to be
+    /// expanded.
+    pub(crate) fn restore(&mut self, level: u32, waiting: u64, totals: Totals, share: Share) {
+        self.frontier.add(std::mem::take(&mut self.workers[0].out));
+        self.frontier.advance(2 * self.workers.len());
+        let own_waiting: u64 = self.frontier.waiting_chunks().iter().map(|chunk| chunk.len() as u64).sum();
+        *self.counts.expanded.get_mut() = self.unique().saturating_sub(own_waiting);
+        self.level = level;
+        self.all_before = totals.unique.saturating_sub(waiting);
+        // One process answers for what was done before.
+        if share.index == 0 {
+            *self.counts.generated.get_mut() = totals.generated;
+            self.workers[0].terminal = totals.terminal;
+            self.workers[0].fired.clone_from(&totals.fired);
+        }
+        self.totals = totals;
+    }
+
+    fn unique(&self) -> u64 {
+        self.counts.unique.load(Relaxed)
+    }
+
+    fn finish_level(&mut self, quest: &Quest<'_, M>, exchange: &mut Exchange<'_, M::State>) -> Found {
+        self.unique_before = self.unique();
+        self.all_before = self.totals.unique;
+        self.level += 1;
+        let found = match quest {
+            Quest::Tests(tests) => tests.len() + 1,
+            Quest::Links => 0,
+            Quest::Parents(children) => children.len(),
+        };
+        for worker in &mut self.workers {
+            worker.found.clear();
+            worker.found.resize(found, NONE);
+        }
+        let mut cut = self.work(quest, exchange);
+        if !exchange.is_alone() {
+            cut = self.work_with_others(quest, exchange, cut);
+        }
+        let memory_bytes = self.note_memory();
+        let least = |index| self.workers.iter().map(|worker| worker.found[index]).min().expect("a worker");
+        let found = (0..found).map(least).collect();
+        let found = self.add_up(Found { fingerprints: found, cut }, exchange);
+        if found.cut.is_none() {
+            for worker in &mut self.workers {
+                self.frontier.add(std::mem::take(&mut worker.out));
+            }
+            self.frontier.advance(2 * self.workers.len());
+        }
+        let (level, unique_before) = (self.level, self.unique_before);
+        self.reporter.report_among(exchange, true, |elapsed| {
+            self.counts.progress(level, unique_before, memory_bytes, elapsed)
+        });
+        found
+    }
+
+    /// Works off what this process has to do now.
+    fn work(&mut self, quest: &Quest<'_, M>, exchange: &mut Exchange<'_, M::State>) -> Option<Cut> {
+        let mut cut = None;
+        while cut.is_none() {
+            let expands = !exchange.is_congested();
+            let waits = expands && self.frontier.waiting() > 0;
+            if !waits && self.post.arrived() == 0 && !self.workers.iter().any(Worker::is_busy) {
+                break;
+            }
+            cut = self.make_room().err().or_else(|| self.round(quest, exchange, expands));
+        }
+        cut
+    }
+
+    /// Goes on until all processes are done with the level, or one of them cuts it short.
+    fn work_with_others(
+        &mut self,
+        quest: &Quest<'_, M>,
+        exchange: &mut Exchange<'_, M::State>,
+        mut cut: Option<Cut>,
+    ) -> Option<Cut> {
+        let mut closed = false;
+        loop {
+            if let Some(cut) = cut {
+                exchange.announce(cut);
+            }
+            if !closed && (cut.is_some() || self.frontier.waiting() == 0) {
+                // What the last round left for others goes first.
+                exchange.tend(&self.post, Duration::ZERO);
+                exchange.close();
+                closed = true;
+            }
+            let over = closed && exchange.is_over();
+            let said = exchange.tend(&self.post, if over { Duration::ZERO } else { PATIENCE });
+            cut = cut.or(said).or_else(|| self.limits.out_of_time());
+            if cut.is_none() {
+                cut = self.work(quest, exchange);
+            }
+            if over {
+                exchange.next_step();
+                return cut;
+            }
+            let (level, unique_before) = (self.level, self.unique_before);
+            let memory_bytes = self.table.bytes() + self.frontier.bytes();
+            self.reporter.report_among(exchange, false, |elapsed| {
+                self.counts.progress(level, unique_before, memory_bytes, elapsed)
+            });
+        }
+    }
+
+    /// What all processes found in a level, from what this one did.
+    fn add_up(&mut self, own: Found, exchange: &mut Exchange<'_, M::State>) -> Found {
+        let fired = |kind: usize| self.workers.iter().map(|worker| worker.fired[kind]).sum::<u64>();
+        let kinds = self.totals.fired.len();
+        let mut words = vec![
+            own.cut.map_or(0, Cut::code),
+            self.counts.generated.load(Relaxed),
+            self.unique(),
+            self.workers.iter().map(|worker| worker.terminal).sum(),
+            self.memory_bytes_peak,
+        ];
+        words.extend((0..kinds).map(fired));
+        let head = words.len();
+        words.extend(&own.fingerprints);
+        let Some(said) = exchange.ask(&words) else {
+            return Found { cut: Some(own.cut.unwrap_or(Cut::PeerLost)), ..own };
+        };
+        let sum = |index: usize| said.iter().map(|words| words[index]).sum::<u64>();
+        self.totals = Totals {
+            generated: sum(1),
+            unique: sum(2),
+            terminal: sum(3),
+            memory_bytes_peak: sum(4),
+            fired: (head - kinds..head).map(sum).collect(),
+        };
+        let least = |index: usize| said.iter().map(|words| words[index]).min().unwrap_or(NONE);
+        Found {
+            fingerprints: (head..words.len()).map(least).collect(),
+            cut: said.iter().find_map(|words| Cut::from_code(words[0])),
+        }
+    }
+
+    /// Lets the workers run until there is nothing more to do, the table is full, or a limit is met.
+    fn round(
+        &mut self,
+        quest: &Quest<'_, M>,
+        exchange: &mut Exchange<'_, M::State>,
+        expands: bool,
+    ) -> Option<Cut> {
+        // A thread is worth its while for no less than a chunk, or a parcel.
+        let waiting = self.frontier.waiting() + self.post.arrived();
+        let helpers = self.workers.len().min(waiting).saturating_sub(1);
+        let busy_helpers = self.workers.iter().rposition(Worker::is_busy).unwrap_or(0);
+        let helpers = helpers.max(busy_helpers);
+        let round = Round {
+            model: self.model,
+            symmetry: self.symmetry,
+            limits: self.limits,
+            quest,
+            table: &self.table,
+            frontier: &self.frontier,
+            post: &self.post,
+            codec: exchange.codec(),
+            share: if matches!(quest, Quest::Parents(_)) { Share::WHOLE } else { exchange.share() },
+            expands,
+            shares: self.table.shares(helpers + 1),
+            counts: &self.counts,
+            level: self.level,
+            unique_before: self.unique_before,
+            table_bytes: self.table.bytes(),
+            stop: AtomicBool::new(false),
+            cut: OnceLock::new(),
+        };
+        let (own, others) = self.workers.split_first_mut().expect("a worker");
+        let attendant = Attendant { reporter: &mut self.reporter, exchange, batches: 0 };
+        if helpers == 0 {
+            own.run(&round, Some(attendant));
+        } else {
+            let round = &round;
+            let mut others =
+                others[..helpers].iter_mut().map(|other| Box::new(move || other.run(round, None)) as Job<'_>);
+            in_parallel(Box::new(|| own.run(round, Some(attendant))), &mut others);
+        }
+        let cut = round.cut.get().copied();
+        for worker in &mut self.workers {
+            self.table.note(&worker.taken);
+            worker.taken.fill(0);
+        }
+        cut
+    }
+
+    fn make_room(&mut self) -> Result<(), Cut> {
+        let frontier_bytes = self.frontier.bytes();
+        let mut peak = self.note_memory();
+        if let Some(cut) = self.limits.out_of_memory(peak) {
+            return Err(cut);
+        }
+        let room = self.table.make_room(|table_bytes| {
+            let bytes = table_bytes + frontier_bytes;
+            match self.limits.out_of_memory(bytes) {
+                Some(cut) => Err(cut),
+                None => {
+                    peak = peak.max(bytes);
+                    Ok(())
+                }
+            }
+        });
+        self.memory_bytes_peak = self.memory_bytes_peak.max(peak);
+        room
+    }
+
+    fn note_memory(&mut self) -> u64 {
+        let bytes = self.table.bytes() + self.frontier.bytes();
+        self.memory_bytes_peak = self.memory_bytes_peak.max(bytes);
+        bytes
+    }
+}
+
+type Job<'a> = Box<dyn FnOnce() + Send + 'a>;
+
+/// Runs `own` on this thread and each of `others` on a new one. Not generic, so that the thread code is compiled once for all models.
+fn in_parallel<'a>(own: Box<dyn FnOnce() + '_>, others: &mut dyn Iterator<Item = Job<'a>>) {
+    std::thread::scope(|scope| {
+        for other in others {
+            scope.spawn(other);
+        }
+        own();
+    });
+}

@@ -1,0 +1,372 @@
+//! A search shared out among processes, and one that goes on from a checkpoint, find what a search by one does.
+//!
+//! The processes are threads here, and send each other parcels through queues in memory.
+
+use std::collections::VecDeque;
+use std::fs;
+use std::path::{Path, PathBuf};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::SeqCst};
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+
+use bytemuck::Pod;
+
+use super::models::{Counters, Puzzle};
+use super::{transcript, verdict};
+use crate::{
+    Charter, Checkpoints, ClaimVerdict, Cut, Observer, Options, Outcome, Parcel, Peers, Progress, Saved,
+    Setting, Spec, Stop, Verdict, search, search_in,
+};
+
+/// What all processes see.
+#[derive(Default)]
+struct Room {
+    /// By process: step, sender, parcel.
+    mail: Vec<Mutex<VecDeque<(u64, usize, Parcel)>>>,
+    notices: Vec<Mutex<VecDeque<(usize, Parcel)>>>,
+    /// Steps that each process has closed.
+    closed: Vec<AtomicU64>,
+    broken: AtomicBool,
+}
+
+/// One process's view of it.
+struct Seat {
+    room: Arc<Room>,
+    index: usize,
+    step: u64,
+}
+
+impl Seat {
+    fn all(count: usize) -> Vec<Self> {
+        let room = Arc::new(Room {
+            mail: (0..count).map(|_| Mutex::default()).collect(),
+            notices: (0..count).map(|_| Mutex::default()).collect(),
+            closed: (0..count).map(|_| AtomicU64::new(0)).collect(),
+            broken: AtomicBool::new(false),
+        });
+        (0..count).map(|index| Self { room: Arc::clone(&room), index, step: 0 }).collect()
+    }
+}
+
+impl Peers for Seat {
+    fn index(&self) -> usize {
+        self.index
+    }
+
+    fn count(&self) -> usize {
+        self.room.mail.len()
+    }
+
+    fn send(&mut self, to: usize, parcel: Parcel) {
+        let step = self.room.closed[self.index].load(SeqCst);
+        self.room.mail[to].lock().unwrap().push_back((step, self.index, parcel));
+    }
+
+    fn receive(&mut self) -> Option<(usize, Parcel)> {
+        let mut mail = self.room.mail[self.index].lock().unwrap();
+        let position = mail.iter().position(|(step, _, _)| *step == self.step)?;
+        mail.remove(position).map(|(_, from, parcel)| (from, parcel))
+    }
+
+    fn close(&mut self) {
+        self.room.closed[self.index].fetch_add(1, SeqCst);
+    }
+
+    fn closed(&self) -> bool {
+        self.room.closed.iter().all(|closed| closed.load(SeqCst) > self.step)
+    }
+
+    fn next_step(&mut self) {
+        self.step += 1;
+    }
+
+    fn notify(&mut self, notice: Parcel) {
+        for to in (0..self.count()).filter(|to| *to != self.index) {
+            self.room.notices[to].lock().unwrap().push_back((self.index, Arc::clone(&notice)));
+        }
+    }
+
+    fn notice(&mut self) -> Option<(usize, Parcel)> {
+        self.room.notices[self.index].lock().unwrap().pop_front()
+    }
+
+    fn turn(&mut self, patience: Duration) {
+        std::thread::sleep(patience.min(Duration::from_micros(50)));
+    }
+
+    fn is_broken(&self) -> bool {
+        self.room.broken.load(SeqCst)
+    }
+
+    fn waiting_bytes(&self) -> u64 {
+        0
+    }
+
+    fn sent_bytes(&self) -> u64 {
+        0
+    }
+}
+
+/// Runs the search in so many processes, and returns what each says of it.
+fn shared<M: Spec<State: Pod>>(
+    model: &M,
+    count: usize,
+    options: &Options<'_>,
+    checkpoints: Option<Checkpoints<'_>>,
+) -> Vec<Result<Outcome<M>, String>>
+where
+    M::Action: Send,
+{
+    let charter = Charter(vec![("the model".to_owned(), "the same".to_owned())]);
+    let run = |mut seat: Seat| {
+        let setting = Setting { charter: &charter, peers: Some(&mut seat), checkpoints };
+        search_in(model, options, setting)
+    };
+    let run = &run;
+    std::thread::scope(|scope| {
+        let threads: Vec<_> =
+            Seat::all(count).into_iter().map(|seat| scope.spawn(move || run(seat))).collect();
+        threads.into_iter().map(|thread| thread.join().expect("no panic")).collect()
+    })
+}
+
+/// A directory of a test's own.
+fn scratch(name: &str) -> PathBuf {
+    let directory = std::env::temp_dir().join(format!("highwater-{}-{name}", std::process::id()));
+    let _ = fs::remove_dir_all(&directory);
+    fs::create_dir_all(&directory).expect("a directory");
+    directory
+}
+
+fn every_level(directory: &Path) -> Checkpoints<'_> {
+    Checkpoints { directory, every: Duration::ZERO, resume: false }
+}
+
+const EXHAUSTED: Options<'_> = Options {
+    threads: 1,
+    symmetry: false,
+    stop: Stop::Exhausted,
+    witness: Some("half"),
+    memory_bytes_max: None,
+    time_max: None,
+    cancel: None,
+    observer: None,
+};
+
+#[test]
+fn outcome_is_the_same_in_any_number_of_processes() {
+    let counters = Counters { counters: 6, top: 6, forbidden_sum: Some(17) };
+    for symmetry in [false, true] {
+        for stop in [Stop::Exhausted, Stop::FirstViolation] {
+            for threads in [1, 3] {
+                let options = Options { symmetry, stop, threads, ..EXHAUSTED };
+                let alone = transcript(&search(&counters, &options));
+                for count in [1, 2, 3, 5] {
+                    for outcome in shared(&counters, count, &options, None) {
+                        assert_eq!(transcript(&outcome.expect("a search")), alone, "{count} processes");
+                    }
+                }
+            }
+        }
+    }
+    let alone = transcript(&search(&Puzzle, &EXHAUSTED));
+    for outcome in shared(&Puzzle, 4, &EXHAUSTED, None) {
+        assert_eq!(transcript(&outcome.expect("a search")), alone);
+    }
+}
+
+#[test]
+fn memory_limit_of_one_process_ends_all() {
+    let options = Options { memory_bytes_max: Some(500_000), ..EXHAUSTED };
+    for outcome in shared(&Puzzle, 3, &options, None) {
+        let outcome = outcome.expect("a search");
+        assert_eq!(outcome.cut, Some(Cut::Memory));
+        assert_eq!(verdict(&outcome, "odd"), ClaimVerdict::Unknown);
+    }
+}
+
+/// Interrupts a search at a number of states, and notes its checkpoints.
+#[derive(Default)]
+struct Interrupter {
+    at: u64,
+    cancel: AtomicBool,
+    saved: Mutex<Vec<u32>>,
+    failed: Mutex<Vec<String>>,
+}
+
+impl Observer for Interrupter {
+    fn progress(&self, progress: &Progress) {
+        if progress.unique >= self.at {
+            self.cancel.store(true, SeqCst);
+        }
+    }
+
+    fn checkpoint(&self, saved: Result<Saved, &str>) {
+        match saved {
+            Ok(saved) => self.saved.lock().unwrap().push(saved.level),
+            Err(reason) => self.failed.lock().unwrap().push(reason.to_owned()),
+        }
+    }
+}
+
+/// Searches the puzzle half through, in so many processes, and leaves a checkpoint.
+fn interrupted(directory: &Path, count: usize) -> u32 {
+    let interrupter = Interrupter { at: 90_000, ..Interrupter::default() };
+    let options = Options { cancel: Some(&interrupter.cancel), observer: Some(&interrupter), ..EXHAUSTED };
+    let outcomes = shared(&Puzzle, count, &options, Some(every_level(directory)));
+    let levels: Vec<Option<u32>> =
+        outcomes.into_iter().map(|outcome| outcome.expect("a search").checkpoint).collect();
+    let saved = interrupter.saved.lock().unwrap().iter().copied().max();
+    assert!(levels.iter().all(|level| *level == saved), "{levels:?} {saved:?}");
+    saved.expect("a checkpoint")
+}
+
+#[test]
+fn search_goes_on_from_a_checkpoint_in_another_number_of_processes() {
+    let whole = transcript(&search(&Puzzle, &EXHAUSTED));
+    for (before, after) in [(1, 1), (1, 3), (3, 2), (2, 5)] {
+        let directory = scratch(&format!("resumed-{before}-{after}"));
+        assert!(interrupted(&directory, before) > 15);
+        let checkpoints = Checkpoints { resume: true, ..every_level(&directory) };
+        for outcome in shared(&Puzzle, after, &EXHAUSTED, Some(checkpoints)) {
+            assert_eq!(transcript(&outcome.expect("a sound checkpoint")), whole, "{before} then {after}");
+        }
+        // A search that ended by itself leaves nothing to go on from.
+        assert_eq!(fs::read_dir(&directory).expect("the directory").count(), 0);
+        fs::remove_dir_all(&directory).expect("the directory");
+    }
+}
+
+fn resumed(directory: &Path, count: usize) -> String {
+    let checkpoints = Checkpoints { resume: true, ..every_level(directory) };
+    let refusals: Vec<String> = shared(&Puzzle, count, &EXHAUSTED, Some(checkpoints))
+        .into_iter()
+        .map(|outcome| outcome.err().expect("a refusal"))
+        .collect();
+    assert!(refusals.iter().all(|refusal| *refusal == refusals[0]), "{refusals:?}");
+    refusals[0].clone()
+}
+
+/// The newest file of a kind.
+fn file(directory: &Path, kind: &str) -> PathBuf {
+    let paths = fs::read_dir(directory).expect("the directory").map(|entry| entry.expect("an entry").path());
+    paths.filter(|path| path.extension().is_some_and(|extension| extension == kind)).max().expect("a file")
+}
+
+#[test]
+fn damaged_checkpoint_is_refused_by_name() {
+    for kind in ["visited", "waiting", "manifest"] {
+        for count in [1, 2] {
+            let directory = scratch(&format!("damaged-{kind}-{count}"));
+            interrupted(&directory, 2);
+            let path = file(&directory, kind);
+            let name = path.file_name().expect("a name").to_string_lossy().into_owned();
+            let sound = fs::read(&path).expect("the file");
+            let mut bytes = sound.clone();
+            let middle = bytes.len() / 2;
+            bytes[middle] ^= 1;
+            fs::write(&path, &bytes).expect("the file");
+            let refusal = resumed(&directory, count);
+            assert!(refusal.contains(&name) && refusal.contains("damaged"), "{refusal}");
+            fs::write(&path, &sound[..sound.len() - 3]).expect("the file");
+            let refusal = resumed(&directory, count);
+            assert!(refusal.contains(&name), "{refusal}");
+            assert!(refusal.contains("torn") || refusal.contains("damaged"), "{refusal}");
+            fs::write(&path, b"").expect("the file");
+            let refusal = resumed(&directory, count);
+            assert!(refusal.contains(&name) && refusal.contains("torn"), "{refusal}");
+            fs::remove_file(&path).expect("the file");
+            let refusal = resumed(&directory, count);
+            assert!(
+                refusal.contains("is in no process's directory") || refusal.contains("has no checkpoint"),
+                "{refusal}"
+            );
+            fs::remove_dir_all(&directory).expect("the directory");
+        }
+    }
+}
+
+#[test]
+fn checkpoint_that_does_not_fit_into_memory_is_incomplete_and_stays() {
+    for count in [1, 2] {
+        let directory = scratch(&format!("too-large-{count}"));
+        let level = interrupted(&directory, count);
+        let options = Options { memory_bytes_max: Some(1 << 18), ..EXHAUSTED };
+        let checkpoints = Checkpoints { resume: true, ..every_level(&directory) };
+        for outcome in shared(&Puzzle, count, &options, Some(checkpoints)) {
+            let outcome = outcome.expect("nothing is refused");
+            let found = (outcome.verdict, outcome.cut, outcome.checkpoint);
+            assert_eq!(found, (Verdict::Incomplete, Some(Cut::Memory), Some(level)));
+        }
+        let later = shared(&Puzzle, 1, &EXHAUSTED, Some(checkpoints)).remove(0).expect("it is still sound");
+        assert_eq!(transcript(&later), transcript(&search(&Puzzle, &EXHAUSTED)));
+        fs::remove_dir_all(&directory).expect("the directory");
+    }
+}
+
+#[test]
+fn checkpoint_of_another_search_is_refused_and_one_in_the_way_too() {
+    let directory = scratch("foreign");
+    interrupted(&directory, 1);
+    let charter = Charter(vec![("the model".to_owned(), "another".to_owned())]);
+    let refusal = |resume| {
+        let checkpoints = Some(Checkpoints { resume, ..every_level(&directory) });
+        let setting = Setting { charter: &charter, peers: None, checkpoints };
+        search_in(&Puzzle, &EXHAUSTED, setting).err().expect("a refusal")
+    };
+    assert!(refusal(true).contains("the model is the same there and another here"), "{}", refusal(true));
+    assert!(refusal(false).contains("has a checkpoint"), "{}", refusal(false));
+    fs::remove_dir_all(&directory).expect("the directory");
+}
+
+#[test]
+fn checkpoint_that_cannot_be_written_leaves_the_search_alone() {
+    let directory = scratch("unwritable");
+    // What stands where a file should be is a directory.
+    fs::create_dir(directory.join("waiting.partial-1")).expect("a directory");
+    let observer = Interrupter { at: u64::MAX, ..Interrupter::default() };
+    let options = Options { observer: Some(&observer), ..EXHAUSTED };
+    let whole = transcript(&search(&Puzzle, &EXHAUSTED));
+    for outcome in shared(&Puzzle, 2, &options, Some(every_level(&directory))) {
+        assert_eq!(transcript(&outcome.expect("a search")), whole);
+    }
+    let failed = observer.failed.lock().unwrap();
+    assert!(failed.len() == 2 && failed[0].contains("waiting.partial-1: cannot be written"), "{failed:?}");
+    fs::remove_dir_all(&directory).expect("the directory");
+}
+
+/// A file system that loses what was written after any of the steps of a checkpoint.
+#[test]
+fn crash_at_any_moment_leaves_a_checkpoint_to_go_on_from() {
+    let directory = scratch("crashed");
+    let whole = transcript(&search(&Puzzle, &EXHAUSTED));
+    let level = interrupted(&directory, 2);
+    // What a crash leaves of the next one: some of its files, and things without a name.
+    for leftover in ["visited.partial-0", "waiting.partial-1"] {
+        fs::write(directory.join(leftover), b"torn").expect("a file");
+    }
+    fs::write(directory.join(format!("level-{}.process-0.visited", level + 1)), b"torn").expect("a file");
+    fs::write(directory.join(format!("level-{}.manifest.partial-0", level + 1)), b"{").expect("a file");
+    let checkpoints = Checkpoints { resume: true, ..every_level(&directory) };
+    for outcome in shared(&Puzzle, 2, &EXHAUSTED, Some(checkpoints)) {
+        assert_eq!(transcript(&outcome.expect("a sound checkpoint")), whole);
+    }
+    fs::remove_dir_all(&directory).expect("the directory");
+}
+
+#[test]
+fn violation_found_before_the_checkpoint_is_told_after_it() {
+    let model = Counters { counters: 5, top: 8, forbidden_sum: Some(6) };
+    let directory = scratch("violated");
+    let interrupter = Interrupter { at: 20_000, ..Interrupter::default() };
+    let options = Options { cancel: Some(&interrupter.cancel), observer: Some(&interrupter), ..EXHAUSTED };
+    for outcome in shared(&model, 2, &options, Some(every_level(&directory))) {
+        assert_eq!(outcome.expect("a search").verdict, Verdict::Violated);
+    }
+    let checkpoints = Checkpoints { resume: true, ..every_level(&directory) };
+    let whole = transcript(&search(&model, &EXHAUSTED));
+    for outcome in shared(&model, 3, &EXHAUSTED, Some(checkpoints)) {
+        assert_eq!(transcript(&outcome.expect("a sound checkpoint")), whole);
+    }
+    fs::remove_dir_all(&directory).expect("the directory");
+}

@@ -1,0 +1,179 @@
+//! Arguments of the subcommands that check models.
+
+use std::net::SocketAddr;
+use std::path::PathBuf;
+use std::time::Duration;
+
+use bytesize::ByteSize;
+use clap::builder::PossibleValuesParser;
+use clap::{Args, ValueEnum, value_parser};
+use highwater_model::catalogue;
+
+use super::bounds::BoundArguments;
+
+pub(super) const CHECK_EXAMPLES: &str = "\
+Examples:
+  highwater check                                 every model at its default bounds
+  highwater check kraft --flaw A01                Raft's Figure 8, shortest form
+  highwater check kraft --flaw A01 --svg f.svg    the same as a picture
+  highwater check kraft --flaw A01 --scenario f.scenario   for `replay`, on any system
+  highwater check isr --without partition-epoch   one rule off
+  highwater check kraft --epochs 3 --json -       other bounds, as JSON
+  highwater check kraft --claim truncation-ahead  how a claim's witness is reached
+  highwater check kraft --deep --checkpoint DIR   later the same with --resume, if it was interrupted
+  highwater check kraft --hosts FILE --process 0  on each machine, with its own number (specs/dataflow.md)";
+
+#[derive(Debug, Args)]
+pub(crate) struct CheckArguments {
+    /// The model; all of them if none is named
+    #[arg(value_parser = model_names())]
+    pub(crate) model: Option<String>,
+    #[command(flatten)]
+    pub(crate) shape: Shape,
+    /// Decide this claim and tell its story: a counterexample, or the way to a witness
+    #[arg(long, value_name = "NAME", requires = "model")]
+    pub(crate) claim: Option<String>,
+    /// Safety, liveness, or both; bounds by name go to safety unless `liveness` is asked for
+    #[arg(long, value_enum, default_value_t = SearchChoice::Both)]
+    pub(crate) search: SearchChoice,
+    /// The large bounds: minutes and gigabytes
+    #[arg(long)]
+    pub(crate) deep: bool,
+    #[command(flatten)]
+    pub(crate) resources: Resources,
+    /// Count states, not orbits of node names
+    #[arg(long)]
+    pub(crate) no_symmetry: bool,
+    /// Write the report as JSON; to standard output without FILE or with `-`
+    #[arg(long, value_name = "FILE", num_args = 0..=1, default_missing_value = "-")]
+    pub(crate) json: Option<PathBuf>,
+    /// Write the report as JUnit XML
+    #[arg(long, value_name = "FILE")]
+    pub(crate) junit: Option<PathBuf>,
+    /// Write the counterexample as an SVG space-time diagram
+    #[arg(long, value_name = "FILE", requires = "model")]
+    pub(crate) svg: Option<PathBuf>,
+    /// Write the counterexample as one self-contained HTML page
+    #[arg(long, value_name = "FILE", requires = "model")]
+    pub(crate) html: Option<PathBuf>,
+    /// Write a counterexample of kraft as a scenario, for `replay` on any target; `-` is standard output
+    #[arg(long, value_name = "FILE", requires = "model")]
+    pub(crate) scenario: Option<PathBuf>,
+    // Last, since their headings hold for all that follows.
+    #[command(flatten)]
+    pub(crate) sharing: Sharing,
+    #[command(flatten)]
+    pub(crate) saving: Saving,
+}
+
+/// What of a model is checked.
+#[derive(Debug, Args)]
+pub(crate) struct Shape {
+    #[command(flatten)]
+    pub(crate) bounds: BoundArguments,
+    /// A coarser model of the same protocol (`highwater models MODEL` lists them)
+    #[arg(long, requires = "model")]
+    pub(crate) grain: Option<String>,
+    /// Switch a historic bug on
+    #[arg(long, value_name = "ID", requires = "model", conflicts_with_all = ["without", "control"])]
+    pub(crate) flaw: Option<String>,
+    /// Switch a rule of the protocol off; may be repeated
+    #[arg(long, value_name = "RULE", requires = "model", conflicts_with = "control")]
+    pub(crate) without: Vec<String>,
+    /// Switch a change on that looks like a bug and is none
+    #[arg(long, value_name = "NAME", requires = "model")]
+    pub(crate) control: Option<String>,
+    /// Start from the state in this file, in the form of a counterexample's `state`; `-` is standard input
+    #[arg(long, value_name = "FILE", requires = "model")]
+    pub(crate) from: Option<PathBuf>,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
+pub(crate) enum SearchChoice {
+    Both,
+    Safety,
+    Liveness,
+}
+
+/// What a search may take.
+#[derive(Debug, Args)]
+pub(crate) struct Resources {
+    /// Worker threads; all cores by default
+    #[arg(long, value_name = "N", value_parser = value_parser!(u16).range(1..=256))]
+    pub(crate) threads: Option<u16>,
+    /// Memory for states, such as 4GB; four fifths of what is free by default
+    #[arg(long, value_name = "SIZE")]
+    pub(crate) memory: Option<ByteSize>,
+    /// Wall time a search, such as 90s or 10m
+    #[arg(long, value_name = "LIMIT", value_parser = humantime::parse_duration)]
+    pub(crate) time: Option<Duration>,
+}
+
+#[derive(Debug, Args)]
+pub(crate) struct FlawsArguments {
+    /// Of this model; of all if none is named
+    #[arg(value_parser = model_names())]
+    pub(crate) model: Option<String>,
+    /// Run the matrix: every flaw must break what it says, every control must break nothing
+    #[arg(long, visible_alias = "kill-matrix")]
+    pub(crate) check: bool,
+    /// Write the report as JSON; to standard output without FILE or with `-`
+    #[arg(long, value_name = "FILE", num_args = 0..=1, default_missing_value = "-")]
+    pub(crate) json: Option<PathBuf>,
+    #[command(flatten)]
+    pub(crate) resources: Resources,
+}
+
+#[derive(Debug, Args)]
+pub(crate) struct ExploreArguments {
+    /// The model
+    #[arg(value_parser = model_names())]
+    pub(crate) model: String,
+    #[command(flatten)]
+    pub(crate) shape: Shape,
+    /// Where to serve; loopback unless you say otherwise
+    #[arg(long, default_value = "127.0.0.1:3000")]
+    pub(crate) address: SocketAddr,
+}
+
+/// Among which processes the search for safety is shared out. Each of them owns an equal part of the states.
+#[derive(Debug, Args)]
+#[command(next_help_heading = "Several processes")]
+pub(crate) struct Sharing {
+    /// Share the search out among so many processes on this machine
+    #[arg(long, value_name = "N", value_parser = value_parser!(u16).range(1..=64), requires = "model",
+        conflicts_with_all = ["hosts", "scenario"])]
+    pub(crate) processes: Option<u16>,
+    /// Share it out among machines: HOST:PORT of each, a line each; the same file and arguments everywhere. The links are plain TCP,
+    /// for networks that you trust
+    #[arg(long, value_name = "FILE", requires_all = ["model", "process"], conflicts_with = "scenario")]
+    pub(crate) hosts: Option<PathBuf>,
+    /// Which line of the file is this process, from 0; it listens at that address
+    #[arg(long, value_name = "I", requires = "hosts")]
+    pub(crate) process: Option<usize>,
+    /// How long to wait for processes that are missing
+    #[arg(long, value_name = "TIME", default_value = "5m", value_parser = humantime::parse_duration)]
+    pub(crate) wait: Duration,
+    /// Started by `--processes`: a number and all addresses; the socket to listen at is standard input
+    #[arg(long, hide = true)]
+    pub(crate) member: Option<String>,
+}
+
+/// What is kept of a search for safety that may be interrupted.
+#[derive(Debug, Args)]
+#[command(next_help_heading = "Checkpoints")]
+pub(crate) struct Saving {
+    /// Write checkpoints of the search for safety into this directory; they go once it has ended by itself
+    #[arg(long, value_name = "DIR", requires = "model")]
+    pub(crate) checkpoint: Option<PathBuf>,
+    /// The time between two; they are written at the end of a level
+    #[arg(long, value_name = "TIME", default_value = "10m", value_parser = humantime::parse_duration)]
+    pub(crate) checkpoint_every: Duration,
+    /// Go on from the last checkpoint, in any number of processes
+    #[arg(long, requires = "checkpoint")]
+    pub(crate) resume: bool,
+}
+
+pub(super) fn model_names() -> PossibleValuesParser {
+    catalogue().iter().map(|entry| entry.name()).collect::<Vec<_>>().into()
+}

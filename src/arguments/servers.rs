@@ -1,0 +1,130 @@
+//! Arguments of the subcommands that run servers and clusters.
+
+use std::path::PathBuf;
+
+use clap::{Args, ValueEnum};
+
+pub(super) const TOPICS_EXAMPLES: &str = "\
+Examples:
+  highwater topics --bootstrap-server 127.0.0.1:9092 --create --topic t --partitions 3 --replication-factor 3
+  highwater topics --bootstrap-server 127.0.0.1:9092 --describe --topic 't.*'
+  highwater topics --bootstrap-server 127.0.0.1:9092 --list";
+
+pub(super) const GROUPS_EXAMPLES: &str = "\
+Examples:
+  highwater groups --bootstrap-server 127.0.0.1:9092 --list --state
+  highwater groups --bootstrap-server 127.0.0.1:9092 --describe --group g --members --verbose
+  highwater groups --bootstrap-server 127.0.0.1:9092 --reset-offsets --to-earliest --group g --topic t --execute";
+
+pub(super) const BROKER_EXAMPLES: &str = "\
+Examples:
+  highwater broker server.properties
+  highwater broker --override log.dirs=/tmp/1 --override node.id=1 server.properties
+
+SIGTERM or Ctrl-C stops it in good order: leaderships move first. The second ends it at once.
+Exit code 1: it had to stop, or did not stop in good order.";
+
+/// What a broker is started with.
+#[derive(Debug, Args)]
+pub(crate) struct BrokerArguments {
+    /// The property file, in Kafka's names
+    #[arg(value_name = "server.properties")]
+    pub(crate) file: PathBuf,
+    /// Sets a property over the file; may be repeated
+    #[arg(long = "override", value_name = "KEY=VALUE", value_parser = pair)]
+    pub(crate) overrides: Vec<(String, String)>,
+    /// End at once when standard input ends: with whoever started it
+    #[arg(long, hide = true)]
+    pub(crate) until_end_of_input: bool,
+    /// What is logged to standard error
+    #[arg(long, value_enum, default_value_t = LogLevel::Info)]
+    pub(crate) log_level: LogLevel,
+}
+
+pub(super) const COORDINATION_EXAMPLES: &str = "\
+Examples:
+  highwater coordination zoo.cfg
+  highwater coordination --override dataDir=/tmp/1 --override clientPort=2181 /dev/null
+
+Standard output has a line once it serves. SIGTERM or Ctrl-C stops it in good order, the second ends it at once.
+Exit code 1: it had to stop, or did not stop in good order.";
+
+/// What a server of the coordination service is started with.
+#[derive(Debug, Args)]
+pub(crate) struct CoordinationArguments {
+    /// The configuration, in ZooKeeper's names
+    #[arg(value_name = "zoo.cfg")]
+    pub(crate) file: PathBuf,
+    /// Sets a key over the file; may be repeated
+    #[arg(long = "override", value_name = "KEY=VALUE", value_parser = pair)]
+    pub(crate) overrides: Vec<(String, String)>,
+    /// End at once when standard input ends: with whoever started it
+    #[arg(long, hide = true)]
+    pub(crate) until_end_of_input: bool,
+    /// What is logged to standard error
+    #[arg(long, value_enum, default_value_t = LogLevel::Info)]
+    pub(crate) log_level: LogLevel,
+}
+
+pub(super) const ZK_EXAMPLES: &str = "\
+Examples:
+  highwater zk create /a hello
+  highwater zk --server 127.0.0.1:2181,127.0.0.1:2182 get -s /a
+  highwater zk                                    reads commands; help lists them
+
+Exit code 1: a command failed, or the service cannot be reached.";
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
+pub(crate) enum LogLevel {
+    Error,
+    Warn,
+    Info,
+    Debug,
+    Trace,
+}
+
+/// `KEY=VALUE`.
+fn pair(text: &str) -> Result<(String, String), String> {
+    match text.split_once('=') {
+        Some((key, value)) if !key.is_empty() => Ok((key.to_owned(), value.to_owned())),
+        _ => Err("expected KEY=VALUE".to_owned()),
+    }
+}
+
+pub(super) const CLUSTER_EXAMPLES: &str = "\
+Examples:
+  highwater cluster                               three nodes, each broker and controller
+  highwater cluster --nodes 3 --controllers 3     three brokers, three controllers
+  highwater cluster --zookeeper                   as before Kafka 4: without a quorum, each node broker and ZooKeeper
+  highwater cluster --zookeeper --ensemble 3      three brokers, three servers of ZooKeeper's kind
+  highwater cluster --port 9092                   brokers at 9092, 9093 and 9094
+  highwater cluster --dir /tmp/demo               kept, and found again at the next start
+  highwater cluster kill 1 --dir /tmp/demo        in another terminal
+  highwater cluster cut 1 2 --dir /tmp/demo       1 and 2 do not reach each other
+  highwater cluster cut 1 --sender 2 --dir /tmp/demo   1 does not hear 2
+  highwater cluster status --json --dir /tmp/demo
+
+Standard output has a line HOST:PORT for each broker, once it serves. Ctrl-C or SIGTERM stops all, the second kills what is left.
+Exit code 1: it could not go on; 2: it could not begin, or an order was refused.";
+
+pub(super) const COMPARE_EXAMPLES: &str = "\
+Examples:
+  highwater compare --quick                       a first impression, in a minute
+  highwater compare --json why.json --svg why.svg   10 to 10,000 partitions, three rounds: ten minutes
+  highwater compare --partitions 1000 --session-timeout 9s --pause 0s
+
+Only what else the machine does disturbs it: leave it alone meanwhile. What is measured, and how: specs/benchmarks.md.
+Exit code 1: a cluster did not do what was waited for.";
+
+/// What is measured, and where the report goes.
+#[derive(Debug, Args)]
+pub(crate) struct ComparisonArguments {
+    #[command(flatten)]
+    pub(crate) of: highwater_cluster::compare::CompareArguments,
+    /// Write the report as JSON, every round in it; to standard output without FILE or with `-`
+    #[arg(long, value_name = "FILE", num_args = 0..=1, default_missing_value = "-")]
+    pub(crate) json: Option<PathBuf>,
+    /// Write the controller's death as an SVG plot; `-` is standard output
+    #[arg(long, value_name = "FILE")]
+    pub(crate) svg: Option<PathBuf>,
+}

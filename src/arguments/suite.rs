@@ -1,0 +1,275 @@
+//! Arguments of the subcommands that test implementations.
+
+use std::path::PathBuf;
+use std::time::Duration;
+
+use clap::builder::{PossibleValue, PossibleValuesParser, TypedValueParser};
+use clap::{Args, ValueEnum, value_parser};
+use highwater_simulation::Profile;
+
+pub(super) const SIMULATE_EXAMPLES: &str = "\
+Examples:
+  highwater simulate                              100 seeds
+  highwater simulate --seeds 10000                what continuous integration runs
+  highwater simulate --seed 7 --trace             one seed, event by event
+  highwater simulate --replay FILE                what an earlier run wrote
+  highwater simulate --flaw A01 --profile elections   (a build with --features flaws)";
+
+#[derive(Debug, Args)]
+pub(crate) struct SimulateArguments {
+    /// This seed alone
+    #[arg(long, value_name = "N", conflicts_with_all = ["seeds", "from", "scenario"])]
+    pub(crate) seed: Option<u64>,
+    /// Run COUNT seeds; stop at the first failure
+    #[arg(long, value_name = "COUNT", conflicts_with = "scenario", value_parser = value_parser!(u64).range(1..))]
+    pub(crate) seeds: Option<u64>,
+    /// Start at this seed
+    #[arg(
+        long = "first-seed",
+        alias = "from",
+        value_name = "N",
+        default_value_t = 0,
+        conflicts_with = "scenario"
+    )]
+    pub(crate) from: u64,
+    /// Replay the scenario in this file
+    #[arg(long = "replay", alias = "scenario", value_name = "FILE", conflicts_with_all = ["steps", "time", "nodes", "profile", "flaw"])]
+    pub(crate) scenario: Option<PathBuf>,
+    /// Steps under faults; 2000 if nothing is said
+    #[arg(long, value_name = "N")]
+    pub(crate) steps: Option<u64>,
+    /// Virtual time under faults, such as 10s
+    #[arg(long = "for", id = "time", value_name = "TIME", value_parser = humantime::parse_duration)]
+    pub(crate) time: Option<Duration>,
+    /// The number of nodes; drawn from the seed if nothing is said
+    #[arg(long, value_name = "N", value_parser = value_parser!(u8).range(1..=8))]
+    pub(crate) nodes: Option<u8>,
+    /// The kind of world; drawn from the seed if nothing is said
+    #[arg(long, value_parser = profiles())]
+    pub(crate) profile: Option<Profile>,
+    /// Switch a historic bug on; only in a build with the feature `flaws`
+    #[arg(long, value_name = "ID")]
+    pub(crate) flaw: Option<String>,
+    /// Write the report as JSON; to standard output without FILE or with `-`
+    #[arg(long, value_name = "FILE", num_args = 0..=1, default_missing_value = "-")]
+    pub(crate) json: Option<PathBuf>,
+    /// Tell every event of a seed or scenario
+    #[arg(long, conflicts_with_all = ["seeds", "json"])]
+    pub(crate) trace: bool,
+    /// Worker threads; all cores by default. They change nothing but the time it takes
+    #[arg(long, value_name = "N", value_parser = value_parser!(u16).range(1..=256))]
+    pub(crate) threads: Option<u16>,
+    /// Where the shrunk scenario of a failure goes; highwater-seed-N.scenario.json if nothing is said
+    #[arg(long, value_name = "FILE", conflicts_with = "scenario")]
+    pub(crate) write: Option<PathBuf>,
+    /// Look for every flaw of the reference, and print the table of how each falls
+    #[arg(long, visible_alias = "kill-matrix", conflicts_with_all = ["seed", "seeds", "from", "scenario", "steps", "time", "nodes", "profile", "flaw", "trace", "json"], group = "table")]
+    pub(crate) kill_table: bool,
+    /// Let one thing after another go wrong in a cluster with Kafka's timeouts, and print the table of what its clients notice
+    #[arg(long, conflicts_with_all = ["seed", "seeds", "from", "scenario", "steps", "time", "nodes", "profile", "flaw", "trace", "json"], group = "table")]
+    pub(crate) pace: bool,
+    /// Fail unless this file contains the table (specs/simulation.md)
+    #[arg(long = "expect-table", alias = "check", value_name = "FILE", requires = "table")]
+    pub(crate) check: Option<PathBuf>,
+    /// How many runs shrinking may take
+    #[arg(long, value_name = "N", default_value_t = 2000)]
+    pub(crate) shrink_runs: u32,
+}
+
+pub(super) const CONFORMANCE_EXAMPLES: &str = "\
+Examples:
+  highwater conformance --list                       the cases
+  highwater conformance --target model               all of them on the models
+  highwater conformance --target reference KH        those of a group; KH-01 is one, kraft/commit those of clauses
+  highwater conformance --target model --json m.json --junit m.xml
+  highwater conformance --target reference --html matrix.html --with m.json   one page, two targets
+  highwater conformance --random 2000 --target reference   schedules that nobody thought of
+  highwater conformance --random 9000 --target model --flaw A01 --scenario found.scenario
+  highwater conformance --kill-matrix                (a build with --features flaws)
+
+Exit code 1: a MUST does not hold, a SHOULD under --strict, or a case passes that was expected to fail; 2: the target cannot be
+reached; 3: something could not be told, or nothing was played.";
+
+/// What of the suite is run, and what becomes of it.
+#[derive(Debug, Args)]
+pub(crate) struct ConformanceArguments {
+    /// Cases by id (KH-01), by what ids begin with (KH), or by clause (kraft/commit); all if none is named
+    #[arg(value_name = "CASE")]
+    pub(crate) cases: Vec<String>,
+    /// The same; may be repeated
+    #[arg(long, value_name = "CASE")]
+    pub(crate) only: Vec<String>,
+    #[command(flatten)]
+    pub(crate) on: TargetArguments,
+    /// Run N random schedules instead of cases; stop at the first failure and shrink it
+    #[arg(long, value_name = "N", value_parser = value_parser!(u32).range(1..), requires = "target",
+        conflicts_with_all = ["cases", "only", "list", "expected_failures", "kill_matrix", "with"])]
+    pub(crate) random: Option<u32>,
+    /// What the schedules are of
+    #[arg(long, value_enum, default_value_t = RandomOf::Quorums, requires = "random")]
+    pub(crate) of: RandomOf,
+    /// Write the schedule that fails as a scenario, for `replay`; `-` is standard output
+    #[arg(long, value_name = "FILE", requires = "random")]
+    pub(crate) scenario: Option<PathBuf>,
+    /// How many plays it may take to make it short
+    #[arg(long, value_name = "N", default_value_t = 2000, requires = "random")]
+    pub(crate) shrink_runs: u32,
+    /// List the cases, with what they need and which flaws they kill
+    #[arg(long, conflicts_with_all = ["target", "kill_matrix", "with", "json", "junit", "html", "strict", "expected_failures"])]
+    pub(crate) list: bool,
+    /// Look for a walk of the model isr on which each case about a cluster happens: with one case, its story
+    #[arg(long, conflicts_with_all = ["target", "random", "list", "kill_matrix", "with", "json", "junit", "expected_failures", "strict"])]
+    pub(crate) witness: bool,
+    /// A SHOULD that does not hold is a violation
+    #[arg(long)]
+    pub(crate) strict: bool,
+    /// Begin no further case once one violates something
+    #[arg(long, conflicts_with_all = ["random", "list", "kill_matrix", "witness"])]
+    pub(crate) fail_fast: bool,
+    /// Cases that are expected to fail, `CASE-ID reason` a line; one that passes is a violation
+    #[arg(long, value_name = "FILE")]
+    pub(crate) expected_failures: Option<PathBuf>,
+    /// Cases played at once, where the target can; all cores by default
+    #[arg(long, value_name = "N", value_parser = value_parser!(u16).range(1..=256))]
+    pub(crate) threads: Option<u16>,
+    /// Write the report as JSON; to standard output without FILE or with `-`
+    #[arg(long, value_name = "FILE", num_args = 0..=1, default_missing_value = "-")]
+    pub(crate) json: Option<PathBuf>,
+    /// Write the report as JUnit XML
+    #[arg(long, value_name = "FILE")]
+    pub(crate) junit: Option<PathBuf>,
+    /// Write a self-contained page: a matrix of cases and targets, with a diagram of each failure
+    #[arg(long, value_name = "FILE")]
+    pub(crate) html: Option<PathBuf>,
+    /// A report of another run (`--json`), for the same page; may be repeated. Without a target only these are shown
+    #[arg(long, value_name = "FILE", requires = "html")]
+    pub(crate) with: Vec<PathBuf>,
+    /// Play every flaw of the reference against the cases, and print which dies by which
+    #[arg(long, conflicts_with_all = ["target", "flaw", "expected_failures", "json", "junit", "html", "with", "strict"])]
+    pub(crate) kill_matrix: bool,
+    /// Fail unless this file contains the table (specs/conformance.md)
+    #[arg(long = "expect-table", alias = "check", value_name = "FILE", requires = "kill_matrix")]
+    pub(crate) check: Option<PathBuf>,
+}
+
+/// What random schedules are of.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
+pub(crate) enum RandomOf {
+    /// Quorums of three and five voters
+    Quorums,
+    /// Clusters of three brokers
+    Clusters,
+}
+
+/// On what something is played.
+#[derive(Debug, Args)]
+pub(crate) struct TargetArguments {
+    /// The target
+    #[arg(long, value_name = "TARGET", help = target_help())]
+    pub(crate) target: Option<String>,
+    /// Switch a historic bug on in it (model; reference, in a build with --features flaws)
+    #[arg(long, value_name = "ID", requires = "target")]
+    pub(crate) flaw: Option<String>,
+    /// For all chance in the target
+    #[arg(long, value_name = "N", default_value_t = 1)]
+    pub(crate) seed: u64,
+}
+
+/// The targets, each with what it is.
+fn target_help() -> String {
+    let registry = crate::targets::registry();
+    let kinds = registry.kinds().iter().map(|kind| format!("{}: {}", kind.usage, kind.summary));
+    format!("The target. {}", kinds.collect::<Vec<_>>().join("; "))
+}
+
+pub(super) const REPLAY_EXAMPLES: &str = "\
+Examples:
+  highwater replay figure-8.scenario --target model
+  highwater replay figure-8.scenario --target model --flaw A01 --svg figure-8.svg
+  highwater replay - --target reference --trace < figure-8.scenario
+
+specs/scenarios.md has the language.";
+
+/// What is played, and what becomes of it.
+#[derive(Debug, Args)]
+pub(crate) struct ReplayArguments {
+    /// The scenario, in text or JSON; `-` is standard input
+    #[arg(value_name = "SCENARIO")]
+    pub(crate) scenario: PathBuf,
+    #[command(flatten)]
+    pub(crate) on: TargetArguments,
+    /// Tell every step, even if all goes as the scenario says
+    #[arg(long)]
+    pub(crate) trace: bool,
+    /// Write the report as JSON; to standard output without FILE or with `-`
+    #[arg(long, value_name = "FILE", num_args = 0..=1, default_missing_value = "-")]
+    pub(crate) json: Option<PathBuf>,
+    /// Write what happened as an SVG space-time diagram
+    #[arg(long, value_name = "FILE")]
+    pub(crate) svg: Option<PathBuf>,
+    /// Write what happened as one self-contained HTML page
+    #[arg(long, value_name = "FILE")]
+    pub(crate) html: Option<PathBuf>,
+    /// Write what the nodes of a quorum were seen to do, for `admit`; `-` is standard output
+    #[arg(long, value_name = "FILE")]
+    pub(crate) events: Option<PathBuf>,
+}
+
+pub(super) const ADMIT_EXAMPLES: &str = "\
+Examples:
+  highwater replay figure-8.scenario --target reference --events trace.json
+  highwater admit trace.json
+
+Exit code 1: the trace is no behaviour of the model; 3: it goes beyond what the model has room for.";
+
+/// What is judged, and by which rules.
+#[derive(Debug, Args)]
+pub(crate) struct AdmitArguments {
+    /// The trace, as `replay --events` writes it; `-` is standard input
+    #[arg(value_name = "TRACE")]
+    pub(crate) trace: PathBuf,
+    /// The model
+    #[arg(long, default_value = "kraft", value_parser = ["kraft"])]
+    pub(crate) model: String,
+    /// Write the verdict as JSON; to standard output without FILE or with `-`
+    #[arg(long, value_name = "FILE", num_args = 0..=1, default_missing_value = "-")]
+    pub(crate) json: Option<PathBuf>,
+}
+
+pub(super) const ADAPTER_CHECK_EXAMPLES: &str = "\
+Examples:
+  highwater adapter check \"python3 conformance/adapters/toy/toy.py\"
+  highwater adapter check \"highwater adapter serve model\"
+  highwater adapter check --time-limit 60s --json - ./adapter
+
+Exit code 1: an answer made no sense, or the adapter broke the protocol.";
+
+#[derive(Debug, clap::Subcommand)]
+pub(crate) enum AdapterSubcommand {
+    /// Try everything that an adapter promises, act by act, and judge each answer
+    #[command(after_help = ADAPTER_CHECK_EXAMPLES)]
+    Check(AdapterCheckArguments),
+    /// Speak the protocol for a target of the suite: what a sound adapter says
+    Serve {
+        /// Which, as --target has them: model, reference, reference-tcp and so on
+        target: String,
+    },
+}
+
+#[derive(Debug, Args)]
+pub(crate) struct AdapterCheckArguments {
+    /// Starts the adapter; given to `sh -c`
+    pub(crate) command: String,
+    /// How long an answer may take
+    #[arg(long, value_name = "TIME", default_value = "10s", value_parser = humantime::parse_duration)]
+    pub(crate) time_limit: Duration,
+    /// Write the report as JSON; to standard output without FILE or with `-`
+    #[arg(long, value_name = "FILE", num_args = 0..=1, default_missing_value = "-")]
+    pub(crate) json: Option<PathBuf>,
+}
+
+fn profiles() -> impl TypedValueParser<Value = Profile> {
+    let choice = |profile: Profile| PossibleValue::new(profile.name()).help(profile.summary());
+    PossibleValuesParser::new(Profile::ALL.map(choice))
+        .try_map(|name| Profile::named(&name).ok_or("no such kind of world"))
+}

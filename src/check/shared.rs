@@ -1,0 +1,70 @@
+//! `check` with `--processes` or `--hosts`.
+
+use bytesize::ByteSize;
+use highwater_model::check::{Options, Peers};
+use highwater_model::family::{Planned, Report};
+
+use super::terminal::{summary, told};
+use super::{SAFETY, Sinks, checkpoints, run_in};
+use crate::arguments::CheckArguments;
+use crate::output::{self, Exit, Failure};
+use crate::processes::Company;
+use crate::searching;
+
+/// The search for safety alone, by several processes. All of them come to the same report.
+pub(super) fn run(
+    arguments: &CheckArguments,
+    planned: &[Box<dyn Planned>],
+    company: Company,
+) -> Result<Exit, Failure> {
+    let is_member = arguments.sharing.member.is_some();
+    let Some(search) = planned.iter().find(|search| search.search() == SAFETY) else {
+        return Err(Failure::usage(
+            "the search for liveness keeps the whole graph in one process; leave --processes or --hosts out, or use --search safety",
+        ));
+    };
+    let sinks = if is_member { Sinks::default() } else { Sinks::open(arguments)? };
+    let neighbours = company.on_this_machine(&arguments.sharing);
+    let options = searching::options(&arguments.resources)?;
+    let options = Options {
+        symmetry: !arguments.no_symmetry,
+        threads: arguments.resources.threads.map_or((options.threads / neighbours).max(1), usize::from),
+        memory_bytes_max: match arguments.resources.memory {
+            Some(memory) => Some(memory.as_u64()),
+            None => options.memory_bytes_max.map(|bytes| bytes / neighbours as u64),
+        },
+        ..options
+    };
+    let checkpoints = checkpoints(&arguments.saving)?;
+    let mut charter = search.charter(&options);
+    charter.add("--checkpoint", if checkpoints.is_some() { "given" } else { "not given" });
+    charter.add("--resume", if arguments.saving.resume { "given" } else { "not given" });
+    // The processes that were started here end once this one has left the flow, which is dropped first.
+    let (_started, mut flow) = company.meet(&arguments.sharing, &charter)?;
+    let run = if is_member {
+        search.run_in(&options, Some(&mut flow), checkpoints).map_err(Failure::from)
+    } else {
+        run_in(search.as_ref(), &options, Some(&mut flow), checkpoints)
+    };
+    if is_member {
+        // The process that started this one says all that there is to say.
+        return Ok(run.map_or_else(|failure| failure.exit, |run| run.verdict.into()));
+    }
+    let report = Report { runs: vec![run?] };
+    if !sinks.takes_stdout() {
+        output::print(&told(&report.runs[0]))?;
+        output::print(&summary(&report, 1))?;
+    }
+    sinks.write(&report, 1)?;
+    output::say(&format!("this process sent {} to the others", ByteSize(flow.sent_bytes())));
+    if let Some(lost) = flow.lost() {
+        output::complain(&lost.to_string());
+    }
+    if planned.len() > 1 {
+        output::say(&format!(
+            "liveness was not searched: that takes one process; highwater check {} --search liveness",
+            search.model()
+        ));
+    }
+    Ok(report.verdict().into())
+}

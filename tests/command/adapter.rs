@@ -1,0 +1,110 @@
+//! `highwater adapter`, and the targets of the suite behind the protocol.
+
+use std::process::{Command, Output};
+
+use highwater_conformance::case::cases;
+use highwater_conformance::play::{Verdict, play};
+use highwater_conformance::target::exec::{Adapter, Limits};
+use highwater_conformance::target::model::Models;
+use highwater_conformance::target::reference::Reference;
+use highwater_conformance::target::{Builder, Capability};
+
+const HIGHWATER: &str = env!("CARGO_BIN_EXE_highwater");
+
+fn serve(target: &str) -> String {
+    format!("exec '{HIGHWATER}' adapter serve {target}")
+}
+
+fn check(arguments: &[&str]) -> Output {
+    Command::new(HIGHWATER).args(["adapter", "check"]).args(arguments).output().expect("it can be run")
+}
+
+fn text(bytes: &[u8]) -> String {
+    String::from_utf8_lossy(bytes).into_owned()
+}
+
+/// Every case, of quorums, clusters and ensembles: what a target can do, the protocol can say.
+fn ends_cases_as_without(target: &str, direct: &mut dyn Builder) {
+    let mut adapter = Adapter::start(&serve(target), Limits::default()).expect("it says hello");
+    let mut promised = direct.capabilities();
+    promised.insert(Capability::Events);
+    assert_eq!(adapter.capabilities(), promised);
+    for case in cases().expect("cases that can be read") {
+        let (through, without) = (play(&case.scenario, &mut adapter, 1), play(&case.scenario, direct, 1));
+        // The two as a whole are pages long: the verdicts say first whether it is worth looking.
+        assert_eq!(through.verdict, without.verdict, "{}", case.id);
+        assert!(through.scenes == without.scenes, "{}: the scenes differ", case.id);
+        assert!(through.events == without.events, "{}: the events differ", case.id);
+    }
+}
+
+#[test]
+#[ignore = "slow: .ci/slow-tests"]
+fn slow_model_behind_the_protocol_plays_every_case_as_it_does_without() {
+    ends_cases_as_without("model", &mut Models::default());
+}
+
+#[test]
+#[ignore = "slow: .ci/slow-tests"]
+fn slow_reference_behind_the_protocol_plays_every_case_as_it_does_without() {
+    ends_cases_as_without("reference", &mut Reference::default());
+}
+
+/// Time is that of the wall there, and processes take theirs.
+#[test]
+fn cluster_of_processes_behind_the_protocol_passes_a_case() {
+    let mut adapter = Adapter::start(&serve("reference-tcp"), Limits::default()).expect("it says hello");
+    let all = cases().expect("cases that can be read");
+    let case = all.iter().find(|case| case.id == "PA-02").expect("it is there");
+    let played = play(&case.scenario, &mut adapter, 1);
+    assert_eq!(played.verdict, Verdict::Pass, "{:#?}", played.scenes);
+}
+
+#[test]
+fn check_of_a_sound_adapter_finds_sense_in_every_answer() {
+    for target in ["model", "reference"] {
+        let output = check(&[&serve(target)]);
+        let told = text(&output.stdout);
+        assert_eq!(output.status.code(), Some(0), "{told}{}", text(&output.stderr));
+        assert!(
+            told.starts_with(&format!("{target}, protocol version 1\npromises:         processes,")),
+            "{told}"
+        );
+        assert!(told.contains("\nlost-tails: crash\n  ok     {\"id\":"), "{told}");
+        assert!(told.ends_with(" make sense, 0 do not\n"), "{told}");
+    }
+}
+
+#[test]
+fn check_says_of_an_answer_without_sense_what_was_sent_what_came_and_what_was_expected() {
+    // A view of a node that is down, although it is up.
+    let adapter = r#"n=0; while read -r line; do n=$((n+1)); case $line in
+        *hello*) ok='{"version":1,"name":"blind","capabilities":["quorum"]}';; *) ok=null;; esac
+        echo "{\"id\":$n,\"ok\":$ok}"; done"#;
+    let output = check(&[adapter]);
+    let told = text(&output.stdout);
+    assert_eq!(output.status.code(), Some(1), "{told}");
+    let wrong = "  WRONG  {\"id\":3,\"do\":\"view\",\"node\":\"n1\"}\n         {\"id\":3,\"ok\":null}\n         \
+        expected a view of n1, which is up (build)\n";
+    assert!(told.contains(wrong), "{told}");
+    assert!(told.contains("\ndoes not promise: processes,"), "{told}");
+}
+
+#[test]
+fn check_of_what_is_no_adapter_ends_with_the_cause() {
+    let output =
+        check(&["--time-limit", "2s", "read -r line; echo 'no such port' >&2; echo 'starting'; exit 3"]);
+    let told = text(&output.stdout);
+    assert_eq!(output.status.code(), Some(1), "{told}");
+    assert!(told.contains("BROKE OFF: found starting"), "{told}");
+    assert!(told.contains("its standard error ends in: no such port, expected"), "{told}");
+}
+
+#[test]
+fn check_writes_its_report_as_json() {
+    let output = check(&["--json", "-", &serve("model")]);
+    let report: serde_json::Value = serde_json::from_slice(&output.stdout).expect("it is JSON");
+    assert_eq!(report["name"], "model");
+    assert_eq!(report["findings"][0]["judgement"], "sense");
+    assert!(report["broke"].is_null());
+}

@@ -1,0 +1,17 @@
+//! The `highwater` command, end to end. One test binary, so that tests that wait run beside tests that compute.
+
+mod action;
+mod adapter;
+mod check;
+mod cluster;
+mod compare;
+mod conformance;
+mod coordination;
+mod files;
+mod flags;
+mod formats;
+mod sharing;
+mod shipped;
+mod simulate;
+mod support;
+mod verdicts;

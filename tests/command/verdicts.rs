@@ -1,0 +1,95 @@
+//! What was not tried does not pass, what is sound is not called violated, and JUnit says the same as the exit code.
+
+use std::fs;
+
+use highwater_model::catalogue;
+use highwater_model::check::{Options, Verdict};
+use highwater_model::family::{Request, RunScale, Searches};
+
+use crate::support::{contains, ends, scratch, utf8};
+
+#[test]
+fn a_trace_without_events_is_incomplete() {
+    let file = scratch("trace").join("trace.json");
+    fs::write(&file, r#"{"quorum": ["n1", "n2", "n3"], "events": []}"#).unwrap();
+    contains(&ends(3, &["admit", utf8(&file)]), &["no events"]);
+}
+
+#[test]
+fn a_scenario_in_which_no_step_is_taken_is_incomplete() {
+    let file = scratch("scenario").join("empty.scenario");
+    for (text, reason) in [
+        ("quorum: n1 n2 n3", "no steps"),
+        ("cluster: n1 n2 n3", "no steps"),
+        ("ensemble: n1 n2 n3", "no steps"),
+        ("cluster: n1 n2 n3\njudge: invariants\n\nstart n1", "not one of the steps"),
+    ] {
+        fs::write(&file, format!("title: Nothing\n{text}\n")).unwrap();
+        contains(&ends(3, &["replay", utf8(&file), "--target", "reference"]), &[reason]);
+    }
+}
+
+#[test]
+fn no_model_is_violated_with_one_bound_at_its_minimum() {
+    for entry in catalogue() {
+        let mut searched = 0;
+        for bound in entry.card().bounds.iter().filter(|bound| bound.min < bound.default) {
+            let request = Request {
+                scale: RunScale::Test,
+                searches: Searches::Safety,
+                bounds: vec![(bound.name.to_owned(), bound.min.into())],
+                ..Request::default()
+            };
+            // Some combinations of bounds are refused.
+            let Ok(planned) = entry.plan(&request) else { continue };
+            let run = planned[0].run(&Options::default());
+            assert_eq!(
+                run.verdict,
+                Verdict::Holds,
+                "{} --{}: {:?}",
+                entry.name(),
+                bound.name,
+                run.properties
+            );
+            searched += 1;
+        }
+        assert!(searched > 2, "{}", entry.name());
+    }
+}
+
+#[test]
+fn an_unreachable_witness_fails_only_when_asked_for() {
+    let small = ["check", "raft", "--nodes", "2", "--search", "safety"];
+    contains(&ends(0, &small), &["witnesses left out at these bounds", "two-leaders"]);
+    contains(&ends(1, &[&small[..], &["--claim", "two-leaders"]].concat()), &["NEVER"]);
+}
+
+/// The numbers of test cases, failures and errors in the JUnit file of a command, which must be well-formed.
+fn junit(code: i32, arguments: &[&str]) -> (usize, usize, usize) {
+    let file = scratch("junit").join("report.xml");
+    ends(code, &[arguments, &["--junit", utf8(&file)]].concat());
+    let xml = fs::read_to_string(file).unwrap();
+    let document = roxmltree::Document::parse(&xml).unwrap();
+    ["testcase", "failure", "error"]
+        .map(|tag| document.descendants().filter(|node| node.has_tag_name(tag)).count())
+        .into()
+}
+
+#[test]
+fn junit_of_check_agrees_with_the_exit_code() {
+    assert!(matches!(junit(0, &["check", "kraft", "--epochs", "1", "--search", "safety"]), (9.., 0, 0)));
+    assert!(matches!(junit(1, &["check", "kraft", "--flaw", "A01"]), (9.., 1.., 0)));
+    assert!(matches!(
+        junit(3, &["check", "kraft", "--deep", "--search", "safety", "--memory", "16MiB"]),
+        (9.., 0, 1..)
+    ));
+}
+
+#[test]
+fn junit_is_well_formed_whatever_text_goes_into_it() {
+    let target = format!(
+        "exec:'{}' adapter serve model # \u{ffff}\u{fffe}\u{1}]]><&",
+        env!("CARGO_BIN_EXE_highwater")
+    );
+    assert_eq!(junit(0, &["conformance", "--target", &target, "KH-01"]), (1, 0, 0));
+}
