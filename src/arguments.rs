@@ -41,7 +41,7 @@ Exit codes:
 pub(crate) enum Subcommand {
     /// Check one model or all exhaustively, and show counterexamples
     #[command(after_help = CHECK_EXAMPLES)]
-    Check(CheckArguments),
+    Check(Box<CheckArguments>),
     /// List the models, or the bounds, rules and flaws of one
     Models {
         /// The model

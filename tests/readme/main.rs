@@ -11,7 +11,8 @@
 //! |---|---|
 //! | any, those that want `--features flaws` too | this test: what `cargo test` builds has the flaws |
 //! | with kcat or Kafka's tools | the same test, ignored unless `.ci/clients` runs it |
-//! | the main job, and what else takes minutes; what is refused since what ships has no flaws | a test that builds what ships, ignored unless `.ci/run` runs it |
+//! | the main job | `.ci/installs`, with the installed command |
+//! | what takes minutes; what is refused since what ships has no flaws | a test that builds what ships, ignored unless `.ci/run` runs it |
 //! | `cargo test`, `cargo install`, `.ci/release`, `.ci/run` itself; the kill matrix | `.ci/run` |
 
 mod examples;
@@ -91,8 +92,8 @@ fn what_ships_prints_what_the_readme_shows() {
 }
 
 #[test]
-#[ignore = "builds the checker alone and exhausts every model: .ci/run"]
-fn what_ships_as_the_checker_alone_does_the_main_job() {
+#[ignore = "builds the checker alone: .ci/run"]
+fn what_ships_as_the_checker_alone_runs_its_examples() {
     // In a folder of its own, since other tests use the full command meanwhile.
     let target = programs().with_file_name("checker");
     for (words, remedy) in [
@@ -109,8 +110,8 @@ fn what_ships_as_the_checker_alone_does_the_main_job() {
     }
     let mut scene = Scene::new(&target.join("release"));
     let mut of_the_checker = examples();
-    of_the_checker.retain(|example| example.command.starts_with("cargo checker "));
-    assert!(of_the_checker.iter().any(|example| example.is_main_job() && !example.shown.is_empty()));
+    of_the_checker.retain(|example| example.command.starts_with("cargo checker ") && !example.is_main_job());
+    assert!(!of_the_checker.is_empty());
     of_the_checker.iter().for_each(|example| scene.run(example));
     scene.end();
 }
