@@ -1,11 +1,14 @@
 //! `highwater conformance`: the suite's cases on a target.
 
+mod explore;
+
 use std::io::IsTerminal;
 use std::path::Path;
 use std::sync::Mutex;
 use std::time::{Duration, Instant};
 
 use comfy_table::{ContentArrangement, Table, presets};
+use highwater_conformance::explore::{Explored, Part};
 use highwater_conformance::play;
 use highwater_conformance::random::{self, Of, Plan};
 use highwater_conformance::report::{CaseReport, Outcome, Report, html, junit, terminal};
@@ -22,11 +25,15 @@ pub(crate) fn run(arguments: &ConformanceArguments) -> Result<Exit, Failure> {
         return random(arguments, schedules);
     }
     let items = suite::all().map_err(Failure::usage)?;
-    let words: Vec<String> = arguments.cases.iter().chain(&arguments.only).cloned().collect();
-    let chosen = suite::select(items.clone(), &words).map_err(Failure::usage)?;
+    let (chosen, parts) = explore::select(arguments, &items)?;
     if arguments.list {
-        output::print(&list(&chosen))?;
+        output::print(&list(&chosen, &parts))?;
         return Ok(Exit::Holds);
+    }
+    if (arguments.witness || arguments.kill_matrix) && chosen.is_empty() {
+        return Err(Failure::usage(
+            "--witness and --kill-matrix take written cases; name some, or none for all",
+        ));
     }
     if arguments.witness {
         return witness::run(&arguments.html, &chosen);
@@ -39,18 +46,30 @@ pub(crate) fn run(arguments: &ConformanceArguments) -> Result<Exit, Failure> {
     if arguments.on.target.is_none() && !others.is_empty() {
         return show(arguments, others);
     }
-    let target = targets::open(&arguments.on)?;
+    let mut target = targets::open(&arguments.on)?;
+    // Only its user knows whether copies of an adapter can run side by side.
+    if let (Some(threads), true) = (arguments.threads, target.name.starts_with("exec:")) {
+        target.at_once = threads.into();
+    }
+    let mut plan = explore::plan(arguments, parts)?;
     let sinks = Sinks::open(arguments)?;
     prepare()?;
     let watch = Watch::new(target.name.clone());
-    let report = suite::run(&target, &chosen, &options, &watch);
+    let ran = suite::run(&target, &chosen, &options, &watch).and_then(|written| {
+        if options.fail_fast && written.outcome == Outcome::Violated {
+            plan.parts.clear();
+        }
+        let explored = highwater_conformance::explore::run(&target, &plan, &options, &watch)?;
+        Ok((explored.added_to(written), explored))
+    });
     watch.finish();
-    let report = report
-        .map_err(|error| Failure::usage(format!("--target {}: cannot be reached: {error}", target.name)))?;
+    let (report, explored) =
+        ran.map_err(|error| Failure::usage(format!("--target {}: cannot be reached: {error}", target.name)))?;
     if !sinks.take_stdout() {
         output::print(&terminal::render(&report))?;
     }
     let exit = exit(report.outcome);
+    sinks.files.write(&report, explored)?;
     sinks.write(report, others)?;
     Ok(exit)
 }
@@ -58,7 +77,6 @@ pub(crate) fn run(arguments: &ConformanceArguments) -> Result<Exit, Failure> {
 /// Random schedules instead of cases.
 fn random(arguments: &ConformanceArguments, schedules: u32) -> Result<Exit, Failure> {
     let target = targets::open(&arguments.on)?;
-    let [scenario] = output::open_all([("--scenario", &arguments.scenario)])?;
     let sinks = Sinks::open(arguments)?;
     prepare()?;
     let plan = Plan {
@@ -80,19 +98,14 @@ fn random(arguments: &ConformanceArguments, schedules: u32) -> Result<Exit, Fail
         outcome.counts.schedules as f64 / seconds.max(1e-9)
     ));
     let report = random::report(&target, &plan, &outcome, seconds);
-    if !sinks.take_stdout() && !scenario.as_ref().is_some_and(Sink::is_stdout) {
+    if !sinks.take_stdout() {
         let mut told = terminal::render(&report);
-        if let (Some(found), None) = (&outcome.found, &scenario) {
+        if let (Some(found), None) = (&outcome.found, &sinks.files.scenario) {
             told = format!("{}\n{told}", found.scenario);
         }
         output::print(&told)?;
     }
-    if let Some(sink) = &scenario {
-        match &outcome.found {
-            Some(found) => sink.write(&found.scenario.to_string())?,
-            None => sink.leave("no schedule fails, so there is no scenario")?,
-        }
-    }
+    sinks.files.write(&report, Explored::default())?;
     let exit = exit(report.outcome);
     sinks.write(report, Vec::new())?;
     Ok(exit)
@@ -167,20 +180,26 @@ struct Sinks {
     json: Option<Sink>,
     junit: Option<Sink>,
     html: Option<Sink>,
+    files: explore::Files,
 }
 
 impl Sinks {
     fn open(arguments: &ConformanceArguments) -> Result<Self, Failure> {
-        let [json, junit, html] = output::open_all([
+        let [json, junit, html, scenario, svg, coverage, corpus] = output::open_all([
             ("--json", &arguments.json),
             ("--junit", &arguments.junit),
             ("--html", &arguments.html),
+            ("--scenario", &arguments.scenario),
+            ("--svg", &arguments.svg),
+            ("--coverage", &arguments.coverage),
+            ("--corpus", &arguments.corpus),
         ])?;
-        Ok(Self { json, junit, html })
+        Ok(Self { json, junit, html, files: explore::Files { scenario, svg, coverage, corpus } })
     }
 
     fn take_stdout(&self) -> bool {
         [&self.json, &self.junit, &self.html].into_iter().flatten().any(Sink::is_stdout)
+            || self.files.take_stdout()
     }
 
     fn write(&self, report: Report, others: Vec<Report>) -> Result<(), Failure> {
@@ -201,7 +220,7 @@ impl Sinks {
     }
 }
 
-fn list(items: &[Item]) -> String {
+fn list(items: &[Item], parts: &[Part]) -> String {
     let mut table = Table::new();
     table
         .load_style(presets::NOTHING)
@@ -219,7 +238,13 @@ fn list(items: &[Item]) -> String {
     }
     let count = items.len();
     let cases = if count == 1 { "case" } else { "cases" };
-    format!("{table}\n{count} {cases}; `highwater conformance --target TARGET ID` plays one\n")
+    let ids: Vec<&str> = parts.iter().map(|part| part.id).collect();
+    let parts = if ids.is_empty() {
+        String::new()
+    } else {
+        format!("generated tests and searches: {}\n", ids.join(" "))
+    };
+    format!("{table}\n{parts}{count} {cases}; `highwater conformance --target TARGET ID` plays one\n")
 }
 
 /// How a run goes, on standard error: one moving line on a terminal, plain lines elsewhere if it takes long.
@@ -251,7 +276,11 @@ impl Watch {
 
 impl Observer for Watch {
     fn played(&self, case: &CaseReport, done: usize, total: usize) {
-        let line = format!("{}  {done} of {total} cases  {} {}", self.label, case.id, case.verdict.word());
+        self.progress(&format!("{done} of {total} cases  {} {}", case.id, case.verdict.word()));
+    }
+
+    fn progress(&self, line: &str) {
+        let line = format!("{}  {line}", self.label);
         if let Some(bar) = &self.bar {
             bar.set_message(line);
             bar.tick();

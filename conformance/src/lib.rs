@@ -8,7 +8,8 @@
 //! | [`case`] | the cases |
 //! | [`admission`] | whether what was seen is a behaviour of the model |
 //! | [`suite`] | many cases on one target: which of them, on how many threads, what they come to |
-//! | [`random`] | schedules that nobody thought of |
+//! | [`explore`] | tests generated from the models, and guided search |
+//! | [`random`] | unguided random schedules |
 //! | [`counterexample`] | what a model found, as a scenario |
 //! | [`report`] | what a run came to, for people and for programs |
 //! | [`witness`] | of the cases about partitions, that the model can go where they go |
@@ -18,6 +19,7 @@
 pub mod admission;
 pub mod case;
 pub mod counterexample;
+pub mod explore;
 pub mod play;
 pub mod random;
 pub mod report;

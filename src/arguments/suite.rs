@@ -79,11 +79,13 @@ pub(crate) struct SimulateArguments {
 pub(super) const CONFORMANCE_EXAMPLES: &str = "\
 Examples:
   highwater conformance --list                       the cases
-  highwater conformance --target model               all of them on the models
+  highwater conformance --target reference           written cases, generated tests and a short search
+  highwater conformance --target reference written   the written cases alone
+  highwater conformance --target exec:./adapter --search 20m --corpus raft.scenarios --svg failure.svg
   highwater conformance --target reference KH        those of a group; KH-01 is one, kraft/commit those of clauses
   highwater conformance --target model --json m.json --junit m.xml
   highwater conformance --target reference --html matrix.html --with m.json   one page, two targets
-  highwater conformance --random 2000 --target reference   schedules that nobody thought of
+  highwater conformance --random 2000 --target reference   unguided random schedules
   highwater conformance --random 9000 --target model --flaw A01 --scenario found.scenario
   highwater conformance --kill-matrix                (a build with --features flaws)
 
@@ -93,7 +95,7 @@ reached; 3: something could not be told, or nothing was played.";
 /// What of the suite is run, and what becomes of it.
 #[derive(Debug, Args)]
 pub(crate) struct ConformanceArguments {
-    /// Cases by id (KH-01), by what ids begin with (KH), or by clause (kraft/commit); all if none is named
+    /// Cases by id (KH-01), by what ids begin with (KH), or by clause (kraft/commit); or `written`, `generated`, `search`. Everything if none is named
     #[arg(value_name = "CASE")]
     pub(crate) cases: Vec<String>,
     /// The same; may be repeated
@@ -108,11 +110,26 @@ pub(crate) struct ConformanceArguments {
     /// What the schedules are of
     #[arg(long, value_enum, default_value_t = RandomOf::Quorums, requires = "random")]
     pub(crate) of: RandomOf,
-    /// Write the schedule that fails as a scenario, for `replay`; `-` is standard output
-    #[arg(long, value_name = "FILE", requires = "random")]
+    /// Search for this long, such as 20m, instead of playing a fixed number of schedules
+    #[arg(long, value_name = "TIME", value_parser = humantime::parse_duration, requires = "target", conflicts_with = "random")]
+    pub(crate) search: Option<Duration>,
+    /// How many schedules each search plays
+    #[arg(long, value_name = "N", value_parser = value_parser!(u32).range(1..), requires = "target", conflicts_with = "random")]
+    pub(crate) schedules: Option<u32>,
+    /// Start the search from the schedules in this file, and store the best ones there afterwards
+    #[arg(long, value_name = "FILE", requires = "target", conflicts_with = "random")]
+    pub(crate) corpus: Option<PathBuf>,
+    /// Write which transition classes of each model were reached and which were not, as JSON
+    #[arg(long, value_name = "FILE", requires = "target", conflicts_with = "random")]
+    pub(crate) coverage: Option<PathBuf>,
+    /// Write the shortest failure as a scenario, for `replay`; `-` is standard output
+    #[arg(long, value_name = "FILE", requires = "target")]
     pub(crate) scenario: Option<PathBuf>,
-    /// How many plays it may take to make it short
-    #[arg(long, value_name = "N", default_value_t = 2000, requires = "random")]
+    /// Draw the shortest failure as an SVG space-time diagram
+    #[arg(long, value_name = "FILE", requires = "target")]
+    pub(crate) svg: Option<PathBuf>,
+    /// How many plays shrinking a failure may take
+    #[arg(long, value_name = "N", default_value_t = 2000, requires = "target")]
     pub(crate) shrink_runs: u32,
     /// List the cases, with what they need and which flaws they kill
     #[arg(long, conflicts_with_all = ["target", "kill_matrix", "with", "json", "junit", "html", "strict", "expected_failures"])]
@@ -129,7 +146,7 @@ pub(crate) struct ConformanceArguments {
     /// Cases that are expected to fail, `CASE-ID reason` a line; one that passes is a violation
     #[arg(long, value_name = "FILE")]
     pub(crate) expected_failures: Option<PathBuf>,
-    /// Cases played at once, where the target can; all cores by default
+    /// Schedules played at once, where the target can; all cores by default. An adapter runs once, unless this asks for more copies
     #[arg(long, value_name = "N", value_parser = value_parser!(u16).range(1..=256))]
     pub(crate) threads: Option<u16>,
     /// Write the report as JSON; to standard output without FILE or with `-`

@@ -26,7 +26,10 @@ const YELLOW: Style = AnsiColor::Yellow.on_default();
 /// The whole report.
 pub fn render(report: &Report) -> String {
     let mut text = String::new();
-    let width = report.cases.iter().map(|case| case.id.len()).max().unwrap_or(0);
+    let width = |parts: bool| {
+        report.cases.iter().filter(|case| is_part(case) == parts).map(|case| case.id.len()).max().unwrap_or(0)
+    };
+    let widths = [width(false), width(true)];
     let mut last = None;
     for case in &report.cases {
         let of = group(&case.id);
@@ -35,7 +38,12 @@ pub fn render(report: &Report) -> String {
             let _ = writeln!(text, "{gap}{BOLD}{of}{BOLD:#}  {}", about(of));
         }
         last = Some(of);
-        text.push_str(&row(case, width));
+        text.push_str(&row(case, widths[usize::from(is_part(case))]));
+        if is_part(case) && case.verdict == Verdict::Pass {
+            for note in case.because.iter().flat_map(|because| because.lines()) {
+                let _ = writeln!(text, "{:18}{FAINT}{}{FAINT:#}", "", clean(note));
+            }
+        }
     }
     text.push_str(&skipped(report));
     for case in report.cases.iter().filter(|case| is_told(case)) {
@@ -44,6 +52,11 @@ pub fn render(report: &Report) -> String {
     }
     let _ = writeln!(text, "\n{}", summary(report));
     text
+}
+
+/// Whether a case stands for generated tests or a search, and has no file of its own.
+fn is_part(case: &CaseReport) -> bool {
+    crate::explore::PARTS.iter().any(|part| part.id == case.id)
 }
 
 /// Whether a case is told once more at the end.
@@ -120,6 +133,11 @@ pub fn failure(case: &CaseReport) -> String {
                 _ => "nothing: a choice of a version or a configuration",
             },
         );
+    }
+    if is_part(case) {
+        for (place, text) in case.scenario.lines().enumerate() {
+            line(if place == 0 { "scenario" } else { "" }, text);
+        }
     }
     line("repeat", &case.repeat);
     text

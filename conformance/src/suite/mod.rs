@@ -83,6 +83,9 @@ pub trait Observer: Sync {
     /// A case was played; `done` of `total` are.
     fn played(&self, _case: &CaseReport, _done: usize, _total: usize) {}
 
+    /// A line that says how far a search has got.
+    fn progress(&self, _line: &str) {}
+
     /// Whether the next case is to begin.
     fn goes_on(&self) -> bool {
         true

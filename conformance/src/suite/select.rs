@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use crate::case::{SOURCES, cases};
+use crate::explore::PARTS;
 use crate::scenario::Scenario;
 
 /// A scenario to be played under a name.
@@ -17,7 +18,7 @@ pub struct Item {
 }
 
 /// What begins the ids of cases that belong together, and what they are about.
-const GROUPS: [(&str, &str); 10] = [
+const GROUPS: [(&str, &str); 12] = [
     ("KE", "elections of the quorum"),
     ("KH", "commits and high watermarks of the quorum"),
     ("DT", "divergence and truncation"),
@@ -28,10 +29,15 @@ const GROUPS: [(&str, &str); 10] = [
     ("CF", "controllers"),
     ("ZE", "elections through a coordination service"),
     ("ZB", "the ensemble of a coordination service"),
+    ("generated", "tests generated from the models"),
+    ("search", "search guided by model coverage"),
 ];
 
 /// The group of an id: what stands before its number.
 pub fn group(id: &str) -> &str {
+    if id.starts_with("generated-") {
+        return "generated";
+    }
     id.rsplit_once('-').map_or(id, |(group, _)| group)
 }
 
@@ -85,14 +91,13 @@ fn is_named(item: &Item, word: &str) -> bool {
 }
 
 fn nearest(items: &[Item], word: &str) -> String {
-    let likeness = |item: &&Item| {
-        (strsim::normalized_levenshtein(&item.id.to_ascii_lowercase(), &word.to_ascii_lowercase()) * 1e6)
-            as u64
+    let likeness = |id: &&str| {
+        (strsim::normalized_levenshtein(&id.to_ascii_lowercase(), &word.to_ascii_lowercase()) * 1e6) as u64
     };
-    let nearest = items.iter().rev().max_by_key(likeness);
-    nearest.map_or_else(
+    let ids = items.iter().map(|item| item.id.as_str()).chain(PARTS.iter().map(|part| part.id));
+    ids.rev().max_by_key(likeness).map_or_else(
         || "there are no cases".to_owned(),
-        |item| format!("the nearest is {}; `highwater conformance --list` lists them all", item.id),
+        |id| format!("the nearest is {id}; `highwater conformance --list` lists them all"),
     )
 }
 
@@ -104,7 +109,7 @@ pub type Expected = BTreeMap<String, String>;
 /// # Errors
 /// The first line that makes no sense, or names no case.
 pub fn expected_failures(text: &str, items: &[Item]) -> Result<Expected, String> {
-    let known = |id: &str| items.iter().any(|item| item.id == id);
+    let known = |id: &str| items.iter().any(|item| item.id == id) || PARTS.iter().any(|part| part.id == id);
     reasons(text, |id| {
         if known(id) { Ok(()) } else { Err(format!("there is no case {id}; {}", nearest(items, id))) }
     })

@@ -1,0 +1,11 @@
+//! Generates the scenario sets in `conformance/generated` from the models. `specs/search.md` describes the method.
+//!
+//! The sets are committed, so users neither compile nor run this crate.
+
+use highwater_conformance::explore::set::Set;
+
+/// Makes the scenario set of one model. The same source always gives the same set.
+pub type Generator = fn() -> Result<Set, String>;
+
+/// Each model with its generator.
+pub const GENERATORS: &[(&str, Generator)] = &[];

@@ -1,0 +1,99 @@
+//! Testing beyond the written cases: tests generated from the models, and a search guided by model coverage.
+//!
+//! `specs/search.md` describes the method. [`run`] plays the [`Part`]s of a [`Plan`]. A [`Domain`](domain::Domain) knows one kind of system:
+//! which steps make sense, and how to map what is observed to abstract states and transition classes. The players in [`play`](crate::play)
+//! judge each step, so a failure replays as an ordinary scenario.
+
+pub mod archive;
+pub mod cluster;
+pub mod domain;
+pub mod ensemble;
+mod part;
+mod pool;
+pub mod quorum;
+mod report;
+mod runner;
+mod search;
+pub mod set;
+mod shrink;
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+pub use part::{PARTS, Part, domain_of};
+pub use runner::run;
+
+use crate::report::{CaseReport, Outcome, Report, terminal};
+use crate::scenario::Scenario;
+use crate::suite::{self, Options, Silent, Target};
+
+/// What to play, and for how long.
+#[derive(Debug, Clone)]
+#[non_exhaustive]
+pub struct Plan {
+    /// All by default.
+    pub parts: Vec<Part>,
+    /// Search until this time is used. Without it, a fixed number of schedules is played, for at most [`Plan::TIME_MAX`].
+    pub time: Option<Duration>,
+    /// How many schedules each search plays, in place of its default.
+    pub schedules: Option<usize>,
+    /// Schedules from an earlier search, which are played first.
+    pub corpus: Vec<Scenario>,
+    /// How many plays shrinking a failure may take.
+    pub shrink_runs: u32,
+}
+
+impl Plan {
+    /// How long the default run goes on starting schedules on a slow target.
+    pub const TIME_MAX: Duration = Duration::from_secs(200);
+}
+
+impl Default for Plan {
+    fn default() -> Self {
+        Self { parts: PARTS.to_vec(), time: None, schedules: None, corpus: Vec::new(), shrink_runs: 2000 }
+    }
+}
+
+/// What a plan came to.
+#[derive(Debug, Clone, Default)]
+#[non_exhaustive]
+pub struct Explored {
+    /// One for each part.
+    pub cases: Vec<CaseReport>,
+    /// One for each model whose tests were played.
+    pub coverage: Vec<Coverage>,
+    /// Schedules to give to the next search.
+    pub corpus: Vec<Scenario>,
+}
+
+/// Which of a model's transition classes were seen on the target, in its generated tests or in the search.
+#[derive(Debug, Clone, serde::Serialize)]
+#[non_exhaustive]
+pub struct Coverage {
+    /// The model.
+    pub model: &'static str,
+    /// The classes that were seen.
+    pub reached: BTreeSet<String>,
+    /// The others.
+    pub missed: BTreeSet<String>,
+}
+
+impl Explored {
+    /// The report of the written cases, with these parts added.
+    pub fn added_to(&self, report: Report) -> Report {
+        let Report { target, flaw, seed, strict, mut cases, .. } = report;
+        cases.extend(self.cases.iter().cloned());
+        Report::of(&target, flaw.as_deref(), seed, strict, cases)
+    }
+}
+
+/// The default run, for a test: the written cases, the generated tests and a short search.
+///
+/// # Errors
+/// The terminal report, unless the run holds.
+pub fn conforms(target: &Target) -> Result<Report, String> {
+    let options = Options::default();
+    let written = suite::run(target, &suite::all()?, &options, &Silent)?;
+    let report = run(target, &Plan::default(), &options, &Silent)?.added_to(written);
+    if report.outcome == Outcome::Holds { Ok(report) } else { Err(terminal::render(&report)) }
+}

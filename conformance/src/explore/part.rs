@@ -1,0 +1,70 @@
+//! The parts of a run beyond the written cases, and their ids.
+
+use super::domain::Domain;
+use super::set::Set;
+use super::{cluster, ensemble, quorum};
+use crate::scenario::About;
+
+/// The tests generated from one model, or the search of one kind of system. A report shows each part as one case.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Part {
+    /// Such as `generated-kraft` or `search-quorums`.
+    pub id: &'static str,
+    /// The kind of system that it plays on.
+    pub about: About,
+    /// The model, and the text of its scenario set.
+    generated: Option<(&'static str, &'static str)>,
+}
+
+macro_rules! generated {
+    ($model:literal, $about:ident) => {
+        Part {
+            id: concat!("generated-", $model),
+            about: About::$about,
+            generated: Some(($model, include_str!(concat!("../../generated/", $model, ".scenarios")))),
+        }
+    };
+}
+
+/// All parts, in the order of a report.
+pub static PARTS: &[Part] = &[
+    generated!("kraft", Quorum),
+    generated!("raft", Quorum),
+    generated!("isr", Cluster),
+    generated!("zab", Ensemble),
+    generated!("zk-election", Ensemble),
+    generated!("zk-controller", Ensemble),
+    Part { id: "search-quorums", about: About::Quorum, generated: None },
+    Part { id: "search-clusters", about: About::Cluster, generated: None },
+    Part { id: "search-ensembles", about: About::Ensemble, generated: None },
+];
+
+impl Part {
+    /// Whether `word` is its id or its group, `generated` or `search`.
+    pub fn is_named(&self, word: &str) -> bool {
+        self.id.eq_ignore_ascii_case(word) || crate::suite::group(self.id).eq_ignore_ascii_case(word)
+    }
+
+    /// The model that its tests come from; none for a search.
+    pub fn model(&self) -> Option<&'static str> {
+        self.generated.map(|(model, _)| model)
+    }
+
+    /// Its generated tests; an empty set for a search.
+    ///
+    /// # Errors
+    /// If the built-in file cannot be parsed, which a test rules out.
+    pub fn set(&self) -> Result<Set, String> {
+        let Some((model, text)) = self.generated else { return Ok(Set::default()) };
+        text.parse().map_err(|error| format!("conformance/generated/{model}.scenarios: {error}"))
+    }
+}
+
+/// The domain of a kind of system.
+pub fn domain_of(about: About) -> &'static dyn Domain {
+    match about {
+        About::Quorum => &quorum::Quorums,
+        About::Cluster => &cluster::Clusters,
+        About::Ensemble => &ensemble::Ensembles,
+    }
+}

@@ -1,0 +1,95 @@
+//! Plays jobs on several threads, each with its own builder, and returns the results in the order of the jobs.
+
+use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::mpsc::{Receiver, Sender, channel};
+use std::sync::{Mutex, PoisonError};
+use std::time::Instant;
+
+use super::domain::{Domain, Job, Run};
+use crate::play::{Verdict, panic_message};
+use crate::suite::{Observer, Options, Target};
+use crate::target::Builder;
+
+/// The threads of one search.
+pub(super) struct Pool<'a> {
+    jobs: Sender<(usize, Job, Instant)>,
+    runs: Receiver<(usize, Job, Option<Run>)>,
+    /// The place of the first job in this batch that failed.
+    failed: &'a AtomicUsize,
+}
+
+/// Starts the threads, lends them to `search`, and ends them.
+pub(super) fn with<T>(
+    domain: &dyn Domain,
+    target: &Target,
+    options: &Options,
+    observer: &dyn Observer,
+    search: impl FnOnce(&Pool<'_>) -> T,
+) -> T {
+    let (jobs, waiting) = channel::<(usize, Job, Instant)>();
+    let (done, runs) = channel();
+    let (waiting, failed) = (&Mutex::new(waiting), &AtomicUsize::new(usize::MAX));
+    std::thread::scope(|scope| {
+        for _ in 0..options.threads.min(target.at_once).max(1) {
+            let done = done.clone();
+            scope.spawn(move || {
+                let mut builder = None;
+                let next = || waiting.lock().unwrap_or_else(PoisonError::into_inner).recv();
+                while let Ok((place, job, deadline)) = next() {
+                    let wanted = place < failed.load(Ordering::Relaxed)
+                        && Instant::now() < deadline
+                        && observer.goes_on();
+                    let run = wanted.then(|| play(domain, target, &job, &mut builder, options.seed));
+                    if matches!(run, Some(Run { verdict: Verdict::Fail(_), .. })) {
+                        failed.fetch_min(place, Ordering::Relaxed);
+                    }
+                    if done.send((place, job, run)).is_err() {
+                        return;
+                    }
+                }
+            });
+        }
+        drop(done);
+        search(&Pool { jobs, runs, failed })
+    })
+}
+
+/// A builder that broke or panicked is not used again.
+fn play(
+    domain: &dyn Domain,
+    target: &Target,
+    job: &Job,
+    kept: &mut Option<Box<dyn Builder>>,
+    seed: u64,
+) -> Run {
+    let played = catch_unwind(AssertUnwindSafe(|| {
+        let mut builder = kept.take().map_or_else(|| target.builder(), Ok)?;
+        let run = domain.run(job, builder.as_mut(), seed);
+        if !matches!(run.verdict, Verdict::Inconclusive { .. }) {
+            *kept = Some(builder);
+        }
+        Ok(run)
+    }));
+    played
+        .unwrap_or_else(|panic| {
+            Err(format!("a panic outside of any step: {}", panic_message(panic.as_ref())))
+        })
+        .unwrap_or_else(|because| Run::empty(Verdict::Inconclusive { because }))
+}
+
+impl Pool<'_> {
+    /// Plays the jobs up to the first that fails. None begins after the deadline or an interrupt.
+    pub(super) fn play(&self, jobs: Vec<Job>, deadline: Instant) -> Vec<(Job, Run)> {
+        self.failed.store(usize::MAX, Ordering::Relaxed);
+        let mut results = vec![None; jobs.len()];
+        for (place, job) in jobs.into_iter().enumerate() {
+            self.jobs.send((place, job, deadline)).expect("the queue outlives the pool");
+        }
+        for (place, job, run) in self.runs.iter().take(results.len()) {
+            results[place] = run.map(|run| (job, run));
+        }
+        results.truncate(self.failed.load(Ordering::Relaxed).saturating_add(1));
+        results.into_iter().flatten().collect()
+    }
+}

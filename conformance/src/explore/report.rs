@@ -1,0 +1,162 @@
+//! A part of the run as a case of the report.
+
+use std::time::Duration;
+
+use super::domain::scenario;
+use super::runner::Runner;
+use super::search::Tally;
+use super::{Coverage, Part};
+use crate::play::{self, Played};
+use crate::report::{CaseReport, Verdict, quoted, story};
+use crate::scenario::{Demand, Scenario, parse};
+use crate::suite::play_caught;
+
+/// How many missed classes a case names. The coverage file has all.
+const MISSED_SHOWN: usize = 3;
+
+/// A part that has ended.
+pub(super) struct Done {
+    pub(super) title: String,
+    pub(super) tally: Tally,
+    /// The failing schedule after shrinking.
+    pub(super) shrunk: Option<Scenario>,
+    pub(super) interrupted: bool,
+}
+
+pub(super) fn search_title(
+    tally: &Tally,
+    states: usize,
+    replayed: usize,
+    depths: Option<&[usize]>,
+) -> String {
+    let corpus = if replayed > 0 { format!(" ({replayed} from the corpus)") } else { String::new() };
+    let depths = depths.unwrap_or_default();
+    let depth = match (depths.iter().min(), depths.iter().max()) {
+        (Some(least), Some(most)) if least < most => format!("exhaustive to depth {least}..{most}"),
+        (_, Some(depth @ 1..)) => format!("exhaustive to depth {depth}"),
+        _ => "no exhaustive search".to_owned(),
+    };
+    format!("{} schedules{corpus}, {} steps, {states} abstract states; {depth}", tally.played, tally.steps)
+}
+
+pub(super) fn add_coverage(case: &mut CaseReport, Coverage { reached, missed, .. }: &Coverage) {
+    let all = reached.len() + missed.len();
+    case.title += &format!("; {} of {all} transition classes reached", reached.len());
+    if case.verdict == Verdict::Pass && !missed.is_empty() {
+        let shown: Vec<&str> =
+            missed.iter().step_by(missed.len().div_ceil(MISSED_SHOWN)).map(String::as_str).collect();
+        let note = format!(
+            "{} not reached (--coverage FILE lists them), such as: {}",
+            missed.len(),
+            shown.join("; ")
+        );
+        case.because = Some(case.because.take().map_or(note.clone(), |first| format!("{first}\n{note}")));
+    }
+}
+
+impl Runner<'_> {
+    pub(super) fn not_begun(&self, part: &Part) -> CaseReport {
+        CaseReport {
+            id: part.id.to_owned(),
+            title: "not begun".to_owned(),
+            clauses: Vec::new(),
+            source: None,
+            demand: Demand::Must,
+            verdict: Verdict::Inconclusive,
+            violates: false,
+            because: Some("not begun: another had failed".to_owned()),
+            failure: None,
+            repeat: self.repeat(part),
+            seconds: 0.0,
+            scenario: String::new(),
+            story: None,
+            events: Vec::new(),
+        }
+    }
+
+    pub(super) fn report(&self, part: &Part, done: &Done, unplayed: usize, took: Duration) -> CaseReport {
+        let (verdict, because) = verdict(part, done, unplayed);
+        let (title, seconds) = (done.title.clone(), took.as_secs_f64());
+        let mut case = CaseReport { title, verdict, because, seconds, ..self.not_begun(part) };
+        if let (Some(shrunk), Some((job, run))) = (&done.shrunk, &done.tally.failed) {
+            let (long, short) = (run.steps.len(), shrunk.steps.len());
+            case.because =
+                Some(format!("a schedule of {long} steps fails; {short} are left after shrinking"));
+            let verdict = match self.replay(shrunk) {
+                Ok((written, played)) => {
+                    let subject = story::Subject {
+                        id: part.id,
+                        scenario: &written,
+                        target: self.target,
+                        repeat: &case.repeat,
+                    };
+                    case.story = Some(story::tell(&subject, &played));
+                    case.scenario = written.to_string();
+                    played.verdict
+                }
+                // What was seen once is a violation, whether or not it happens again.
+                Err(why) => {
+                    case.because = Some(format!("a schedule of {long} steps failed, but {why}"));
+                    case.scenario = scenario(&job.head, &run.steps).to_string();
+                    run.verdict.clone()
+                }
+            };
+            if let play::Verdict::Fail(failure) = verdict {
+                case.failure = Some(failure);
+            }
+            match self.options.expected.get(part.id) {
+                Some(reason) => (case.verdict, case.because) = (Verdict::Xfail, Some(reason.clone())),
+                None => (case.verdict, case.violates) = (Verdict::Fail, true),
+            }
+        } else if let Some((job, run)) = &done.tally.broke {
+            case.scenario = scenario(&job.head, &run.steps).to_string();
+        }
+        case
+    }
+
+    /// Plays a failing scenario from its text, as `highwater replay` will.
+    fn replay(&self, shrunk: &Scenario) -> Result<(Scenario, Played), String> {
+        let written =
+            parse(&shrunk.to_string()).map_err(|error| format!("it cannot be written down: {error}"))?;
+        let builder = self.target.builder().map_err(|error| format!("it cannot be replayed: {error}"))?;
+        let (played, _) = play_caught(&written, builder, self.options.seed);
+        match played.verdict {
+            play::Verdict::Fail(_) => Ok((written, played)),
+            _ => Err("not when it was replayed: the target does not do the same twice".to_owned()),
+        }
+    }
+
+    /// A search starts from the generated tests of its kind, so its command names them too.
+    fn repeat(&self, part: &Part) -> String {
+        let mut words = vec![format!("highwater conformance --target {}", quoted(&self.target.name))];
+        words.extend(self.target.flaw.iter().map(|flaw| format!("--flaw {}", quoted(flaw))));
+        words.push(format!("--seed {}", self.options.seed));
+        words.extend(self.plan.time.map(|time| format!("--search {}s", time.as_secs().max(1))));
+        words.extend(self.plan.schedules.map(|count| format!("--schedules {count}")));
+        let needed =
+            |other: &&Part| other.id == part.id || part.model().is_none() && other.about == part.about;
+        words.extend(self.plan.parts.iter().filter(needed).map(|part| part.id.to_owned()));
+        words.join(" ")
+    }
+}
+
+/// The verdict of a part in which nothing failed, and the reason.
+fn verdict(part: &Part, done: &Done, unplayed: usize) -> (Verdict, Option<String>) {
+    let Tally { played, skipped, lacks, committed, broke, .. } = &done.tally;
+    let (verdict, because) = match (broke.as_ref().map(|(_, run)| &run.verdict), lacks) {
+        (Some(play::Verdict::Inconclusive { because }), _) => (Verdict::Inconclusive, because.clone()),
+        _ if done.interrupted => (Verdict::Inconclusive, "the run was interrupted".to_owned()),
+        _ if unplayed > 0 => (
+            Verdict::Skip,
+            format!("the time ended with {unplayed} scenarios left; give more with --search TIME"),
+        ),
+        (_, Some(lacks)) if *played == 0 => (Verdict::Skip, lacks.clone()),
+        _ if *played == 0 => (Verdict::Skip, "no time was left; give more with --search TIME".to_owned()),
+        _ if part.model().is_none() && !committed => {
+            (Verdict::Inconclusive, "no schedule committed a write, so little was tested".to_owned())
+        }
+        (_, Some(lacks)) => (Verdict::Pass, format!("{skipped} skipped, the first because: {lacks}")),
+        _ => return (Verdict::Pass, None),
+    };
+    (verdict, Some(because))
+}

@@ -1,0 +1,159 @@
+//! Runs the parts of a plan, and divides the time among them.
+
+use std::collections::BTreeSet;
+use std::time::{Duration, Instant};
+
+use fastrand::Rng;
+
+use super::archive::Archive;
+use super::domain::{Job, scenario};
+use super::pool::{self, Pool};
+use super::report::{self, Done};
+use super::search::{Search, Tally};
+use super::shrink::shrink;
+use super::{Coverage, Explored, PARTS, Part, Plan, domain_of};
+use crate::play::needs;
+use crate::scenario::{About, Scenario};
+use crate::suite::{Observer, Options, Target};
+use crate::target::Capability;
+
+/// How many schedules of one kind of system a corpus keeps.
+const CORPUS_MAX: usize = 500;
+/// The exhaustive search gets one part in this many of the schedules and of the time.
+const EXHAUSTIVE_SHARE: u32 = 6;
+/// Longer budgets are cut to this, so that a deadline can always be represented.
+const CENTURY: Duration = Duration::from_secs(100 * 365 * 86_400);
+
+/// Plays the parts of a plan on a target.
+///
+/// # Errors
+/// If the target cannot be reached.
+pub fn run(
+    target: &Target,
+    plan: &Plan,
+    options: &Options,
+    observer: &dyn Observer,
+) -> Result<Explored, String> {
+    let mut explored = Explored { corpus: plan.corpus.clone(), ..Explored::default() };
+    if plan.parts.is_empty() {
+        return Ok(explored);
+    }
+    let runner = Runner { target, plan, options, observer, can: target.builder()?.capabilities() };
+    let end = Instant::now() + plan.time.unwrap_or(Plan::TIME_MAX).min(CENTURY);
+    let kinds: BTreeSet<About> = plan.parts.iter().map(|part| part.about).collect();
+    for about in &kinds {
+        let later = kinds.iter().filter(|kind| *kind > about && domain_of(**kind).heads(&runner.can).is_ok());
+        runner.explore(*about, share(end, 1, 1 + later.count() as u32), &mut explored)?;
+    }
+    explored.cases.sort_by_key(|case| PARTS.iter().position(|part| part.id == case.id));
+    Ok(explored)
+}
+
+/// The moment at which `parts` of `whole` of the time until `end` has passed.
+fn share(end: Instant, parts: u32, whole: u32) -> Instant {
+    let now = Instant::now();
+    now + end.saturating_duration_since(now) / whole * parts
+}
+
+pub(super) struct Runner<'a> {
+    pub(super) target: &'a Target,
+    pub(super) plan: &'a Plan,
+    pub(super) options: &'a Options,
+    observer: &'a dyn Observer,
+    can: BTreeSet<Capability>,
+}
+
+impl Runner<'_> {
+    /// Plays the parts for one kind of system. The search starts from what the generated tests reached.
+    fn explore(&self, about: About, end: Instant, explored: &mut Explored) -> Result<(), String> {
+        let parts: Vec<Part> = self.plan.parts.iter().filter(|part| part.about == about).copied().collect();
+        let mut archive = Archive::default();
+        let (mut seen, mut models) = (BTreeSet::new(), Vec::new());
+        for (place, part) in parts.iter().enumerate() {
+            if self.options.fail_fast && explored.cases.iter().any(|case| case.violates) {
+                explored.cases.push(self.not_begun(part));
+                continue;
+            }
+            let (began, set) = (Instant::now(), part.set()?);
+            let deadline = if place + 1 == parts.len() { end } else { share(end, 1, 2) };
+            let mut done = pool::with(domain_of(about), self.target, self.options, self.observer, |pool| {
+                let (id, observer, archive) = (part.id, self.observer, &mut archive);
+                let mut search = Search { id, pool, observer, archive, deadline, tally: Tally::default() };
+                let title = match part.model() {
+                    Some(_) => self.generated(&mut search, &set.scenarios),
+                    None => self.search(&mut search, about, &mut explored.corpus),
+                };
+                self.conclude(pool, part, title, search.tally)
+            });
+            seen.append(&mut done.tally.classes);
+            if let Some(model) = part.model().filter(|_| done.tally.played > 0) {
+                models.push((explored.cases.len(), model, set.classes));
+            }
+            if let (Some(failing), None) = (&done.shrunk, part.model()) {
+                let text = failing.to_string();
+                explored.corpus.retain(|kept| kept.to_string() != text);
+                explored.corpus.insert(0, failing.clone());
+            }
+            let unplayed = set.scenarios.len().saturating_sub(done.tally.played + done.tally.skipped);
+            explored.cases.push(self.report(part, &done, unplayed, began.elapsed()));
+        }
+        for (place, model, classes) in models {
+            let (reached, missed) = classes.into_iter().partition(|class| seen.contains(class));
+            let coverage = Coverage { model, reached, missed };
+            report::add_coverage(&mut explored.cases[place], &coverage);
+            explored.coverage.push(coverage);
+        }
+        Ok(())
+    }
+
+    fn generated(&self, search: &mut Search<'_>, scenarios: &[Scenario]) -> String {
+        search.play(&scenarios.iter().map(Job::of).collect::<Vec<_>>(), &mut |_, _| {});
+        format!("{} of {} scenarios played", search.tally.played, scenarios.len())
+    }
+
+    fn search(&self, search: &mut Search<'_>, about: About, corpus: &mut Vec<Scenario>) -> String {
+        let domain = domain_of(about);
+        let starts: Vec<Job> = match domain.heads(&self.can) {
+            Ok(heads) => heads.iter().map(Job::of).collect(),
+            Err(lacks) => {
+                search.tally.lacks = Some(format!("{} has no {lacks}", self.target.name));
+                return "0 schedules".to_owned();
+            }
+        };
+        let fits = |one: &Scenario| one.about() == about && needs(one).is_subset(&self.can);
+        let earlier: Vec<Job> = corpus.iter().filter(|one| fits(one)).map(Job::of).collect();
+        let (end, mut replayed) = (search.deadline, 0);
+        search.deadline = share(end, 1, 2);
+        search.play(&earlier, &mut |_, _| replayed += 1);
+
+        let unless_given = if self.plan.time.is_some() { usize::MAX } else { domain.default_runs() };
+        let runs = self.plan.schedules.unwrap_or(unless_given);
+        let mut rng = Rng::with_seed(self.options.seed);
+        search.deadline = end;
+        let before = search.tally.played;
+        let starts = search.supported(&starts[..runs.min(starts.len())], &mut rng);
+        let left = |search: &Search<'_>| runs.saturating_sub(search.tally.played - before);
+        // Guided search finds most failures sooner, so it goes first.
+        search.deadline = share(end, 1, 2);
+        search.guided(&starts, left(search) / 2, &mut rng);
+        search.deadline = share(end, 2, EXHAUSTIVE_SHARE);
+        let depths = search.exhaustive(&starts, runs / EXHAUSTIVE_SHARE as usize);
+        search.deadline = end;
+        search.guided(&starts, left(search), &mut rng);
+
+        // A corpus that was not replayed whole still knows things that the archive does not.
+        if replayed == earlier.len() {
+            corpus.retain(|one| !fits(one));
+            corpus.extend(search.archive.best(CORPUS_MAX));
+        }
+        report::search_title(&search.tally, search.archive.states(), replayed, depths.as_deref())
+    }
+
+    fn conclude(&self, pool: &Pool<'_>, part: &Part, title: String, tally: Tally) -> Done {
+        let shrunk = tally.failed.as_ref().map(|(job, run)| {
+            self.observer.progress(&format!("{}  shrinking a failure of {} steps", part.id, run.steps.len()));
+            scenario(&job.head, &shrink(pool, job, run, self.plan.shrink_runs))
+        });
+        Done { title, tally, shrunk, interrupted: !self.observer.goes_on() }
+    }
+}

@@ -1,0 +1,152 @@
+//! The phases of a search on one kind of system: given scenarios, exhaustive search to a small depth, and guided search.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+use std::time::Instant;
+
+use fastrand::Rng;
+
+use super::archive::Archive;
+use super::domain::{Extend, Job, Run};
+use super::pool::Pool;
+use crate::play::Verdict;
+use crate::suite::Observer;
+
+/// Schedules are chosen this many at a time, so that results do not depend on the number of threads, up to this number.
+const BATCH: usize = 32;
+/// The widest level of the exhaustive search that is kept in memory.
+const LEVEL_MAX: usize = 200_000;
+
+/// What one part of the run has come to.
+#[derive(Default)]
+pub(super) struct Tally {
+    pub(super) played: usize,
+    pub(super) steps: usize,
+    pub(super) skipped: usize,
+    /// Why the first was skipped.
+    pub(super) lacks: Option<String>,
+    pub(super) committed: bool,
+    pub(super) classes: BTreeSet<String>,
+    pub(super) failed: Option<(Job, Run)>,
+    /// The first run in which the target itself broke.
+    pub(super) broke: Option<(Job, Run)>,
+}
+
+/// One part of the run, in progress.
+pub(super) struct Search<'a> {
+    pub(super) id: &'a str,
+    pub(super) pool: &'a Pool<'a>,
+    pub(super) observer: &'a dyn Observer,
+    pub(super) archive: &'a mut Archive,
+    pub(super) deadline: Instant,
+    pub(super) tally: Tally,
+}
+
+impl Search<'_> {
+    fn goes_on(&self) -> bool {
+        self.tally.failed.is_none() && Instant::now() < self.deadline && self.observer.goes_on()
+    }
+
+    /// Plays jobs while there is time and none fails, and shows `passed` those that pass. Returns how many were tried.
+    pub(super) fn play(&mut self, jobs: &[Job], passed: &mut dyn FnMut(Job, Run)) -> usize {
+        let mut tried = 0;
+        for batch in jobs.chunks(BATCH) {
+            if !self.goes_on() {
+                break;
+            }
+            for (job, run) in self.pool.play(batch.to_vec(), self.deadline) {
+                tried += 1;
+                self.count(job, run, passed);
+            }
+            let Tally { played, classes, .. } = &self.tally;
+            let (id, states, classes) = (self.id, self.archive.states(), classes.len());
+            self.observer.progress(&format!(
+                "{id}  {played} schedules, {states} states, {classes} transition classes"
+            ));
+        }
+        tried
+    }
+
+    fn count(&mut self, job: Job, run: Run, passed: &mut dyn FnMut(Job, Run)) {
+        let tally = &mut self.tally;
+        if let Verdict::Skip { because } = run.verdict {
+            tally.skipped += 1;
+            tally.lacks.get_or_insert(because);
+            return;
+        }
+        tally.played += 1;
+        tally.steps += run.steps.len();
+        tally.committed |= run.committed;
+        tally.classes.extend(run.classes.keys().cloned());
+        match run.verdict {
+            Verdict::Pass => {
+                self.archive.add(&job.head, &run);
+                passed(job, run);
+            }
+            Verdict::Fail(_) => tally.failed = Some((job, run)),
+            _ => drop(tally.broke.get_or_insert((job, run))),
+        }
+    }
+
+    /// Plays one random schedule from each start, and returns the starts that the target supports.
+    pub(super) fn supported(&mut self, starts: &[Job], rng: &mut Rng) -> Vec<Job> {
+        let random = |start: &Job| Job { extend: Extend::Much, dice: rng.u64(..), ..start.clone() };
+        let mut supported = Vec::new();
+        self.play(&starts.iter().map(random).collect::<Vec<_>>(), &mut |job, _| {
+            supported.push(Job::exactly(&job.head, job.before));
+        });
+        supported
+    }
+
+    /// Plays `runs` schedules that the archive chooses.
+    pub(super) fn guided(&mut self, starts: &[Job], mut runs: usize, rng: &mut Rng) {
+        while runs > 0 && !starts.is_empty() && self.goes_on() {
+            let jobs: Vec<Job> = (0..BATCH.min(runs)).map(|_| self.archive.job(starts, rng)).collect();
+            runs -= jobs.len();
+            self.play(&jobs, &mut |_, _| {});
+        }
+    }
+
+    /// Whether the same schedule goes through the same states twice.
+    fn replays(&mut self, start: &Job) -> bool {
+        let job = Job { extend: Extend::Much, ..start.clone() };
+        let mut seen = Vec::new();
+        self.play(&[job.clone(), job], &mut |_, run| seen.push((run.steps, run.states)));
+        matches!(&seen[..], [first, second] if first == second)
+    }
+
+    /// Tries every sequence of steps from each start, level by level, always the smallest level next, in at most `runs` schedules.
+    /// Returns the depth completed from each start, or nothing if the target does not replay.
+    pub(super) fn exhaustive(&mut self, starts: &[Job], mut runs: usize) -> Option<Vec<usize>> {
+        if !self.replays(starts.first()?) {
+            return None;
+        }
+        let mut levels: Vec<Vec<Job>> = starts.iter().map(|start| vec![start.clone()]).collect();
+        let mut done = vec![0_usize; starts.len()];
+        let mut ends = BTreeSet::new();
+        while let Some(at) =
+            (0..levels.len()).filter(|at| !levels[*at].is_empty()).min_by_key(|at| levels[*at].len())
+        {
+            let level = std::mem::take(&mut levels[at]);
+            let Some(left) = runs.checked_sub(level.len()).filter(|_| self.goes_on()) else { break };
+            runs = left;
+            let (mut next, mut passed) = (Vec::new(), 0);
+            self.play(&level, &mut |job, run| {
+                passed += 1;
+                if next.len() <= LEVEL_MAX
+                    && run.end.is_none_or(|end| ends.insert((Arc::as_ptr(&job.head), end)))
+                {
+                    let longer = |step| Job::exactly(&job.head, [&job.before[..], &[step]].concat());
+                    next.extend(run.next.into_iter().map(longer));
+                }
+            });
+            if passed == level.len() {
+                done[at] += 1;
+                if next.len() <= LEVEL_MAX {
+                    levels[at] = next;
+                }
+            }
+        }
+        Some(done.into_iter().map(|levels| levels.saturating_sub(1)).collect())
+    }
+}

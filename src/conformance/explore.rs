@@ -1,0 +1,114 @@
+//! The generated tests and the search in `highwater conformance`: which parts run, and the files that they read and write.
+
+use std::path::Path;
+
+use highwater_conformance::explore::set::Set;
+use highwater_conformance::explore::{Explored, PARTS, Part, Plan};
+use highwater_conformance::report::Report;
+use highwater_conformance::scenario::Scenario;
+use highwater_conformance::suite::{self, Item};
+use highwater_model::trace::layout::Frame;
+use highwater_model::trace::svg;
+
+use crate::arguments::ConformanceArguments;
+use crate::input;
+use crate::output::{Failure, Sink};
+
+/// The word that selects all written cases.
+const WRITTEN: &str = "written";
+
+/// The written cases and the parts that the command line names; all of both if it names nothing.
+pub(super) fn select(
+    arguments: &ConformanceArguments,
+    items: &[Item],
+) -> Result<(Vec<Item>, Vec<Part>), Failure> {
+    let mut words: Vec<String> = arguments.cases.iter().chain(&arguments.only).cloned().collect();
+    if words.is_empty() {
+        return Ok((items.to_vec(), PARTS.to_vec()));
+    }
+    let parts = PARTS.iter().filter(|part| words.iter().any(|word| part.is_named(word))).copied().collect();
+    let all_written = words.iter().any(|word| word.eq_ignore_ascii_case(WRITTEN));
+    words.retain(|word| !word.eq_ignore_ascii_case(WRITTEN) && !PARTS.iter().any(|part| part.is_named(word)));
+    let named = if words.is_empty() {
+        Vec::new()
+    } else {
+        suite::select(items.to_vec(), &words).map_err(Failure::usage)?
+    };
+    Ok((if all_written { items.to_vec() } else { named }, parts))
+}
+
+pub(super) fn plan(arguments: &ConformanceArguments, parts: Vec<Part>) -> Result<Plan, Failure> {
+    let searches = parts.iter().any(|part| part.model().is_none());
+    for (flag, unused) in [
+        ("--search", arguments.search.is_some() && parts.is_empty()),
+        ("--schedules", arguments.schedules.is_some() && !searches),
+        ("--corpus", arguments.corpus.is_some() && !searches),
+    ] {
+        if unused {
+            return Err(Failure::usage(format!("{flag}: no search is selected; add `search` to the cases")));
+        }
+    }
+    let mut plan = Plan::default();
+    plan.parts = parts;
+    plan.time = arguments.search;
+    plan.schedules = arguments.schedules.map(|count| count as usize);
+    plan.shrink_runs = arguments.shrink_runs;
+    if let Some(path) = &arguments.corpus {
+        plan.corpus = read_corpus(path)?;
+    }
+    Ok(plan)
+}
+
+/// A corpus that does not exist yet, or is an empty file, has no schedules.
+fn read_corpus(path: &Path) -> Result<Vec<Scenario>, Failure> {
+    let refused = |error: &dyn std::fmt::Display| {
+        Failure::usage(format!(
+            "--corpus {}: {error}; name a file that --corpus wrote, or a new one",
+            path.display()
+        ))
+    };
+    if path == Path::new("-") {
+        return Err(refused(&"a corpus is read and then written"));
+    }
+    match input::read(path, input::LARGE) {
+        Err(_) if matches!(path.try_exists(), Ok(false)) => Ok(Vec::new()),
+        Err(error) => Err(refused(&error)),
+        Ok(text) if text.trim().is_empty() => Ok(Vec::new()),
+        Ok(text) => text.parse().map(|set: Set| set.scenarios).map_err(|error| refused(&error)),
+    }
+}
+
+/// The files that only a run on a target writes.
+pub(super) struct Files {
+    pub(super) scenario: Option<Sink>,
+    pub(super) svg: Option<Sink>,
+    pub(super) coverage: Option<Sink>,
+    pub(super) corpus: Option<Sink>,
+}
+
+impl Files {
+    pub(super) fn take_stdout(&self) -> bool {
+        [&self.scenario, &self.svg, &self.coverage].into_iter().flatten().any(Sink::is_stdout)
+    }
+
+    pub(super) fn write(&self, report: &Report, explored: Explored) -> Result<(), Failure> {
+        if let Some(sink) = &self.corpus {
+            sink.write(&Set { scenarios: explored.corpus, ..Set::default() }.to_string())?;
+        }
+        if let Some(sink) = &self.coverage {
+            sink.write(&format!("{:#}\n", serde_json::json!(explored.coverage)))?;
+        }
+        let failed = report.cases.iter().filter(|case| case.failure.is_some());
+        let shortest = failed.min_by_key(|case| (!case.violates, case.scenario.len()));
+        match (&self.scenario, shortest) {
+            (Some(sink), Some(case)) => sink.write(&case.scenario)?,
+            (Some(sink), None) => sink.leave("no schedule fails, so there is no scenario")?,
+            (None, _) => {}
+        }
+        match (&self.svg, shortest.and_then(|case| case.story.as_ref())) {
+            (Some(sink), Some(story)) => sink.write(&svg::render(story, &Frame::default())),
+            (Some(sink), None) => sink.leave("no failure was replayed, so there is nothing to draw"),
+            (None, _) => Ok(()),
+        }
+    }
+}
