@@ -345,9 +345,14 @@ impl Zab {
         let quorum = self.servers().quorum();
         let by_quorum = |zxid: &Zxid| reached.clone().filter(|it| it >= zxid).count() >= quorum;
         let through = reached.clone().filter(|zxid| *zxid > self.committed).filter(by_quorum).max();
-        if let Some(through) = through {
-            self.tell_commit(through);
-            self.commit(through);
+        let Some(through) = through else { return };
+        // A sync is answered before what was proposed after it is committed: its client may have asked for that too, and is answered in order.
+        while self.committed < through
+            && let Role::Leading(leading) = &self.role
+        {
+            let next = leading.syncs.front().map_or(through, |(zxid, _)| through.min(*zxid));
+            self.tell_commit(next);
+            self.commit(next);
             self.answer_syncs();
         }
     }
