@@ -9,7 +9,7 @@
 //!   flushed                   how far the last of these is flushed at least       [`mark`]
 //!   snapshot.ZXID             the tree and the sessions as of this one at least    [`snapshot`]
 //!   unfinished.ZXID           a snapshot that is being written, or was when the server died
-//!   received.ZXID             the same of one that comes from the leader
+//!   received.LINK             the same of one that comes from the leader, named after its connection
 //! ```
 //!
 //! # What is durable when

@@ -51,16 +51,16 @@ impl std::fmt::Debug for Checksum {
 impl<D: Disk> Writer<D> {
     /// Begins one of this server's own tree, as of `zxid`.
     pub(crate) fn create(disk: &D, zxid: Zxid) -> Result<Self, LogError> {
-        Self::begin(disk, UNFINISHED, zxid)
+        Self::begin(disk, path(UNFINISHED, zxid), zxid)
     }
 
-    /// Begins one that comes from the leader: there may be one of its own as of the same transaction.
-    pub(crate) fn receive(disk: &D, zxid: Zxid) -> Result<Self, LogError> {
-        Self::begin(disk, RECEIVED, zxid)
+    /// Begins one that comes from the leader. It is named after its connection: one as of the same transaction that came on an earlier
+    /// connection may still be waiting for its flush.
+    pub(crate) fn receive(disk: &D, zxid: Zxid, link: u64) -> Result<Self, LogError> {
+        Self::begin(disk, format!("{DIRECTORY}/{RECEIVED}.{link:x}"), zxid)
     }
 
-    fn begin(disk: &D, kind: &str, zxid: Zxid) -> Result<Self, LogError> {
-        let path = path(kind, zxid);
+    fn begin(disk: &D, path: String, zxid: Zxid) -> Result<Self, LogError> {
         let file = disk.create(&path).map_err(io(&path, "make it"))?;
         let checksum = Checksum(Adler32::new());
         let mut writer = Self {
@@ -172,10 +172,11 @@ pub(crate) fn read<D: Disk>(
                 directory, and take all from the others.";
     let file = disk.open(&name).map_err(io(&name, "open it"))?;
     let mut checksum = Adler32::new();
-    let (mut position, mut buffer) = (0, Vec::with_capacity(2 * PIECE));
+    let piece = file.size().map_err(io(&name, "look at its size"))?.min(PIECE as u64) as usize;
+    let (mut position, mut buffer) = (0, Vec::with_capacity(2 * piece));
     loop {
         let kept = buffer.len();
-        buffer.resize((kept * 2).max(PIECE), 0);
+        buffer.resize((kept * 2).max(piece), 0);
         let read = file.read_at(position, &mut buffer[kept..]).map_err(io(&name, "read it"))?;
         buffer.truncate(kept + read);
         let mut begin = 0;

@@ -145,7 +145,7 @@ impl<D: Disk> Replica<D> {
     // ---- from the leader ----
 
     pub(super) fn begin_receiving(&mut self, link: Link, through: Zxid) -> Result<(), LogError> {
-        let writer = Some(Writer::receive(&self.disk, through)?);
+        let writer = Some(Writer::receive(&self.disk, through, link.0)?);
         if let Some(link) = self.links.get_mut(&link) {
             let loader = Loader::new(self.settings);
             link.receiving = Some(Receiving { through, loader, writer, has_nodes: false });
