@@ -2,10 +2,16 @@
 //!
 //! The sets are committed, so users neither compile nor run this crate.
 
+mod ensemble;
+
 use highwater_conformance::explore::set::Set;
 
 /// Makes the scenario set of one model. The same source always gives the same set.
 pub type Generator = fn() -> Result<Set, String>;
 
 /// Each model with its generator.
-pub const GENERATORS: &[(&str, Generator)] = &[];
+pub const GENERATORS: &[(&str, Generator)] = &[
+    ("zab", ensemble::zab),
+    ("zk-election", ensemble::zk_election),
+    ("zk-controller", ensemble::zk_controller),
+];

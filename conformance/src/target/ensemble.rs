@@ -2,11 +2,15 @@
 //!
 //! The service speaks ZooKeeper's protocol, or is a model of one. Time moves by itself, as in a cluster: whatever is expected is asked for again and again.
 
+mod transition;
+pub(crate) mod tree;
+
 use std::time::Duration;
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
+pub use self::transition::{Peer, Transition};
 use super::Fault;
 use crate::scenario::{Change, Client, Letter, Member, Role, State, Value};
 
@@ -102,6 +106,15 @@ pub trait Servers {
     /// See [`Fault`].
     fn notify(&mut self, notice: &Notice) -> Result<(), Fault> {
         Err(Fault::Unsupported(format!("notifications in the name of {}", notice.from)))
+    }
+
+    /// Called once before a scenario with `judge: invariants`. From now on the target may record [`transitions`](Self::transitions), and
+    /// its clients may send further requests that change no node, if the target checks the answers itself.
+    fn audit(&mut self) {}
+
+    /// The classes of the messages that have arrived since the last call. Without them, only messages that a step delivers count as covered.
+    fn transitions(&mut self) -> Vec<Transition> {
+        Vec::new()
     }
 
     /// A node as a server has it; nothing if it has none there. [`Fault::InDoubt`] if the server does not answer.

@@ -1,11 +1,44 @@
-//! The search of ensembles.
+//! The search of ensembles. `specs/search/ensembles.md` describes its moves, classes and judges.
+
+pub mod clients;
+mod moves;
+mod state;
+#[cfg(test)]
+mod tests;
+mod writes;
 
 use std::collections::BTreeSet;
 
-use super::domain::{Domain, Job, Run};
-use crate::play::Verdict;
-use crate::scenario::Scenario;
+use self::clients::{Brokers, Candidates};
+use self::moves::Mover;
+use super::domain::{Domain, Extend, Job, Run, scenario};
+use crate::play::ensemble::{Outcome, Schedule};
+use crate::play::{Act, Verdict};
+use crate::scenario::{Judge, Line, Member, Post, Scenario, Step};
 use crate::target::{Builder, Capability};
+
+type Settings = &'static [(&'static str, &'static str)];
+
+/// Servers take snapshots often, purge their logs, and send trees.
+const SNAPSHOTS: Settings =
+    &[("snapCount", "4"), ("autopurge.snapRetainCount", "3"), ("commitLogCount", "2")];
+/// Links outlive sessions, so that a client can move while its request is still on its way.
+const PATIENT: Settings = &[("tickTime", "2000"), ("initLimit", "5")];
+
+/// Voters, observers and settings.
+const HEADS: [(u8, u8, Settings); 11] = [
+    (3, 0, &[]),
+    (3, 0, SNAPSHOTS),
+    (3, 0, PATIENT),
+    (3, 1, &[]),
+    (5, 0, &[]),
+    (4, 0, &[]),
+    (2, 0, &[]),
+    (1, 0, &[]),
+    (2, 1, SNAPSHOTS),
+    (1, 1, SNAPSHOTS),
+    (3, 2, PATIENT),
+];
 
 /// The domain of ensembles.
 #[derive(Debug, Clone, Copy)]
@@ -15,13 +48,117 @@ impl Domain for Ensembles {
     fn name(&self) -> &'static str {
         "ensembles"
     }
-    fn heads(&self, _can: &BTreeSet<Capability>) -> Result<Vec<Scenario>, Capability> {
-        Err(Capability::Ensemble)
+
+    fn heads(&self, can: &BTreeSet<Capability>) -> Result<Vec<Scenario>, Capability> {
+        if !can.contains(&Capability::Ensemble) {
+            return Err(Capability::Ensemble);
+        }
+        // Each head means new processes, so a target without control of messages gets few.
+        let fits = |(voters, observers, settings): &(u8, u8, Settings)| {
+            (*observers == 0 || can.contains(&Capability::Observers))
+                && (can.contains(&Capability::LateMessages) || settings.is_empty() && *voters != 2)
+        };
+        let head = |(voters, observers, settings): (u8, u8, Settings)| Scenario {
+            title: "A schedule that the search found".to_owned(),
+            ensemble: (1..=voters + observers).map(Member).collect(),
+            observers: (voters + 1..=voters + observers).map(Member).collect(),
+            config: settings.iter().map(|(key, value)| ((*key).to_owned(), (*value).to_owned())).collect(),
+            judge: Judge::Invariants,
+            ..Scenario::default()
+        };
+        Ok(HEADS.into_iter().filter(fits).map(head).collect())
     }
+
     fn default_runs(&self) -> usize {
-        0
+        2000
     }
-    fn run(&self, _job: &Job, _builder: &mut dyn Builder, _seed: u64) -> Run {
-        Run::empty(Verdict::Skip { because: "there is no search of ensembles yet".to_owned() })
+
+    fn run(&self, job: &Job, builder: &mut dyn Builder, seed: u64) -> Run {
+        let given = scenario(&job.head, &[&job.before[..], &job.after[..]].concat());
+        let mut walk = match Schedule::open(&given, builder, seed) {
+            Ok(schedule) => Walk::new(schedule, &job.head),
+            Err(verdict) => return Run::empty(verdict),
+        };
+        job.before.iter().for_each(|step| walk.take(step.clone()));
+        // Candidates rely on timing that faults of servers can break, so their scenarios are not extended.
+        if !job.head.needs.contains(&Capability::Candidates) {
+            let mut mover = Mover::new(&job.head, builder.capabilities(), job.dice);
+            for _ in 0..mover.count(job.extend) {
+                mover.choose(&walk.schedule, &walk.held).into_iter().for_each(|step| walk.take(step));
+            }
+            if job.extend == Extend::No {
+                walk.run.next = mover.all(&walk.schedule, &walk.held);
+            }
+        }
+        job.after.iter().for_each(|step| walk.take(step.clone()));
+        walk.schedule.finish();
+        walk.note_transitions();
+        Run { verdict: walk.schedule.verdict, steps: walk.schedule.taken, ..walk.run }
+    }
+}
+
+/// A play, with what it has covered.
+struct Walk<'a> {
+    head: &'a Scenario,
+    schedule: Schedule,
+    held: Vec<Post>,
+    run: Run,
+    /// The numbers of the transition classes in `run`, sorted.
+    seen: Vec<u64>,
+    brokers: Brokers,
+    candidates: Candidates,
+}
+
+impl<'a> Walk<'a> {
+    fn new(schedule: Schedule, head: &'a Scenario) -> Self {
+        let (brokers, candidates) = Default::default();
+        Self {
+            head,
+            schedule,
+            held: Vec::new(),
+            run: Run::empty(Verdict::Pass),
+            seen: Vec::new(),
+            brokers,
+            candidates,
+        }
+    }
+
+    fn take(&mut self, step: Step) {
+        let (before, standings) = (self.schedule.taken.len(), self.schedule.view.candidates.clone());
+        let line = Line { line: 0, step };
+        self.schedule.take(&line);
+        let steps = self.schedule.taken.len();
+        if steps == before || self.schedule.verdict != Verdict::Pass || matches!(line.step, Step::Hold(_)) {
+            return;
+        }
+        let class = match self.schedule.acts.last() {
+            Some(Act::PassedOver(_)) => None,
+            Some(Act::Changed(changed)) => {
+                self.run.committed |= matches!(changed.outcome, Outcome::Acknowledged { .. });
+                self.brokers.class(&line.step, &changed.told)
+            }
+            _ if self.head.needs.contains(&Capability::Candidates) => {
+                self.candidates.class(&line.step, &standings)
+            }
+            _ => self.brokers.class(&line.step, ""),
+        };
+        if let Some(class) = class {
+            self.run.classes.entry(class).or_insert(steps);
+        }
+        self.note_transitions();
+        self.held = self.schedule.held();
+        let state = state::abstracted(self.head, &self.schedule, &self.held);
+        if self.run.states.iter().all(|(known, _)| *known != state) {
+            self.run.states.push((state, steps));
+        }
+    }
+
+    fn note_transitions(&mut self) {
+        for transition in &self.schedule.transitions {
+            if let Err(at) = self.seen.binary_search(&transition.number()) {
+                self.seen.insert(at, transition.number());
+                self.run.classes.insert(transition.to_string(), self.schedule.taken.len());
+            }
+        }
     }
 }

@@ -157,7 +157,7 @@ impl Player {
         hold(holds, found, || if leads { "that it leads" } else { "that it waits" }.to_owned())
     }
 
-    fn one_leads(&mut self) -> Look {
+    pub(super) fn one_leads(&mut self) -> Look {
         let (mut leading, mut waiting, mut without) = (Vec::new(), 0, Vec::new());
         for client in self.candidates.keys().copied().collect::<Vec<_>>() {
             let standing = self.candidates()?.standing(client)?;
@@ -213,6 +213,10 @@ impl Player {
 
     /// Whether all servers that reach a majority have the same nodes.
     pub(super) fn trees_agree(&mut self) -> Look {
+        Ok(self.agreed_tree()?.map(drop))
+    }
+
+    pub(super) fn agreed_tree(&mut self) -> Result<Result<BTreeMap<String, Znode>, NotYet>, End> {
         let mut first: Option<(Member, BTreeMap<String, Znode>)> = None;
         for node in self.ground.in_touch() {
             let tree = match self.tree(node)? {
@@ -233,7 +237,7 @@ impl Player {
                 return Ok(Err(NotYet { found, expected: "the same at all servers".to_owned() }));
             }
         }
-        Ok(Ok(()))
+        Ok(Ok(first.map(|(_, tree)| tree).unwrap_or_default()))
     }
 
     fn tree(&mut self, node: Member) -> Result<Result<BTreeMap<String, Znode>, NotYet>, End> {

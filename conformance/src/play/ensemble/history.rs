@@ -113,7 +113,8 @@ impl History {
                 }
             }
             let before = self.delivered.insert(*node, server.zxid).unwrap_or(0);
-            if server.zxid < before {
+            // The beginning of an epoch is no transaction, and is forgotten when a server reloads its tree.
+            if server.zxid < before && before as u32 != 0 {
                 let found = format!("{node} at {:#x}, which was at {before:#x}", server.zxid);
                 return broken("zab/safety/3", found, "nothing to be taken back");
             }
@@ -207,6 +208,6 @@ impl History {
     }
 }
 
-fn broken(invariant: &'static str, found: String, expected: &str) -> Result<(), Broken> {
+pub(super) fn broken(invariant: &'static str, found: String, expected: &str) -> Result<(), Broken> {
     Err(Broken { invariant, found, expected: expected.to_owned() })
 }

@@ -9,8 +9,12 @@
 //! # What is not here
 //! Several requests at once: a step that changes nodes is over before the next begins. Candidates do what they do by themselves, all the time.
 
+mod epochs;
 mod expect;
 pub mod history;
+mod oracle;
+mod recovery;
+mod schedule;
 mod steps;
 #[cfg(test)]
 mod tests;
@@ -27,8 +31,11 @@ use super::{Act, End, Played, Scene, Verdict, caught, unsupported, verdict};
 use crate::scenario::{Client, Expectation, Line, Member, OfEnsemble, Prospect, Role, Scenario, Step, Who};
 use crate::target::ensemble::{Candidates, Lines, ServerView, Servers, Sessions, Standing, ZabView};
 use crate::target::{Capability, Fault, System};
+use epochs::Epochs;
 use history::History;
 pub use history::{Changed, Outcome};
+use oracle::Oracle;
+pub(crate) use schedule::Schedule;
 
 /// How long one request may take that need not be acknowledged.
 const REQUEST: Duration = Duration::from_secs(6);
@@ -54,6 +61,9 @@ pub struct View {
 
 /// Plays a scenario.
 pub(super) fn play(system: Box<dyn System>, scenario: &Scenario) -> Played {
+    if !scenario.judge.is_steps() {
+        return schedule::play(system, scenario);
+    }
     let mut player = Player::new(system, scenario);
     let mut scenes = Vec::new();
     for line in &scenario.steps {
@@ -88,6 +98,18 @@ pub(super) fn play(system: Box<dyn System>, scenario: &Scenario) -> Played {
     Played { verdict, scenes, events: Vec::new() }
 }
 
+/// Takes the clause from the end of what a target has found by itself.
+fn with_clause(mut verdict: Verdict) -> Verdict {
+    if let Verdict::Fail(failure) = &mut verdict
+        && failure.invariant.is_none()
+        && let Some((found, clause)) = failure.found.strip_suffix(')').and_then(|text| text.rsplit_once(" ("))
+        && (clause.starts_with("zab/") || clause.starts_with("coordination/"))
+    {
+        (failure.invariant, failure.found) = (Some(clause.to_owned()), found.to_owned());
+    }
+    verdict
+}
+
 /// Plays on one ensemble.
 struct Player {
     ground: Ground,
@@ -96,6 +118,12 @@ struct Player {
     /// Clients that are candidates, each with how many events had reached it before the last step that was no expectation.
     candidates: BTreeMap<Client, u64>,
     history: History,
+    epochs: Epochs,
+    oracle: Oracle,
+    /// Whether time passes only when the player says so.
+    is_simulated: bool,
+    /// With `judge: invariants`, how long a write marked `anyhow` waits.
+    patience: Option<Duration>,
     acts: Vec<Act>,
 }
 
@@ -122,21 +150,26 @@ impl Grounded for Player {
 }
 
 impl Player {
-    fn new(system: Box<dyn System>, scenario: &Scenario) -> Self {
+    fn new(mut system: Box<dyn System>, scenario: &Scenario) -> Self {
+        let is_simulated = system.clock().is_some_and(|clock| clock.elapsed().is_some());
         Self {
             ground: Ground::new(system, scenario),
             former: None,
             candidates: BTreeMap::new(),
             history: History::default(),
+            epochs: Epochs::new(scenario),
+            oracle: Oracle::new(is_simulated && scenario.config.is_empty()),
+            is_simulated,
+            patience: None,
             acts: Vec::new(),
         }
     }
 
     /// Looks at everything after a step. Something came of it if the play is over.
     fn close(&mut self, line: &Line, scenes: &mut Vec<Scene>, result: Result<(), End>) -> Option<Verdict> {
-        let mut end = result.err().map(|end| verdict(line, end));
+        let mut end = result.err().map(|end| with_clause(verdict(line, end)));
         let looked = self.view().map_err(End::from).and_then(|view| {
-            let judged = self.history.look(&view).and_then(|()| self.believe());
+            let judged = self.judge(&view);
             Ok((view, judged?))
         });
         let view = match looked {
@@ -153,6 +186,12 @@ impl Player {
         let acts = std::mem::take(&mut self.acts);
         scenes.push(Scene { step: line.step.to_string(), acts, ensemble: Some(view), ..Scene::default() });
         end
+    }
+
+    fn judge(&mut self, view: &View) -> Result<(), Broken> {
+        self.history.look(view)?;
+        self.epochs.look(view, self.is_simulated)?;
+        self.believe()
     }
 
     /// Judges who believed to lead.
@@ -188,6 +227,7 @@ impl Player {
             return Ok(());
         }
         if self.agreed_leader()?.is_err() {
+            self.epochs.thaw();
             self.mend()?;
         }
         self.wait(|player| player.trees_agree())?;

@@ -8,7 +8,26 @@ use crate::play::steps::wrong;
 use crate::play::{Act, End};
 use crate::scenario::{Base, Changes, Client, Deed, Fate, Letter, Rumour, Step, Term, Who};
 use crate::target::Fault;
-use crate::target::ensemble::Notice;
+use crate::target::ensemble::{Notice, ZabView};
+
+/// A forged notification, with the numbers that hold at its receiver.
+pub(super) fn notice(rumour: &Rumour, own: &ZabView) -> Notice {
+    let &Rumour { from, to, state, leader, .. } = rumour;
+    let number = |term: &Option<Term>, current: u64| match term {
+        None => current,
+        Some(Term { base: Base::Current, plus }) => current.saturating_add_signed(*plus),
+        Some(Term { plus, .. }) => u64::try_from(*plus).unwrap_or(0),
+    };
+    Notice {
+        from,
+        to,
+        state,
+        leader,
+        round: number(&rumour.round, own.round),
+        epoch: number(&rumour.epoch, own.current),
+        zxid: number(&rumour.zxid, own.logged),
+    }
+}
 
 impl Player {
     /// Does what a step says.
@@ -20,14 +39,25 @@ impl Player {
             let events = self.candidates()?.standing(client)?.events;
             self.candidates.insert(client, events);
         }
+        self.epochs.before(step);
+        self.oracle.is_calm &= matches!(
+            step,
+            Step::Client(Deed::Connect { .. } | Deed::Change(_) | Deed::Expire { .. })
+                | Step::Kill { node: Who::Client(_) }
+                | Step::Stop { node: Who::Client(_) }
+        );
         match step {
             Step::Kill { node: Who::Client(client) } => {
                 self.candidates.remove(client);
-                Ok(self.sessions()?.kill(*client)?)
+                self.sessions()?.kill(*client)?;
+                self.oracle.leaves(*client, false);
+                Ok(())
             }
             Step::Stop { node: Who::Client(client) } => {
                 self.candidates.remove(client);
-                Ok(self.sessions()?.close(*client)?)
+                self.sessions()?.close(*client)?;
+                self.oracle.leaves(*client, true);
+                Ok(())
             }
             Step::Isolate { node: Who::Client(client) } => Ok(self.lines()?.isolate(*client)?),
             Step::Heal { node: Some(Who::Client(client)) } => Ok(self.lines()?.heal(*client)?),
@@ -40,25 +70,11 @@ impl Player {
 
     /// Tells a server what another never said, with the numbers that hold at the one who is told.
     fn spread(&mut self, rumour: &Rumour) -> Result<(), End> {
-        let &Rumour { from, to, state, leader, .. } = rumour;
+        let to = rumour.to;
         self.ground.is_up(to)?;
         let silent = || wrong(format!("{to}, which does not answer"), "a server that takes messages");
         let own = self.servers()?.zab(to)?.ok_or_else(silent)?;
-        let number = |term: &Option<Term>, current: u64| match term {
-            None => current,
-            Some(Term { base: Base::Current, plus }) => current.saturating_add_signed(*plus),
-            Some(Term { plus, .. }) => u64::try_from(*plus).unwrap_or(0),
-        };
-        let notice = Notice {
-            from,
-            to,
-            state,
-            leader,
-            round: number(&rumour.round, own.round),
-            epoch: number(&rumour.epoch, own.current),
-            zxid: number(&rumour.zxid, own.logged),
-        };
-        Ok(self.servers()?.notify(&notice)?)
+        Ok(self.servers()?.notify(&notice(rumour, &own))?)
     }
 
     fn client(&mut self, deed: &Deed) -> Result<(), End> {
@@ -66,6 +82,7 @@ impl Player {
         match deed {
             Deed::Connect { client, to } => {
                 let to = to.map(|to| self.resolve(to)).transpose()?;
+                self.oracle.leaves(*client, false);
                 Ok(self.sessions()?.connect(*client, to, within)?)
             }
             Deed::Offer { client } => self.offer(*client),
@@ -77,7 +94,13 @@ impl Player {
                 if let Some(candidates) = self.ground.system.candidates() {
                     self.history.expires(*client, &candidates.beliefs()?);
                 }
-                Ok(self.sessions()?.expire(*client)?)
+                let expired = self.sessions()?.expire(*client);
+                // Among faults the session may survive the attempt.
+                self.oracle.is_calm &= expired.is_ok();
+                if self.oracle.is_calm {
+                    self.oracle.leaves(*client, true);
+                }
+                Ok(expired?)
             }
             Deed::Change(changes) => self.change(changes),
             Deed::Hold(letter) => Ok(self.lines()?.hold(*letter)?),
@@ -129,7 +152,11 @@ impl Player {
 
     fn change(&mut self, changes: &Changes) -> Result<(), End> {
         let Changes { client, changes, fate } = changes;
-        let within = if *fate == Fate::Acknowledged { self.ground.within } else { REQUEST };
+        let within = match fate {
+            Fate::Acknowledged if self.patience.is_none() => self.ground.within,
+            Fate::Anyhow => self.patience.unwrap_or(REQUEST),
+            _ => REQUEST,
+        };
         let (outcome, told) = match self.servers()?.change(*client, changes, within) {
             Ok(zxid) => (Outcome::Acknowledged { zxid }, String::new()),
             Err(Fault::Refused(why)) => (Outcome::Refused, why),
@@ -137,7 +164,7 @@ impl Player {
             Err(fault) => return Err(fault.into()),
         };
         let changed = Changed { client: *client, changes: changes.clone(), outcome, told: told.clone() };
-        let judged = self.history.changed(&changed);
+        let judged = self.history.changed(&changed).and_then(|()| self.oracle.changed(&changed));
         self.acts.push(Act::Changed(changed));
         judged?;
         let is_as_said = match (fate, outcome) {

@@ -108,8 +108,8 @@ fn ensemble(scenario: &Scenario) -> Result<(), Wrong> {
             "found controllers:, topic: or loses: of an ensemble, expected cluster: with them".to_owned(),
         ));
     }
-    if !scenario.judge.is_steps() || scenario.pre_vote.is_some() {
-        return Err((None, "found judge: or pre-vote: of an ensemble, expected neither".to_owned()));
+    if scenario.pre_vote.is_some() {
+        return Err((None, "found pre-vote: of an ensemble, expected quorum: with it".to_owned()));
     }
     scenario
         .observers

@@ -1,4 +1,4 @@
-//! Clients of the service: sessions, and one request at a time.
+//! Clients of the service: sessions and writes. In an audit they also read, watch and sync, for the monitor to judge.
 
 use std::collections::BTreeMap;
 use std::net::{IpAddr, Ipv4Addr};
@@ -8,13 +8,17 @@ use bytes::Bytes;
 use highwater_ensemble::{ClientId, Input};
 use highwater_jute::codec::Record;
 use highwater_jute::connect::{ConnectRequest, ConnectResponse, ReplyHeader, RequestHeader, xid};
-use highwater_jute::request::{CheckRequest, CreateRequest, DeleteRequest, MultiRequest, SetDataRequest};
+use highwater_jute::request::{
+    CheckRequest, CreateRequest, DeleteRequest, MultiRequest, PathRequest, ReadRequest, SetDataRequest,
+    SetWatchesRequest,
+};
 use highwater_jute::response::OpResult;
 use highwater_jute::{Acl, CreateMode, ErrorCode, OpCode, Request, Response, encode};
 
 use super::stage::{Event, Stage};
 use crate::scenario::{Change, Client as Name, Member};
 use crate::target::Fault;
+use crate::target::ensemble::tree::split;
 
 /// So long does a session live without its client.
 const SESSION: Duration = Duration::from_secs(4);
@@ -22,6 +26,8 @@ const SESSION: Duration = Duration::from_secs(4);
 const TICK: u64 = 50_000;
 /// How long it takes from a client to a server, in microseconds.
 const WAY: u64 = 1_000;
+/// How long a client that is bound to a server waits between attempts to connect.
+const BACKOFF: u64 = 500_000;
 /// How long a session may take to end.
 const ENDING: Duration = Duration::from_secs(20);
 /// Who ends the sessions of others. No client of a scenario has this name.
@@ -33,6 +39,8 @@ pub(super) struct Clients {
     all: BTreeMap<Name, Client>,
     connections: BTreeMap<u64, Connection>,
     last_number: u64,
+    /// Whether clients pipeline further requests around their writes.
+    pub(super) audits: bool,
 }
 
 struct Connection {
@@ -60,6 +68,8 @@ struct Client {
     /// What it has asked last.
     asked: Option<(i32, OpCode)>,
     answer: Option<Result<u64, Fault>>,
+    /// In an audit, the node that it wrote last.
+    watched: Option<String>,
     heard: u64,
     said: u64,
 }
@@ -91,7 +101,9 @@ impl Stage {
     }
 
     fn wait_for_session(&mut self, name: Name, within: Duration) -> Result<(), Fault> {
-        self.clients.all.entry(name).or_default();
+        if self.clients.all.entry(name).or_default().connection.is_none() && self.clients.audits {
+            self.dial_server(name);
+        }
         let is_connected =
             |stage: &Self| stage.clients.all.get(&name).is_some_and(|client| client.is_connected);
         if self.run(within, is_connected)? {
@@ -103,11 +115,29 @@ impl Stage {
     /// Changes nodes in one request.
     pub(super) fn change(&mut self, name: Name, changes: &[Change], within: Duration) -> Result<u64, Fault> {
         self.wait_for_session(name, within)?;
-        let request = match changes {
-            [change] if !matches!(change, Change::Check { .. }) => request(change),
-            _ => Request::Multi(MultiRequest { ops: changes.iter().map(request).collect() }),
-        };
-        self.ask(name, &request);
+        let audited = changes
+            .last()
+            .map(Change::path)
+            .filter(|path| self.clients.audits && !path.starts_with("/zookeeper"));
+        // Varies the requests around the write.
+        let variant = highwater_model::check::fingerprint(&self.now) % 6;
+        if let Some(path) = audited
+            && variant < 2
+        {
+            self.send(name, &Request::Sync(PathRequest { path: path.to_owned() }));
+        }
+        let asked = self.write(name, changes);
+        self.await_answer(name, asked);
+        if let Some(path) = audited {
+            let read = |path: &str| ReadRequest { path: path.to_owned(), watch: true };
+            let request = match variant % 3 {
+                0 => Request::GetData(read(path)),
+                1 => Request::Exists(read(path)),
+                _ => Request::GetChildren2(read(split(path).0)),
+            };
+            self.send(name, &request);
+            self.clients.all.entry(name).or_default().watched = Some(path.to_owned());
+        }
         let has_answer =
             |stage: &Self| stage.clients.all.get(&name).is_none_or(|client| client.answer.is_some());
         self.run(within, has_answer)?;
@@ -122,6 +152,14 @@ impl Stage {
     /// Closes a session, and ends the client.
     pub(super) fn close(&mut self, name: Name) -> Result<(), Fault> {
         self.ask(name, &Request::CloseSession(()));
+        if self.clients.audits {
+            // A write behind the end of its session must have no effect.
+            let path = "/after-close".to_owned();
+            self.write(
+                name,
+                &[Change::Create { path, value: String::new(), ephemeral: true, sequential: true }],
+            );
+        }
         let is_over =
             |stage: &Self| stage.clients.all.get(&name).is_none_or(|client| client.connection.is_none());
         self.run(SESSION, is_over)?;
@@ -144,7 +182,7 @@ impl Stage {
         };
         let last_seen = client.map_or(0, |client| client.last_seen);
         let is_over = |stage: &Self| {
-            let mut running = stage.servers.keys().filter_map(|node| stage.node(*node));
+            let mut running = stage.servers.iter().filter_map(|server| stage.node(server.name));
             running.all(|node| !node.database().has_session(session))
         };
         let until = self.now + ENDING.as_micros() as u64;
@@ -172,6 +210,8 @@ impl Stage {
         for name in self.clients.all.keys().copied().collect::<Vec<_>>() {
             let Some(client) = self.clients.all.get_mut(&name) else { continue };
             match client.connection {
+                // In an audit, a client that is turned away backs off: its attempts would be most of the work.
+                None if self.clients.audits && client.only.is_some() && self.now < client.said + BACKOFF => {}
                 None => self.dial_server(name),
                 Some(connection) if self.now > client.heard + time * 2 / 3 => {
                     client.lose();
@@ -189,7 +229,8 @@ impl Stage {
 
     /// Connects to the next server that is up, or to the one that it is bound to.
     fn dial_server(&mut self, name: Name) {
-        let up: Vec<Member> = self.servers.keys().copied().filter(|node| self.is_up(*node)).collect();
+        let up: Vec<Member> =
+            self.servers.iter().map(|server| server.name).filter(|node| self.is_up(*node)).collect();
         let Some(client) = self.clients.all.get_mut(&name) else { return };
         let next = up.get(client.tries % up.len().max(1)).copied();
         client.tries += 1;
@@ -211,7 +252,7 @@ impl Stage {
             password,
             read_only: Some(false),
         };
-        let Some(life) = self.servers.get(&server).map(|server| server.life) else { return };
+        let Some(life) = self.find(server).map(|server| server.life) else { return };
         self.clients
             .connections
             .insert(connection, Connection { client: name, server, life, is_open: false });
@@ -219,15 +260,37 @@ impl Stage {
     }
 
     fn ask(&mut self, name: Name, request: &Request) {
-        let Some(client) = self.clients.all.get_mut(&name) else { return };
-        let Some(connection) = client.connection.filter(|_| client.is_connected) else { return };
-        client.last_xid += 1;
-        client.asked = Some((client.last_xid, request.op()));
-        client.answer = None;
-        client.said = self.now;
-        let mut frame = encode(&RequestHeader { xid: client.last_xid, op: request.op().number() });
+        let asked = self.send(name, request).map(|(_, xid)| (xid, request.op()));
+        self.await_answer(name, asked);
+    }
+
+    fn await_answer(&mut self, name: Name, asked: Option<(i32, OpCode)>) {
+        if let Some(client) = self.clients.all.get_mut(&name) {
+            (client.asked, client.answer) = (asked, None);
+        }
+    }
+
+    /// Sends a write, and tells the monitor of it.
+    fn write(&mut self, name: Name, changes: &[Change]) -> Option<(i32, OpCode)> {
+        let request = match changes {
+            [change] if !matches!(change, Change::Check { .. }) => request(change),
+            _ => Request::Multi(MultiRequest { ops: changes.iter().map(request).collect() }),
+        };
+        let (session, xid) = self.send(name, &request)?;
+        self.monitor.service.ask(session, xid, changes);
+        Some((xid, request.op()))
+    }
+
+    /// Sends a request if the client is connected, and returns its session and xid.
+    fn send(&mut self, name: Name, request: &Request) -> Option<(i64, i32)> {
+        let client = self.clients.all.get_mut(&name).filter(|client| client.is_connected)?;
+        let (connection, session, xid) =
+            (client.connection?, client.session.as_ref()?.0, client.last_xid + 1);
+        (client.last_xid, client.said) = (xid, self.now);
+        let mut frame = encode(&RequestHeader { xid, op: request.op().number() });
         request.write(&mut frame);
         self.push(WAY, Event::FromClient { connection, frame: Some(frame.into()) });
+        Some((session, xid))
     }
 
     // ---- what arrives ----
@@ -266,9 +329,21 @@ impl Stage {
             return Ok(());
         };
         client.came.extend_from_slice(&bytes);
+        let was_connected = client.is_connected;
         client
             .take()
-            .map_err(|why| Fault::Broken(format!("{name} is told what it does not understand: {why}")))
+            .map_err(|why| Fault::Broken(format!("{name} is told what it does not understand: {why}")))?;
+        if !was_connected && let Some(path) = client.watched.clone() {
+            let child = vec![split(&path).0.to_owned()];
+            let (data, exist) = if connection.is_multiple_of(3) {
+                (Vec::new(), vec![path])
+            } else {
+                (vec![path], Vec::new())
+            };
+            let watches = SetWatchesRequest { relative_zxid: client.last_seen, data, exist, child };
+            self.send(name, &Request::SetWatches(watches));
+        }
+        Ok(())
     }
 
     /// The server of these clients has ended: they hear of it at once.
@@ -327,7 +402,7 @@ impl Client {
 }
 
 /// Why a multi came to nothing, if it did.
-fn failed(response: &Response) -> Option<ErrorCode> {
+pub(super) fn failed(response: &Response) -> Option<ErrorCode> {
     let Response::Multi(response) = response else { return None };
     let mut errors = response.results.iter().filter_map(|result| match result {
         OpResult::Error(number) => ErrorCode::from_number(*number),
@@ -338,7 +413,12 @@ fn failed(response: &Response) -> Option<ErrorCode> {
 
 /// What the service said, by ZooKeeper's name, if it is known that nothing was done.
 fn told(error: ErrorCode) -> Fault {
-    let name = match error {
+    refusal(error)
+        .map_or_else(|| Fault::InDoubt(error.name().to_owned()), |name| Fault::Refused(name.to_owned()))
+}
+
+pub(super) fn refusal(error: ErrorCode) -> Option<&'static str> {
+    Some(match error {
         ErrorCode::NoNode => "NONODE",
         ErrorCode::NodeExists => "NODEEXISTS",
         ErrorCode::BadVersion => "BADVERSION",
@@ -347,9 +427,8 @@ fn told(error: ErrorCode) -> Fault {
         ErrorCode::NoAuth => "NOAUTH",
         ErrorCode::InvalidAcl => "INVALIDACL",
         ErrorCode::BadArguments => "BADARGUMENTS",
-        error => return Fault::InDoubt(error.name().to_owned()),
-    };
-    Fault::Refused(name.to_owned())
+        _ => return None,
+    })
 }
 
 fn request(change: &Change) -> Request {

@@ -5,7 +5,7 @@
 //! suite ── traits ──► stage ──► replicas, each over a disk
 //!                       ├─────► network: ways on which packets can be held back
 //!                       ├─────► clients: sessions, requests
-//!                       └─────► watch: what must hold after each step of a server
+//!                       └─────► monitor: what must hold after each step of a server
 //! ```
 //! All that servers say to each other is ZooKeeper's own packets, cut out of their streams, so that a scenario can name each: PROPOSAL, NEWLEADER, … What is only looked at takes no time
 //! and makes no transaction.
@@ -14,23 +14,23 @@
 //! Candidates, which are clients of the library `highwater-election` and need a real network; the lines between clients and servers.
 
 mod clients;
+mod monitor;
 mod network;
 mod stage;
-mod watch;
 
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use highwater_core::coordination::Client as Reader;
+use highwater_core::coordination::{Client as Reader, Database};
 use highwater_ensemble::{Config, Mode, ServerId, Zxid};
 use highwater_jute::request::ReadRequest;
 use highwater_jute::{Acl, ErrorCode, Id, OpCode, Request, Response};
 use highwater_log::disk::Loss;
 
-use self::stage::{Rules, Stage, member};
+use self::stage::{Rules, Stage};
 use crate::scenario::{Change, Client, Member, Post, Role};
 use crate::target::cluster::{Clock, Letters, Links, Pauses};
-use crate::target::ensemble::{Notice, ServerView, Servers, Sessions, ZabView, Znode};
+use crate::target::ensemble::{Notice, ServerView, Servers, Sessions, Transition, ZabView, Znode};
 use crate::target::{Builder, Capability, Fault, Lifecycle, Setup, System};
 
 /// How long the ensemble may take until it serves.
@@ -103,7 +103,7 @@ impl Builder for ReferenceEnsemble {
         }
         // Until the leader has been heard of since: before that, learners are as patient as while they join.
         stage.pass(HEARD)?;
-        Ok(Box::new(Ensemble { stage }))
+        Ok(Box::new(Ensemble { stage, copy: None }))
     }
 }
 
@@ -117,6 +117,7 @@ fn configs(setup: &Setup) -> Result<Vec<Config>, Fault> {
     let members = lines.collect::<String>() + "version=0";
     let mut tick = Duration::from_millis(500);
     let (mut init_limit, mut sync_limit, mut snapshot_every) = (20, 4, None);
+    let (mut snapshots_kept, mut recent_max) = (None, None);
     for (key, value) in &setup.config {
         let wrong = || Fault::Unsupported(format!("{key}={value} of the servers"));
         let number: u32 = value.parse().map_err(|_| wrong())?;
@@ -125,6 +126,8 @@ fn configs(setup: &Setup) -> Result<Vec<Config>, Fault> {
             "initLimit" => init_limit = number,
             "syncLimit" => sync_limit = number,
             "snapCount" => snapshot_every = Some(number),
+            "autopurge.snapRetainCount" => snapshots_kept = Some(number as usize),
+            "commitLogCount" => recent_max = Some(number as usize),
             _ => return Err(wrong()),
         }
     }
@@ -136,6 +139,10 @@ fn configs(setup: &Setup) -> Result<Vec<Config>, Fault> {
         config.session_timeout_min = Duration::from_secs(1);
         config.session_timeout_max = Duration::from_secs(60);
         config.snapshot_every = snapshot_every.unwrap_or(config.snapshot_every);
+        config.snapshots_kept = snapshots_kept;
+        config.recent_max = recent_max.unwrap_or(config.recent_max);
+        // One node a slice, so that transactions overlap the snapshot of even a small tree.
+        config.snapshot_slice = 1;
         config.log_preallocated = 0;
         config.clock_origin_ms = 1_700_000_000_000;
         config
@@ -145,6 +152,8 @@ fn configs(setup: &Setup) -> Result<Vec<Config>, Fault> {
 
 struct Ensemble {
     stage: Stage,
+    /// The database that was read last, with its server, the time and its zxid.
+    copy: Option<((Member, u64, Zxid), Database)>,
 }
 
 impl System for Ensemble {
@@ -275,16 +284,16 @@ impl Servers for Ensemble {
     }
 
     fn zab(&mut self, node: Member) -> Result<Option<ZabView>, Fault> {
-        Ok(self.stage.node(node).map(|node| {
-            let epochs = node.zab().epochs();
-            ZabView {
-                accepted: epochs.accepted.into(),
-                current: epochs.current.into(),
-                logged: i64::from(node.zab().history().last()).cast_unsigned(),
-                round: node.zab().round(),
-                elected: node.zab().leader().map(member),
-            }
-        }))
+        Ok(self.stage.node(node).map(monitor::view))
+    }
+
+    fn audit(&mut self) {
+        self.stage.monitor.transitions = Some(Vec::new());
+        self.stage.clients.audits = true;
+    }
+
+    fn transitions(&mut self) -> Vec<Transition> {
+        self.stage.monitor.transitions.as_mut().map(std::mem::take).unwrap_or_default()
     }
 
     fn notify(&mut self, notice: &Notice) -> Result<(), Fault> {
@@ -293,10 +302,12 @@ impl Servers for Ensemble {
 
     fn znode(&mut self, node: Member, path: &str) -> Result<Option<Znode>, Fault> {
         let silent = || Fault::InDoubt(format!("{node} serves nobody"));
-        let node =
+        let server =
             self.stage.node(node).filter(|node| node.status().mode != Mode::Looking).ok_or_else(silent)?;
         // Reading is a client's affair: watches are set by it. So it is done in a copy.
-        let mut database = node.database().clone();
+        let key = (node, self.stage.now, server.database().last_zxid());
+        self.copy.take_if(|(known, _)| *known != key);
+        let (_, database) = self.copy.get_or_insert_with(|| (key, server.database().clone()));
         let reader = Reader { connection: 0, session: 0, identities: &anybody() };
         let mut read = |request: Request, op: OpCode| {
             let mut body = Vec::new();

@@ -93,7 +93,7 @@ impl Network {
     }
 
     /// Who is at both ends of a way.
-    fn ends_of(&self, way: Way) -> Option<(Member, Member)> {
+    pub(super) fn ends_of(&self, way: Way) -> Option<(Member, Member)> {
         match way {
             Way::Election { from, to } => Some((from, to)),
             Way::Link { connection, to } => {
@@ -108,7 +108,11 @@ impl Network {
 
     /// What a server wants written to a link, as packets on their way.
     pub(super) fn send(&mut self, link: LinkId, bytes: &Bytes) -> Result<Vec<(Way, Piece)>, String> {
-        let Some((connection, from)) = self.end_of(link) else { return Ok(Vec::new()) };
+        let Some((connection, from)) = self.end_of(link) else {
+            // The connection was severed while the server stood still. What it sends is still judged, on a way that leads nowhere.
+            let nowhere = Way::Link { connection: 0, to: 0 };
+            return Ok(Cutter::default().cut(bytes)?.into_iter().map(|piece| (nowhere, piece)).collect());
+        };
         let Some(ends) = self.connections.get_mut(&connection) else { return Ok(Vec::new()) };
         let pieces = ends[from].cutter.cut(bytes)?;
         let way = Way::Link { connection, to: 1 - from };
@@ -122,9 +126,9 @@ impl Network {
     }
 
     fn end_of(&self, link: LinkId) -> Option<(u64, usize)> {
-        self.connections
-            .iter()
-            .find_map(|(connection, ends)| Some((*connection, ends.iter().position(|end| end.link == link)?)))
+        // `connect` numbers the two ends and then the connection.
+        let (connection, place) = (link.0.next_multiple_of(3), (link.0 + 2) % 3);
+        self.connections.contains_key(&connection).then_some((connection, place as usize))
     }
 
     fn close_end(&mut self, connection: u64, place: usize) -> Option<(Way, Piece)> {
@@ -176,6 +180,12 @@ impl Network {
     pub(super) fn admit(&mut self, way: Way, piece: Piece) -> Option<Piece> {
         let (from, to) = self.ends_of(way)?;
         let is_cut = self.cut.contains(&(from, to));
+        if !is_cut
+            && !self.lines.contains_key(&way)
+            && !self.holding.contains(&Post { kind: piece.kind, from, to })
+        {
+            return Some(piece);
+        }
         let line = self.lines.entry(way).or_default();
         if is_cut && matches!(way, Way::Election { .. }) && !line.is_held {
             line.waiting.clear();

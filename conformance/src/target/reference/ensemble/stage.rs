@@ -1,6 +1,6 @@
 //! Servers as they ship, disks, a network and clients, in virtual time. Nothing here is left to chance: every way takes the same time.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::VecDeque;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -10,8 +10,8 @@ use highwater_ensemble::{
 use highwater_log::disk::{Loss, SimulatedDisk};
 
 use super::clients::Clients;
+use super::monitor::{Monitor, Sent};
 use super::network::{Load, Network, Piece, Way};
-use super::watch::Watch;
 use crate::scenario::{Kind, Member, Post, State};
 use crate::target::Fault;
 use crate::target::ensemble::Notice;
@@ -27,6 +27,9 @@ const FLUSH: u64 = 2_000;
 const SILENCE: u64 = 400_000;
 /// So many things happen at one moment at most: more are a loop without end.
 const MOMENT_MAX: u32 = 100_000;
+
+/// The time of what does not happen.
+const NEVER: u64 = u64::MAX;
 
 /// The rules of both cores.
 #[cfg(feature = "flaws")]
@@ -44,23 +47,26 @@ pub(super) struct Rules;
 /// Servers and all that is between them.
 pub(super) struct Stage {
     pub(super) now: u64,
-    pub(super) servers: BTreeMap<Member, Server>,
+    pub(super) servers: Vec<Server>,
     pub(super) network: Network,
     pub(super) clients: Clients,
-    watch: Watch,
+    pub(super) monitor: Monitor,
     rules: Rules,
-    events: BTreeMap<(u64, u64), Event>,
-    entered: u64,
+    /// The latest first.
+    events: Vec<(u64, Event)>,
     seed: u64,
 }
 
 /// A server, up or down.
 pub(super) struct Server {
+    pub(super) name: Member,
     config: Config,
     disk: SimulatedDisk,
-    pub(super) node: Option<Node>,
+    pub(super) node: Option<Box<Node>>,
     /// Counts starts: what was meant for an earlier one comes to nothing.
     pub(super) life: u32,
+    /// When it wants to be woken, as of its last step; `NEVER` while it is down or stands still.
+    alarm: u64,
     /// What waits for a server that stands still.
     still: Option<VecDeque<Given>>,
 }
@@ -90,12 +96,8 @@ pub(super) enum Event {
     Tick,
 }
 
-impl Server {
-    /// When it wants to be woken.
-    fn alarm(&self, now: u64) -> Option<u64> {
-        let node = self.node.as_ref().filter(|_| self.still.is_none())?;
-        node.deadline().map(|at| at.0.max(now + 1))
-    }
+fn alarm(node: &Node) -> u64 {
+    node.deadline().map_or(NEVER, |at| at.0)
 }
 
 pub(super) fn id(member: Member) -> ServerId {
@@ -111,30 +113,30 @@ impl Stage {
     pub(super) fn new(configs: Vec<Config>, rules: Rules, seed: u64) -> Result<Self, Fault> {
         let servers = configs.into_iter().map(|config| {
             let disk = SimulatedDisk::new(seed.wrapping_add(config.id.0.into()));
-            let server = Server { config, disk, node: None, life: 0, still: None };
-            (member(server.config.id), server)
+            Server { name: member(config.id), config, disk, node: None, life: 0, alarm: NEVER, still: None }
         });
         let mut stage = Self {
             now: 0,
             servers: servers.collect(),
             network: Network::default(),
             clients: Clients::default(),
-            watch: Watch::default(),
+            monitor: Monitor::default(),
             rules,
-            events: BTreeMap::new(),
-            entered: 0,
+            events: Vec::new(),
             seed,
         };
         stage.push(0, Event::Tick);
-        for node in stage.servers.keys().copied().collect::<Vec<_>>() {
+        stage.servers.sort_by_key(|server| server.name);
+        for node in stage.servers.iter().map(|server| server.name).collect::<Vec<_>>() {
             stage.start(node)?;
         }
         Ok(stage)
     }
 
     pub(super) fn push(&mut self, micros: u64, event: Event) {
-        self.entered += 1;
-        self.events.insert((self.now + micros, self.entered), event);
+        let due = self.now + micros;
+        let place = self.events.iter().position(|(other, _)| *other <= due);
+        self.events.insert(place.unwrap_or(self.events.len()), (due, event));
     }
 
     /// Lets time pass.
@@ -147,32 +149,30 @@ impl Stage {
         let end = self.now + u64::try_from(time.as_micros()).unwrap_or(u64::MAX / 2);
         let mut at_once = 0;
         while !is_so(self) {
-            let alarm =
-                self.servers.iter().filter_map(|(node, server)| Some((server.alarm(self.now)?, *node)));
-            let alarm = alarm.min();
-            let event = self.events.keys().next().copied();
-            let next = alarm.map(|(at, _)| at).into_iter().chain(event.map(|(at, _)| at)).min();
-            let Some(next) = next.filter(|next| *next <= end) else {
+            let (mut alarm, mut sleeper) = (NEVER, Member(0));
+            for server in &self.servers {
+                let at = if server.alarm > self.now { server.alarm } else { self.now + 1 };
+                if at < alarm {
+                    (alarm, sleeper) = (at, server.name);
+                }
+            }
+            let event = self.events.last().map_or(NEVER, |(due, _)| *due);
+            let next = alarm.min(event);
+            if next > end {
                 self.now = end;
                 return Ok(false);
-            };
+            }
             at_once = if next > self.now { 0 } else { at_once + 1 };
             if at_once > MOMENT_MAX {
                 let found = format!("{MOMENT_MAX} things that happen at one moment, and no end of it");
                 return Err(Fault::Violated(found));
             }
             self.now = self.now.max(next);
-            match (event, alarm) {
-                (Some(key), _) if key.0 <= next => {
-                    if let Some(event) = self.events.remove(&key) {
-                        self.happen(event)?;
-                    }
-                }
-                (_, Some((_, node))) => {
-                    let now = Instant(self.now);
-                    self.step(node, |node| node.elapse(now))?;
-                }
-                _ => {}
+            if alarm < event {
+                let now = Instant(self.now);
+                self.step(sleeper, |node| node.elapse(now))?;
+            } else if let Some((_, event)) = self.events.pop() {
+                self.happen(event)?;
             }
         }
         Ok(true)
@@ -202,20 +202,24 @@ impl Stage {
 
     // ---- servers ----
 
+    pub(super) fn find(&self, node: Member) -> Option<&Server> {
+        self.servers.iter().find(|server| server.name.0 == node.0)
+    }
+
     pub(super) fn node(&self, node: Member) -> Option<&Node> {
-        self.servers.get(&node).filter(|server| server.still.is_none())?.node.as_ref()
+        self.find(node).filter(|server| server.still.is_none())?.node.as_deref()
     }
 
     pub(super) fn is_up(&self, node: Member) -> bool {
-        self.servers.get(&node).is_some_and(|server| server.node.is_some())
+        self.find(node).is_some_and(|server| server.node.is_some())
     }
 
     /// Whether all that run serve, and who leads.
     pub(super) fn leader(&self) -> Option<Member> {
         let mut leader = None;
-        for (member, server) in &self.servers {
+        for server in &self.servers {
             match server.node.as_ref()?.status().mode {
-                Mode::Leading | Mode::Standalone => leader = Some(*member),
+                Mode::Leading | Mode::Standalone => leader = Some(server.name),
                 Mode::Looking => return None,
                 Mode::Following | Mode::Observing => {}
             }
@@ -224,7 +228,10 @@ impl Stage {
     }
 
     fn server(&mut self, node: Member) -> Result<&mut Server, Fault> {
-        self.servers.get_mut(&node).ok_or_else(|| Fault::Broken(format!("there is no server {node}")))
+        self.servers
+            .iter_mut()
+            .find(|server| server.name.0 == node.0)
+            .ok_or_else(|| Fault::Broken(format!("there is no server {node}")))
     }
 
     pub(super) fn start(&mut self, node: Member) -> Result<(), Fault> {
@@ -235,11 +242,12 @@ impl Stage {
         }
         server.life += 1;
         let seed = seed.wrapping_add(u64::from(server.life) << 8 | u64::from(node.0));
-        let opened = open(rules, server.config.clone(), server.disk.clone(), seed, now);
+        let (config, disk) = (server.config.clone(), server.disk.clone());
+        self.monitor.begin(&config, &disk);
+        let opened = open(rules, config, disk, seed, now);
         // A server that does not start over what it wrote itself is broken by its own doing.
         let refused = |error| Fault::Violated(format!("{node} does not start over what it wrote: {error}"));
-        server.node = Some(opened.map_err(refused)?);
-        self.watch.begin(node);
+        self.server(node)?.node = Some(Box::new(opened.map_err(refused)?));
         let kept = self.network.begins(node);
         self.send_all(kept);
         self.step(node, |_| {})
@@ -250,7 +258,9 @@ impl Stage {
         let server = self.server(node)?;
         server.node = None;
         server.still = None;
+        server.alarm = NEVER;
         server.disk.crash(loss);
+        self.monitor.end(node);
         let last = self.network.ends(node);
         self.send_all(last);
         self.lose_clients_of(node);
@@ -259,19 +269,24 @@ impl Stage {
 
     pub(super) fn wipe(&mut self, node: Member) -> Result<(), Fault> {
         self.end(node, Loss::Everything)?;
+        self.monitor.wipe(node);
         let seed = self.seed.wrapping_add(self.now);
         self.server(node)?.disk = SimulatedDisk::new(seed);
         self.start(node)
     }
 
     pub(super) fn pause(&mut self, node: Member) -> Result<(), Fault> {
-        self.server(node)?.still.get_or_insert_default();
+        let server = self.server(node)?;
+        server.still.get_or_insert_default();
+        server.alarm = NEVER;
         Ok(())
     }
 
     pub(super) fn resume(&mut self, node: Member) -> Result<(), Fault> {
+        self.monitor.resume(node, self.now);
         let server = self.server(node)?;
         let life = server.life;
+        server.alarm = server.node.as_deref().map_or(NEVER, alarm);
         for given in server.still.take().into_iter().flatten() {
             self.give(node, life, given)?;
         }
@@ -288,6 +303,9 @@ impl Stage {
         if let Some(still) = &mut server.still {
             still.push_back(given);
             return Ok(());
+        }
+        if let Given::Input(input) = &given {
+            self.monitor.input(node, input, self.now);
         }
         self.step(node, |node| match given {
             Given::Input(input) => node.handle(now, input),
@@ -316,17 +334,21 @@ impl Stage {
                 output => self.carry_out(node, life, output)?,
             }
         }
-        let judged = self.watch.look(node, &replica);
-        self.server(node)?.node = Some(replica);
+        let judged = self.monitor.judge(node, &replica, self.now);
+        let server = self.server(node)?;
+        server.alarm = alarm(&replica);
+        server.node = Some(replica);
         judged.map_err(Fault::Violated)
     }
 
     fn carry_out(&mut self, node: Member, life: u32, output: Output) -> Result<(), Fault> {
         match output {
             Output::ClientSend { client, bytes, .. } => {
+                self.monitor.sent.push(Sent::Answers(client.0, bytes.clone()));
                 self.push(WAY, Event::ToClient { connection: client.0, bytes: Some(bytes) });
             }
             Output::CloseClient { client } => {
+                self.monitor.sent.push(Sent::ClientClosed(client.0));
                 self.push(WAY, Event::ToClient { connection: client.0, bytes: None });
             }
             Output::Notify { to, frame } => self.notify(node, life, member(to), frame),
@@ -335,12 +357,21 @@ impl Stage {
                 let sent = self.network.send(link, &bytes);
                 let wrong =
                     |why| Fault::Broken(format!("{node} sends what is no packet of ZooKeeper's: {why}"));
-                self.send_all(sent.map_err(wrong)?);
+                for (way, piece) in sent.map_err(wrong)? {
+                    if let Load::Bytes(bytes) = &piece.load
+                        && piece.kind != Kind::Ping
+                    {
+                        self.monitor.sent.push(Sent::Packets(link, bytes.clone()));
+                    }
+                    self.push(WAY, Event::Arrives { way, piece });
+                }
                 if report {
+                    self.monitor.sent.push(Sent::Backlog(link));
                     self.push(WAY, Event::Drained { server: node, life, link });
                 }
             }
             Output::CloseLink { link } => {
+                self.monitor.sent.push(Sent::LinkClosed(link));
                 let end = self.network.close(link);
                 self.send_all(end);
             }
@@ -357,6 +388,7 @@ impl Stage {
     }
 
     fn notify(&mut self, from: Member, life: u32, to: Member, frame: Bytes) {
+        self.monitor.sent.push(Sent::Notification(to, frame.clone()));
         if self.is_up(to) {
             let piece = Piece { kind: Kind::Notification, load: Load::Bytes(frame) };
             return self.push(WAY, Event::Arrives { way: Way::Election { from, to }, piece });
@@ -383,7 +415,7 @@ impl Stage {
     }
 
     fn dial(&mut self, from: Member, life: u32, to: Member) -> Result<(), Fault> {
-        if !self.servers.get(&from).is_some_and(|server| server.life == life && server.node.is_some()) {
+        if !self.find(from).is_some_and(|server| server.life == life && server.node.is_some()) {
             return Ok(());
         }
         let is_cut = [(from, to), (to, from)].iter().any(|link| self.network.cut.contains(link));
@@ -406,6 +438,11 @@ impl Stage {
     }
 
     fn deliver(&mut self, way: Way, piece: Piece) -> Result<(), Fault> {
+        if !matches!(piece.kind, Kind::Ping | Kind::Notification | Kind::Other)
+            && let Some((from, to)) = self.network.ends_of(way)
+        {
+            self.monitor.arrives(piece.kind, from, to);
+        }
         match (way, piece.load) {
             (Way::Disk { node, life }, Load::Flush(flusher)) => self.give(node, life, Given::Flush(flusher)),
             (Way::Election { from, to }, Load::Bytes(frame)) => {

@@ -1,0 +1,444 @@
+//! Chooses the next steps from the state of the ensemble. A move is a fault together with the traffic that makes it matter.
+
+use std::collections::BTreeSet;
+
+use fastrand::Rng;
+
+use super::writes;
+use crate::explore::domain::{Extend, scenario};
+use crate::play::ensemble::Schedule;
+use crate::play::needs;
+use crate::scenario::{
+    Base, Change, Changes, Client, Deed, Expectation, Fate, Kind, Member, Post, Role, Rumour, Scenario,
+    State, Step, Term, Who,
+};
+use crate::target::Capability;
+
+const HANDSHAKE: [Kind; 13] = [
+    Kind::FollowerInfo,
+    Kind::LeaderInfo,
+    Kind::LeaderInfo,
+    Kind::AckEpoch,
+    Kind::AckEpoch,
+    Kind::Diff,
+    Kind::Proposal,
+    Kind::NewLeader,
+    Kind::NewLeader,
+    Kind::Flush,
+    Kind::Flush,
+    Kind::AckNewLeader,
+    Kind::UpToDate,
+];
+const BROADCAST: [Kind; 7] =
+    [Kind::Proposal, Kind::Proposal, Kind::Ack, Kind::Commit, Kind::Flush, Kind::Flush, Kind::Request];
+
+/// Speaks to any server. Every other client is bound to the server with its number.
+const ROAMING: Client = Client(9);
+/// So many moves are drawn until one is possible.
+const DRAWS_MAX: usize = 30;
+
+type Move = fn(&mut Draft<'_>) -> Option<()>;
+
+/// Each move with its weight.
+const MOVES: [(usize, Move); 13] = [
+    (5, |draft| draft.traffic()),
+    (5, |draft| draft.stall_broadcast()),
+    (3, |draft| draft.diverge()),
+    (6, |draft| draft.stall_handshake()),
+    (9, |draft| draft.release()),
+    (7, |draft| draft.repair()),
+    (4, |draft| draft.fail_server()),
+    (1, |draft| draft.power_failure()),
+    (2, |draft| draft.partition()),
+    (2, |draft| draft.stall_election()),
+    (3, |draft| draft.forge()),
+    (2, |draft| draft.end_session()),
+    (2, |draft| draft.wait()),
+];
+
+pub(super) struct Mover<'a> {
+    head: &'a Scenario,
+    can: BTreeSet<Capability>,
+    rng: Rng,
+    /// Each run favours other moves (swarm testing).
+    moves: Vec<Move>,
+}
+
+fn write(client: Client, changes: Vec<Change>) -> Step {
+    Step::Client(Deed::Change(Changes { client, changes, fate: Fate::Anyhow }))
+}
+
+impl<'a> Mover<'a> {
+    pub(super) fn new(head: &'a Scenario, can: BTreeSet<Capability>, dice: u64) -> Self {
+        let mut rng = Rng::with_seed(dice);
+        let moves =
+            MOVES.iter().flat_map(|(weight, one)| vec![*one; weight * [1, 1, 4][rng.usize(..3)]]).collect();
+        Self { head, can, rng, moves }
+    }
+
+    pub(super) fn count(&mut self, extend: Extend) -> usize {
+        match extend {
+            Extend::No => 0,
+            Extend::Little => self.rng.usize(1..=3),
+            Extend::Much => self.rng.usize(6..=16),
+        }
+    }
+
+    fn is_supported(&self, steps: &[Step]) -> bool {
+        needs(&scenario(self.head, steps)).is_subset(&self.can)
+    }
+
+    /// The steps of one move.
+    pub(super) fn choose(&mut self, schedule: &Schedule, held: &[Post]) -> Vec<Step> {
+        for _ in 0..DRAWS_MAX {
+            let chosen = self.moves[self.rng.usize(..self.moves.len())];
+            let mut draft = Draft {
+                head: self.head,
+                can: &self.can,
+                schedule,
+                held,
+                rng: self.rng.fork(),
+                steps: Vec::new(),
+            };
+            if chosen(&mut draft).is_some() && self.is_supported(&draft.steps) {
+                return draft.steps;
+            }
+        }
+        Vec::new()
+    }
+
+    /// The steps of the exhaustive search.
+    pub(super) fn all(&self, schedule: &Schedule, held: &[Post]) -> Vec<Step> {
+        let mut steps = vec![write(ROAMING, vec![writes::fresh(schedule.taken.len(), false)])];
+        steps.extend(held.iter().map(|post| Step::Deliver(*post)));
+        for member in &self.head.ensemble {
+            let (node, flush) = (Who::Node(*member), between(Kind::Flush, *member, *member));
+            steps.push(match schedule.view.down.contains(member) {
+                true => Step::Start { node },
+                false if self.can.contains(&Capability::LostTails) => Step::Crash { node },
+                false => Step::Kill { node },
+            });
+            steps.extend((!schedule.posts.contains(&flush)).then_some(Step::Hold(flush)));
+        }
+        steps.retain(|step| self.is_supported(std::slice::from_ref(step)));
+        steps
+    }
+}
+
+/// A message between a leader and a learner, in the direction that its kind has. A flush is the learner's.
+fn between(kind: Kind, leader: Member, learner: Member) -> Post {
+    let (from, to) = match kind {
+        Kind::Flush => (learner, learner),
+        Kind::FollowerInfo | Kind::AckEpoch | Kind::AckNewLeader | Kind::Ack | Kind::Request => {
+            (learner, leader)
+        }
+        _ => (leader, learner),
+    };
+    Post { kind, from, to }
+}
+
+/// A move that is being put together.
+struct Draft<'a> {
+    head: &'a Scenario,
+    can: &'a BTreeSet<Capability>,
+    schedule: &'a Schedule,
+    held: &'a [Post],
+    rng: Rng,
+    steps: Vec<Step>,
+}
+
+/// The parts of moves.
+impl Draft<'_> {
+    fn one_in(&mut self, count: u8) -> bool {
+        self.rng.u8(..count) == 0
+    }
+
+    fn running(&self) -> Vec<Member> {
+        self.schedule.view.servers.keys().copied().collect()
+    }
+
+    fn any(&mut self, fits: impl Fn(Member) -> bool) -> Option<Member> {
+        self.rng.choice(self.head.ensemble.iter().copied().filter(|node| fits(*node)).collect::<Vec<_>>())
+    }
+
+    fn leader(&mut self) -> Option<Member> {
+        let view = &self.schedule.view;
+        self.any(|node| view.role(node) == Some(Role::Leader))
+    }
+
+    /// Who is elected, or would be without `gone`.
+    fn favourite(&self, gone: Option<Member>) -> Option<Member> {
+        let voters = self
+            .schedule
+            .view
+            .zab
+            .iter()
+            .filter(|(node, _)| Some(**node) != gone && !self.head.observers.contains(node));
+        voters
+            .max_by_key(|(node, zab)| (zab.elected == Some(**node), zab.current, zab.logged))
+            .map(|(node, _)| *node)
+    }
+
+    fn hold(&mut self, post: Post) {
+        if !self.held.contains(&post) && (post.from != post.to || post.kind == Kind::Flush) {
+            self.steps.push(Step::Hold(post));
+        }
+    }
+
+    /// The client of a server, connected if it was not.
+    fn client(&mut self, server: Member) -> Client {
+        let client = Client(server.0);
+        let connect = Step::Client(Deed::Connect { client, to: Some(Who::Node(server)) });
+        let decides = |step: &&Step| {
+            **step == connect
+                || matches!(step, Step::Kill { node } | Step::Stop { node } if *node == Who::Client(client))
+        };
+        if self.schedule.taken.iter().chain(&self.steps).rfind(decides) != Some(&connect) {
+            self.steps.push(connect);
+        }
+        client
+    }
+
+    fn any_client(&mut self) -> Option<Client> {
+        let view = &self.schedule.view;
+        let server = if self.rng.bool() { self.leader()? } else { self.any(|node| view.serves(node))? };
+        Some(if self.one_in(3) { ROAMING } else { self.client(server) })
+    }
+
+    fn write(&mut self, client: Client, most: u8) {
+        for _ in 0..self.rng.u8(1..=most) {
+            self.steps.push(write(client, writes::request(&mut self.rng)));
+        }
+    }
+
+    fn bring_down(&mut self, server: Member) {
+        let node = Who::Node(server);
+        let crashes = self.can.contains(&Capability::LostTails) && self.rng.bool();
+        self.steps.push(if crashes { Step::Crash { node } } else { Step::Kill { node } });
+    }
+
+    fn restart(&mut self, server: Member) {
+        self.bring_down(server);
+        self.steps.push(Step::Start { node: Who::Node(server) });
+    }
+
+    /// Breaks a learner's connection, and leaves both processes alive.
+    fn disconnect(&mut self, leader: Member, learner: Member) {
+        let ping = between(Kind::Ping, leader, learner);
+        self.steps.extend([Step::Hold(ping), Step::Drop(ping)]);
+    }
+}
+
+/// The moves. Each returns nothing if it is not possible now.
+impl Draft<'_> {
+    fn traffic(&mut self) -> Option<()> {
+        let client = self.any_client()?;
+        self.write(client, 4);
+        Some(())
+    }
+
+    /// Writes pile up behind held packets and flushes.
+    fn stall_broadcast(&mut self) -> Option<()> {
+        let (leader, client, kind) = (self.leader()?, self.any_client()?, self.rng.choice(BROADCAST)?);
+        for node in self.running() {
+            if node == leader && self.one_in(3) {
+                self.hold(between(Kind::Flush, leader, leader));
+            } else if !self.one_in(3) {
+                self.hold(between(kind, leader, node));
+            }
+        }
+        self.write(client, 4);
+        Some(())
+    }
+
+    /// The leader fails while some learners lack its last proposals.
+    fn diverge(&mut self) -> Option<()> {
+        let leader = self.leader()?;
+        let client = self.client(leader);
+        let mut behind = self.running();
+        behind.retain(|node| *node != leader && !self.one_in(4));
+        let holds = self.can.contains(&Capability::LateMessages);
+        for node in &behind {
+            self.steps.push(if holds {
+                Step::Hold(between(Kind::Proposal, leader, *node))
+            } else {
+                Step::Pause { node: Who::Node(*node) }
+            });
+        }
+        self.write(client, 2);
+        if self.one_in(3) {
+            self.steps.push(Step::Pause { node: Who::Node(leader) });
+        } else {
+            self.bring_down(leader);
+        }
+        for node in behind {
+            if holds {
+                self.steps.push(Step::Drop(between(Kind::Proposal, leader, node)))
+            } else {
+                self.restart(node)
+            }
+        }
+        Some(())
+    }
+
+    /// One learner, or all, join a leader and get stuck on the way.
+    fn stall_handshake(&mut self) -> Option<()> {
+        let (view, leader, kind) = (&self.schedule.view, self.favourite(None)?, self.rng.choice(HANDSHAKE)?);
+        if self.rng.bool() {
+            let learner =
+                self.any(|node| view.down.contains(&node)).or_else(|| self.any(|node| node != leader))?;
+            self.hold(between(kind, leader, learner));
+            if view.serves(learner) && self.rng.bool() {
+                self.disconnect(leader, learner)
+            } else {
+                self.restart(learner)
+            }
+            return Some(());
+        }
+        let next = self.favourite(Some(leader))?;
+        for node in self.running() {
+            let kind = if self.one_in(3) { self.rng.choice(HANDSHAKE)? } else { kind };
+            if node != leader && !self.one_in(5) {
+                self.hold(between(kind, next, node));
+            }
+        }
+        self.steps.push(Step::Kill { node: Who::Node(leader) });
+        Some(())
+    }
+
+    /// A held message arrives or is lost, or one of its ends fails first.
+    fn release(&mut self) -> Option<()> {
+        let post = *self.rng.choice(self.held)?;
+        match self.rng.u8(..10) {
+            0 => self.restart(post.to),
+            1 => self.bring_down(post.from),
+            2..=4 if post.kind != Kind::Flush => self.steps.push(Step::Drop(post)),
+            2 | 3 => {
+                let leader = self.favourite(None).filter(|leader| *leader != post.to)?;
+                self.disconnect(leader, post.to);
+            }
+            // Only this one: the next of its kind is held again.
+            5 | 6 if BROADCAST.contains(&post.kind) => {
+                self.steps.extend([Step::Hold(post), Step::Deliver(post)])
+            }
+            _ => self.steps.push(Step::Deliver(post)),
+        }
+        Some(())
+    }
+
+    fn repair(&mut self) -> Option<()> {
+        let view = &self.schedule.view;
+        let mut repairs: Vec<Step> =
+            view.down.iter().map(|node| Step::Start { node: Who::Node(*node) }).collect();
+        repairs.extend(view.paused.iter().map(|node| Step::Resume { node: Who::Node(*node) }));
+        repairs.extend(view.cut.first().map(|_| Step::Heal { node: None }));
+        self.steps.push(self.rng.choice(repairs)?);
+        Some(())
+    }
+
+    fn fail_server(&mut self) -> Option<()> {
+        let server = if self.one_in(3) { self.favourite(None)? } else { self.rng.choice(self.running())? };
+        match self.rng.u8(..6) {
+            0 => self.steps.push(Step::Pause { node: Who::Node(server) }),
+            1 if self.head.observers.contains(&server) => {
+                self.steps.push(Step::Wipe { node: Who::Node(server) })
+            }
+            1 | 2 => self.restart(server),
+            _ => self.bring_down(server),
+        }
+        Some(())
+    }
+
+    /// All servers fail, and most of them come back.
+    fn power_failure(&mut self) -> Option<()> {
+        let mut servers = self.head.ensemble.clone();
+        self.rng.shuffle(&mut servers);
+        servers.iter().for_each(|server| self.bring_down(*server));
+        self.steps.extend(
+            servers[..=servers.len() / 2].iter().map(|server| Step::Start { node: Who::Node(*server) }),
+        );
+        Some(())
+    }
+
+    fn partition(&mut self) -> Option<()> {
+        let from = self.rng.choice(self.running())?;
+        let (from, to) = (Who::Node(from), Who::Node(self.any(|node| node != from)?));
+        self.steps.push(if self.rng.bool() { Step::Cut { from, to } } else { Step::Isolate { node: from } });
+        if self.rng.bool() { self.wait() } else { Some(()) }
+    }
+
+    fn stall_election(&mut self) -> Option<()> {
+        for _ in 0..self.rng.u8(1..=3) {
+            let from = self.rng.choice(self.running())?;
+            let to = self.any(|node| node != from)?;
+            self.hold(Post { kind: Kind::Notification, from, to });
+        }
+        let leader = self.favourite(None)?;
+        if self.rng.bool() {
+            self.restart(leader)
+        } else {
+            self.bring_down(leader)
+        }
+        Some(())
+    }
+
+    /// A looking server hears of one leader from several others, as by very late notifications. Zab is safe whoever is elected.
+    fn forge(&mut self) -> Option<()> {
+        let (view, head) = (&self.schedule.view, self.head);
+        let to = self.any(|node| view.zab.get(&node).is_some_and(|zab| zab.elected.is_none()))?;
+        let leader = self.any(|node| !head.observers.contains(&node))?;
+        let near = |rng: &mut Rng| {
+            rng.bool().then(|| Term { base: Base::Current, plus: if rng.bool() { 1 } else { -1 } })
+        };
+        let (is_settled, mut round, epoch, zxid) =
+            (self.rng.bool(), near(&mut self.rng), near(&mut self.rng), near(&mut self.rng));
+        for from in head.ensemble.iter().copied().filter(|from| *from != to) {
+            let state = match is_settled {
+                true if from == leader => State::Leading,
+                true => State::Following,
+                false => State::Looking,
+            };
+            if self.one_in(4) {
+                round = near(&mut self.rng);
+            }
+            if !self.one_in(5) {
+                self.steps.push(Step::Rumour(Rumour {
+                    from,
+                    to,
+                    state,
+                    leader,
+                    round: round.clone(),
+                    epoch: epoch.clone(),
+                    zxid: zxid.clone(),
+                }));
+            }
+        }
+        Some(())
+    }
+
+    fn end_session(&mut self) -> Option<()> {
+        let client = self.any_client()?;
+        let (node, is_whole) = (Who::Client(client), self.running().len() == self.head.ensemble.len());
+        if self.one_in(3) {
+            self.steps.push(write(client, vec![writes::fresh(self.rng.usize(..1000), true)]));
+        }
+        self.steps.push(match self.rng.u8(..4) {
+            // It waits for every server.
+            0 if is_whole && self.schedule.posts.is_empty() && self.schedule.view.cut.is_empty() => {
+                Step::Client(Deed::Expire { client })
+            }
+            1 => Step::Kill { node },
+            _ => Step::Stop { node },
+        });
+        Some(())
+    }
+
+    /// Lets timers run out. The language has no step for that, so this is an expectation that cannot fail.
+    fn wait(&mut self) -> Option<()> {
+        let node = *self.head.ensemble.first()?;
+        let for_seconds = self.rng.choice([1, 1, 1, 1, 3, 3, 3, 5, 11]);
+        self.steps
+            .push(Step::Expect(Expectation::NotHeld { post: between(Kind::Ping, node, node), for_seconds }));
+        Some(())
+    }
+}

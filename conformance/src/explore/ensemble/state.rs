@@ -1,0 +1,34 @@
+//! The abstract state of an ensemble, after the model `zab`: phases, and how epochs and logs compare, without the servers' names.
+
+use crate::explore::domain::hash;
+use crate::play::ensemble::Schedule;
+use crate::scenario::{Member, Post, Scenario};
+
+pub(super) fn abstracted(head: &Scenario, schedule: &Schedule, held: &[Post]) -> u64 {
+    let view = &schedule.view;
+    let (current, logged) = view.zab.values().map(|zab| (zab.current, zab.logged)).max().unwrap_or_default();
+    let of_server = |node: &Member| {
+        let Some(peer) = schedule.peer(*node) else {
+            return 1 << 63 | view.role(*node).map_or(0, |role| 1 + role as u64);
+        };
+        let zab = peer.zab;
+        // The packet that waits for a server tells its phase.
+        let waits = held.iter().find(|post| post.to == *node).map_or(0, |post| post.kind as u8);
+        let (promised, behind) = (zab.accepted > zab.current, zab.current < current);
+        u64::from_le_bytes([
+            peer.role(),
+            peer.observes.into(),
+            promised.into(),
+            behind.into(),
+            zab.logged.cmp(&logged) as u8,
+            waits,
+            0,
+            0,
+        ])
+    };
+    let mut servers: Vec<u64> = head.ensemble.iter().map(of_server).collect();
+    servers.sort_unstable();
+    // Otherwise the many states of five servers would crowd out the others.
+    servers.dedup();
+    hash(&(servers, head.ensemble.len(), head.config.len()))
+}

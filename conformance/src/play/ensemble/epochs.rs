@@ -1,0 +1,133 @@
+//! Judges the epochs and log ends that servers report between steps (capability `epochs`).
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use super::View;
+use super::history::broken;
+use crate::play::invariant::Broken;
+use crate::scenario::{Member, Role, Scenario, Step, Who};
+use crate::target::ensemble::ZabView;
+
+#[derive(Debug, Default)]
+pub(super) struct Epochs {
+    voters: Vec<Member>,
+    /// What each server said last.
+    seen: BTreeMap<Member, ZabView>,
+    /// Servers that have not run since.
+    frozen: BTreeSet<Member>,
+    wiped: BTreeSet<Member>,
+    leaders: BTreeMap<u64, Member>,
+    /// The greatest zxid that a server has delivered.
+    delivered: u64,
+}
+
+impl Epochs {
+    pub(super) fn new(scenario: &Scenario) -> Self {
+        let voters = scenario.ensemble.iter().filter(|node| !scenario.observers.contains(node));
+        Self { voters: voters.copied().collect(), ..Self::default() }
+    }
+
+    /// A step is about to be taken.
+    pub(super) fn before(&mut self, step: &Step) {
+        match step {
+            Step::Kill { node } | Step::Crash { node } | Step::Pause { node } => {
+                self.frozen.extend(node.member())
+            }
+            Step::Start { node: Who::Node(node) } | Step::Resume { node: Who::Node(node) } => {
+                _ = self.frozen.remove(node)
+            }
+            Step::Start { .. } | Step::Resume { .. } => self.thaw(),
+            Step::Wipe { node } => {
+                for node in
+                    node.member().map_or_else(|| self.seen.keys().copied().collect(), |node| vec![node])
+                {
+                    self.seen.remove(&node);
+                    self.wiped.insert(node);
+                }
+            }
+            _ => {}
+        }
+    }
+
+    /// Any server may run again.
+    pub(super) fn thaw(&mut self) {
+        self.frozen.clear();
+    }
+
+    /// Rules that compare servers apply only if all were seen at one moment.
+    pub(super) fn look(&mut self, view: &View, is_atomic: bool) -> Result<(), Broken> {
+        for (node, zab) in &view.zab {
+            let ZabView { accepted, current, elected, .. } = *zab;
+            if let Some(before) = self.seen.insert(*node, *zab)
+                && (accepted < before.accepted || current < before.current)
+            {
+                let found = format!("{node} with accepted epoch {accepted} and current epoch {current}");
+                return broken(
+                    "zab/log/1",
+                    found,
+                    &format!("at least {} and {}, as before", before.accepted, before.current),
+                );
+            }
+            if let Some(leader) = elected.filter(|leader| !self.voters.contains(leader)) {
+                return broken("zab/vote/11", format!("{leader} elected at {node}"), "a voter");
+            }
+        }
+        if !is_atomic || view.zab.is_empty() {
+            return Ok(());
+        }
+        // A voter whose state is not known may have anything.
+        let is_known = |node: &&Member| {
+            !self.wiped.contains(node) && (view.zab.contains_key(node) || self.frozen.contains(node))
+        };
+        let known: Vec<&ZabView> =
+            self.voters.iter().filter(is_known).filter_map(|node| self.seen.get(node)).collect();
+        let no_quorum = |lacks: &dyn Fn(&ZabView) -> bool| {
+            2 * known.iter().filter(|zab| lacks(zab)).count() >= self.voters.len()
+        };
+        for (node, &ZabView { accepted, current, .. }) in &view.zab {
+            if current > accepted {
+                return broken(
+                    "zab/log/3",
+                    format!("{node} with current epoch {current} and accepted epoch {accepted}"),
+                    "no later current epoch",
+                );
+            }
+            if no_quorum(&|zab| zab.accepted < current) {
+                return broken(
+                    "zab/discovery/5",
+                    format!("{node} in epoch {current}"),
+                    "that a quorum accepts it first",
+                );
+            }
+            let Some(Some(server)) = view.servers.get(node) else { continue };
+            if !matches!(server.role, Role::Leader | Role::Follower | Role::Observer) {
+                continue;
+            }
+            if no_quorum(&|zab| zab.current < current) {
+                return broken(
+                    "zab/sync/13",
+                    format!("{node} serving in epoch {current}"),
+                    "that a quorum has its history first",
+                );
+            }
+            if server.role == Role::Leader && *self.leaders.entry(current).or_insert(*node) != *node {
+                return broken(
+                    "zab/safety/4",
+                    format!("{} and {node}, both leaders in epoch {current}", self.leaders[&current]),
+                    "one",
+                );
+            }
+            if server.zxid as u32 != 0 {
+                self.delivered = self.delivered.max(server.zxid);
+            }
+        }
+        if no_quorum(&|zab| zab.logged < self.delivered) {
+            return broken(
+                "zab/safety/8",
+                format!("{:#x} delivered", self.delivered),
+                "it in the logs of a quorum",
+            );
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,158 @@
+//! Judges what clients are told by the sequential specification of znodes. It needs nothing but their answers, so it works on any target.
+//!
+//! A write in doubt may take effect at any later time, so nothing more is claimed of the top-level nodes that it names. A session may have
+//! expired unnoticed, so the oracle keeps every tree that explains the answers so far.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use super::history::{Changed, Outcome, broken};
+use crate::play::invariant::Broken;
+use crate::scenario::{Change, Client};
+use crate::target::ensemble::Znode;
+use crate::target::ensemble::tree::{Entry, REFUSALS, Tree};
+
+/// A request that would leave more possible trees is treated as in doubt.
+const TREES_MAX: usize = 32;
+
+#[derive(Debug)]
+pub(super) struct Oracle {
+    trees: Vec<Tree>,
+    /// Top-level names of which nothing is claimed.
+    unknown: BTreeSet<String>,
+    /// The same for names that begin with one of these.
+    numbered: Vec<String>,
+    /// The session of each client that has one, numbered by the oracle.
+    sessions: BTreeMap<Client, i64>,
+    opened: i64,
+    /// Whether sessions end only when a step says so: time is simulated, and there has been no fault.
+    pub(super) is_calm: bool,
+}
+
+fn top(path: &str) -> &str {
+    path.split('/').nth(1).unwrap_or_default()
+}
+
+impl Oracle {
+    pub(super) fn new(is_calm: bool) -> Self {
+        let unknown = ["zookeeper", "election"].map(str::to_owned).into();
+        Self {
+            trees: vec![Tree::default()],
+            unknown,
+            numbered: Vec::new(),
+            sessions: BTreeMap::new(),
+            opened: 0,
+            is_calm,
+        }
+    }
+
+    /// A client gives up its session. Unless the service has confirmed the end, its nodes may stay for a while.
+    pub(super) fn leaves(&mut self, client: Client, is_confirmed: bool) {
+        if let Some(session) = self.sessions.remove(&client)
+            && is_confirmed
+            && self.is_calm
+        {
+            self.trees.iter_mut().for_each(|tree| tree.close(session, 0));
+        }
+    }
+
+    fn knows(&self, path: &str) -> bool {
+        !self.unknown.contains(top(path)) && !self.numbered.iter().any(|start| path.starts_with(start))
+    }
+
+    fn is_orphan(&self, entry: &Entry) -> bool {
+        entry.owner.is_some_and(|owner| !self.sessions.values().any(|session| *session == owner))
+    }
+
+    fn may_vanish(&self, entry: &Entry) -> bool {
+        entry.owner.is_some() && (!self.is_calm || self.is_orphan(entry))
+    }
+
+    pub(super) fn changed(
+        &mut self,
+        Changed { client, changes, outcome, told }: &Changed,
+    ) -> Result<(), Broken> {
+        let refusal = REFUSALS.into_iter().find(|name| told.starts_with(name));
+        if *outcome == Outcome::Refused && refusal.is_none() {
+            return Ok(());
+        }
+        let tops: Vec<&str> = changes.iter().map(|change| top(change.path())).collect();
+        // Gaps between sequence numbers are legal, so the name of a sequential node is not known.
+        let numbered =
+            changes.iter().filter(|change| matches!(change, Change::Create { sequential: true, .. }));
+        self.numbered.extend(numbered.map(|change| change.path().to_owned()));
+        let is_known = *outcome != Outcome::InDoubt && changes.iter().all(|change| self.knows(change.path()));
+        let Some(before) = is_known.then(|| self.after_expiries(&tops)).flatten() else {
+            if *outcome != Outcome::Refused {
+                self.unknown.extend(tops.into_iter().map(str::to_owned));
+            }
+            return Ok(());
+        };
+        self.opened += 1;
+        let session = *self.sessions.entry(*client).or_insert(self.opened);
+        let mut expected = BTreeSet::new();
+        self.trees.clear();
+        for tree in before {
+            let after = tree.after(changes, session, 0);
+            match after.as_ref().err().copied() {
+                error if error == refusal => self.trees.push(after.unwrap_or(tree)),
+                error => _ = expected.insert(error.unwrap_or("success")),
+            }
+        }
+        if !self.trees.is_empty() {
+            return Ok(());
+        }
+        let expected = format!("{}, given the requests before it", Vec::from_iter(expected).join(" or "));
+        broken("coordination/node/3", refusal.unwrap_or("success").to_owned(), &expected)
+    }
+
+    /// The possible trees, with and without each node below `tops` that may have vanished.
+    fn after_expiries(&self, tops: &[&str]) -> Option<Vec<Tree>> {
+        let (mut trees, mut next) = (self.trees.clone(), 0);
+        while let Some(tree) = trees.get(next).cloned() {
+            for (at, entry) in tree.0.iter().enumerate() {
+                if self.may_vanish(entry) && tops.contains(&top(&entry.path)) {
+                    let mut smaller = tree.clone();
+                    smaller.remove(at, 0);
+                    if !trees.contains(&smaller) {
+                        trees.push(smaller);
+                    }
+                }
+            }
+            if trees.len() > TREES_MAX {
+                return None;
+            }
+            next += 1;
+        }
+        Some(trees)
+    }
+
+    /// Whether the service may end with these nodes.
+    pub(super) fn allows(&self, found: &BTreeMap<String, Znode>) -> Result<(), Broken> {
+        let judged = self.trees.iter().map(|tree| self.compare(tree, found));
+        judged.reduce(Result::or).unwrap_or(Ok(()))
+    }
+
+    fn compare(&self, tree: &Tree, found: &BTreeMap<String, Znode>) -> Result<(), Broken> {
+        if let Some(path) = found.keys().find(|path| self.knows(path) && tree.get(path).is_none()) {
+            return broken("zab/safety/7", path.clone(), "no such node: it was deleted, or never created");
+        }
+        for entry in tree.0.iter().skip(1).filter(|entry| self.knows(&entry.path)) {
+            let path = &entry.path;
+            match found.get(path) {
+                None if self.may_vanish(entry) => {}
+                Some(_) if self.is_orphan(entry) => {
+                    return broken("coordination/session/4", path.clone(), "it to go with its session");
+                }
+                Some(znode) if znode.value == entry.value && znode.ephemeral == entry.owner.is_some() => {}
+                znode => {
+                    return broken(
+                        "zab/safety/8",
+                        format!("{path} {}", super::expect::told(znode)),
+                        &format!("{:?}, as was acknowledged", entry.value),
+                    );
+                }
+            }
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,111 @@
+//! The end of a play with `judge: invariants`: all faults stop, and the service must make progress and have kept its promises.
+
+use super::schedule::{Schedule, remove_one};
+use super::{NotYet, Outcome, REQUEST};
+use crate::play::ground::{Grounded, LOOK};
+use crate::play::invariant::Broken;
+use crate::play::post::Postal;
+use crate::play::{Act, End};
+use crate::scenario::{Change, Changes, Client, Deed, Fate, Step};
+
+/// Makes the last write.
+const LAST: Client = Client(99);
+/// Simulated time is cheap, and a sound server may wait a minute before it notifies again (`zab/vote/10`).
+const SIMULATED_FACTOR: u32 = 3;
+
+/// Whether something holds by now.
+type Look = Result<Result<(), Broken>, End>;
+
+fn under<T>(invariant: &'static str, looked: Result<T, NotYet>) -> Result<T, Broken> {
+    looked.map_err(|NotYet { found, expected }| Broken { invariant, found, expected })
+}
+
+impl Schedule {
+    pub(super) fn recover(&mut self) -> Result<(), End> {
+        self.player.epochs.thaw();
+        self.player.mend()?;
+        for client in std::mem::take(&mut self.isolated) {
+            self.player.lines()?.heal(client)?;
+        }
+        if self.player.ground.system.servers().is_some() {
+            let mut attempts = 0;
+            self.eventually(|schedule| schedule.commits(&mut attempts))?;
+            self.eventually(|Self { player, .. }| {
+                Ok(under("zab/safety/1", player.agreed_tree()?).and_then(|tree| player.oracle.allows(&tree)))
+            })?;
+        }
+        // Each candidate in turn must come to lead: a lost watch shows only then.
+        while !self.player.candidates.is_empty() {
+            self.eventually(Self::hands_over)?;
+        }
+        Ok(())
+    }
+
+    /// Delivers whatever is held back, until something holds or the time is up.
+    fn eventually(&mut self, mut look: impl FnMut(&mut Self) -> Look) -> Result<(), End> {
+        let within = self.player.ground.within * if self.player.is_simulated { SIMULATED_FACTOR } else { 1 };
+        let (until, mut pause) = (self.player.ground.now()? + within, self.pace().1);
+        loop {
+            for post in self.try_held()? {
+                if self.player.letters()?.held(&post)? > 0 {
+                    self.player.letters()?.deliver(&post)?;
+                    remove_one(&mut self.posts, &post);
+                }
+            }
+            for letter in &self.letters {
+                if self.player.lines()?.is_held(*letter)? {
+                    self.player.lines()?.deliver(*letter)?;
+                }
+            }
+            let Err(broken) = look(self)? else { return Ok(()) };
+            if self.player.ground.now()? >= until {
+                let expected = format!("{}, within {} s", broken.expected, within.as_secs());
+                return Err(Broken { expected, ..broken }.into());
+            }
+            self.player.ground.clock()?.pass(pause)?;
+            pause = (pause * 2).min(LOOK * 10);
+        }
+    }
+
+    /// All servers serve, and a new write is acknowledged.
+    fn commits(&mut self, attempts: &mut u32) -> Look {
+        const CLAUSE: &str = "zab/liveness/1";
+        if let Err(broken) = under(CLAUSE, self.player.agreed_leader()?) {
+            return Ok(Err(broken));
+        }
+        *attempts += 1;
+        let create = Change::Create {
+            path: format!("/recovered-{attempts}"),
+            value: String::new(),
+            ephemeral: false,
+            sequential: false,
+        };
+        self.player.perform(&Step::Client(Deed::Change(Changes {
+            client: LAST,
+            changes: vec![create],
+            fate: Fate::Anyhow,
+        })))?;
+        self.player.patience = self.player.patience.map(|patience| REQUEST.min(patience * 2));
+        Ok(match self.player.acts.last() {
+            Some(Act::Changed(changed)) if !matches!(changed.outcome, Outcome::Acknowledged { .. }) => {
+                let found = format!("a new write {}: {}", changed.outcome, changed.told);
+                Err(Broken { invariant: CLAUSE, found, expected: "its acknowledgement".to_owned() })
+            }
+            _ => Ok(()),
+        })
+    }
+
+    /// One candidate leads, and is stopped.
+    fn hands_over(&mut self) -> Look {
+        if let Err(broken) = under("zk-election/liveness/1", self.player.one_leads()?) {
+            return Ok(Err(broken));
+        }
+        for (client, standing) in self.player.view()?.candidates {
+            if standing.leads.is_some() {
+                self.player.candidates.remove(&client);
+                self.player.sessions()?.close(client)?;
+            }
+        }
+        Ok(Ok(()))
+    }
+}

@@ -1,0 +1,308 @@
+//! Plays with `judge: invariants`, one step at a time, for `replay` and for the search alike.
+//!
+//! Any list of steps passes on a sound system: what is impossible, or beyond the faults that Zab tolerates, is passed over.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use super::{Player, View};
+use crate::play::ground::Grounded;
+use crate::play::post::Postal;
+use crate::play::{Act, End, Improvised, Played, Scene, Verdict, caught, open, verdict};
+use crate::scenario::{
+    Client, Deed, Expectation, Kind, Letter, Line, Member, Post, Role, Scenario, Step, Who,
+};
+use crate::target::ensemble::{Peer, Transition};
+use crate::target::{Builder, Fault, System};
+
+/// How long a step waits for an answer, and how much time passes after it.
+const SIMULATED: (Duration, Duration) = (Duration::from_millis(60), Duration::from_millis(20));
+const REAL: (Duration, Duration) = (Duration::from_secs(3), Duration::from_millis(100));
+/// So many of these pauses pass while a message that is to be held does not come.
+const PAUSES_MAX: usize = 30;
+
+/// A play in progress.
+pub(crate) struct Schedule {
+    pub(super) player: Player,
+    observers: Vec<Member>,
+    /// Whether scenes are kept, for a story.
+    records: bool,
+    scenes: Vec<Scene>,
+    restarted: BTreeSet<Member>,
+    pub(super) isolated: BTreeSet<Client>,
+    pub(super) letters: Vec<Letter>,
+    /// What `hold` has named and no step has released. Some of it may have been lost with its connection.
+    pub(crate) posts: Vec<Post>,
+    /// As of the last step.
+    pub(crate) view: View,
+    /// Of the last step.
+    pub(crate) acts: Vec<Act>,
+    pub(crate) transitions: Vec<Transition>,
+    /// The steps that had an effect, if only that time passed.
+    pub(crate) taken: Vec<Step>,
+    pub(crate) verdict: Verdict,
+}
+
+pub(super) fn play(system: Box<dyn System>, scenario: &Scenario) -> Played {
+    let mut schedule = Schedule::new(system, scenario, true);
+    scenario.steps.iter().for_each(|line| schedule.take(line));
+    schedule.finish();
+    let Schedule { verdict, scenes, taken, .. } = schedule;
+    Improvised { played: Played { verdict, scenes, events: Vec::new() }, taken }.judged()
+}
+
+impl Schedule {
+    /// Starts a system that has what the scenario needs, and plays none of its steps.
+    pub(crate) fn open(scenario: &Scenario, builder: &mut dyn Builder, seed: u64) -> Result<Self, Verdict> {
+        Ok(Self::new(open(scenario, builder, seed)?, scenario, false))
+    }
+
+    fn new(mut system: Box<dyn System>, head: &Scenario, records: bool) -> Self {
+        if let Some(servers) = system.servers() {
+            servers.audit();
+        }
+        let mut schedule = Self {
+            player: Player::new(system, head),
+            observers: head.observers.clone(),
+            records,
+            scenes: Vec::new(),
+            restarted: BTreeSet::new(),
+            isolated: BTreeSet::new(),
+            letters: Vec::new(),
+            posts: Vec::new(),
+            view: View::default(),
+            acts: Vec::new(),
+            transitions: Vec::new(),
+            taken: Vec::new(),
+            verdict: Verdict::Pass,
+        };
+        schedule.player.patience = Some(schedule.pace().0);
+        schedule.phase("the beginning", |_| Ok(()));
+        if schedule.verdict == Verdict::Pass {
+            schedule.scenes.clear();
+        }
+        schedule
+    }
+
+    pub(super) fn pace(&self) -> (Duration, Duration) {
+        if self.player.is_simulated { SIMULATED } else { REAL }
+    }
+
+    /// Takes a step, unless the play has failed.
+    pub(crate) fn take(&mut self, line: &Line) {
+        self.judged(line, |schedule| {
+            let step = &line.step;
+            if let Some(why) = schedule.obstacle(step) {
+                schedule.player.acts.push(Act::PassedOver(why.to_owned()));
+                return Ok(());
+            }
+            schedule.taken.push(step.clone());
+            let why = match schedule.perform(step) {
+                Err(end) if matches!(step, Step::Expect(_)) => return Err(end),
+                Err(End::Wrong { found, expected }) => format!("found {found}, expected {expected}"),
+                Err(End::Fault(fault @ (Fault::Refused(_) | Fault::InDoubt(_) | Fault::Unsupported(_)))) => {
+                    fault.to_string()
+                }
+                other => return other,
+            };
+            schedule.player.acts.push(Act::PassedOver(why));
+            Ok(())
+        });
+    }
+
+    /// Ends all faults, and demands progress.
+    pub(crate) fn finish(&mut self) {
+        self.phase("in the end all is healed, and the service recovers", Self::recover);
+    }
+
+    /// Does something that no line of the scenario says.
+    fn phase(&mut self, name: &str, act: impl FnOnce(&mut Self) -> Result<(), End>) {
+        if self.verdict != Verdict::Pass {
+            return;
+        }
+        self.judged(&Line { line: 0, step: Step::Heal { node: None } }, act);
+        if let Some(scene) = self.scenes.last_mut() {
+            name.clone_into(&mut scene.step);
+        }
+        if let Verdict::Fail(failure) = &mut self.verdict {
+            name.clone_into(&mut failure.step);
+        }
+    }
+
+    fn judged(&mut self, line: &Line, act: impl FnOnce(&mut Self) -> Result<(), End>) {
+        if self.verdict != Verdict::Pass {
+            return;
+        }
+        self.transitions.clear();
+        let result = caught(|| {
+            let result = act(self);
+            let looked = if matches!(line.step, Step::Hold(_)) { Ok(()) } else { self.look() };
+            result.and(looked)
+        });
+        if let Err(end) = result.and_then(|result| result) {
+            self.verdict = super::with_clause(verdict(line, end));
+        }
+        self.acts = std::mem::take(&mut self.player.acts);
+        if self.records {
+            let (step, acts) = (line.step.to_string(), self.acts.clone());
+            self.scenes.push(Scene { step, acts, ensemble: Some(self.view.clone()), ..Scene::default() });
+        }
+    }
+
+    fn look(&mut self) -> Result<(), End> {
+        if let Some(servers) = self.player.ground.system.servers() {
+            self.transitions.append(&mut servers.transitions());
+        }
+        self.view = self.player.view()?;
+        let view = &self.view;
+        self.restarted.retain(|node| !view.serves(*node));
+        self.restarted.extend(&view.down);
+        Ok(self.player.judge(view)?)
+    }
+
+    /// Why a step is not even tried.
+    fn obstacle(&self, step: &Step) -> Option<&'static str> {
+        let ground = &self.player.ground;
+        let is_down = |who: &Who| who.member().is_some_and(|node| ground.down.contains(&node));
+        let is_candidate = |client| self.player.candidates.contains_key(client);
+        let is_hindered = |client: &Client| {
+            self.isolated.contains(client) || self.letters.iter().any(|letter| letter.client == *client)
+        };
+        Some(match step {
+            Step::Kill { node } | Step::Crash { node } | Step::Stop { node } | Step::Pause { node }
+                if is_down(node) =>
+            {
+                "the server is down"
+            }
+            Step::Start { node: Who::Node(node) } if !ground.down.contains(node) => "the server is up",
+            Step::Resume { node: Who::Node(node) } if !ground.paused.contains(node) => {
+                "the server is not paused"
+            }
+            Step::Wipe { node } if !node.member().is_some_and(|node| self.observers.contains(&node)) => {
+                "Zab is not safe if a voter loses its disk"
+            }
+            Step::Drop(Post { kind: Kind::Flush, .. }) => "a flush is lost only with its machine",
+            Step::Deliver(post) | Step::Drop(post) if !self.posts.contains(post) => {
+                "no such message was held"
+            }
+            Step::Client(Deed::Deliver(letter) | Deed::Drop(letter)) if !self.letters.contains(letter) => {
+                "no such message was held"
+            }
+            Step::Client(Deed::Offer { client } | Deed::Connect { client, .. }) if is_candidate(client) => {
+                "it is a candidate already"
+            }
+            Step::Client(Deed::Resign { client }) if !is_candidate(client) || is_hindered(client) => {
+                "it is no candidate that reaches the service"
+            }
+            _ => return None,
+        })
+    }
+
+    fn perform(&mut self, step: &Step) -> Result<(), End> {
+        let (patience, pause) = self.pace();
+        match step {
+            // A server sends itself no ping, so this only lets time pass.
+            Step::Expect(Expectation::NotHeld {
+                post: Post { kind: Kind::Ping, from, to },
+                for_seconds: Some(seconds),
+            }) if from == to => {
+                return Ok(self.player.ground.clock()?.pass(Duration::from_secs((*seconds).into()))?);
+            }
+            Step::Expect(_) => return self.player.perform(step),
+            Step::Deliver(post) | Step::Drop(post) => self.await_held(post)?,
+            _ => {}
+        }
+        let transition = match step {
+            Step::Deliver(post) if post.kind != Kind::Notification => self
+                .peer(post.from)
+                .zip(self.peer(post.to))
+                .map(|(from, to)| Transition::of_packet(post.kind, &from, &to)),
+            Step::Rumour(rumour) => self
+                .peer(rumour.to)
+                .map(|to| Transition::of_notice(&super::steps::notice(rumour, &to.zab), &to)),
+            _ => None,
+        };
+        let within = std::mem::replace(&mut self.player.ground.within, patience);
+        let result = self.player.perform(step);
+        self.player.ground.within = within;
+        result?;
+        self.transitions.extend(transition);
+        match step {
+            Step::Hold(post) => self.posts.push(*post),
+            Step::Deliver(post) | Step::Drop(post) => remove_one(&mut self.posts, post),
+            Step::Client(Deed::Hold(letter)) => self.letters.push(*letter),
+            Step::Client(Deed::Deliver(letter) | Deed::Drop(letter)) => remove_one(&mut self.letters, letter),
+            Step::Isolate { node: Who::Client(client) } => _ = self.isolated.insert(*client),
+            Step::Heal { node: Some(Who::Client(client)) } => _ = self.isolated.remove(client),
+            _ => {}
+        }
+        // These take no time, so that several can happen at one moment.
+        let is_instant = matches!(
+            step,
+            Step::Hold(_)
+                | Step::Crash { .. }
+                | Step::Wipe { .. }
+                | Step::Pause { .. }
+                | Step::Cut { .. }
+                | Step::Isolate { .. }
+                | Step::Kill { node: Who::Client(_) }
+                | Step::Client(Deed::Hold(_) | Deed::Change(_))
+        );
+        if is_instant { Ok(()) } else { Ok(self.player.ground.clock()?.pass(pause)?) }
+    }
+
+    fn await_held(&mut self, post: &Post) -> Result<(), End> {
+        let (pause, mut pauses) = (self.pace().1, 0);
+        while pauses < PAUSES_MAX && self.player.letters()?.held(post)? == 0 {
+            self.player.ground().clock()?.pass(pause)?;
+            pauses += 1;
+        }
+        if pauses > 0 { self.look() } else { Ok(()) }
+    }
+
+    /// The messages that are held back now. A target that fails to tell fails the play.
+    pub(crate) fn held(&mut self) -> Vec<Post> {
+        self.try_held().unwrap_or_else(|fault| {
+            self.phase("looking for held messages", |_| Err(fault.into()));
+            Vec::new()
+        })
+    }
+
+    pub(super) fn try_held(&mut self) -> Result<Vec<Post>, Fault> {
+        let mut held = Vec::new();
+        for post in &self.posts {
+            if !held.contains(post) && self.player.letters()?.held(post)? > 0 {
+                held.push(*post);
+            }
+        }
+        Ok(held)
+    }
+
+    /// A server that runs, if the target tells its epochs.
+    pub(crate) fn peer(&self, node: Member) -> Option<Peer> {
+        let (observes, restarted) = (self.observers.contains(&node), self.restarted.contains(&node));
+        Some(Peer {
+            node,
+            zab: *self.view.zab.get(&node)?,
+            serves: self.view.serves(node),
+            observes,
+            restarted,
+        })
+    }
+}
+
+impl View {
+    pub(crate) fn role(&self, node: Member) -> Option<Role> {
+        self.servers.get(&node)?.map(|server| server.role)
+    }
+
+    pub(crate) fn serves(&self, node: Member) -> bool {
+        matches!(self.role(node), Some(Role::Leader | Role::Follower | Role::Observer))
+    }
+}
+
+pub(super) fn remove_one<T: PartialEq>(list: &mut Vec<T>, item: &T) {
+    if let Some(at) = list.iter().position(|other| other == item) {
+        list.remove(at);
+    }
+}

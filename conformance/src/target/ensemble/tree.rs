@@ -1,0 +1,122 @@
+//! The sequential specification of znodes, written from `specs/coordination.md`. It shares no code with the reference.
+
+use std::rc::Rc;
+
+use crate::scenario::Change;
+
+/// A znode.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub(crate) struct Entry {
+    pub(crate) path: String,
+    pub(crate) value: String,
+    pub(crate) version: u32,
+    /// The session of an ephemeral node.
+    pub(crate) owner: Option<i64>,
+    pub(crate) children: i32,
+    /// How many children were ever created.
+    pub(crate) creations: i32,
+    pub(crate) czxid: i64,
+    pub(crate) mzxid: i64,
+    pub(crate) pzxid: i64,
+}
+
+/// The znodes in the order of their creation, the root first. Copies share unchanged nodes.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) struct Tree(pub(crate) Vec<Rc<Entry>>);
+
+impl Default for Tree {
+    fn default() -> Self {
+        Self(vec![Rc::new(Entry { path: "/".to_owned(), ..Entry::default() })])
+    }
+}
+
+/// The refusals that depend on the tree alone.
+pub(crate) const REFUSALS: [&str; 5] =
+    ["NONODE", "NODEEXISTS", "BADVERSION", "NOTEMPTY", "NOCHILDRENFOREPHEMERALS"];
+
+/// The path of a node's parent, and its own name.
+pub(crate) fn split(path: &str) -> (&str, &str) {
+    let (parent, name) = path.rsplit_once('/').unwrap_or(("", path));
+    (if parent.is_empty() { "/" } else { parent }, name)
+}
+
+impl Tree {
+    pub(crate) fn get(&self, path: &str) -> Option<&Entry> {
+        self.find(path, None).ok().map(|at| &*self.0[at])
+    }
+
+    /// The tree after one request, or ZooKeeper's name for its refusal.
+    pub(crate) fn after(&self, changes: &[Change], session: i64, zxid: i64) -> Result<Self, &'static str> {
+        let mut tree = self.clone();
+        for change in changes {
+            tree.apply(change, session, zxid)?;
+        }
+        Ok(tree)
+    }
+
+    /// Deletes the ephemeral nodes of a session.
+    pub(crate) fn close(&mut self, session: i64, zxid: i64) {
+        while let Some(at) = self.0.iter().position(|entry| entry.owner == Some(session)) {
+            self.remove(at, zxid);
+        }
+    }
+
+    pub(crate) fn remove(&mut self, at: usize, zxid: i64) {
+        let entry = self.0.remove(at);
+        if let Ok(parent) = self.find(split(&entry.path).0, None) {
+            let parent = Rc::make_mut(&mut self.0[parent]);
+            (parent.children, parent.pzxid) = (parent.children - 1, zxid);
+        }
+    }
+
+    fn find(&self, path: &str, version: Option<u32>) -> Result<usize, &'static str> {
+        let at = self.0.iter().position(|entry| entry.path == path).ok_or("NONODE")?;
+        if version.is_some_and(|version| version != self.0[at].version) { Err("BADVERSION") } else { Ok(at) }
+    }
+
+    fn apply(&mut self, change: &Change, session: i64, zxid: i64) -> Result<(), &'static str> {
+        match change {
+            Change::Create { path, value, ephemeral, sequential } => {
+                let parent = self.find(split(path).0, None)?;
+                let path = if *sequential {
+                    format!("{path}{:010}", self.0[parent].creations)
+                } else {
+                    path.clone()
+                };
+                if self.get(&path).is_some() {
+                    return Err("NODEEXISTS");
+                }
+                let parent = Rc::make_mut(&mut self.0[parent]);
+                if parent.owner.is_some() {
+                    return Err("NOCHILDRENFOREPHEMERALS");
+                }
+                (parent.children, parent.creations, parent.pzxid) =
+                    (parent.children + 1, parent.creations + 1, zxid);
+                let (value, owner) = (value.clone(), ephemeral.then_some(session));
+                self.0.push(Rc::new(Entry {
+                    path,
+                    value,
+                    owner,
+                    czxid: zxid,
+                    mzxid: zxid,
+                    pzxid: zxid,
+                    ..Entry::default()
+                }));
+            }
+            Change::Set { path, value, version } => {
+                let at = self.find(path, *version)?;
+                let entry = Rc::make_mut(&mut self.0[at]);
+                (entry.value, entry.version, entry.mzxid) = (value.clone(), entry.version + 1, zxid);
+            }
+            Change::Delete { path, version } => {
+                let at = self.find(path, *version)?;
+                if self.0[at].children > 0 {
+                    return Err("NOTEMPTY");
+                }
+                self.remove(at, zxid);
+            }
+            Change::Check { path, version } => _ = self.find(path, Some(*version))?,
+        }
+        Ok(())
+    }
+}
