@@ -111,7 +111,7 @@ impl Archive {
         let dice = rng.u64(..);
         let goal = match rng.u8(..10) {
             0 | 1 => None,
-            2..=5 => self.classes.choose(rng),
+            share if share <= 5 || self.states.list.is_empty() => self.classes.choose(rng),
             _ => self.states.choose(rng),
         };
         let Some(goal) = goal else {

@@ -5,6 +5,7 @@
 //! other play, and all is looked at after each act.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::rc::Rc;
 
 use super::{Act, End, Failure, Played, Player, Scene, Verdict, caught, open, verdict};
 use crate::scenario::{Line, Member, Post, Role, Scenario, Step};
@@ -74,7 +75,17 @@ pub fn improvise(
             Improvised { played, taken: Vec::new() }
         }
         Ok(system) if head.is_of_cluster() => super::cluster::improvise(system, head, next),
-        Ok(system) => Player::new(system, head.quorum.clone()).improvise(next),
+        Ok(system) => Player::new(system, head, builder).improvise(next),
+    }
+}
+
+/// What stands for the step, in a failure of the checks after the last one.
+const AT_THE_END: &str = "the checks at the end";
+
+pub(super) fn at_the_end(end: End) -> Verdict {
+    match verdict(&Line { line: 0, step: Step::Settle }, end) {
+        Verdict::Fail(failure) => Verdict::Fail(Failure { step: AT_THE_END.to_owned(), ..failure }),
+        other => other,
     }
 }
 
@@ -118,7 +129,12 @@ impl Player {
                 Ok(situation) => situation,
                 Err(fault) => break verdict(&Line { line: 0, step: Step::Settle }, fault.into()),
             };
-            let Some(step) = next(&situation) else { break Verdict::Pass };
+            let Some(step) = next(&situation) else {
+                let Err(end) = self.finish() else { break Verdict::Pass };
+                let (acts, views) = (std::mem::take(&mut self.acts), (*self.checked).clone());
+                scenes.push(Scene { step: AT_THE_END.to_owned(), acts, views, ..Scene::default() });
+                break at_the_end(end);
+            };
             let performed = caught(|| self.take_and_look(&step));
             let panicked = performed.is_err();
             let went = performed.and_then(|result| result);
@@ -126,7 +142,11 @@ impl Player {
                 self.acts.push(Act::PassedOver(because.clone()));
             }
             // Nothing of a system that panicked is used any more.
-            let views = if panicked { BTreeMap::new() } else { self.views().unwrap_or_default() };
+            let views = if panicked {
+                BTreeMap::new()
+            } else {
+                Rc::unwrap_or_clone(self.views().unwrap_or_default())
+            };
             let acts = std::mem::take(&mut self.acts);
             scenes.push(Scene { step: step.to_string(), acts, views, ..Scene::default() });
             match went {
@@ -148,12 +168,9 @@ impl Player {
     fn situation(&mut self) -> Result<Situation, Fault> {
         let mut under_way: Vec<Post> = Vec::new();
         if self.system.messages().is_some() {
-            for envelope in self.pending()? {
-                let post = super::steps::post_of(&envelope);
-                let arrives = !self.cut.contains(&(post.from, post.to))
-                    && !self.down.contains(&post.from)
-                    && !self.down.contains(&post.to);
-                if arrives && !under_way.contains(&post) {
+            for envelope in self.pending()?.iter() {
+                let post = super::steps::post_of(envelope);
+                if self.arrives(envelope) && !under_way.contains(&post) {
                     under_way.push(post);
                 }
             }
@@ -164,18 +181,30 @@ impl Player {
             paused: BTreeSet::new(),
             cut: self.cut.clone(),
             under_way,
-            views: self.views()?,
+            views: Rc::unwrap_or_clone(self.views()?),
         })
     }
 
-    fn take_and_look(&mut self, step: &Step) -> Result<Went, End> {
+    /// The checks after the last step. Those that the target has no room for are left out.
+    pub(super) fn finish(&mut self) -> Result<(), End> {
+        let checked = caught(|| {
+            self.audit()?;
+            if self.recovers { self.recover() } else { Ok(()) }
+        });
+        match checked? {
+            Err(End::Fault(Fault::Unsupported(_))) => Ok(()),
+            other => other,
+        }
+    }
+
+    pub(super) fn take_and_look(&mut self, step: &Step) -> Result<Went, End> {
         let went = self.take(step);
         let went = went.and_then(|went| Ok(self.notice().map(|()| went)?));
         match self.look() {
             // What is broken says more than the step at which it shows.
             Err(end @ End::Broken(_)) => Err(end),
             Err(end) => went.and(Err(end)),
-            Ok(()) => went,
+            Ok(()) => went.and_then(|went| self.audit_if_suspect().map(|()| went)),
         }
     }
 

@@ -12,15 +12,19 @@
 //!
 //! Quorums are played here, clusters of brokers in [`cluster`], ensembles of a coordination service in [`ensemble`].
 
+mod audit;
 pub mod cluster;
 pub mod ensemble;
 mod expect;
 mod ground;
 mod improvise;
 pub mod invariant;
+pub(crate) mod judge;
 mod needs;
 mod post;
 mod probe;
+mod recovery;
+mod session;
 mod steps;
 #[cfg(test)]
 mod tests;
@@ -29,6 +33,7 @@ use std::any::Any;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::rc::Rc;
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -39,7 +44,10 @@ use crate::target::probe::{Answer, Question};
 use crate::target::{Builder, Capability, Envelope, Fault, NodeView, Setup, System};
 pub use improvise::{Improvised, Situation, improvise};
 use invariant::{Broken, History};
+use judge::{Input, StepJudge};
 pub use needs::needs;
+pub(crate) use recovery::RECOVERY;
+pub(crate) use session::Session;
 
 /// What came of a scenario.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -181,7 +189,7 @@ pub fn play(scenario: &Scenario, builder: &mut dyn Builder, seed: u64) -> Played
         Ok(system) if scenario.about() == About::Cluster => cluster::play(system, scenario),
         Ok(system) if scenario.about() == About::Ensemble => ensemble::play(system, scenario),
         Ok(system) => {
-            let player = Player::new(system, scenario.quorum.clone());
+            let player = Player::new(system, scenario, builder);
             match scenario.judge {
                 Judge::Steps => player.play(&scenario.steps),
                 Judge::Invariants => player.play_what_can_be(&scenario.steps),
@@ -202,7 +210,7 @@ fn open(scenario: &Scenario, builder: &mut dyn Builder, seed: u64) -> Result<Box
     if !missing.is_empty() {
         return Err(Verdict::Skip { because: format!("{} has no {}", builder.name(), missing.join(", ")) });
     }
-    let pre_vote = scenario.pre_vote.unwrap_or(!capabilities.contains(&Capability::NoPreVote));
+    let pre_vote = uses_pre_vote(scenario, &capabilities);
     let setup = Setup {
         quorum: scenario.quorum.clone(),
         cluster: scenario.cluster.clone(),
@@ -222,6 +230,10 @@ fn open(scenario: &Scenario, builder: &mut dyn Builder, seed: u64) -> Result<Box
         }
         fault => Verdict::Inconclusive { because: format!("no system to play on: {fault}") },
     })
+}
+
+fn uses_pre_vote(scenario: &Scenario, capabilities: &BTreeSet<Capability>) -> bool {
+    scenario.pre_vote.unwrap_or(!capabilities.contains(&Capability::NoPreVote))
 }
 
 /// What a step came to that did not go as it says.
@@ -256,6 +268,19 @@ fn violated(found: String) -> Failure {
     Failure { line: 0, step: String::new(), found, expected, invariant: None }
 }
 
+/// The state of each node; nothing of one that is down.
+type Views = BTreeMap<Member, Option<NodeView>>;
+
+/// What the target has said since it last acted. Asking an adapter costs a round trip.
+#[derive(Default)]
+struct Cache {
+    views: Option<Rc<Views>>,
+    pending: Option<Rc<[Envelope]>>,
+    judged: bool,
+    /// The sender and the receiver of a message, if handling it was the only act since the last look. No other node has changed then.
+    touched: Option<[Member; 2]>,
+}
+
 /// Plays on one system.
 struct Player {
     system: Box<dyn System>,
@@ -276,13 +301,25 @@ struct Player {
     acts: Vec<Act>,
     /// Messages that were seen under way, by id.
     seen: BTreeSet<u64>,
+    judge: StepJudge,
+    /// The last act, until it is judged.
+    input: Input,
+    cache: Cache,
+    /// The views that the invariants were last checked on.
+    checked: Rc<Views>,
+    /// Whether messages sent and events are recorded, for a story and a trace.
+    records: bool,
+    /// Whether the play ends with a recovery.
+    recovers: bool,
 }
 
 impl Player {
-    fn new(system: Box<dyn System>, members: Vec<Member>) -> Self {
+    fn new(system: Box<dyn System>, scenario: &Scenario, builder: &dyn Builder) -> Self {
+        let capabilities = builder.capabilities();
+        let pre_vote = uses_pre_vote(scenario, &capabilities);
         Self {
             system,
-            members,
+            members: scenario.quorum.clone(),
             down: BTreeSet::new(),
             cut: BTreeSet::new(),
             holding: Vec::new(),
@@ -293,6 +330,12 @@ impl Player {
             recorder: Recorder::default(),
             acts: Vec::new(),
             seen: BTreeSet::new(),
+            judge: StepJudge::new(capabilities, pre_vote),
+            input: Input::Other,
+            cache: Cache::default(),
+            checked: Rc::default(),
+            records: true,
+            recovers: scenario.clauses.iter().any(|clause| clause == RECOVERY),
         }
     }
 
@@ -304,7 +347,11 @@ impl Player {
             let panicked = performed.is_err();
             let end = performed.and_then(|result| result).err().map(|end| verdict(line, end));
             // Nothing of a system that panicked is used any more.
-            let views = if panicked { BTreeMap::new() } else { self.views().unwrap_or_default() };
+            let views = if panicked {
+                BTreeMap::new()
+            } else {
+                Rc::unwrap_or_clone(self.views().unwrap_or_default())
+            };
             let (step, acts) = (line.step.to_string(), std::mem::take(&mut self.acts));
             scenes.push(Scene { step, acts, views, ..Scene::default() });
             if let Some(end) = end {
@@ -327,6 +374,9 @@ impl Player {
 
     /// Looks at everything, and whether all invariants hold.
     fn look(&mut self) -> Result<(), End> {
+        if self.cache.judged {
+            return Ok(());
+        }
         let views = self.views()?;
         let cause = match self.acts.last() {
             Some(Act::Delivered(envelope) | Act::Copied(envelope)) => {
@@ -336,30 +386,59 @@ impl Player {
             _ => Cause::Other,
         };
         match self.system.events() {
-            None => self.recorder.note(&views, &cause),
+            None if self.records => self.recorder.note(&views, &cause),
+            None => {}
             Some(written) => {
                 let events = written.events()?;
                 let told = self.recorder.told(events, &views);
                 told.map_err(|(found, expected)| End::Wrong { found, expected })?;
             }
         }
-        self.history.look(&views)?;
-        for (node, view) in &views {
-            if let (Some(view), Some(quorum)) = (view, self.system.quorum())
-                && let Some(progress) = quorum.progress(*node)?
-            {
-                History::look_at_progress(*node, view, &progress)?;
+        if !Rc::ptr_eq(&views, &self.checked) {
+            self.history.look(&views)?;
+            for (node, view) in views.iter() {
+                if let (Some(view), Some(quorum)) = (view, self.system.quorum())
+                    && let Some(progress) = quorum.progress(*node)?
+                {
+                    History::look_at_progress(*node, view, &progress)?;
+                }
             }
+            self.checked = Rc::clone(&views);
         }
-        Ok(())
+        // A target whose messages are not in the player's hands may move by itself.
+        if self.system.messages().is_none() {
+            self.cache = Cache::default();
+            return Ok(());
+        }
+        let pending = self.pending()?;
+        self.cache.judged = true;
+        Ok(self.judge.look(std::mem::take(&mut self.input), &views, &pending)?)
     }
 
-    fn views(&mut self) -> Result<BTreeMap<Member, Option<NodeView>>, Fault> {
-        let members = self.members.clone();
-        members.into_iter().map(|member| Ok((member, self.view(member)?))).collect()
+    /// The system, for an act that may change it.
+    fn acting(&mut self) -> &mut dyn System {
+        self.cache = Cache::default();
+        self.system.as_mut()
+    }
+
+    fn views(&mut self) -> Result<Rc<Views>, Fault> {
+        if let Some(views) = &self.cache.views {
+            return Ok(Rc::clone(views));
+        }
+        let mut views = Rc::clone(&self.checked);
+        for member in self.cache.touched.map_or_else(|| self.members.clone(), Vec::from) {
+            let view = self.view(member)?;
+            if views.get(&member) != Some(&view) {
+                Rc::make_mut(&mut views).insert(member, view);
+            }
+        }
+        Ok(Rc::clone(self.cache.views.insert(views)))
     }
 
     fn view(&mut self, node: Member) -> Result<Option<NodeView>, Fault> {
+        if let Some(view) = self.cache.views.as_ref().and_then(|views| views.get(&node)) {
+            return Ok(view.clone());
+        }
         if self.down.contains(&node) {
             return Ok(None);
         }

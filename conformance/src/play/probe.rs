@@ -72,6 +72,9 @@ impl Player {
     pub(super) fn forge(&mut self, leader: Member, follower: Member, records: &[Forged]) -> Result<(), End> {
         let fetch = self.find(Post { kind: Kind::Position, from: follower, to: leader })?;
         let current = i64::try_from(self.up(follower)?.epoch).unwrap_or(i64::MAX);
+        // A sound follower drops records of a later epoch, so they tell it nothing.
+        self.judge.blind |= !self.judge.is_to_leader(fetch.id)
+            || !records.iter().all(|record| record.epoch.base == Base::Current && record.epoch.plus > 0);
         let mut forged = Vec::new();
         for Forged { value, epoch } in records {
             let from = if epoch.base == Base::Current { current } else { 0 };
@@ -80,7 +83,7 @@ impl Player {
             forged.push((value.clone(), number));
         }
         let forgeries =
-            self.system.forgeries().ok_or_else(|| unsupported(Capability::Forgeries)).map_err(End::from)?;
+            self.acting().forgeries().ok_or_else(|| unsupported(Capability::Forgeries)).map_err(End::from)?;
         forgeries.forge(fetch.id, &forged)?;
         // Whom it went to never sees it.
         self.acts.push(Act::Lost(fetch));
@@ -98,7 +101,8 @@ impl Player {
             Missing::Number(what) => wrong(what, "a number to ask with"),
             Missing::Fault(fault) => fault.into(),
         })?;
-        let answer = probes(self.system.as_mut())?.ask(node, &question)?;
+        self.judge.blind = true;
+        let answer = probes(self.acting())?.ask(node, &question)?;
         let asked = Asked { node, question, answer };
         self.acts.push(Act::Asked(asked.clone()));
         if expected.is_met_by(&asked.answer) {

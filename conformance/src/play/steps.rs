@@ -1,5 +1,8 @@
 //! Steps, made of a target's single acts.
 
+use std::rc::Rc;
+
+use super::judge::Input;
 use super::{Act, End, Player, unsupported};
 use crate::scenario::{Kind, Member, Post, Role, Step, Value, Who};
 use crate::target::{Capability, Envelope, Fault, Lifecycle, Messages, NodeView, Quorum, Timers};
@@ -16,6 +19,8 @@ const PATIENCE: usize = 4;
 impl Player {
     /// Does what a step says.
     pub(super) fn perform(&mut self, step: &Step) -> Result<(), End> {
+        // The judge needs the state before the first step.
+        self.look()?;
         match step {
             Step::Kill { node } => self.end(named(*node)?, |nodes, node| nodes.kill(node)),
             Step::Crash { node } => {
@@ -39,6 +44,7 @@ impl Player {
                 self.lifecycle()?.wipe(node)?;
                 self.down.remove(&node);
                 self.history.wiped(node);
+                self.judge.wipe(node);
                 let view = self.view(node)?;
                 if self.system.events().is_none() {
                     self.recorder.wiped(node, view);
@@ -62,13 +68,16 @@ impl Player {
                 Ok(())
             }
             Step::Expire { node } => self.expire(*node),
-            Step::Beat { node } => {
-                self.beat(*node)?;
-                self.look()
-            }
+            Step::Beat { node } => self.beat(*node),
             Step::Campaign { node, loses } => self.campaign(*node, *loses),
             Step::Deliver(post) => {
-                let envelope = self.find(*post)?;
+                // Looking for a message carries out the flushes that are not held back.
+                let pending = self.pending()?;
+                let flush = pending.iter().find(|one| one.kind == Kind::Flush && post_of(one) == *post);
+                let envelope = match flush.filter(|_| !self.holding.contains(post) && self.held.is_empty()) {
+                    Some(flush) => flush.clone(),
+                    None => self.find(*post)?,
+                };
                 self.deliver(envelope)
             }
             Step::Bring(post) => self.bring(*post),
@@ -112,19 +121,19 @@ impl Player {
     // ---- what is asked of the target ----
 
     fn lifecycle(&mut self) -> Result<&mut dyn Lifecycle, Fault> {
-        self.system.lifecycle().ok_or_else(|| unsupported(Capability::Processes))
+        self.acting().lifecycle().ok_or_else(|| unsupported(Capability::Processes))
     }
 
     fn timers(&mut self) -> Result<&mut dyn Timers, Fault> {
-        self.system.timers().ok_or_else(|| unsupported(Capability::Timers))
+        self.acting().timers().ok_or_else(|| unsupported(Capability::Timers))
     }
 
     fn messages(&mut self) -> Result<&mut dyn Messages, Fault> {
-        self.system.messages().ok_or_else(|| unsupported(Capability::Messages))
+        self.acting().messages().ok_or_else(|| unsupported(Capability::Messages))
     }
 
-    fn quorum(&mut self) -> Result<&mut dyn Quorum, Fault> {
-        self.system.quorum().ok_or_else(|| unsupported(Capability::Quorum))
+    pub(super) fn quorum(&mut self) -> Result<&mut dyn Quorum, Fault> {
+        self.acting().quorum().ok_or_else(|| unsupported(Capability::Quorum))
     }
 
     /// A node that is up goes down. What it said and what is on its way to it is lost with its connections.
@@ -143,19 +152,21 @@ impl Player {
         Ok(())
     }
 
-    fn expire(&mut self, node: Member) -> Result<(), End> {
+    pub(super) fn expire(&mut self, node: Member) -> Result<(), End> {
         self.timers()?.expire(node)?;
         self.acts.push(Act::Expired(node));
+        self.input = Input::Expired(node);
         self.look()
     }
 
-    fn beat(&mut self, node: Member) -> Result<(), End> {
+    pub(super) fn beat(&mut self, node: Member) -> Result<(), End> {
         self.timers()?.beat(node)?;
         self.acts.push(Act::Beat(node));
-        Ok(())
+        self.look()
     }
 
-    fn deliver(&mut self, envelope: Envelope) -> Result<(), End> {
+    pub(super) fn deliver(&mut self, envelope: Envelope) -> Result<(), End> {
+        let (id, touched) = (envelope.id, self.cache.judged.then_some([envelope.from, envelope.to]));
         let copied = self.copying.iter().position(|post| *post == post_of(&envelope));
         match copied.map(|place| self.copying.swap_remove(place)) {
             Some(_) => {
@@ -170,6 +181,7 @@ impl Player {
                 self.acts.push(Act::Delivered(envelope));
             }
         }
+        (self.input, self.cache.touched) = (Input::Delivered(id), touched);
         self.look()
     }
 
@@ -185,18 +197,30 @@ impl Player {
             return Ok(());
         }
         let pending = self.pending()?;
-        pending.into_iter().filter(lost).try_for_each(|envelope| self.lose(envelope))
+        pending.iter().filter(|envelope| lost(envelope)).try_for_each(|envelope| self.lose(envelope.clone()))
     }
 
     /// What is under way. What was not so before was sent meanwhile, and is noted down.
-    pub(super) fn pending(&mut self) -> Result<Vec<Envelope>, Fault> {
-        let pending = self.messages()?.pending()?;
-        for envelope in &pending {
-            if self.seen.insert(envelope.id) {
+    pub(super) fn pending(&mut self) -> Result<Rc<[Envelope]>, Fault> {
+        if let Some(pending) = &self.cache.pending {
+            return Ok(Rc::clone(pending));
+        }
+        let mut pending =
+            self.system.messages().ok_or_else(|| unsupported(Capability::Messages))?.pending()?;
+        for envelope in &mut pending {
+            if !self.records {
+                envelope.text.clear();
+            } else if self.seen.insert(envelope.id) {
                 self.acts.push(Act::Sent(envelope.clone()));
             }
         }
-        Ok(pending)
+        Ok(Rc::clone(self.cache.pending.insert(pending.into())))
+    }
+
+    /// Whether a message is on a link that works, between nodes that are up.
+    pub(super) fn arrives(&self, Envelope { from, to, .. }: &Envelope) -> bool {
+        self.cut.is_empty() && self.down.is_empty()
+            || !self.cut.contains(&(*from, *to)) && !self.down.contains(from) && !self.down.contains(to)
     }
 
     /// Notes down what was sent since anybody looked.
@@ -205,7 +229,7 @@ impl Player {
     }
 
     /// What is under way on links that work and is not held back, oldest first. What is on other links is lost, there and then.
-    fn under_way(&mut self) -> Result<Vec<Envelope>, End> {
+    pub(super) fn under_way(&mut self) -> Result<Vec<Envelope>, End> {
         let mut all = self.all_under_way()?;
         all.retain(|envelope| !self.held.contains(&envelope.id));
         Ok(all)
@@ -227,11 +251,7 @@ impl Player {
     /// What is under way on links that work.
     fn sweep(&mut self) -> Result<Vec<Envelope>, End> {
         let (stays, goes): (Vec<Envelope>, Vec<Envelope>) =
-            self.pending()?.into_iter().partition(|envelope| {
-                let ends = [envelope.from, envelope.to];
-                !self.cut.contains(&(envelope.from, envelope.to))
-                    && !ends.iter().any(|end| self.down.contains(end))
-            });
+            self.pending()?.iter().cloned().partition(|envelope| self.arrives(envelope));
         goes.into_iter().try_for_each(|envelope| self.lose(envelope))?;
         for envelope in &stays {
             let place = self.holding.iter().position(|post| *post == post_of(envelope));

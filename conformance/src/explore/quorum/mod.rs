@@ -1,27 +1,149 @@
-//! The search of quorums.
+//! The search of quorums, message by message.
+
+mod coverage;
+mod moves;
 
 use std::collections::BTreeSet;
 
-use super::domain::{Domain, Job, Run};
-use crate::play::Verdict;
-use crate::scenario::Scenario;
+use super::domain::{Domain, Extend, Job, Run, scenario};
+use crate::play::{RECOVERY, Session, Verdict};
+use crate::scenario::{Judge, Kind, Member, Post, Role, Scenario, Step};
 use crate::target::{Builder, Capability};
+use coverage::Coverage;
+use moves::Mover;
+
+/// The reference takes a snapshot after this many bytes of log.
+const SNAPSHOTS: &str = "metadata.log.max.record.bytes.between.snapshots";
 
 /// The domain of quorums.
 #[derive(Debug, Clone, Copy)]
 pub struct Quorums;
 
+/// A quorum of this size that only invariants judge.
+pub fn head(voters: u8, pre_vote: Option<bool>) -> Scenario {
+    Scenario {
+        title: format!("A schedule for a quorum of {voters}"),
+        quorum: (1..=voters).map(Member).collect(),
+        pre_vote,
+        judge: Judge::Invariants,
+        ..Scenario::default()
+    }
+}
+
 impl Domain for Quorums {
     fn name(&self) -> &'static str {
         "quorums"
     }
-    fn heads(&self, _can: &BTreeSet<Capability>) -> Result<Vec<Scenario>, Capability> {
-        Err(Capability::Quorum)
+
+    fn heads(&self, can: &BTreeSet<Capability>) -> Result<Vec<Scenario>, Capability> {
+        use Capability as C;
+        if let Some(missing) = [C::Quorum, C::Timers, C::Messages].into_iter().find(|one| !can.contains(one))
+        {
+            return Err(missing);
+        }
+        let chooses = can.contains(&C::PreVote) && can.contains(&C::NoPreVote);
+        let modes: &[Option<bool>] = if chooses { &[Some(false), Some(true)] } else { &[None] };
+        let led = [Step::Campaign { node: Member(1), loses: false }, Step::Settle];
+        let mut heads = Vec::new();
+        for voters in [3, 4, 2, 5, 1] {
+            for mode in modes {
+                let plain = head(voters, *mode);
+                let mut recovers = Scenario { clauses: vec![RECOVERY.to_owned()], ..plain.clone() };
+                heads.push(recovers.clone());
+                if voters >= 3 {
+                    heads.extend([scenario(&plain, &led), plain]);
+                }
+                if voters == 3 && can.contains(&C::Probes) {
+                    let bytes = if *mode == Some(true) { "200" } else { "1" };
+                    recovers.config.insert(SNAPSHOTS.to_owned(), bytes.to_owned());
+                    heads.push(recovers);
+                }
+            }
+        }
+        Ok(heads)
     }
+
     fn default_runs(&self) -> usize {
-        0
+        2000
     }
-    fn run(&self, _job: &Job, _builder: &mut dyn Builder, _seed: u64) -> Run {
-        Run::empty(Verdict::Skip { because: "there is no search of quorums yet".to_owned() })
+
+    fn run(&self, job: &Job, builder: &mut dyn Builder, seed: u64) -> Run {
+        let given = scenario(&job.head, &[&job.before[..], &job.after[..]].concat());
+        let session = match Session::open(&given, builder, seed) {
+            Ok(session) => session,
+            Err(verdict) => return Run::empty(verdict),
+        };
+        let mut play = Play { session, coverage: Coverage::default(), steps: Vec::new() };
+        let played = play.all(job);
+        let Play { mut session, coverage, steps } = play;
+        let next = if job.extend == Extend::No { moves::all(&session) } else { Vec::new() };
+        let verdict = played.err().unwrap_or_else(|| session.finish());
+        let has_committed = |node: &Member| {
+            session.judge().state(*node).is_some_and(|state| !state.committed_values().is_empty())
+        };
+        let committed = session.members().iter().any(has_committed);
+        let (states, classes) = coverage.finish();
+        Run { verdict, steps, states, classes, next, end: None, committed }
+    }
+}
+
+struct Play {
+    session: Session,
+    coverage: Coverage,
+    steps: Vec<Step>,
+}
+
+impl Play {
+    fn all(&mut self, job: &Job) -> Result<(), Verdict> {
+        job.before.iter().try_for_each(|step| self.take(step.clone()))?;
+        let mut mover = Mover::new(job.dice, job.extend);
+        while let Some(step) = mover.next(&self.session) {
+            self.take(step)?;
+        }
+        job.after.iter().try_for_each(|step| self.take(step.clone()))
+    }
+
+    fn take(&mut self, mut step: Step) -> Result<(), Verdict> {
+        if !self.may_have_effect(&step) {
+            return Ok(());
+        }
+        // Spliced schedules would repeat values.
+        if let Step::Append { value, .. } = &mut step {
+            *value = format!(
+                "x{}",
+                1 + self.steps.iter().filter(|step| matches!(step, Step::Append { .. })).count()
+            );
+        }
+        let taken = self.session.take(&step);
+        self.steps.push(step);
+        self.coverage.note(&mut self.session, self.steps.len());
+        taken
+    }
+
+    fn may_have_effect(&self, step: &Step) -> bool {
+        let (session, judge) = (&self.session, self.session.judge());
+        let leads = |node: &Member| judge.state(*node).is_some_and(|state| state.role == Role::Leader);
+        match step {
+            // A flush comes first, and may release the message.
+            Step::Deliver(post) | Step::Drop(post) => session
+                .in_flight()
+                .iter()
+                .any(|one| one.post == *post || one.post.kind == Kind::Flush && !one.held),
+            Step::Expire { node } | Step::Campaign { node, .. } => {
+                !session.is_down(*node) && (!leads(node) || judge.can(Capability::CheckQuorum))
+            }
+            Step::Append { node, .. } | Step::Resign { node } => !session.is_down(*node) && leads(node),
+            Step::Start { node } => node.member().is_some_and(|node| session.is_down(node)),
+            // An answer in the name of a node that does not lead would be a lie.
+            Step::Forge { leader, follower, .. } => {
+                let fetch = Post { kind: Kind::Position, from: *follower, to: *leader };
+                let mut fetches = session.in_flight().into_iter().filter(|one| one.post == fetch).peekable();
+                fetches.peek().is_some() && fetches.all(|one| judge.is_to_leader(one.id))
+            }
+            Step::Heal { .. } => session.has_cuts(),
+            // A voter that comes back blank under its old identity may vote twice, through no fault of its own.
+            Step::Wipe { .. } => judge.can(Capability::DirectoryIds),
+            _ => true,
+        }
     }
 }

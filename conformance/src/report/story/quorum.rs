@@ -9,7 +9,7 @@ use highwater_model::trace::{Event, LaneView, LogView, Mark, RecordView};
 
 use super::{Told, lane_of};
 use crate::play::{Act, Played};
-use crate::scenario::{Member, Role, Scenario, Step as Does, Who};
+use crate::scenario::{Line, Member, Role, Scenario, Step as Does, Who};
 use crate::target::{Entry, Envelope, NodeView};
 
 /// A step with more messages than this is told without those of them that only say that there is nothing new.
@@ -20,7 +20,9 @@ pub(super) fn steps(scenario: &Scenario, played: &Played) -> Vec<Told> {
     let members = &scenario.quorum;
     let mut before: BTreeMap<Member, Option<NodeView>> = BTreeMap::new();
     let mut steps = Vec::new();
-    for (scene, line) in played.scenes.iter().zip(&scenario.steps) {
+    // The checks at the end have a scene of their own if they fail.
+    let end = Line { line: 0, step: Does::Settle };
+    for (scene, line) in played.scenes.iter().zip(scenario.steps.iter().chain([&end])) {
         // What could not be looked at any more is told as it was.
         let after = if scene.views.is_empty() { before.clone() } else { scene.views.clone() };
         let mut events = deeds(members, &line.step);
@@ -30,7 +32,7 @@ pub(super) fn steps(scenario: &Scenario, played: &Played) -> Vec<Told> {
             events.extend(changes(lane, seen(&before).as_ref(), seen(&after).as_ref()));
         }
         steps.push(Told {
-            action: line.step.to_string(),
+            action: scene.step.clone(),
             is_quiet: events.is_empty() && matches!(line.step, Does::Expect(_)),
             events,
             lanes: members.iter().map(|member| lane(after.get(member).and_then(Option::as_ref))).collect(),

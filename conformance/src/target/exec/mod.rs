@@ -129,7 +129,7 @@ fn greet(command: &str, limits: Limits) -> Result<(Process, Hello), Misbehaviour
     let hello = hello_of(&exchange);
     match hello {
         Ok(hello) => Ok((process, hello)),
-        Err(expected) => Err(process.misbehaves(&exchange.sent, exchange.came, &expected)),
+        Err(expected) => Err(process.misbehaves(&exchange.sent, exchange.came(), &expected)),
     }
 }
 
@@ -216,26 +216,26 @@ impl Remote {
         }
         let process = session.process.as_mut().ok_or_else(|| Fault::Broken("no adapter runs".to_owned()))?;
         let exchange = process.ask(act)?;
-        match exchange.answer {
-            Ok(ok) => match typed(&ok) {
+        match &exchange.answer {
+            Ok(ok) => match typed(ok) {
                 Ok(result) => {
                     self.worked.insert(word);
                     Ok(result)
                 }
-                Err(expected) => Err(process.misbehaves(&exchange.sent, exchange.came, &expected).into()),
+                Err(expected) => Err(process.misbehaves(&exchange.sent, exchange.came(), &expected).into()),
             },
             Err(error) if error.kind == ErrorKind::Unsupported => {
                 let promise = capabilities.iter().find(|one| self.capabilities.contains(one));
                 let promise = promise.filter(|_| kinds(&self.capabilities) == 1);
                 match promise.filter(|_| !self.worked.contains(word)) {
                     Some(capability) => Err(Fault::Misbehaved {
-                        found: format!("{}, to {}", exchange.came, exchange.sent),
+                        found: format!("{}, to {}", exchange.came(), exchange.sent),
                         expected: format!("that it can {word}, since its hello promises {capability}"),
                     }),
-                    None => Err(error.into()),
+                    None => Err(error.clone().into()),
                 }
             }
-            Err(error) => Err(error.into()),
+            Err(error) => Err(error.clone().into()),
         }
     }
 

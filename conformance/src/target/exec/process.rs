@@ -88,10 +88,17 @@ impl std::error::Error for Misbehaviour {}
 pub(super) struct Exchange {
     /// The line sent.
     pub(super) sent: String,
-    /// The line that came, as far as it is shown.
-    pub(super) came: String,
+    /// The line that came.
+    line: String,
     /// What it says.
     pub(super) answer: Result<Json, Error>,
+}
+
+impl Exchange {
+    /// The line that came, as far as it is shown.
+    pub(super) fn came(&self) -> String {
+        shown(&self.line)
+    }
 }
 
 /// The groups that are alive.
@@ -202,7 +209,7 @@ impl Process {
         let _ = self.requests.as_ref().map(|requests| requests.send(request));
         match self.heard.recv_timeout(within) {
             Ok(Heard::Line(line)) => match read_answer(&line, id) {
-                Ok(answer) => Ok(Exchange { sent, came: shown(&line), answer }),
+                Ok(answer) => Ok(Exchange { sent, line, answer }),
                 Err(expected) => Err(self.misbehaves(&sent, shown(&line), &expected)),
             },
             Ok(Heard::Closed(None)) | Err(RecvTimeoutError::Disconnected) => Err(self.closed(&sent)),

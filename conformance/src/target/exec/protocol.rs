@@ -316,7 +316,7 @@ pub enum ErrorKind {
 pub(super) fn read_answer(line: &str, id: u64) -> Result<Result<Json, Error>, String> {
     let form =
         || format!("{{\"id\":{id},\"ok\":…}} or {{\"id\":{id},\"error\":{{\"kind\":…,\"message\":…}}}}");
-    let json: Json = serde_json::from_str(line).map_err(|error| format!("JSON, {} ({error})", form()))?;
+    let json: Json = line.parse().map_err(|error| format!("JSON, {} ({error})", form()))?;
     let Json::Object(mut fields) = json else { return Err(form()) };
     let found = fields.remove("id");
     match found.as_ref().and_then(Json::as_u64) {

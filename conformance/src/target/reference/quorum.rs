@@ -92,7 +92,8 @@ impl Builder for ReferenceQuorum {
         config.pre_vote = setup.pre_vote;
         (config.fetch_timeout, config.request_timeout) = (PATIENCE, PATIENCE / 600);
         config.first_election_timeout_max = None;
-        config.fetch_bytes_max = 1;
+        // Less than one batch, and a part of a snapshot.
+        config.fetch_bytes_max = 60;
         for (key, value) in &setup.config {
             let wrong = || Fault::Unsupported(format!("{key}={value} of a quorum"));
             match key.as_str() {
@@ -114,7 +115,7 @@ impl Builder for ReferenceQuorum {
         };
         for member in &setup.quorum {
             let disk = SimulatedDisk::new(setup.seed ^ u64::from(member.0));
-            let node = Node { disk, replica: None, now: Instant(0), disks: 1, starts: 0 };
+            let node = Node { disk, replica: None, now: Instant(0), disks: 1, starts: 0, view: None };
             world.nodes.insert(*member, node);
             let directory = world.format(*member)?;
             world.config.voters.push(ReplicaKey { id: id_of(*member), directory });
@@ -149,6 +150,8 @@ struct Node {
     disks: u64,
     /// Counts starts.
     starts: u64,
+    /// What it looked like, until it is touched again.
+    view: Option<NodeView>,
 }
 
 #[derive(Debug, Clone)]
@@ -194,7 +197,10 @@ impl World {
     }
 
     fn node(&mut self, member: Member) -> Result<&mut Node, Fault> {
-        self.nodes.get_mut(&member).ok_or_else(|| Fault::Broken(format!("there is no {member}")))
+        let node =
+            self.nodes.get_mut(&member).ok_or_else(|| Fault::Broken(format!("there is no {member}")))?;
+        node.view = None;
+        Ok(node)
     }
 
     fn config_of(&self, member: Member) -> Config {
@@ -262,7 +268,9 @@ impl World {
                     }
                 }
                 Output::Proposed { .. } | Output::Readable { .. } | Output::Report(_) => {}
-                Output::Stopped(why) => return Err(Fault::Broken(format!("{member} stopped: {why}"))),
+                Output::Stopped(why) => {
+                    return Err(Fault::Violated(format!("{member} stopped itself: {why}")));
+                }
             }
         }
     }
@@ -547,6 +555,9 @@ impl Quorum for World {
     }
 
     fn view(&mut self, node: Member) -> Result<Option<NodeView>, Fault> {
+        if let Some(Node { view: Some(view), .. }) = self.nodes.get(&node) {
+            return Ok(Some(view.clone()));
+        }
         let Some(replica) = self.node(node)?.replica.as_ref() else { return Ok(None) };
         let status = replica.status();
         let bytes = replica.log().read(status.log_start, status.log_end, usize::MAX).map_err(broken)?;
@@ -562,7 +573,7 @@ impl Quorum for World {
             }
         }
         let voted = replica.quorum().election().voted;
-        Ok(Some(NodeView {
+        let view = Some(NodeView {
             role: match status.role {
                 RoleName::Leader => Role::Leader,
                 RoleName::Follower => Role::Follower,
@@ -576,11 +587,15 @@ impl Quorum for World {
             log_start: number(status.log_start)?,
             log,
             committed: number(replica.quorum().high_watermark().unwrap_or(0))?,
-        }))
+        });
+        self.node(node)?.view.clone_from(&view);
+        Ok(view)
     }
 
     fn progress(&mut self, node: Member) -> Result<Option<Progress>, Fault> {
-        let Some(replica) = self.node(node)?.replica.as_ref() else { return Ok(None) };
+        let Some(replica) = self.nodes.get(&node).and_then(|node| node.replica.as_ref()) else {
+            return Ok(None);
+        };
         let status = replica.status();
         Ok(Some(Progress {
             snapshot: number(replica.quorum().snapshot().map_or(0, |snapshot| snapshot.end))?,

@@ -20,7 +20,7 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 use serde_json::Value as Json;
 
-use super::process::{Exchange, Limits, Misbehaviour, Process, shown};
+use super::process::{Exchange, Limits, Misbehaviour, Process};
 use super::protocol::{Act, Error, ErrorKind, Hello, VERSION};
 use super::{GroundAct, hello_of, typed};
 use crate::scenario::{Kind, Member, Role};
@@ -183,7 +183,7 @@ impl Inspector {
                 report.capabilities = capabilities;
                 Ok(())
             }
-            Err(expected) => Err(self.process.misbehaves(&exchange.sent, exchange.came, &expected)),
+            Err(expected) => Err(self.process.misbehaves(&exchange.sent, exchange.came(), &expected)),
         }
     }
 
@@ -230,7 +230,7 @@ impl Inspector {
         self.findings.push(Finding {
             part: self.part,
             sent: exchange.sent.clone(),
-            came: exchange.came.clone(),
+            came: exchange.came(),
             judgement: Judgement::Sense,
         });
         Ok(exchange)
@@ -420,7 +420,7 @@ impl Inspector {
     fn leave(&mut self) -> Tried<()> {
         self.part = "bye";
         let (exchange, status) = self.process.bye()?;
-        let came = format!("{}, and it ended ({status})", shown(&exchange.came));
+        let came = format!("{}, and it ended ({status})", exchange.came());
         let is_fine = exchange.answer.is_ok() && status.success();
         self.findings.push(Finding {
             part: self.part,

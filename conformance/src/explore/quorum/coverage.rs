@@ -1,0 +1,173 @@
+//! Maps what a quorum is seen to do to transition classes and abstract states.
+
+use std::cmp::Ordering;
+use std::collections::BTreeMap;
+
+use crate::play::Session;
+use crate::play::judge::{Seen, Stamp, Transition, Trigger};
+use crate::scenario::{Kind, Member, Role};
+
+/// What one run has reached, each with the number of steps that it took.
+#[derive(Default)]
+pub(super) struct Coverage {
+    states: Vec<(u64, usize)>,
+    classes: BTreeMap<String, usize>,
+}
+
+fn mix(parts: &[u64]) -> u64 {
+    let mut hash = 0x243f_6a88_85a3_08d3_u64;
+    for part in parts {
+        hash = (hash ^ part).wrapping_mul(0x9e37_79b9_7f4a_7c15).rotate_left(29);
+    }
+    hash
+}
+
+fn role(state: &Seen) -> &'static str {
+    if state.prospective { "prospective" } else { state.role.word() }
+}
+
+/// How the log of `theirs` compares with that of `mine`, as an index into [`LOGS`].
+fn logs(theirs: &Seen, mine: &Seen) -> usize {
+    match (theirs.is_prefix_of(mine), mine.is_prefix_of(theirs)) {
+        (true, true) => 0,
+        (true, false) => 1,
+        (false, true) => 2,
+        (false, false) if theirs.tail() < mine.tail() => 3,
+        (false, false) => 4,
+    }
+}
+
+const LOGS: [&str; 5] =
+    ["same log", "shorter log", "longer log", "conflicting older log", "conflicting newer log"];
+
+fn message(stamp: &Stamp) -> &'static str {
+    match (stamp.post.kind, stamp.pre_vote) {
+        (Kind::Vote, true) => "pre-vote",
+        (Kind::VoteAnswer, true) => "pre-vote-answer",
+        (kind, _) => kind.word(),
+    }
+}
+
+fn class(stamp: &Stamp, receiver: &Seen) -> String {
+    let epoch = match stamp.sender.epoch.cmp(&receiver.epoch) {
+        Ordering::Less => ", older epoch, ",
+        Ordering::Equal => ", same epoch, ",
+        Ordering::Greater => ", newer epoch, ",
+    };
+    let timing = match (stamp.duplicate, receiver.restarted, stamp.late) {
+        (true, ..) => ", duplicated",
+        (_, true, _) => ", after a restart",
+        (.., true) => ", late",
+        _ => "",
+    };
+    format!(
+        "{} gets {}{epoch}{}{timing}",
+        role(receiver),
+        message(stamp),
+        LOGS[logs(&stamp.sender, receiver)]
+    )
+}
+
+/// A node by itself, without names and numbers.
+fn shape(node: Member, state: &Seen) -> u64 {
+    let vote = state.voted.map_or(0, |candidate| 1 + u64::from(candidate == node));
+    let uncommitted =
+        state.entry(state.committed).map_or(0, |entry| 1 + u64::from(entry.epoch < state.epoch));
+    (state.role as u64) << 8
+        | u64::from(state.prospective) << 5
+        | u64::from(state.log_start > 0) << 4
+        | vote << 2
+        | uncommitted
+}
+
+impl Coverage {
+    /// Takes in what has happened in the last step.
+    pub(super) fn note(&mut self, session: &mut Session, steps: usize) {
+        let transitions = session.transitions();
+        for transition in &transitions {
+            self.transition(transition, session.members().len(), steps);
+        }
+        if !transitions.is_empty() {
+            self.state(session, steps);
+        }
+    }
+
+    fn transition(&mut self, step: &Transition, voters: usize, steps: usize) {
+        let Transition { node, trigger, before, after, answers } = step;
+        let mut reach = |class: String| {
+            self.classes.entry(class).or_insert(steps);
+        };
+        let cause = match trigger {
+            Trigger::Message(stamp) if stamp.post.kind != Kind::Flush => {
+                reach(class(stamp, before));
+                let Stamp { post, sender, .. } = stamp;
+                if matches!(
+                    (before.role, post.kind),
+                    (Role::Candidate, Kind::VoteAnswer) | (Role::Leader, Kind::Position)
+                ) && sender.epoch == before.epoch
+                {
+                    reach(format!(
+                        "{} among {voters} has heard {answers} by {}",
+                        role(before),
+                        message(stamp)
+                    ));
+                }
+                let (epochs, lengths) =
+                    (sender.epoch.cmp(&before.epoch), sender.log_end().cmp(&before.log_end()));
+                mix(&[post.kind as u64, epochs as u64, lengths as u64, logs(sender, before) as u64])
+            }
+            Trigger::Timer => {
+                reach(format!("{} among {voters} times out", role(before)));
+                1
+            }
+            Trigger::Restart => {
+                reach(format!("{} among {voters} restarts", role(before)));
+                2
+            }
+            _ => 3,
+        };
+        if after.committed > before.committed && !after.restarted {
+            reach(format!("{} among {voters} commits", role(after)));
+        }
+        self.states.push((
+            mix(&[cause, shape(*node, before), shape(*node, after), logs(after, before) as u64]),
+            steps,
+        ));
+    }
+
+    /// The quorum as a set of nodes, each relative to the most advanced one; and each held message relative to its receiver.
+    fn state(&mut self, session: &Session, steps: usize) {
+        let judge = session.judge();
+        let nodes: Vec<(Member, &Seen)> =
+            session.members().iter().filter_map(|node| Some((*node, &**judge.state(*node)?))).collect();
+        let Some((_, best)) = nodes.iter().max_by_key(|(_, state)| (state.tail(), state.epoch)) else {
+            return;
+        };
+        let mut parts = vec![u64::MAX - nodes.len() as u64];
+        for (node, state) in &nodes {
+            let (epochs, log) = (state.epoch.cmp(&best.epoch) as i64 + 1, logs(state, best));
+            parts.push(u64::from(state.role == Role::Leader) << 8 | (epochs as u64) << 4 | log as u64);
+            if judge.vote(*node).is_some() && state.voted.is_none() {
+                self.states.push((mix(&[4, shape(*node, state), u64::from(state.leader.is_some())]), steps));
+            }
+        }
+        parts.sort_unstable();
+        self.states.push((mix(&parts), steps));
+        for flying in session.in_flight() {
+            if flying.held
+                && let (Some(stamp), Some(receiver)) = (judge.stamp(flying.id), judge.state(flying.post.to))
+            {
+                let epochs = stamp.sender.epoch.cmp(&receiver.epoch) as u64;
+                let log = logs(&stamp.sender, receiver) as u64;
+                self.states.push((
+                    mix(&[5, flying.post.kind as u64, shape(flying.post.to, receiver), epochs, log]),
+                    steps,
+                ));
+            }
+        }
+    }
+
+    pub(super) fn finish(self) -> (Vec<(u64, usize)>, BTreeMap<String, usize>) {
+        (self.states, self.classes)
+    }
+}

@@ -1,0 +1,324 @@
+//! Chooses the next steps of a quorum from its present state.
+//!
+//! Each run switches a random half or more of the faults off (swarm testing): with all of them at once, few runs get far.
+
+use std::collections::VecDeque;
+
+use fastrand::Rng;
+
+use crate::explore::domain::Extend;
+use crate::play::Session;
+use crate::scenario::{Base, Forged, Kind, Member, Post, Role, Step, Term, Who};
+use crate::target::Capability;
+
+#[derive(Clone, Copy)]
+enum Move {
+    /// Any message arrives.
+    Deliver,
+    /// A message that was held back arrives.
+    Release,
+    /// All of them arrive.
+    ReleaseAll,
+    /// Some messages between a leader and another node arrive.
+    Replicate,
+    /// A leader catches a bare majority up, and is given a record.
+    Commit,
+    Append,
+    /// A node's timer runs out, and it canvasses some voters. Its other requests stay under way.
+    Canvass,
+    Campaign,
+    Expire,
+    Beat,
+    Hold,
+    Duplicate,
+    Drop,
+    /// A disk becomes slow.
+    HoldFlush,
+    Restart,
+    /// Every machine fails at once.
+    Blackout,
+    Isolate,
+    Resign,
+    Wipe,
+    /// A fetch is answered with a record of a later epoch, as a leader does that is deposed while it reads.
+    LaterBatch,
+}
+
+/// Moves that make progress, with their weights.
+const PROGRESS: [(Move, u32); 6] = [
+    (Move::Deliver, 10),
+    (Move::Release, 3),
+    (Move::Replicate, 16),
+    (Move::Commit, 7),
+    (Move::Append, 8),
+    (Move::ReleaseAll, 1),
+];
+
+/// Faults, with their weights and the capability that each needs.
+const FAULTS: [(Move, u32, Capability); 14] = [
+    (Move::Canvass, 12, Capability::Timers),
+    (Move::Campaign, 3, Capability::Timers),
+    (Move::Expire, 10, Capability::Timers),
+    (Move::Beat, 6, Capability::Timers),
+    (Move::Hold, 8, Capability::Messages),
+    (Move::Duplicate, 8, Capability::Messages),
+    (Move::Drop, 4, Capability::Messages),
+    (Move::HoldFlush, 5, Capability::Flushes),
+    (Move::Restart, 9, Capability::Processes),
+    (Move::Blackout, 1, Capability::Processes),
+    (Move::Isolate, 2, Capability::Messages),
+    (Move::Resign, 3, Capability::Resign),
+    (Move::Wipe, 1, Capability::LostDisks),
+    (Move::LaterBatch, 1, Capability::Forgeries),
+];
+
+/// What a move has still to do.
+enum Planned {
+    Step(Step),
+    /// Up to this many messages between the two arrive: of elections, or all others.
+    Talk {
+        one: Member,
+        other: Member,
+        votes: bool,
+        left: u8,
+    },
+}
+
+pub(super) struct Mover {
+    rng: Rng,
+    moves: u32,
+    /// One bit for each of [`FAULTS`] that is on.
+    faults: u32,
+    /// Of twelve messages of a talk, how many leave a copy. Unless it is 0, one more is held back.
+    copies: u8,
+    /// Decides which followers keep up.
+    favour: u8,
+    plan: VecDeque<Planned>,
+}
+
+fn up(at: &Session) -> Vec<Member> {
+    at.members().iter().copied().filter(|node| !at.is_down(*node)).collect()
+}
+
+fn leads(at: &Session, node: Member) -> bool {
+    at.judge().state(node).is_some_and(|state| state.role == Role::Leader)
+}
+
+fn append(node: Member) -> Step {
+    Step::Append { node, value: "x".to_owned(), refused: false }
+}
+
+fn stop(at: &Session, node: Member, hard: bool) -> Step {
+    let node = Who::Node(node);
+    if hard && at.judge().can(Capability::LostTails) { Step::Crash { node } } else { Step::Kill { node } }
+}
+
+/// The steps of the exhaustive search: deliveries, timeouts, appends, crashes and starts.
+pub(super) fn all(at: &Session) -> Vec<Step> {
+    let mut steps: Vec<Step> = Vec::new();
+    for step in at.in_flight().iter().map(|one| Step::Deliver(one.post)) {
+        if !steps.contains(&step) {
+            steps.push(step);
+        }
+    }
+    for node in at.members().iter().copied() {
+        if at.is_down(node) {
+            steps.push(Step::Start { node: Who::Node(node) });
+            continue;
+        }
+        steps.push(if leads(at, node) { append(node) } else { Step::Expire { node } });
+        let has_state = at.judge().state(node).is_some_and(|state| state.epoch > 0);
+        steps.extend((has_state && at.judge().can(Capability::Processes)).then(|| stop(at, node, true)));
+    }
+    steps
+}
+
+impl Mover {
+    pub(super) fn new(dice: u64, extend: Extend) -> Self {
+        let mut rng = Rng::with_seed(dice);
+        let (moves, faults) = match extend {
+            Extend::No => (0, 0),
+            Extend::Little => (rng.u32(1..=3), u32::MAX),
+            Extend::Much => (rng.u32(4..=24), rng.u32(..) & if rng.bool() { rng.u32(..) } else { u32::MAX }),
+        };
+        Self {
+            favour: rng.u8(..),
+            copies: [0, 0, 1, 5][rng.usize(..4)],
+            rng,
+            moves,
+            faults,
+            plan: VecDeque::new(),
+        }
+    }
+
+    pub(super) fn next(&mut self, at: &Session) -> Option<Step> {
+        loop {
+            match self.plan.pop_front() {
+                Some(Planned::Step(step)) => return Some(step),
+                Some(Planned::Talk { one, other, votes, left }) => self.talk(at, (one, other), votes, left),
+                None => {
+                    self.moves = self.moves.checked_sub(1)?;
+                    let chosen =
+                        if self.moves == 0 && self.rng.bool() { Move::ReleaseAll } else { self.choose(at) };
+                    self.begin(chosen, at);
+                }
+            }
+        }
+    }
+
+    fn choose(&mut self, at: &Session) -> Move {
+        let mut moves = PROGRESS.to_vec();
+        for (bit, (fault, weight, needs)) in FAULTS.iter().enumerate() {
+            if self.faults >> bit & 1 == 1 && at.judge().can(*needs) {
+                moves.push((*fault, *weight));
+            }
+        }
+        let mut drawn = self.rng.u32(..moves.iter().map(|(_, weight)| weight).sum::<u32>());
+        for (one, weight) in moves {
+            let Some(rest) = drawn.checked_sub(weight) else { return one };
+            drawn = rest;
+        }
+        Move::Deliver
+    }
+
+    fn steps(&mut self, steps: impl IntoIterator<Item = Step>) {
+        self.plan.extend(steps.into_iter().map(Planned::Step));
+    }
+
+    /// Plans a move. It comes to nothing if there is nothing to do it to.
+    fn begin(&mut self, chosen: Move, at: &Session) -> Option<()> {
+        self.steps(
+            at.members()
+                .iter()
+                .filter(|node| at.is_down(**node))
+                .map(|node| Step::Start { node: Who::Node(*node) }),
+        );
+        if at.has_cuts() && self.rng.u8(..5) == 0 {
+            self.steps([Step::Heal { node: None }]);
+        }
+        let mut nodes = up(at);
+        self.rng.shuffle(&mut nodes);
+        let node = *nodes.first()?;
+        let leader = nodes.iter().copied().find(|node| leads(at, *node));
+        let challenger = nodes.iter().copied().find(|node| !leads(at, *node));
+        let others = |one: Member| nodes.iter().copied().filter(move |other| *other != one);
+        // Most of the time the same followers keep up, and the same lag.
+        let mut followers: Vec<Member> = others(leader.unwrap_or(node)).collect();
+        if self.rng.u8(..3) > 0 {
+            followers.sort_by_key(|one| (one.0 ^ self.favour) & 7);
+        }
+        let half = at.members().len() / 2;
+        let mut flying = at.in_flight();
+        self.rng.shuffle(&mut flying);
+        let held = flying.iter().find(|one| one.held).map(|one| one.post);
+        let free = flying.iter().find(|one| !one.held && one.post.kind != Kind::Flush).map(|one| one.post);
+        match (chosen, leader) {
+            (Move::Deliver, _) => self.steps([Step::Deliver(free?)]),
+            (Move::Release, _) => self.steps([Step::Deliver(held.or(free)?)]),
+            (Move::ReleaseAll, _) => {
+                self.steps(flying.iter().filter(|one| one.held).map(|one| Step::Deliver(one.post)))
+            }
+            (Move::Replicate, Some(one)) => {
+                let left = self.rng.u8(1..=8);
+                self.plan.push_back(Planned::Talk {
+                    one,
+                    other: followers.get(self.rng.usize(..half.max(1))).copied()?,
+                    votes: false,
+                    left,
+                });
+            }
+            (Move::Commit, Some(one)) => {
+                self.steps(
+                    followers
+                        .into_iter()
+                        .take(half)
+                        .map(|other| Step::Exchange { one, other })
+                        .chain([append(one)]),
+                );
+            }
+            (Move::Append, Some(one)) => self.steps([append(one)]),
+            (Move::Canvass | Move::Replicate | Move::Commit | Move::Append, _) => {
+                let one = challenger?;
+                let count = if self.rng.u8(..5) == 0 { self.rng.usize(..=half + 1) } else { half };
+                self.steps([Step::Expire { node: one }]);
+                // One round for pre-votes, and one for votes.
+                for _ in 0..2 {
+                    let left = if self.rng.u8(..5) == 0 { self.rng.u8(1..=3) } else { 6 };
+                    self.plan.extend(others(one).take(count).map(|other| Planned::Talk {
+                        one,
+                        other,
+                        votes: true,
+                        left,
+                    }));
+                }
+            }
+            (Move::Campaign, _) => self.steps([Step::Campaign { node: challenger?, loses: true }]),
+            (Move::Expire, _) => self.steps([Step::Expire { node }]),
+            (Move::Beat, _) => self.steps([Step::Beat { node }]),
+            (Move::Hold, _) => self.steps([Step::Hold(free?)]),
+            (Move::Duplicate, _) => self.steps([Step::Copy(free?), Step::Deliver(free?)]),
+            (Move::Drop, _) => self.steps([Step::Drop(free?)]),
+            (Move::HoldFlush, _) => {
+                self.steps([Step::Hold(Post { kind: Kind::Flush, from: node, to: node })])
+            }
+            (Move::Restart, _) => {
+                let node =
+                    flying.iter().find(|one| one.post.kind == Kind::Flush).map_or(node, |one| one.post.to);
+                let hard = self.rng.u8(..4) > 0;
+                self.steps([stop(at, node, hard), Step::Start { node: Who::Node(node) }]);
+            }
+            (Move::Blackout, _) => {
+                self.steps(
+                    nodes
+                        .iter()
+                        .flat_map(|node| [stop(at, *node, true), Step::Start { node: Who::Node(*node) }]),
+                );
+            }
+            (Move::Isolate, _) => self.steps([Step::Isolate { node: Who::Node(node) }]),
+            (Move::Resign, _) => self.steps([Step::Resign { node: leader? }]),
+            (Move::Wipe, _) => self.steps([Step::Wipe { node: Who::Node(node) }]),
+            (Move::LaterBatch, _) => {
+                let fetch = flying
+                    .iter()
+                    .find(|one| one.post.kind == Kind::Position && Some(one.post.to) == leader)?
+                    .post;
+                let records =
+                    vec![Forged { value: "later".to_owned(), epoch: Term { base: Base::Current, plus: 1 } }];
+                self.steps([Step::Forge { leader: fetch.to, follower: fetch.from, records }]);
+            }
+        }
+        Some(())
+    }
+
+    /// Plans the next message of a talk.
+    fn talk(&mut self, at: &Session, (one, other): (Member, Member), votes: bool, left: u8) {
+        let flying = at.in_flight();
+        let next = flying.iter().find(|message| {
+            let Post { kind, from, to } = message.post;
+            !message.held
+                && (from == one || from == other)
+                && (to == one || to == other)
+                && (kind == Kind::Flush || matches!(kind, Kind::Vote | Kind::VoteAnswer) == votes)
+        });
+        let steps = match next.map(|message| message.post) {
+            None if votes => return,
+            None => vec![Step::Beat { node: other }, Step::Beat { node: one }],
+            Some(post) => {
+                // `deliver` would take the one that is held back.
+                let overtakes = flying.iter().any(|message| message.held && message.post == post);
+                let arrives = if overtakes { Step::Bring(post) } else { Step::Deliver(post) };
+                match self.rng.u8(..12) {
+                    0 if self.copies > 0 => vec![Step::Hold(post)],
+                    drawn @ 1.. if drawn <= self.copies && post.kind != Kind::Flush => {
+                        vec![Step::Copy(post), arrives]
+                    }
+                    _ => vec![arrives],
+                }
+            }
+        };
+        if left > 1 {
+            self.plan.push_front(Planned::Talk { one, other, votes, left: left - 1 });
+        }
+        steps.into_iter().rev().for_each(|step| self.plan.push_front(Planned::Step(step)));
+    }
+}

@@ -1,0 +1,126 @@
+//! Rules that a safe design may do without. Each applies only to a target that declares the capability.
+
+use super::{Broken, Stamp, StepJudge, Transition, Trigger, broken};
+use crate::scenario::{Kind, Role};
+use crate::target::Capability;
+
+impl StepJudge {
+    pub(super) fn declared(&self, step: &Transition) -> Result<(), Broken> {
+        let Transition { node, trigger, before, after, answers } = step;
+        let found = || format!("{node} {} in epoch {}", after.role.word(), after.epoch);
+        let leads_on = after.role == Role::Leader && after.epoch == before.epoch;
+        match trigger {
+            Trigger::Restart if leads_on && self.can(Capability::ResignedAfterRestart) => {
+                return broken("kraft/epoch/2", found(), "it not to lead that epoch after a restart");
+            }
+            Trigger::Timer
+                if leads_on
+                    && self.can(Capability::CheckQuorum)
+                    && self.nodes[node].checked == Some(after.epoch)
+                    && !self.is_majority(answers + 1) =>
+            {
+                return broken(
+                    "kraft/check-quorum/1",
+                    found(),
+                    "it to resign: it heard no majority between two timeouts",
+                );
+            }
+            _ => {}
+        }
+        if self.is_wiped(*node) && self.can(Capability::DirectoryIds) {
+            if after.voted.is_some() || matches!(after.role, Role::Candidate | Role::Leader) {
+                return broken(
+                    "kraft/epoch/3",
+                    found(),
+                    "a node on a blank disk neither to vote nor to campaign",
+                );
+            }
+            return Ok(());
+        }
+        if !self.is_kraft() {
+            return Ok(());
+        }
+        if let (Role::Follower, Some(leader)) = (after.role, after.leader)
+            && self.leaders.get(&after.epoch).is_none_or(|(elected, _)| *elected != leader)
+        {
+            return broken(
+                "kraft/epoch/4",
+                format!("{}, following {leader}", found()),
+                "only the epoch's leader to be followed",
+            );
+        }
+        if after.role == Role::Candidate
+            && after.epoch > before.epoch
+            && self.is_unflushed(*node, after, after.log_end().saturating_sub(1))
+        {
+            return broken("kraft/flush/3", found(), "its log to be flushed before it campaigns");
+        }
+        if self.pre_vote
+            && after.role == Role::Candidate
+            && after.epoch > before.epoch
+            && !self.is_majority(answers + 1)
+        {
+            return broken("kraft/prevote/1", found(), "a new epoch only after pre-votes from a majority");
+        }
+        match trigger {
+            Trigger::Timer if self.nodes.len() == 1 && before.role == Role::Leader && !leads_on => {
+                broken("kraft/check-quorum/1", found(), "the only voter to keep the lead")
+            }
+            Trigger::Message(stamp) => self.request(step, stamp),
+            _ => Ok(()),
+        }
+    }
+
+    /// What KIP-595 says that a voter does with a message.
+    fn request(
+        &self,
+        Transition { node, before, after, .. }: &Transition,
+        stamp: &Stamp,
+    ) -> Result<(), Broken> {
+        let (kind, from, epoch) = (stamp.post.kind, stamp.post.from, stamp.sender.epoch);
+        let found = || {
+            format!(
+                "{node} {} in epoch {} after {} of epoch {epoch} from {from}",
+                after.role.word(),
+                after.epoch,
+                kind.word()
+            )
+        };
+        if epoch < before.epoch {
+            let same = (before.role, before.epoch, before.voted) == (after.role, after.epoch, after.voted);
+            return if same || kind == Kind::Flush {
+                Ok(())
+            } else {
+                broken("kraft/vote/4", found(), "a message of an older epoch to change nothing")
+            };
+        }
+        if stamp.pre_vote && kind == Kind::Vote {
+            let bound = after.voted.is_some() && (before.epoch, before.voted) != (after.epoch, after.voted);
+            return if bound {
+                broken("kraft/prevote/1", found(), "a pre-vote to bind nobody")
+            } else {
+                Ok(())
+            };
+        }
+        let is_news = epoch > before.epoch;
+        let is_free = is_news
+            || before.role == Role::Unattached
+                && before.voted.is_none()
+                && !self.leaders.contains_key(&epoch);
+        let deserves = stamp.sender.tail().zip(before.tail()).is_some_and(|(theirs, mine)| theirs >= mine);
+        match kind {
+            Kind::Vote | Kind::Announcement | Kind::Resignation if after.epoch < epoch => {
+                broken("kraft/epoch/1", found(), "it to take on the later epoch")
+            }
+            Kind::Announcement
+                if (is_news || before.role == Role::Unattached) && after.leader != Some(from) =>
+            {
+                broken("kraft/epoch/4", found(), "it to follow the leader")
+            }
+            Kind::Vote if is_free && deserves && self.can(Capability::Votes) && after.voted != Some(from) => {
+                broken("kraft/vote/1", found(), "a vote for the first candidate whose log is up to date")
+            }
+            _ => Ok(()),
+        }
+    }
+}

@@ -1,0 +1,346 @@
+//! Judges each step of a quorum, so that a bug fails where it happens and not only when a record is lost.
+//!
+//! Messages are opaque. The judge keeps every state that each node was seen in, and stamps each message with its sender's state when it
+//! first appears. A message cannot tell more than its sender has been through by then, which bounds what the receiver can know.
+//! `safety` has the rules for every design, `kraft` those for targets that declare KRaft's. `specs/search/quorums.md` lists them.
+
+mod kraft;
+mod safety;
+#[cfg(test)]
+mod tests;
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Deref;
+use std::rc::Rc;
+
+use super::Views;
+use super::invariant::Broken;
+use super::steps::post_of;
+use crate::scenario::{Kind, Member, Post, Role};
+use crate::target::{Capability, Entry, Envelope, NodeView};
+
+/// A state of a node.
+#[derive(Debug)]
+pub(crate) struct Seen {
+    view: NodeView,
+    /// The first look at which the node was in it.
+    since: usize,
+    /// Whether it asks for pre-votes: it is a candidate, but has not raised its epoch for that.
+    pub(crate) prospective: bool,
+    /// Whether it is the first state after a restart.
+    pub(crate) restarted: bool,
+}
+
+impl Deref for Seen {
+    type Target = NodeView;
+
+    fn deref(&self) -> &NodeView {
+        &self.view
+    }
+}
+
+impl Seen {
+    pub(crate) fn entry(&self, offset: u64) -> Option<&Entry> {
+        self.log.get(offset.checked_sub(self.log_start)? as usize)
+    }
+
+    /// Whether it has this entry, or a snapshot that covers the offset.
+    fn holds(&self, offset: u64, entry: &Entry) -> bool {
+        offset < self.log_start || self.entry(offset) == Some(entry)
+    }
+
+    /// Whether `other` has its last entry, and so by log matching all its entries.
+    pub(crate) fn is_prefix_of(&self, other: &Self) -> bool {
+        self.log_end() <= other.log_end()
+            && self.log.last().is_none_or(|last| other.holds(self.log_end() - 1, last))
+    }
+
+    /// Last epoch and end offset, as votes compare logs. Unknown if a snapshot has replaced the whole log.
+    pub(crate) fn tail(&self) -> Option<(u64, u64)> {
+        match self.log.last() {
+            Some(last) => Some((last.epoch, self.log_end())),
+            None => (self.log_start == 0).then_some((0, 0)),
+        }
+    }
+}
+
+/// What is known of a message.
+#[derive(Debug, Clone)]
+pub(crate) struct Stamp {
+    pub(crate) post: Post,
+    /// Its sender, when it appeared.
+    pub(crate) sender: Rc<Seen>,
+    /// Whether it asks for a pre-vote, or answers such a request.
+    pub(crate) pre_vote: bool,
+    /// Whether it has arrived before.
+    pub(crate) duplicate: bool,
+    /// Whether its sender had gone on to another epoch, role or log end when it arrived.
+    pub(crate) late: bool,
+}
+
+/// What the player did before a look.
+#[derive(Debug, Clone, Copy, Default)]
+pub(super) enum Input {
+    Delivered(u64),
+    Expired(Member),
+    #[default]
+    Other,
+}
+
+/// Why a node took a step.
+#[derive(Debug, Clone)]
+pub(crate) enum Trigger {
+    Message(Stamp),
+    Timer,
+    Restart,
+    Other,
+}
+
+/// One step of one node.
+#[derive(Debug, Clone)]
+pub(crate) struct Transition {
+    pub(crate) node: Member,
+    pub(crate) trigger: Trigger,
+    pub(crate) before: Rc<Seen>,
+    pub(crate) after: Rc<Seen>,
+    /// How many other nodes have answered it since its timer last ran out or its role changed.
+    pub(crate) answers: usize,
+}
+
+/// What is remembered of one node.
+#[derive(Default)]
+struct Node {
+    states: Vec<Rc<Seen>>,
+    down: bool,
+    /// The look at which it first lost its disk.
+    wiped: Option<usize>,
+    /// For each other node, when the latest state of it began from which a message has arrived here.
+    heard: BTreeMap<Member, usize>,
+    /// See [`Transition::answers`].
+    answered: BTreeSet<Member>,
+    /// The epoch in which it last kept the lead when its timer ran out.
+    checked: Option<u64>,
+    /// Its latest vote that others may rely on: the epoch and the candidate.
+    vote: Option<(u64, Member)>,
+    /// Its state when it last told its leader of a log that matches the leader's.
+    acknowledged: Option<Rc<Seen>>,
+    /// Whether a flush was under way at the last look.
+    flushing: bool,
+    /// Its last state that may be on its disk.
+    flushed: Option<Rc<Seen>>,
+}
+
+/// The step judge of one play.
+#[derive(Default)]
+pub(crate) struct StepJudge {
+    can: BTreeSet<Capability>,
+    pre_vote: bool,
+    looks: usize,
+    nodes: BTreeMap<Member, Node>,
+    stamps: BTreeMap<u64, Stamp>,
+    /// The leader of each epoch, as last seen leading.
+    leaders: BTreeMap<u64, (Member, Rc<Seen>)>,
+    /// The entries that were seen, by offset and epoch.
+    entries: BTreeMap<(u64, u64), Entry>,
+    /// The highest offset below which anyone has committed.
+    committed: u64,
+    /// Whether a node may have been told something that the judge has not seen sent. Nothing is judged from then on.
+    pub(super) blind: bool,
+    /// Whether a node has stopped showing its vote within an epoch. That is safe only if it votes for nobody else.
+    pub(super) vote_gone: bool,
+    /// The steps so far, for coverage.
+    pub(crate) transitions: Vec<Transition>,
+}
+
+impl StepJudge {
+    pub(super) fn new(can: BTreeSet<Capability>, pre_vote: bool) -> Self {
+        Self { blind: !can.contains(&Capability::Messages), can, pre_vote, ..Self::default() }
+    }
+
+    pub(crate) fn can(&self, capability: Capability) -> bool {
+        self.can.contains(&capability)
+    }
+
+    /// Whether the target answers KIP-595's requests, and so is held to KRaft's own rules.
+    pub(super) fn is_kraft(&self) -> bool {
+        self.can(Capability::Probes) && self.can(Capability::Pull) && self.can(Capability::Announcements)
+    }
+
+    /// The last state of a node, be it up or down.
+    pub(crate) fn state(&self, node: Member) -> Option<&Rc<Seen>> {
+        self.nodes.get(&node)?.states.last()
+    }
+
+    pub(crate) fn stamp(&self, id: u64) -> Option<&Stamp> {
+        self.stamps.get(&id)
+    }
+
+    /// For whom a node has voted in its present epoch, whether or not it remembers.
+    pub(crate) fn vote(&self, node: Member) -> Option<Member> {
+        let (epoch, candidate) = self.nodes.get(&node)?.vote?;
+        (self.state(node)?.epoch == epoch).then_some(candidate)
+    }
+
+    /// Whether a message is addressed to the leader of the epoch in which it was sent.
+    pub(crate) fn is_to_leader(&self, id: u64) -> bool {
+        self.stamp(id).is_some_and(|stamp| {
+            self.leaders.get(&stamp.sender.epoch).is_some_and(|(leader, _)| *leader == stamp.post.to)
+        })
+    }
+
+    pub(crate) fn is_wiped(&self, node: Member) -> bool {
+        self.nodes.get(&node).is_some_and(|node| node.wiped.is_some())
+    }
+
+    pub(super) fn wipe(&mut self, member: Member) {
+        let node = self.nodes.entry(member).or_default();
+        node.wiped.get_or_insert(self.looks + 1);
+        (node.down, node.vote, node.acknowledged) = (true, None, None);
+    }
+
+    fn is_majority(&self, count: usize) -> bool {
+        2 * count > self.nodes.len()
+    }
+
+    /// Takes in what `input` has led to.
+    pub(super) fn look(&mut self, input: Input, views: &Views, pending: &[Envelope]) -> Result<(), Broken> {
+        self.looks += 1;
+        let arrived = if let Input::Delivered(id) = input { self.arrive(id) } else { None };
+        let mut verdict = Ok(());
+        for (member, view) in views {
+            let trigger = match (&arrived, input) {
+                (Some(stamp), _) if stamp.post.to == *member => Trigger::Message(stamp.clone()),
+                (_, Input::Expired(node)) if node == *member => Trigger::Timer,
+                _ => Trigger::Other,
+            };
+            let Some(step) = self.observe(*member, view.as_ref(), trigger) else { continue };
+            // What a system has done while it was built is not judged.
+            if self.looks > 1 {
+                if !self.blind {
+                    verdict = verdict.and_then(|()| self.safety(&step)).and_then(|()| self.declared(&step));
+                }
+                self.transitions.push(step.clone());
+            }
+            self.remember(&step);
+        }
+        self.nodes.values_mut().for_each(|node| node.flushing = false);
+        for envelope in pending {
+            self.send(envelope, arrived.as_ref());
+        }
+        for node in self.nodes.values_mut().filter(|node| !node.flushing) {
+            node.flushed = node.states.last().cloned();
+        }
+        verdict
+    }
+
+    fn arrive(&mut self, id: u64) -> Option<Stamp> {
+        let kept = self.stamps.get_mut(&id)?;
+        let mut stamp = kept.clone();
+        kept.duplicate = true;
+        let Post { kind, from, to } = stamp.post;
+        let place = |state: &Seen| (state.epoch, state.role, state.log_end());
+        stamp.late = place(self.state(from)?) != place(&stamp.sender);
+        let node = self.nodes.get_mut(&to)?;
+        if kind == Kind::Flush {
+            node.flushed = node.states.last().cloned();
+        }
+        let heard = node.heard.entry(from).or_default();
+        *heard = stamp.sender.since.max(*heard);
+        if matches!(kind, Kind::VoteAnswer | Kind::AnnouncementAnswer | Kind::Position | Kind::Other) {
+            node.answered.insert(from);
+        }
+        Some(stamp)
+    }
+
+    /// The step of a node, if something happened to it.
+    fn observe(&mut self, member: Member, view: Option<&NodeView>, trigger: Trigger) -> Option<Transition> {
+        let node = self.nodes.entry(member).or_default();
+        let restarted = std::mem::replace(&mut node.down, view.is_none());
+        let (view, before) = (view?, node.states.last().cloned());
+        let prospective = self.pre_vote
+            && view.role == Role::Candidate
+            && !restarted
+            && before.as_ref().is_some_and(|before| {
+                before.epoch == view.epoch
+                    && (before.prospective
+                        || before.role != Role::Candidate
+                        || matches!(trigger, Trigger::Timer))
+            });
+        let same =
+            before.as_ref().is_some_and(|before| before.prospective == prospective && before.view == *view);
+        if restarted || !same {
+            node.states.push(Rc::new(Seen { view: view.clone(), since: self.looks, prospective, restarted }));
+        } else if matches!(trigger, Trigger::Other) {
+            return None;
+        }
+        let after = Rc::clone(node.states.last()?);
+        let before = before.unwrap_or_else(|| Rc::clone(&after));
+        let trigger = if restarted { Trigger::Restart } else { trigger };
+        Some(Transition { node: member, trigger, before, after, answers: node.answered.len() })
+    }
+
+    fn remember(&mut self, Transition { node: member, trigger, before, after, .. }: &Transition) {
+        let node = self.nodes.entry(*member).or_default();
+        // A node that waits for its disk has no timer running.
+        let expired =
+            matches!(trigger, Trigger::Timer) && (before.role == Role::Leader || !Rc::ptr_eq(before, after));
+        if expired || (before.epoch, before.role) != (after.epoch, after.role) {
+            node.answered.clear();
+            node.checked = (expired && before.role == Role::Leader).then_some(after.epoch);
+        }
+        if matches!(trigger, Trigger::Restart) {
+            node.flushed = Some(Rc::clone(after));
+        }
+        if after.role == Role::Leader {
+            node.vote = Some((after.epoch, *member));
+            self.leaders.insert(after.epoch, (*member, Rc::clone(after)));
+        }
+        self.vote_gone |= before.epoch == after.epoch && before.voted.is_some() && after.voted.is_none();
+        self.committed = self.committed.max(after.committed);
+        if let Some(last) = after.log.last() {
+            self.entries.entry((after.log_end() - 1, last.epoch)).or_insert_with(|| last.clone());
+        }
+    }
+
+    fn send(&mut self, envelope: &Envelope, arrived: Option<&Stamp>) {
+        if envelope.kind != Kind::Flush && self.stamps.contains_key(&envelope.id) {
+            return;
+        }
+        let Some(node) = self.nodes.get_mut(&envelope.from) else { return };
+        let Some(sender) = node.states.last().cloned() else { return };
+        let post = post_of(envelope);
+        // An adapter may give the copy of a duplicated message a new id.
+        if let Some(original) = arrived.filter(|arrived| arrived.post == post && post.kind != Kind::Flush) {
+            self.stamps.insert(envelope.id, Stamp { duplicate: true, ..original.clone() });
+            return;
+        }
+        let follows = |(leader, state): &(Member, Rc<Seen>)| *leader == post.to && sender.is_prefix_of(state);
+        // A node that finds its leader and takes records in one step may have fetched in between.
+        let joined = sender.since == self.looks
+            && self.can.contains(&Capability::Pull)
+            && node
+                .states
+                .iter()
+                .nth_back(1)
+                .is_some_and(|last| (last.epoch, last.role) != (sender.epoch, sender.role));
+        let acknowledges = node.wiped.is_none() && !joined;
+        match post.kind {
+            Kind::Flush => node.flushing = true,
+            Kind::VoteAnswer if sender.voted == Some(post.to) => node.vote = Some((sender.epoch, post.to)),
+            Kind::Position if acknowledges && self.leaders.get(&sender.epoch).is_some_and(follows) => {
+                node.acknowledged = Some(Rc::clone(&sender));
+            }
+            _ => {}
+        }
+        let pre_vote = match post.kind {
+            Kind::Vote => sender.prospective,
+            Kind::VoteAnswer => arrived.is_some_and(|request| request.pre_vote),
+            _ => false,
+        };
+        self.stamps.insert(envelope.id, Stamp { post, sender, pre_vote, duplicate: false, late: false });
+    }
+}
+
+fn broken(invariant: &'static str, found: String, expected: &str) -> Result<(), Broken> {
+    Err(Broken { invariant, found, expected: expected.to_owned() })
+}

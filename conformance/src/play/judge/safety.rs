@@ -1,0 +1,197 @@
+//! What safety requires of a single step, in any design of Raft.
+
+use std::rc::Rc;
+
+use super::{Broken, Seen, StepJudge, Transition, Trigger, broken};
+use crate::play::steps::told;
+use crate::scenario::{Kind, Member, Role};
+use crate::target::Capability;
+
+impl StepJudge {
+    pub(super) fn safety(&self, step: &Transition) -> Result<(), Broken> {
+        if Rc::ptr_eq(&step.before, &step.after) {
+            return Ok(());
+        }
+        self.voting(step)?;
+        self.election(step)?;
+        self.commit(step)?;
+        self.log(step)?;
+        self.restart(step)
+    }
+
+    /// `node`, and the others that were in a state that `counts` before they sent it something that has arrived.
+    fn witnesses(&self, node: Member, counts: impl Fn(&Seen) -> bool) -> Vec<String> {
+        let heard = self.nodes[&node].heard.iter().filter(|(other, until)| {
+            let Some(known) = self.nodes.get(other).filter(|_| **other != node) else { return false };
+            let left = known.wiped.filter(|_| self.can(Capability::DirectoryIds)).unwrap_or(usize::MAX);
+            known
+                .states
+                .iter()
+                .rev()
+                .any(|state| state.since <= **until && state.since < left && counts(state))
+        });
+        [node].into_iter().chain(heard.map(|(other, _)| *other)).map(|one| one.to_string()).collect()
+    }
+
+    /// Whether the entry at `offset` is known not to be on the node's disk yet. Taking a snapshot may flush a log unseen.
+    pub(super) fn is_unflushed(&self, node: Member, state: &Seen, offset: u64) -> bool {
+        let own = &self.nodes[&node];
+        let disk = own.flushed.as_ref().filter(|disk| own.flushing && disk.log_start == state.log_start);
+        disk.zip(state.entry(offset)).is_some_and(|(disk, entry)| !disk.holds(offset, entry))
+    }
+
+    fn voting(&self, Transition { node, before, after, .. }: &Transition) -> Result<(), Broken> {
+        let epoch = after.epoch;
+        let voted = if after.role == Role::Leader { Some(*node) } else { after.voted };
+        let Some(candidate) = voted.filter(|_| (before.epoch, before.voted) != (epoch, voted)) else {
+            return Ok(());
+        };
+        // Some libraries store the epoch's leader as their vote, which can elect nobody.
+        if self.leaders.get(&epoch).is_some_and(|(leader, _)| *leader == candidate) {
+            return Ok(());
+        }
+        match self.vote(*node) {
+            Some(first) if first != candidate => {
+                let found = format!(
+                    "{node} voting for {candidate} in epoch {epoch}, in which it has voted for {first}"
+                );
+                return broken("kraft/vote/1", found, "one vote in an epoch");
+            }
+            Some(_) => return Ok(()),
+            None => {}
+        }
+        // A voter may disregard a tail that it has not flushed, since it cannot have acknowledged it.
+        let other = self.nodes.get(&candidate).filter(|_| candidate != *node && !self.nodes[node].flushing);
+        let mut states = other.into_iter().flat_map(|other| &other.states);
+        if let Some(asking) = states.find(|state| state.epoch == epoch && state.role == Role::Candidate)
+            && let (Some(theirs), Some(mine)) = (asking.tail(), before.tail())
+            && theirs < mine
+        {
+            let found = format!("{node} with {}, voting for {candidate} with {}", told(before), told(asking));
+            return broken("kraft/vote/2", found, "a vote only for a log at least as up to date");
+        }
+        Ok(())
+    }
+
+    fn election(&self, Transition { node, after, .. }: &Transition) -> Result<(), Broken> {
+        let epoch = after.epoch;
+        if after.role != Role::Leader || self.leaders.contains_key(&epoch) {
+            return Ok(());
+        }
+        let tells = self.can(Capability::Votes);
+        let votes =
+            self.witnesses(*node, |state| state.epoch == epoch && (!tells || state.voted == Some(*node)));
+        if self.is_majority(votes.len()) {
+            return Ok(());
+        }
+        let found = format!("{node} leading epoch {epoch} with the votes of {} at most", votes.join(" "));
+        broken(
+            "kraft/vote/5",
+            found,
+            &format!("votes of that epoch from more than half of {}", self.nodes.len()),
+        )
+    }
+
+    /// Judges the first node that calls an entry committed.
+    fn commit(&self, Transition { node, before, after, .. }: &Transition) -> Result<(), Broken> {
+        if after.committed <= self.committed {
+            return Ok(());
+        }
+        let (offset, epoch) = (after.committed - 1, after.epoch);
+        let Some(entry) = after.entry(offset) else { return Ok(()) };
+        let leads = after.role == Role::Leader;
+        // An entry on every node can never be overwritten (Raft 5.4.2).
+        let everywhere = |counts: &dyn Fn(&Seen) -> bool| {
+            self.nodes.values().all(|one| one.states.last().is_some_and(|state| counts(state)))
+        };
+        if entry.epoch != epoch && entry.epoch != before.epoch {
+            if everywhere(&|state| state.holds(offset, entry)) {
+                return Ok(());
+            }
+            let found =
+                format!("{node} in epoch {epoch}, committing offset {offset} of epoch {}", entry.epoch);
+            return match leads {
+                true => broken(
+                    "kraft/commit/1",
+                    found,
+                    "older entries to be committed only with one of its own epoch",
+                ),
+                false => broken("kraft/commit/5", found, "no commit that a leader has not made"),
+            };
+        }
+        let acknowledged =
+            self.witnesses(*node, |state| state.epoch == entry.epoch && state.holds(offset, entry));
+        let unflushed = self.is_unflushed(*node, after, offset);
+        if unflushed && self.is_majority(acknowledged.len()) && !self.is_majority(acknowledged.len() - 1) {
+            let found = format!("{node} committing offset {offset} with its own copy, which is not flushed");
+            return broken("kraft/flush/2", found, "only flushed copies to count");
+        }
+        if self.is_majority(acknowledged.len()) {
+            return Ok(());
+        }
+        let found =
+            format!("{node} committing offset {offset}, acknowledged by {} at most", acknowledged.join(" "));
+        let expected = format!("acknowledgements from more than half of {}", self.nodes.len());
+        broken(if leads { "kraft/commit/3" } else { "kraft/commit/5" }, found, &expected)
+    }
+
+    fn log(&self, Transition { node, trigger, before, after, .. }: &Transition) -> Result<(), Broken> {
+        if before.log_end() == after.log_end() && before.is_prefix_of(after) {
+            return Ok(());
+        }
+        let change =
+            || format!("{node} in epoch {}, going from {} to {}", after.epoch, told(before), told(after));
+        if let Trigger::Message(stamp) = trigger
+            && stamp.post.kind == Kind::Records
+            && stamp.sender.epoch < before.epoch
+        {
+            return broken(
+                "kraft/fetch/2",
+                change(),
+                &format!("a message of epoch {} to be ignored", stamp.sender.epoch),
+            );
+        }
+        if let Some(last) = after.log.last() {
+            if last.epoch > after.epoch {
+                return broken("kraft/fetch/6", change(), "no entry of a later epoch than its own");
+            }
+            if self.entries.get(&(after.log_end() - 1, last.epoch)).is_some_and(|first| first != last) {
+                return broken("kraft/safety/3", change(), "the entry that had this offset and epoch before");
+            }
+        }
+        let acknowledged = self.nodes[node].acknowledged.as_ref();
+        if !acknowledged.is_some_and(|state| {
+            state.epoch == after.epoch && state.is_prefix_of(before) && !state.is_prefix_of(after)
+        }) {
+            return Ok(());
+        }
+        match trigger {
+            // Where flushes lag, only KRaft's fetch is known to acknowledge the whole log.
+            Trigger::Restart if self.can(Capability::Flushes) && !self.is_kraft() => Ok(()),
+            Trigger::Restart => {
+                broken("kraft/flush/1", change(), "what it has acknowledged to survive a restart")
+            }
+            // A snapshot may replace a log that its leader has not counted yet. If it has, an invariant breaks.
+            _ if after.log_start > before.log_start => Ok(()),
+            _ => broken(
+                "kraft/fetch/4",
+                change(),
+                "it to keep what it has acknowledged to the leader of that epoch",
+            ),
+        }
+    }
+
+    fn restart(&self, Transition { node, trigger, before, after, .. }: &Transition) -> Result<(), Broken> {
+        let epoch = after.epoch;
+        if !matches!(trigger, Trigger::Restart) || before.epoch != epoch || self.is_wiped(*node) {
+            return Ok(());
+        }
+        if let (Some(candidate), None) = (self.vote(*node), after.voted)
+            && !self.leaders.contains_key(&epoch)
+        {
+            let found = format!("{node} back in epoch {epoch} without its vote for {candidate}");
+            return broken("kraft/vote/3", found, "a vote that was answered to survive a restart");
+        }
+        Ok(())
+    }
+}

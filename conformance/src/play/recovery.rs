@@ -1,0 +1,139 @@
+//! Once the faults end, a quorum has to commit a new record: first on a bare majority, then on every node.
+
+use std::cmp::Reverse;
+
+use super::invariant::Broken;
+use super::steps::told;
+use super::{End, Player};
+use crate::scenario::{Member, Role, Step, Who};
+use crate::target::{Capability, Fault, NodeView};
+
+/// A scenario with `judge: invariants` that names this clause ends with a recovery.
+pub(crate) const RECOVERY: &str = "kraft/liveness/2";
+/// How often each voter's timer runs out before the quorum counts as stuck.
+const TIMEOUTS: usize = 5;
+/// Rounds without any change that an election may take.
+const ELECTION_ROUNDS: usize = 4;
+/// Rounds of heartbeats and deliveries without any change, after which the timers run out.
+const IDLE_ROUNDS: usize = 45;
+/// A quorum that is never silent beats this seldom, since a beat may time out the transfer of a snapshot.
+const BUSY_ROUNDS: usize = 20;
+/// Bounds the rounds of a quorum that changes for ever.
+const ROUNDS_MAX: usize = 400;
+/// Bounds a round of a quorum that floods the network.
+const DELIVERIES_MAX: usize = 64;
+
+impl Player {
+    pub(super) fn recover(&mut self) -> Result<(), End> {
+        let all = self.members.clone();
+        let mut majority: Vec<Member> =
+            all.iter().copied().filter(|node| !self.judge.is_wiped(*node)).collect();
+        if 2 * majority.len() <= all.len() {
+            return Ok(());
+        }
+        majority.truncate(all.len() / 2 + 1);
+        self.holding.clear();
+        self.copying.clear();
+        self.held.clear();
+        self.cut.clear();
+        for node in self.down.clone() {
+            self.perform_and_look(&Step::Start { node: Who::Node(node) })?;
+        }
+        for node in all.iter().filter(|node| !majority.contains(node)) {
+            self.perform(&Step::Isolate { node: Who::Node(*node) })?;
+        }
+        self.commit_on(&majority)?;
+        self.cut.clear();
+        self.commit_on(&all)
+    }
+
+    fn commit_on(&mut self, nodes: &[Member]) -> Result<(), End> {
+        let mut voters: Vec<Member> =
+            nodes.iter().copied().filter(|node| !self.judge.is_wiped(*node)).collect();
+        for attempt in 0..=2 * TIMEOUTS * voters.len() {
+            if self.replicate_to(nodes)? {
+                return Ok(());
+            }
+            // KRaft needs no election while all follow the leader.
+            if let Some(leader) = self.leader_of(nodes)?.filter(|_| self.judge.is_kraft()) {
+                let epoch = self.up(leader)?.epoch;
+                let mut states = nodes.iter().filter_map(|node| self.judge.state(*node));
+                if states.all(|state| {
+                    (state.epoch, state.leader) == (epoch, Some(leader)) && state.role != Role::Candidate
+                }) {
+                    break;
+                }
+            }
+            // The best log goes first. The others take turns, since a voter may shield its leader until its own timer has run out.
+            voters.sort_by_key(|node| Reverse(self.judge.state(*node).map(|state| state.tail())));
+            let node = if attempt % 2 == 0 { voters[0] } else { nodes[attempt / 2 % nodes.len()] };
+            if self.up(node)?.role != Role::Leader || self.judge.can(Capability::CheckQuorum) {
+                self.expire(node)?;
+            }
+        }
+        let mut found = Vec::new();
+        for node in nodes {
+            let view = self.up(*node)?;
+            found.push(format!("{node} {} in epoch {} with {}", view.role.word(), view.epoch, told(&view)));
+        }
+        let expected =
+            "a leader, and a new record committed on all of them, once the faults have ended".to_owned();
+        Err(Broken { invariant: RECOVERY, found: found.join("; "), expected }.into())
+    }
+
+    /// The one of `nodes` that leads the latest epoch that any of them is in.
+    fn leader_of(&mut self, nodes: &[Member]) -> Result<Option<Member>, End> {
+        let views = self.views()?;
+        let up = nodes.iter().filter_map(|node| Some((*node, views.get(node)?.as_ref()?)));
+        let latest = up.max_by_key(|(_, view)| (view.epoch, view.role == Role::Leader));
+        Ok(latest.filter(|(_, view)| view.role == Role::Leader).map(|(node, _)| node))
+    }
+
+    /// Whether a new record gets committed on `nodes` without an election.
+    fn replicate_to(&mut self, nodes: &[Member]) -> Result<bool, End> {
+        let (mut goal, mut idle) = (None, 0);
+        for _ in 0..ROUNDS_MAX {
+            let before = self.views()?;
+            let delivered = self.deliver_round()?;
+            idle = if self.views()? == before { idle + 1 } else { 0 };
+            let Some(leader) = self.leader_of(nodes)? else {
+                if delivered == 0 || idle > ELECTION_ROUNDS {
+                    break;
+                }
+                continue;
+            };
+            if goal.is_none_or(|(to, _)| to != leader) {
+                let view = self.up(leader)?;
+                match self.quorum()?.append(leader, &format!("end{}-{}", view.epoch, view.log_end())) {
+                    Ok(()) => goal = Some((leader, view.log_end() + 1)),
+                    Err(Fault::Refused(_)) => {}
+                    Err(fault) => return Err(fault.into()),
+                }
+                self.look()?;
+            }
+            let after = self.views()?;
+            let has_it = |view: &NodeView| goal.is_some_and(|(_, end)| view.committed >= end);
+            if nodes.iter().all(|node| after[node].as_ref().is_some_and(has_it)) {
+                return Ok(true);
+            }
+            if idle > IDLE_ROUNDS + 2 * self.up(leader)?.log.len() {
+                break;
+            }
+            if delivered == 0 || idle % BUSY_ROUNDS == BUSY_ROUNDS - 1 {
+                nodes.iter().try_for_each(|node| self.beat(*node))?;
+            }
+        }
+        Ok(false)
+    }
+
+    /// Delivers as many messages as are under way now, oldest first.
+    fn deliver_round(&mut self) -> Result<usize, End> {
+        let count = self.under_way()?.len().min(DELIVERIES_MAX);
+        for _ in 0..count {
+            if let Some(envelope) = self.under_way()?.into_iter().next() {
+                self.deliver(envelope)?;
+            }
+        }
+        Ok(count)
+    }
+}

@@ -1,0 +1,82 @@
+//! A quorum that a search plays on step by step. It is judged as any play is, but records no scenes.
+
+use std::rc::Rc;
+
+use super::improvise::at_the_end;
+use super::judge::{StepJudge, Transition};
+use super::steps::post_of;
+use super::{Player, Verdict, caught, open, verdict};
+use crate::scenario::{Line, Member, Post, Scenario, Step};
+use crate::target::{Builder, Envelope};
+
+/// One play.
+pub(crate) struct Session {
+    player: Player,
+    pending: Rc<[Envelope]>,
+}
+
+/// A message that can arrive.
+pub(crate) struct InFlight {
+    pub(crate) id: u64,
+    pub(crate) post: Post,
+    pub(crate) held: bool,
+}
+
+impl Session {
+    pub(crate) fn open(head: &Scenario, builder: &mut dyn Builder, seed: u64) -> Result<Self, Verdict> {
+        let mut player = Player::new(open(head, builder, seed)?, head, builder);
+        player.records = false;
+        let mut session = Self { player, pending: Rc::default() };
+        session.take(&Step::Heal { node: None })?;
+        Ok(session)
+    }
+
+    /// Takes a step, or passes it over. An error ends the play.
+    pub(crate) fn take(&mut self, step: &Step) -> Result<(), Verdict> {
+        let player = &mut self.player;
+        player.acts.clear();
+        let taken = caught(|| player.take_and_look(step).and_then(|_| Ok(player.pending()?)));
+        self.pending = taken
+            .and_then(|result| result)
+            .map_err(|end| verdict(&Line { line: 0, step: step.clone() }, end))?;
+        Ok(())
+    }
+
+    /// Runs the checks at the end of a play.
+    pub(crate) fn finish(&mut self) -> Verdict {
+        self.player.finish().map_or_else(at_the_end, |()| Verdict::Pass)
+    }
+
+    pub(crate) fn judge(&self) -> &StepJudge {
+        &self.player.judge
+    }
+
+    /// The nodes' steps since this was last called.
+    pub(crate) fn transitions(&mut self) -> Vec<Transition> {
+        std::mem::take(&mut self.player.judge.transitions)
+    }
+
+    pub(crate) fn members(&self) -> &[Member] {
+        &self.player.members
+    }
+
+    pub(crate) fn is_down(&self, node: Member) -> bool {
+        self.player.down.contains(&node)
+    }
+
+    pub(crate) fn has_cuts(&self) -> bool {
+        !self.player.cut.is_empty()
+    }
+
+    /// Oldest first.
+    pub(crate) fn in_flight(&self) -> Vec<InFlight> {
+        let mut all = Vec::with_capacity(self.pending.len());
+        for envelope in self.pending.iter() {
+            if self.player.arrives(envelope) {
+                let (id, post) = (envelope.id, post_of(envelope));
+                all.push(InFlight { id, post, held: self.player.held.contains(&id) });
+            }
+        }
+        all
+    }
+}
