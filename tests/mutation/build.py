@@ -1,0 +1,157 @@
+"""Builds the mutants in scratch copies. Unchanged files are not written again, so cargo rebuilds only what changed."""
+
+import hashlib
+import json
+import os
+import shutil
+import subprocess
+from collections.abc import Iterable
+from dataclasses import asdict
+from pathlib import Path
+from typing import Any
+
+from . import ROOT, Failure, note
+from .listing import Mutant, listed
+from .subjects import REFERENCE, TIKV, Subject
+from .switch import switched, with_runtime
+
+ADAPTER = ROOT / "conformance/adapters/tikv-raft"
+# The models are not run, and the mutated core is several times its usual size.
+OPT_LEVELS = {"highwater-protocols": 0, "highwater-search": 0, "highwater-core": 1}
+
+
+def digest(paths: Iterable[Path]) -> str:
+    return hashlib.sha256(b"".join(path.read_bytes() for path in paths)).hexdigest()[:16]
+
+
+def write(path: Path, content: bytes) -> None:
+    if not path.exists() or path.read_bytes() != content:
+        path.parent.mkdir(parents=True, exist_ok=True)
+        path.write_bytes(content)
+
+
+def output(command: list[str], directory: Path) -> str:
+    return subprocess.run(command, cwd=directory, stdout=subprocess.PIPE, text=True, check=True).stdout
+
+
+def sources(directory: Path) -> set[str]:
+    names = output(["git", "ls-files", "-z", "--cached", "--others", "--exclude-standard"], directory)
+    return {name for name in names.split("\0") if (directory / name).is_file()}
+
+
+def mirror(source: Path, copy: Path, names: set[str], skipped: str) -> None:
+    """Makes `copy` hold these files of `source`. What starts with `skipped` is left as it is."""
+    present = {str(path.relative_to(copy)) for path in copy.rglob("*") if path.is_file()}
+    for name in present - names:
+        (copy / name).unlink()
+    for name in names:
+        if not name.startswith(skipped) or name not in present:
+            write(copy / name, (source / name).read_bytes())
+
+
+def places(span: dict[str, Any]) -> list[tuple[str, int]]:
+    """Where a compiler message points, and the macro calls that lead there."""
+    outer = places(span["expansion"]["span"]) if span["expansion"] else []
+    return [(span["file_name"], span["line_start"]), *outer]
+
+
+class Work:
+    """The work folder."""
+
+    def __init__(self, folder: Path) -> None:
+        self.folder = folder
+        self.command = folder / "target/release/highwater"
+        self.adapter = folder / "target/release/highwater-adapter-tikv-raft"
+
+    def mutants(self, subject: Subject) -> list[Mutant]:
+        """Those that the last build holds."""
+        return [Mutant(**fields) for fields in json.loads(self.index(subject).read_text())["mutants"]]
+
+    def index(self, subject: Subject) -> Path:
+        return self.folder / f"{subject.name}.json"
+
+    def binaries(self, subject: Subject) -> list[Path]:
+        return [self.command, self.adapter] if subject == TIKV else [self.command]
+
+    def build_reference(self, suite_opt_level: int) -> None:
+        tree, core = self.folder / "tree", "reference/core/src"
+        mirror(ROOT, tree, sources(ROOT), core)
+        self.mutate(REFERENCE, ROOT, tree, core, tree)
+        levels = OPT_LEVELS | {"highwater-conformance": suite_opt_level}
+        options = [f"--config=profile.release.package.{name}.opt-level={level}" for name, level in levels.items()]
+        self.build(tree, "--package=highwater", "--no-default-features", "--features=suite", *options)
+
+    def build_tikv(self) -> None:
+        adapter, original, copy = (self.folder / name for name in ("adapter", "raft-original", "raft"))
+        packages = json.loads(output(["cargo", "metadata", "--locked", "--format-version=1"], ADAPTER))["packages"]
+        manifest = next(Path(one["manifest_path"]) for one in packages if one["name"] == TIKV.package)
+        shutil.copytree(manifest.parent, original, dirs_exist_ok=True)
+        # The work folder may lie inside this repository's workspace.
+        write(original / "Cargo.toml", manifest.read_bytes() + b"\n[workspace]\n")
+        names = {str(path.relative_to(original)) for path in original.rglob("*") if path.is_file()}
+        mirror(original, copy, names, "src")
+        mirror(ADAPTER, adapter, sources(ADAPTER), "Cargo.toml")
+        patch = b"""
+[patch.crates-io]
+raft.path = "../raft"
+[profile.release]
+opt-level = 1
+lto = "off"
+package.protobuf.opt-level = 0
+"""
+        write(adapter / "Cargo.toml", (ADAPTER / "Cargo.toml").read_bytes() + patch)
+        self.mutate(TIKV, original, copy, "src", adapter)
+        self.build(adapter)
+
+    def cargo(self, directory: Path, *words: str) -> subprocess.CompletedProcess[str]:
+        environment = os.environ | {"CARGO_TARGET_DIR": str(self.folder / "target"), "CARGO_INCREMENTAL": "0"}
+        command = ["cargo", *words, "--quiet", "--release"]
+        return subprocess.run(command, cwd=directory, env=environment, capture_output=True, text=True, check=False)
+
+    def build(self, directory: Path, *words: str) -> None:
+        note(f"building in {directory}")
+        result = self.cargo(directory, "build", *words)
+        if result.returncode:
+            raise Failure(f"the build failed:\n{result.stderr}")
+
+    def mutate(self, subject: Subject, source: Path, copy: Path, code: str, workspace: Path) -> None:
+        """Writes the crate's `code` folder with all mutants that compile."""
+        files = sorted((source / code).rglob("*.rs"))
+        rules = [Path(__file__).with_name(name) for name in ("subjects.py", "listing.py", "switch.py")]
+        version, index = digest(files + rules), self.index(subject)
+        if index.exists() and json.loads(index.read_text())["version"] == version:
+            return
+        index.unlink(missing_ok=True)
+        self.binaries(subject)[-1].unlink(missing_ok=True)
+        mutants = proposed = listed(subject, source)
+        while True:
+            lines = {}
+            for path in files:
+                name = str(path.relative_to(source))
+                text, lines[name] = switched(path.read_text(), [one for one in mutants if one.file == name])
+                if name == f"{code}/lib.rs":
+                    text = with_runtime(text, subject.variable, proposed[-1].number + 1)
+                write(copy / name, text.encode())
+            rejected = self.rejected(subject, workspace, copy, lines)
+            mutants = [one for one in mutants if one.number in lines[one.file] and one.number not in rejected]
+            note(f"{subject.name}: {len(mutants)} of {len(proposed)} mutants are left after type checking")
+            if not rejected:
+                break
+        index.write_text(json.dumps({"version": version, "mutants": [asdict(one) for one in mutants]}))
+
+    def rejected(self, subject: Subject, workspace: Path, copy: Path, lines: dict[str, dict[int, range]]) -> set[int]:
+        """The mutants in which the compiler finds an error."""
+        result = self.cargo(workspace, "check", "--package", subject.package, "--message-format=json")
+        messages = (json.loads(line).get("message") for line in result.stdout.splitlines())
+        errors = [message for message in messages if message and message["level"] == "error"]
+        spans = [span for error in errors for span in error["spans"] if span["is_primary"]]
+        found = {
+            number
+            for span in spans
+            for file, line in places(span)
+            for number, arm in lines.get(file.removeprefix(f"{copy}/"), {}).items()
+            if line in arm
+        }
+        if result.returncode and not found:
+            raise Failure("errors outside any mutant:\n" + "".join(one["rendered"] for one in errors) + result.stderr)
+        return found

@@ -1,0 +1,139 @@
+"""Plays the default conformance run on a mutant, skipping the stages that never execute the mutated function."""
+
+import json
+import os
+import resource
+import shlex
+import tempfile
+from dataclasses import asdict, dataclass
+from typing import Any
+
+from . import Failure, note
+from .build import Work, digest
+from .listing import Mutant
+from .process import WALL_SECONDS, Ended, run
+from .subjects import TIKV, Subject
+from .switch import EXECUTED
+
+KILLED = ("violated", "crashed", "hung")
+OUTCOMES = (*KILLED, "inconclusive", "survived", "unreached")
+WRITTEN = "written"
+# A search starts from what the generated tests of its kind reached, so they run together.
+PARTS = {
+    "quorums": ["generated-kraft", "generated-raft", "search-quorums"],
+    "clusters": ["generated-isr", "search-clusters"],
+    "ensembles": ["generated-zab", "generated-zk-election", "generated-zk-controller", "search-ensembles"],
+}
+# A stage hangs if it takes this many times its usual CPU time, plus the grace.
+SLOWDOWN = 4
+GRACE_SECONDS = 1
+
+
+@dataclass(frozen=True)
+class Result:
+    outcome: str
+    stage: str = ""
+    detail: str = ""
+
+
+@dataclass(frozen=True)
+class Baseline:
+    """A written case, or the parts for one kind of system, without a mutant."""
+
+    stage: str
+    ids: list[str]
+    cpu_seconds: float
+    functions: list[int]
+
+
+def children_seconds() -> float:
+    usage = resource.getrusage(resource.RUSAGE_CHILDREN)
+    return usage.ru_utime + usage.ru_stime
+
+
+def result_of(stage: str, ended: Ended) -> Result:
+    if ended.code is None:
+        return Result("hung", stage)
+    if ended.code < 0 or ended.code == 101:
+        return Result("crashed", stage, f"exit status {ended.code}")
+    if ended.code not in (0, 1, 3):
+        raise Failure(f"the suite does not start: {ended.stderr}")
+    cases: list[dict[str, Any]] = json.loads(ended.stdout)["cases"]
+    doubts = [case for case in cases if case["verdict"] == "inconclusive"]
+    for case in [case for case in cases if case["violates"]] + doubts:
+        found = case["failure"]["found"] if "failure" in case else case.get("because", "")
+        outcome = "violated" if case["violates"] else "inconclusive"
+        if "a panic" in found or "panicked at" in found:
+            outcome = "crashed"
+        return Result(outcome, stage if stage == WRITTEN else case["id"], f"{case['id']}: {found}")
+    return Result("survived")
+
+
+class Judge:
+    def __init__(self, work: Work, subject: Subject) -> None:
+        self.work, self.subject = work, subject
+        # Results hold for one build only.
+        self.folder = work.folder / "results" / f"{subject.name}-{digest(work.binaries(subject))}"
+        self.folder.mkdir(parents=True, exist_ok=True)
+        path = self.folder / "baselines.json"
+        if not path.exists():
+            path.write_text(json.dumps([asdict(one) for one in self.measure_all()]))
+        self.baselines = [Baseline(**fields) for fields in json.loads(path.read_text())]
+
+    def play(self, words: list[str], variables: dict[str, str], cpu_seconds: float = WALL_SECONDS) -> Ended:
+        target = f"exec:{shlex.quote(str(self.work.adapter))}" if self.subject == TIKV else "reference"
+        options = [f"--target={target}", "--fail-fast", "--shrink-runs=0", "--threads=1", "--json=-"]
+        return run([str(self.work.command), "conformance", *options, *words], variables, cpu_seconds)
+
+    def measure_all(self) -> list[Baseline]:
+        note(f"{self.subject.name}: recording which functions each stage executes")
+        brief = self.play(["--search=1ms"], {})
+        if brief.code not in (0, 3):
+            raise Failure(f"the suite fails without a mutant: {result_of(WRITTEN, brief)}")
+        parts = {part for ids in PARTS.values() for part in ids}
+        ids = [case["id"] for case in json.loads(brief.stdout)["cases"] if case["id"] not in parts]
+        if unknown := [one for one in ids if one.startswith(("generated-", "search-"))]:
+            raise Failure(f"add {unknown} to PARTS in {__file__}")
+        return [self.measure(WRITTEN, [one]) for one in ids] + [self.measure(*part) for part in PARTS.items()]
+
+    def measure(self, stage: str, ids: list[str]) -> Baseline:
+        with tempfile.NamedTemporaryFile("r") as executed:
+            before = children_seconds()
+            result = result_of(stage, self.play(ids, {EXECUTED: executed.name}))
+            if result.outcome != "survived":
+                raise Failure(f"the suite fails without a mutant: {result}")
+            return Baseline(stage, ids, children_seconds() - before, sorted(set(map(int, executed))))
+
+    def known(self, mutant: Mutant) -> Result | None:
+        path = self.folder / f"{mutant.number}.json"
+        return Result(**json.loads(path.read_text())) if path.exists() else None
+
+    def judge(self, mutant: Mutant) -> Result:
+        result = self.known(mutant) or self.play_stages(mutant)
+        partial = self.folder / f"{mutant.number}.partial"
+        partial.write_text(json.dumps(asdict(result)))
+        partial.replace(partial.with_suffix(".json"))
+        return result
+
+    def play_stages(self, mutant: Mutant) -> Result:
+        worst = Result("unreached")
+        for stage in [WRITTEN, *sorted(PARTS, key=lambda kind: kind != self.subject.kind(mutant.file))]:
+            reaching = [one for one in self.baselines if one.stage == stage and mutant.function in one.functions]
+            if not reaching:
+                continue
+            limit = GRACE_SECONDS + SLOWDOWN * sum(one.cpu_seconds for one in reaching)
+            ids = [name for one in reaching for name in one.ids]
+            result = result_of(stage, self.play(ids, {self.subject.variable: str(mutant.number)}, limit))
+            if result.outcome in KILLED:
+                return result
+            if worst.outcome != "inconclusive":
+                worst = result
+        return worst
+
+    def fails_simulation(self, number: int, seeds: int) -> bool:
+        """A second opinion for whoever labels a survivor. It is no part of the score."""
+        command = [str(self.work.command), "simulate", "--threads=1", "--shrink-runs=0", f"--seeds={seeds}"]
+        ended = run([*command, "--write", os.devnull], {self.subject.variable: str(number)}, WALL_SECONDS)
+        if ended.code == 2:
+            raise Failure(f"the simulation does not start: {ended.stderr}")
+        return ended.code not in (0, 3)

@@ -1,0 +1,62 @@
+"""Runs a command under limits on CPU time and memory. Linux only."""
+
+import os
+import signal
+import subprocess
+import threading
+import time
+from contextlib import suppress
+from dataclasses import dataclass
+from pathlib import Path
+
+MEMORY_BYTES = 2 << 30
+# For a command that hangs without using the CPU.
+WALL_SECONDS = 900
+
+# Once set, all commands end with InterruptedError.
+STOP = threading.Event()
+
+
+@dataclass(frozen=True)
+class Ended:
+    # None if it ran out of time.
+    code: int | None
+    stdout: str
+    stderr: str
+
+
+def session(leader: int) -> dict[int, float]:
+    """CPU seconds by process id, of a command and its adapters, which have process groups of their own."""
+    seconds = {}
+    for pid in map(int, filter(str.isdigit, os.listdir("/proc"))):
+        with suppress(ProcessLookupError, FileNotFoundError):
+            if os.getsid(pid) == leader:
+                fields = Path(f"/proc/{pid}/stat").read_text().rpartition(")")[2].split()
+                # utime, stime, cutime and cstime of proc_pid_stat(5).
+                seconds[pid] = sum(map(int, fields[11:15])) / os.sysconf("SC_CLK_TCK")
+    return seconds
+
+
+def run(command: list[str], variables: dict[str, str], cpu_seconds: float) -> Ended:
+    deadline = time.monotonic() + WALL_SECONDS
+    with subprocess.Popen(
+        ["prlimit", f"--as={MEMORY_BYTES}", "--core=0", *command],
+        env=os.environ | variables,
+        stdin=subprocess.DEVNULL,
+        stdout=subprocess.PIPE,
+        stderr=subprocess.PIPE,
+        text=True,
+        start_new_session=True,
+    ) as child:
+        try:
+            while not STOP.is_set():
+                with suppress(subprocess.TimeoutExpired):
+                    stdout, stderr = child.communicate(timeout=0.25)
+                    return Ended(child.returncode, stdout, stderr)
+                if sum(session(child.pid).values()) > cpu_seconds or time.monotonic() > deadline:
+                    return Ended(None, "", "")
+            raise InterruptedError
+        finally:
+            for pid in session(child.pid):
+                with suppress(ProcessLookupError):
+                    os.kill(pid, signal.SIGKILL)

@@ -1,0 +1,49 @@
+"""What is mutated, and the rule that leaves out code that is not protocol logic."""
+
+import re
+from dataclasses import dataclass
+
+# Functions that only format or hash a value.
+PRESENTATION = re.compile(r"\b(Display|Debug|Error|Hash) for |::describe$")
+
+
+@dataclass(frozen=True)
+class Subject:
+    name: str
+    package: str
+    # Path prefixes, each with the kind of system that exercises it most directly.
+    kinds: dict[str, str]
+    excluded_files: str
+    # The environment variable that switches a mutant on.
+    variable: str
+
+    def kind(self, file: str) -> str | None:
+        return next((kind for prefix, kind in self.kinds.items() if file.startswith(prefix)), None)
+
+    def includes(self, file: str, function: str) -> bool:
+        excluded = re.search(self.excluded_files, file) or PRESENTATION.search(function)
+        return self.kind(file) is not None and not excluded
+
+
+REFERENCE = Subject(
+    name="reference",
+    package="highwater-core",
+    kinds={
+        "reference/core/src/quorum/": "quorums",
+        "reference/core/src/partition/": "clusters",
+        "reference/core/src/controller/": "clusters",
+        "reference/core/src/zab/": "ensembles",
+    },
+    excluded_files=r"/(flaws|rules|error|config|configs|topic_config)\.rs$|/record/",
+    variable="HIGHWATER_MUTANT",
+)
+
+TIKV = Subject(
+    name="tikv",
+    package="raft",
+    kinds={"src/": "quorums"},
+    excluded_files=r"/(lib|errors|config|status|storage)\.rs$",
+    variable="HIGHWATER_TIKV_MUTANT",
+)
+
+SUBJECTS = {subject.name: subject for subject in (REFERENCE, TIKV)}
