@@ -27,12 +27,13 @@ pub(crate) fn run(arguments: &ReplayArguments) -> Result<Exit, Failure> {
         ("--html", &arguments.html),
         ("--events", &arguments.events),
     ])?;
+    // A target that cannot be reached is refused below.
+    let builder = events.as_ref().and_then(|_| target.builder().ok());
+    let can = builder.map(|builder| builder.capabilities()).unwrap_or_default();
     let seen = Trace {
         quorum: scenario.quorum.clone(),
-        pre_vote: scenario.pre_vote == Some(true),
-        // A target that cannot be reached is refused below.
-        push: events.is_some()
-            && target.builder().is_ok_and(|builder| builder.capabilities().contains(&Capability::Push)),
+        pre_vote: scenario.pre_vote.unwrap_or(!can.contains(&Capability::NoPreVote)),
+        push: can.contains(&Capability::Push),
         ..Trace::default()
     };
     prepare()?;

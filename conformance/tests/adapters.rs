@@ -4,6 +4,7 @@ use std::io::Write;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
+use highwater_conformance::admission::{Admission, Trace, admit};
 use highwater_conformance::case::cases;
 use highwater_conformance::play::{Verdict, play};
 use highwater_conformance::target::Builder;
@@ -43,6 +44,12 @@ fn passes_every_case(command: &str, name: &str) {
             Verdict::Pass => passed.push(case.id),
             Verdict::Skip { because } => assert!(because.contains(" has no "), "{}: {because}", case.id),
             other => panic!("{} on {name}: {other:?}\n{:#?}", case.id, played.scenes),
+        }
+        if !played.events.is_empty() {
+            let (quorum, pre_vote) = (case.scenario.quorum.clone(), case.scenario.pre_vote == Some(true));
+            let trace = Trace { quorum, pre_vote, push: true, watched: None, events: played.events.clone() };
+            let said = admit(&trace, Default::default());
+            assert!(matches!(said, Admission::Admitted { .. }), "{} on {name}: {said}", case.id);
         }
         assert_eq!(
             play(&case.scenario, &mut adapter, 1),

@@ -236,15 +236,16 @@ pub(super) const ADMIT_EXAMPLES: &str = "\
 Examples:
   highwater replay figure-8.scenario --target reference --events trace.json
   highwater admit trace.json
+  highwater admit n1.jsonl n2.jsonl n3.jsonl    what brokers wrote to highwater.quorum.trace.file
 
-Exit code 1: the trace is no behaviour of the model; 3: it goes beyond what the model has room for.";
+Exit code 1: the trace is no behaviour of the model; 3: events or fields are missing.";
 
 /// What is judged, and by which rules.
 #[derive(Debug, Args)]
 pub(crate) struct AdmitArguments {
-    /// The trace, as `replay --events` writes it; `-` is standard input
-    #[arg(value_name = "TRACE")]
-    pub(crate) trace: PathBuf,
+    /// The trace, as `replay --events` writes it, or the JSON Lines of each node; `-` is standard input
+    #[arg(value_name = "TRACE", required = true)]
+    pub(crate) traces: Vec<PathBuf>,
     /// The model
     #[arg(long, default_value = "kraft", value_parser = ["kraft"])]
     pub(crate) model: String,

@@ -27,7 +27,7 @@ const LENIENCE: [(u8, u8); 4] = [(2, 0), (3, 0), (4, 1), (4, 60)];
 ///
 /// It is followed with few messages under way first, then with more: what is admitted with few is admitted, and only what fails with all that the model has room
 /// for is refused.
-pub fn admit(trace: &Trace, rules: Rules) -> Admission {
+pub(super) fn admit(trace: &Trace, rules: Rules) -> Admission {
     let incomplete = |admitted, because: String| Admission::Incomplete { admitted, because };
     if trace.pre_vote {
         return incomplete(0, "the model has no pre-vote: record a quorum without".to_owned());

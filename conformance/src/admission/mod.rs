@@ -8,24 +8,47 @@
 //! happen. If none fits, the trace is no behaviour of the model, and the first event that does not fit is named together with what would have been
 //! possible there.
 //!
-//! # Limits
-//! The states of the model [`kraft`](highwater_model::kraft) have room for four voters, three clients' records, six records in a log and seven epochs,
-//! no pre-vote and no observers that follow, and followers fetch: leaders that push records are not judged. A trace that goes beyond is not judged: it is incomplete, never admitted.
+//! That search has the bounds of the model [`kraft`](highwater_model::kraft): four voters, three clients' records, seven epochs, no pre-vote, no
+//! leaders that push. All other traces are held to the same clauses by [`stream`], in one pass. See `specs/traces.md`.
 
 mod kraft;
 #[cfg(test)]
 mod tests;
+mod unbounded;
 
 use std::collections::BTreeMap;
 use std::fmt;
 
+use highwater_model::kraft::Rules;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use crate::scenario::{Kind, Member, Role};
 use crate::target::{Entry, NodeView};
 
-pub use kraft::admit;
+pub use highwater_conformance_trace as stream;
+
+/// The model's states are searched for traces of up to this many events. Longer ones go to [`stream`] first.
+pub const MODEL_EVENTS_MAX: usize = 256;
+
+/// Whether a trace is a behaviour of the model with these rules. Rules other than the default are judged only within the model's bounds.
+pub fn admit(trace: &Trace, rules: Rules) -> Admission {
+    if rules != Rules::default() {
+        return kraft::admit(trace, rules);
+    }
+    let unbounded = unbounded::admit(trace);
+    if trace.events.len() > MODEL_EVENTS_MAX && !matches!(unbounded, Admission::Incomplete { .. }) {
+        return unbounded;
+    }
+    let refuses_a_start =
+        matches!(&unbounded, Admission::Refused { event, .. } if matches!(event.seen, Seen::Started(_)));
+    match kraft::admit(trace, rules) {
+        Admission::Incomplete { .. } => unbounded,
+        // The search also takes a restart for no step at all, and does not see what it loses.
+        Admission::Admitted { .. } if refuses_a_start => unbounded,
+        judged => judged,
+    }
+}
 
 /// What was seen of a quorum.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize, JsonSchema)]
@@ -176,6 +199,7 @@ pub enum Admission {
 impl fmt::Display for Admission {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
+            Self::Admitted { states: 1 } => write!(f, "admitted"),
             Self::Admitted { states } => {
                 write!(f, "admitted: the model may be in {states} states at the end")
             }

@@ -1,5 +1,8 @@
 //! Traces of the cases, admitted; and what is refused.
 
+mod agreement;
+mod lines;
+
 use highwater_model::family::Family;
 use highwater_model::kraft::{Kraft, Rules};
 
@@ -57,14 +60,7 @@ fn what_the_model_does_is_a_behaviour_of_the_model() {
 
 #[test]
 fn what_the_reference_does_is_a_behaviour_of_the_model() {
-    let beyond = [
-        "CF-11: incomplete: 0 events fit; the model has no pre-vote: record a quorum without",
-        "DT-16: incomplete: 0 events fit; the model has room for 1 to 4 voters",
-        "KE-11: incomplete: 0 events fit; the model has no pre-vote: record a quorum without",
-        "KE-15b: incomplete: 12 events fit; the model has no observers, and n3 follows as one",
-        "KH-18b: incomplete: 0 events fit; the model has room for 1 to 4 voters",
-    ];
-    assert_eq!(not_admitted(&mut ReferenceQuorum::default()), beyond);
+    assert_eq!(not_admitted(&mut ReferenceQuorum::default()), Vec::<String>::new());
 }
 
 #[test]
