@@ -147,6 +147,12 @@ fn search_resumes_from_its_checkpoint_to_the_same_result() {
 }
 
 #[test]
+fn traces_of_brokers_are_admitted() {
+    let verdict = Sample::of_version(3, "traces").run(0, "admit n1.jsonl n2.jsonl n3.jsonl");
+    assert!(verdict.contains("admitted"), "{verdict}");
+}
+
+#[test]
 fn scenario_traces_and_report_keep_their_verdicts() {
     let sample = Sample::copy("suite");
     sample.run(0, "replay found.scenario --target reference");

@@ -159,7 +159,13 @@ impl Nodes {
                 voters.join(","),
             );
             fs::create_dir_all(nodes.home(node.id)).expect("a directory");
-            fs::write(nodes.properties(node.id), format!("{PROPERTIES}{own}")).expect("written");
+            let trace = nodes.trace(node.id);
+            // The node may run as another user.
+            File::create(&trace)
+                .and_then(|file| file.set_permissions(fs::Permissions::from_mode(0o666)))
+                .expect("a file");
+            let traced = format!("highwater.quorum.trace.file={}\n", trace.display());
+            fs::write(nodes.properties(node.id), format!("{PROPERTIES}{own}{traced}")).expect("written");
         }
         nodes
     }
@@ -228,6 +234,11 @@ impl Nodes {
 
     fn log(&self, id: i32) -> PathBuf {
         self.scratch.path().join(format!("node-{id}.log"))
+    }
+
+    /// Where a node writes its quorum events.
+    pub(crate) fn trace(&self, id: i32) -> PathBuf {
+        self.scratch.path().join(format!("node-{id}.jsonl"))
     }
 
     /// What a node wrote to its standard error.

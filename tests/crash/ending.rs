@@ -9,6 +9,7 @@ use crate::check::{self, Found, Summary};
 use crate::cluster::{NODES, Nodes, PARTITIONS, TOPIC};
 use crate::load::Load;
 use crate::story::{Story, all_in_sync, until};
+use crate::traces;
 
 /// Ends the load, waits until all replicas are the same, reads all from their files and as a consumer, and checks it. A story in which fewer than
 /// `least` records were acknowledged shows nothing, and fails.
@@ -46,6 +47,7 @@ pub(crate) async fn end(story: &Story, nodes: &mut Nodes, load: Load, least: usi
     story.say(&format!("{summary:?}"));
     let Summary { acknowledged, .. } = summary;
     assert!(acknowledged >= least, "{acknowledged} records were acknowledged, expected {least}");
+    traces::assert_admitted(story, nodes);
 }
 
 /// What a consumer is given of each partition, until it has come to the end of its log.

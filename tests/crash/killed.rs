@@ -6,6 +6,7 @@ use crate::cluster::{Nodes, PARTITIONS, on_loopback};
 use crate::ending::end;
 use crate::load::{Load, Manner};
 use crate::story::{Story, effort, leaders, quorum_leader};
+use crate::traces;
 
 /// How long leaders are killed, in seconds, for each unit of effort.
 const SECONDS: u64 = 6;
@@ -32,6 +33,7 @@ fn leaders_killed_at_random_lose_duplicate_and_reorder_nothing() {
             };
             story.say(&format!("kill {victim}, leader of {}", about(which)));
             nodes.kill(victim);
+            traces::tear(&nodes, victim);
             kills += 1;
             story.pause(0..2_500).await;
             // Now and then the next one, before the first is back: all that were acknowledged are on the third, too, or come back.

@@ -2,7 +2,8 @@
 //! none is there twice, each writer's are in order.
 //!
 //! A story does something to the nodes while writers write, heals all, and then holds what writers were told against what consumers are
-//! given and against the files of each replica (`check`). It fails as well if too little happened, and it has a fixed bound in time.
+//! given and against the files of each replica (`check`). `highwater admit` must accept the nodes' quorum events (`traces`).
+//! It fails as well if too little happened, and it has a fixed bound in time.
 //!
 //! | variable | |
 //! |---|---|
@@ -25,4 +26,5 @@ mod killed;
 mod load;
 mod root;
 mod story;
+mod traces;
 mod zombies;

@@ -51,6 +51,7 @@ pub(super) fn build(mut values: Values) -> Result<ServerConfig, ConfigError> {
     let groups = groups(&mut values);
     node.producer_id_expiration = values.milliseconds("producer.id.expiration.ms", 1);
     let controlled_shutdown = values.is_on("controlled.shutdown.enable");
+    let quorum_trace_file = quorum_trace_file(&mut values, zookeeper.is_some());
     let (findings, settings) = values.into_parts();
     let warnings = findings.finish()?;
     Ok(ServerConfig {
@@ -67,6 +68,7 @@ pub(super) fn build(mut values: Values) -> Result<ServerConfig, ConfigError> {
         controller_listener_names: listeners.controller_names,
         inter_broker_listener: listeners.inter_broker,
         metrics_listener: listeners.metrics,
+        quorum_trace_file,
         limits,
         topics,
         groups,
@@ -76,6 +78,15 @@ pub(super) fn build(mut values: Values) -> Result<ServerConfig, ConfigError> {
         settings,
         generated_ids_above,
     })
+}
+
+fn quorum_trace_file(values: &mut Values, on_zookeeper: bool) -> Option<PathBuf> {
+    const KEY: &str = "highwater.quorum.trace.file";
+    let path = PathBuf::from(values.some_text(KEY)?);
+    if on_zookeeper {
+        values.refuse(KEY, "a trace of the quorum", format!("none beside {ZOOKEEPER}"), "Take it out.");
+    }
+    Some(path)
 }
 
 /// Without a quorum nobody votes.

@@ -19,6 +19,7 @@
 //! - `listeners=PLAINTEXT://:9092`, Kafka's default, is every address there and loopback here; it advertises 127.0.0.1.
 //! - `highwater.metrics.listener` is a key of our own: `HOST:PORT`, or `PORT` on loopback, for metrics in the format of Prometheus; not
 //!   set, there are none.
+//! - `highwater.quorum.trace.file` names a file to which the node appends its quorum events (`specs/traces.md`).
 //! - `highwater.coordination.KEY` are keys of our own, too: a broker on ZooKeeper hosts a server of the coordination service then, of which `KEY` is
 //!   what stands in a `zoo.cfg`. There is no such server without.
 //! - A key that is set twice is warned of, by both its lines. Kafka takes the last, too, but says nothing.
@@ -82,6 +83,8 @@ pub struct ServerConfig {
     pub inter_broker_listener: Option<String>,
     /// `highwater.metrics.listener`: host and port where metrics are read; none without.
     pub metrics_listener: Option<(String, u16)>,
+    /// `highwater.quorum.trace.file`: where quorum events are written, if anywhere.
+    pub quorum_trace_file: Option<PathBuf>,
     /// Connections and requests.
     pub limits: Limits,
     /// What clients may do with topics, and what they get.

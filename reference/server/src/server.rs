@@ -403,7 +403,7 @@ async fn start_node(
     let ways = |node: NodeHandle| Ways { tcp: peers(node), agent: handle.clone() };
     let directory = config.log_directory.display();
     let open = move |now| Node::open(node_config, Rules::default(), disk, seed(), now);
-    let node = spawn(origin, config.limits.queued_requests_max, open, ways)
+    let node = spawn(origin, config.limits.queued_requests_max, config.quorum_trace_file.clone(), open, ways)
         .await
         .map_err(|error| StartError(format!("in {directory}: {error}")))?;
     if let (Some((client, (handle, jobs))), Some(zookeeper)) = (agent, &config.zookeeper) {

@@ -164,6 +164,7 @@ pub(super) const KEYS: &[Key] = &[
     int("group.streams.num.standby.replicas").or("0").from(0).ignored(STREAMS_GROUPS),
     int("group.streams.session.timeout.ms").or("45000").from(1).ignored(STREAMS_GROUPS),
     text("highwater.metrics.listener"),
+    text("highwater.quorum.trace.file"),
     int("initial.broker.registration.timeout.ms").or("60000").ignored(REGISTERS),
     text("inter.broker.listener.name"),
     long("internal.metadata.delete.delay.millis").or("60000").ignored(METADATA_LOG).internal(),

@@ -19,6 +19,7 @@ mod flush;
 mod handle;
 mod leads;
 mod task;
+mod trace;
 
 pub use handle::{NodeHandle, Pending, Stopped};
 pub(crate) use leads::{Leads, OFFSETS_TOPIC, Term};

@@ -1,6 +1,7 @@
 //! The task that owns the node.
 
 use std::collections::HashMap;
+use std::path::PathBuf;
 use std::pin::pin;
 use std::time::{Duration, Instant as Clock};
 
@@ -14,6 +15,7 @@ use super::catalog::Catalog;
 use super::flush::Flushers;
 use super::handle::{Job, NodeHandle};
 use super::leads::Observer;
+use super::trace::TraceFile;
 
 /// How many jobs are done before what is due and what came of them are looked at.
 const BATCH_MAX: usize = 64;
@@ -48,6 +50,7 @@ struct Driver<P: Peers> {
     flushers: Flushers,
     observer: Observer,
     catalog: watch::Sender<Catalog>,
+    trace: Option<TraceFile>,
 }
 
 /// Opens a node, and runs it as a task of the runtime that this is called on: in step with the connections that a thread serves, so that a request
@@ -59,6 +62,7 @@ struct Driver<P: Peers> {
 pub(crate) async fn spawn<P: Peers>(
     origin: Clock,
     jobs_max: usize,
+    trace_file: Option<PathBuf>,
     open: impl FnOnce(Instant) -> Result<Node<RealDisk>, OpenError> + Send + 'static,
     peers: impl FnOnce(NodeHandle) -> P,
 ) -> Result<NodeTask, OpenError> {
@@ -71,12 +75,25 @@ pub(crate) async fn spawn<P: Peers>(
     let peers = peers(handle.clone());
     let flushers = Flushers::new(handle.jobs());
     let life = async move {
-        let end = match open(now(origin)) {
-            Ok(node) => {
+        let traced = open(now(origin)).and_then(|node| {
+            let trace = trace_file.map(|path| TraceFile::open(path, node.quorum())).transpose();
+            let refused = |message| OpenError { place: "highwater.quorum.trace.file".into(), message };
+            Ok((node, trace.map_err(refused)?))
+        });
+        let end = match traced {
+            Ok((node, trace)) => {
                 // Whoever started it may be gone.
                 let _ = opening.send(Ok(()));
-                let driver =
-                    Driver { node, peers, origin, waiting: Waiting::default(), flushers, observer, catalog };
+                let driver = Driver {
+                    node,
+                    peers,
+                    origin,
+                    waiting: Waiting::default(),
+                    flushers,
+                    observer,
+                    catalog,
+                    trace,
+                };
                 driver.run(jobs).await
             }
             Err(error) => {
@@ -121,6 +138,7 @@ impl<P: Peers> Driver<P> {
                 received = jobs.recv_many(&mut batch, BATCH_MAX) => received,
                 () = alarm.as_mut(), if deadline.is_some() => {
                     self.node.elapse(now(self.origin));
+                    self.record()?;
                     continue;
                 }
             };
@@ -132,10 +150,12 @@ impl<P: Peers> Driver<P> {
                     return Ok(());
                 }
                 self.take(job);
+                self.record()?;
             }
             let now = now(self.origin);
             if self.node.deadline().is_some_and(|deadline| deadline <= now) {
                 self.node.elapse(now);
+                self.record()?;
             }
         }
     }
@@ -172,6 +192,15 @@ impl<P: Peers> Driver<P> {
         }
     }
 
+    /// Follows every step of the node. A trace with a gap would be worthless, so a failed write ends the node.
+    fn record(&mut self) -> Result<(), String> {
+        match &mut self.trace {
+            // A step that failed may not have reached the disk. The next start shows what did.
+            Some(trace) if !self.node.stopped() => trace.record(self.node.quorum()),
+            _ => Ok(()),
+        }
+    }
+
     fn publish_catalog(&self) {
         if self.catalog.borrow().applied != self.node.metadata_applied() {
             self.catalog.send_replace(Catalog::of(&self.node));
@@ -201,9 +230,17 @@ impl<P: Peers> Driver<P> {
                     {
                         return Some(Err(format!("flushing: {error}")));
                     }
+                    if let Err(error) = self.record() {
+                        return Some(Err(error));
+                    }
                 }
                 Output::Report(report) => tracing::warn!("{report}"),
-                Output::Stopped(reason) => return Some(reason.map_or(Ok(()), Err)),
+                Output::Stopped(Some(reason)) => return Some(Err(reason)),
+                Output::Stopped(None) => {
+                    return Some(
+                        self.trace.as_mut().map_or(Ok(()), |trace| trace.record(self.node.quorum())),
+                    );
+                }
             }
         }
         None
