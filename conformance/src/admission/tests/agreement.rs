@@ -8,11 +8,19 @@ use super::*;
 use crate::play::improvise;
 use crate::random::draw::{Mix, Resolver, draws};
 
+#[cfg(feature = "flaws")]
 fn refused_at(admission: &Admission) -> Option<usize> {
     match admission {
         Admission::Refused { at, .. } => Some(*at),
         _ => None,
     }
+}
+
+#[cfg(feature = "flaws")]
+fn changes_nothing(trace: &Trace, at: usize) -> bool {
+    let event = &trace.events[at];
+    let previous = trace.events[..at].iter().rfind(|earlier| earlier.node == event.node);
+    matches!((previous.map(|earlier| &earlier.seen), &event.seen), (Some(Seen::Up(old) | Seen::Started(old)), Seen::Up(new)) if old == new)
 }
 
 /// The verdict on a file for each watched node, which loses the order between nodes.
@@ -101,9 +109,12 @@ fn slow_flawed_runs_that_the_model_refuses_are_refused_without_it() {
             for trace in model.iter().chain(&reference) {
                 let (bounded, unbounded) = (kraft::admit(trace, Rules::default()), unbounded::admit(trace));
                 let Some(at) = refused_at(&bounded) else { continue };
+                // These traces do not show votes. A wrong one is an event that changes nothing, which only the model refuses.
+                if changes_nothing(trace, at) {
+                    continue;
+                }
                 refused += 1;
-                // Traces do not show votes, so a second vote shows only in the election that follows.
-                if refused_at(&unbounded).is_none_or(|found| found > at + 1) {
+                if refused_at(&unbounded).is_none_or(|found| found > at) {
                     differences.push(format!("{} with {flaw}: {bounded}, but {unbounded}", case.id));
                 }
                 // Without the order between nodes, a lost tail may have been fetched again before the commit.
