@@ -147,6 +147,12 @@ impl Coverage {
         for (node, state) in &nodes {
             let (epochs, log) = (state.epoch.cmp(&best.epoch) as i64 + 1, logs(state, best));
             parts.push(u64::from(state.role == Role::Leader) << 8 | (epochs as u64) << 4 | log as u64);
+            // A former leader whose entries were overwritten may still remember who held them.
+            if let Some(former) = judge.terms_led(*node).find(|former| !former.is_prefix_of(state)) {
+                let holders = nodes.iter().filter(|(_, other)| former.is_prefix_of(other)).count();
+                let lengths = former.log_end().cmp(&state.log_end());
+                self.states.push((mix(&[6, shape(*node, state), holders as u64, lengths as u64]), steps));
+            }
             if judge.vote(*node).is_some() && state.voted.is_none() {
                 self.states.push((mix(&[4, shape(*node, state), u64::from(state.leader.is_some())]), steps));
             }

@@ -27,6 +27,8 @@ enum Move {
     /// A node's timer runs out, and it canvasses some voters. Its other requests stay under way.
     Canvass,
     Campaign,
+    /// A whole term: a node is elected by a bare majority, is given records, and replicates them to some followers.
+    Term,
     Expire,
     Beat,
     Hold,
@@ -75,6 +77,8 @@ const FAULTS: [(Move, u32, Capability); 14] = [
 /// What a move has still to do.
 enum Planned {
     Step(Step),
+    /// A node campaigns among voters that can elect it, up to this many times.
+    Win(Member, u8),
     /// Up to this many messages between the two arrive: of elections, or all others.
     Talk {
         one: Member,
@@ -93,6 +97,8 @@ pub(super) struct Mover {
     copies: u8,
     /// Decides which followers keep up.
     favour: u8,
+    /// Whether most moves are whole terms, which is how logs come to conflict.
+    by_terms: bool,
     plan: VecDeque<Planned>,
 }
 
@@ -133,6 +139,12 @@ pub(super) fn all(at: &Session) -> Vec<Step> {
     steps
 }
 
+/// The other nodes whose logs let them vote for `node`.
+fn electors(at: &Session, node: Member) -> Vec<Member> {
+    let tail = |one: Member| at.judge().state(one).and_then(|state| state.tail());
+    up(at).into_iter().filter(|other| *other != node && tail(*other) <= tail(node)).collect()
+}
+
 impl Mover {
     pub(super) fn new(dice: u64, extend: Extend) -> Self {
         let mut rng = Rng::with_seed(dice);
@@ -141,7 +153,10 @@ impl Mover {
             Extend::Little => (rng.u32(1..=3), u32::MAX),
             Extend::Much => (rng.u32(4..=24), rng.u32(..) & if rng.bool() { rng.u32(..) } else { u32::MAX }),
         };
+        let by_terms = extend == Extend::Much && rng.u8(..3) == 0;
+        let moves = if by_terms { 2 + moves / 5 } else { moves };
         Self {
+            by_terms,
             favour: rng.u8(..),
             copies: [0, 0, 1, 5][rng.usize(..4)],
             rng,
@@ -156,6 +171,7 @@ impl Mover {
             match self.plan.pop_front() {
                 Some(Planned::Step(step)) => return Some(step),
                 Some(Planned::Talk { one, other, votes, left }) => self.talk(at, (one, other), votes, left),
+                Some(Planned::Win(node, tries)) => self.win(at, node, tries),
                 None => {
                     self.moves = self.moves.checked_sub(1)?;
                     let chosen =
@@ -167,6 +183,9 @@ impl Mover {
     }
 
     fn choose(&mut self, at: &Session) -> Move {
+        if self.by_terms && self.rng.u8(..6) > 0 {
+            return Move::Term;
+        }
         let mut moves = PROGRESS.to_vec();
         for (bit, (fault, weight, needs)) in FAULTS.iter().enumerate() {
             if self.faults >> bit & 1 == 1 && at.judge().can(*needs) {
@@ -252,6 +271,7 @@ impl Mover {
                     }));
                 }
             }
+            (Move::Term, _) => self.term(at, &nodes)?,
             (Move::Campaign, _) => self.steps([Step::Campaign { node: challenger?, loses: true }]),
             (Move::Expire, _) => self.steps([Step::Expire { node }]),
             (Move::Beat, _) => self.steps([Step::Beat { node }]),
@@ -290,6 +310,57 @@ impl Mover {
         Some(())
     }
 
+    /// `nodes` are in random order. Former leaders are preferred.
+    fn term(&mut self, at: &Session, nodes: &[Member]) -> Option<()> {
+        let (judge, half) = (at.judge(), at.members().len() / 2);
+        let has_led = |node: &Member| judge.terms_led(*node).next().is_some();
+        let mut able =
+            nodes.iter().copied().filter(|node| !leads(at, *node) && electors(at, *node).len() >= half);
+        let former = able.clone().find(has_led).filter(|_| self.rng.u8(..4) > 0);
+        let one = former.or_else(|| able.next())?;
+        self.plan.push_back(Planned::Win(one, 3));
+        let mut followers: Vec<Member> = nodes.iter().copied().filter(|other| *other != one).collect();
+        if !judge.can(Capability::EagerAppends) && self.rng.u8(..3) == 0 {
+            self.steps(followers.iter().take(half).map(|other| Step::Exchange { one, other: *other }));
+        }
+        let records = [0, 0, 1, 2][self.rng.usize(..4)];
+        self.steps((0..records).map(|_| append(one)));
+        if self.rng.bool() {
+            let late = at.in_flight().into_iter().filter(|message| message.held && message.post.to == one);
+            self.steps(late.map(|message| Step::Deliver(message.post)));
+        }
+        if self.rng.bool() {
+            followers.sort_by_key(|node| !has_led(node));
+        }
+        followers.truncate([0, 1, 1, 1, half][self.rng.usize(..5)]);
+        for other in followers {
+            if self.rng.u8(..4) == 0 {
+                self.plan.push_back(Planned::Talk { one, other, votes: false, left: self.rng.u8(1..=8) });
+                continue;
+            }
+            self.steps([Step::Exchange { one, other }]);
+            if self.copies > 0 {
+                let last = Post { kind: Kind::Position, from: other, to: one };
+                self.steps([Step::Copy(last), Step::Exchange { one, other }]);
+            }
+        }
+        Some(())
+    }
+
+    fn win(&mut self, at: &Session, one: Member, tries: u8) {
+        if tries == 0 || leads(at, one) {
+            return;
+        }
+        let mut voters = electors(at, one);
+        self.rng.shuffle(&mut voters);
+        voters.truncate(at.members().len() / 2);
+        self.plan.push_front(Planned::Win(one, tries - 1));
+        for other in voters.repeat(2) {
+            self.plan.push_front(Planned::Talk { one, other, votes: true, left: 8 });
+        }
+        self.plan.push_front(Planned::Step(Step::Expire { node: one }));
+    }
+
     /// Plans the next message of a talk.
     fn talk(&mut self, at: &Session, (one, other): (Member, Member), votes: bool, left: u8) {
         let flying = at.in_flight();
@@ -308,6 +379,7 @@ impl Mover {
                 let overtakes = flying.iter().any(|message| message.held && message.post == post);
                 let arrives = if overtakes { Step::Bring(post) } else { Step::Deliver(post) };
                 match self.rng.u8(..12) {
+                    _ if self.by_terms && votes => vec![arrives],
                     0 if self.copies > 0 => vec![Step::Hold(post)],
                     drawn @ 1.. if drawn <= self.copies && post.kind != Kind::Flush => {
                         vec![Step::Copy(post), arrives]

@@ -188,6 +188,11 @@ impl StepJudge {
         })
     }
 
+    /// The last state of a node in each epoch that it has led, oldest first.
+    pub(crate) fn terms_led(&self, node: Member) -> impl Iterator<Item = &Seen> {
+        self.leaders.values().filter(move |(leader, _)| *leader == node).map(|(_, state)| &**state)
+    }
+
     pub(crate) fn is_wiped(&self, node: Member) -> bool {
         self.nodes.get(&node).is_some_and(|node| node.wiped.is_some())
     }
