@@ -28,6 +28,8 @@ mod session;
 mod steps;
 #[cfg(test)]
 mod tests;
+#[cfg(test)]
+pub(crate) mod unjudged;
 
 use std::any::Any;
 use std::collections::{BTreeMap, BTreeSet};

@@ -8,14 +8,14 @@ use highwater_model::kraft::{Kraft, Rules};
 
 use super::*;
 use crate::case::cases;
-use crate::play::{Verdict, play};
+use crate::play::{Verdict, unjudged};
 use crate::scenario::Scenario;
 use crate::target::model::KraftModel;
 use crate::target::reference::ReferenceQuorum;
 use crate::target::{Builder, Capability};
 
 fn trace(scenario: &Scenario, builder: &mut dyn Builder) -> Option<Trace> {
-    let played = play(scenario, builder, 1);
+    let played = unjudged::play(scenario, builder, 1);
     let was_played = matches!(played.verdict, Verdict::Pass | Verdict::Fail(_));
     (was_played && !scenario.quorum.is_empty()).then(|| Trace {
         quorum: scenario.quorum.clone(),
