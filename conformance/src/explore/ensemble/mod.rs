@@ -22,8 +22,9 @@ type Settings = &'static [(&'static str, &'static str)];
 /// Servers take snapshots often, purge their logs, and send trees.
 const SNAPSHOTS: Settings =
     &[("snapCount", "4"), ("autopurge.snapRetainCount", "3"), ("commitLogCount", "2")];
-/// Links outlive sessions, so that a client can move while its request is still on its way.
-const PATIENT: Settings = &[("tickTime", "2000"), ("initLimit", "5")];
+/// Links outlive sessions, and logs are kept.
+const PATIENT: Settings =
+    &[("tickTime", "2000"), ("initLimit", "5"), ("syncLimit", "3"), ("snapCount", "10")];
 
 /// Voters, observers and settings.
 const HEADS: [(u8, u8, Settings); 11] = [
@@ -70,7 +71,7 @@ impl Domain for Ensembles {
     }
 
     fn default_runs(&self) -> usize {
-        2000
+        1800
     }
 
     fn run(&self, job: &Job, builder: &mut dyn Builder, seed: u64) -> Run {

@@ -13,6 +13,7 @@ use crate::scenario::{
     State, Step, Term, Who,
 };
 use crate::target::Capability;
+use crate::target::ensemble::tree::Tree;
 
 const HANDSHAKE: [Kind; 13] = [
     Kind::FollowerInfo,
@@ -40,7 +41,11 @@ const DRAWS_MAX: usize = 30;
 type Move = fn(&mut Draft<'_>) -> Option<()>;
 
 /// Each move with its weight.
-const MOVES: [(usize, Move); 13] = [
+const MOVES: [(usize, Move); 17] = [
+    (1, |draft| draft.delay_request()),
+    (3, |draft| draft.pipeline()),
+    (3, |draft| draft.rejoin_during_broadcast()),
+    (1, |draft| draft.waste_epochs()),
     (5, |draft| draft.traffic()),
     (5, |draft| draft.stall_broadcast()),
     (3, |draft| draft.diverge()),
@@ -62,6 +67,8 @@ pub(super) struct Mover<'a> {
     rng: Rng,
     /// Each run favours other moves (swarm testing).
     moves: Vec<Move>,
+    /// The likely tree after so many steps.
+    guess: (usize, Tree),
 }
 
 fn write(client: Client, changes: Vec<Change>) -> Step {
@@ -73,7 +80,7 @@ impl<'a> Mover<'a> {
         let mut rng = Rng::with_seed(dice);
         let moves =
             MOVES.iter().flat_map(|(weight, one)| vec![*one; weight * [1, 1, 4][rng.usize(..3)]]).collect();
-        Self { head, can, rng, moves }
+        Self { head, can, rng, moves, guess: Default::default() }
     }
 
     pub(super) fn count(&mut self, extend: Extend) -> usize {
@@ -90,6 +97,8 @@ impl<'a> Mover<'a> {
 
     /// The steps of one move.
     pub(super) fn choose(&mut self, schedule: &Schedule, held: &[Post]) -> Vec<Step> {
+        self.guess =
+            (schedule.taken.len(), writes::guess(self.guess.1.clone(), &schedule.taken[self.guess.0..]));
         for _ in 0..DRAWS_MAX {
             let chosen = self.moves[self.rng.usize(..self.moves.len())];
             let mut draft = Draft {
@@ -97,6 +106,7 @@ impl<'a> Mover<'a> {
                 can: &self.can,
                 schedule,
                 held,
+                tree: &self.guess.1,
                 rng: self.rng.fork(),
                 steps: Vec::new(),
             };
@@ -143,6 +153,7 @@ struct Draft<'a> {
     can: &'a BTreeSet<Capability>,
     schedule: &'a Schedule,
     held: &'a [Post],
+    tree: &'a Tree,
     rng: Rng,
     steps: Vec<Step>,
 }
@@ -207,7 +218,8 @@ impl Draft<'_> {
 
     fn write(&mut self, client: Client, most: u8) {
         for _ in 0..self.rng.u8(1..=most) {
-            self.steps.push(write(client, writes::request(&mut self.rng)));
+            let tree = writes::guess(self.tree.clone(), &self.steps);
+            self.steps.push(write(client, writes::request(&mut self.rng, &tree)));
         }
     }
 
@@ -251,6 +263,88 @@ impl Draft<'_> {
         Some(())
     }
 
+    /// The leader decides many requests ahead of its tree, while all disks are slow. Then they catch up.
+    fn pipeline(&mut self) -> Option<()> {
+        let leader = self.leader()?;
+        let mut clients = vec![self.client(leader), self.any_client()?];
+        clients.dedup();
+        clients.iter().for_each(|client| self.write(*client, 2));
+        let flushes: Vec<Post> =
+            self.running().into_iter().map(|node| between(Kind::Flush, node, node)).collect();
+        flushes.iter().for_each(|flush| self.hold(*flush));
+        for _ in 0..self.rng.u8(2..=4) {
+            let Some(at) = self.rng.choice(0..clients.len()) else { break };
+            self.write(clients[at], 3);
+            match self.rng.u8(..4) {
+                0 => self.steps.push(Step::Stop { node: Who::Client(clients.remove(at)) }),
+                1 => self
+                    .steps
+                    .extend(flushes.iter().flat_map(|flush| [Step::Hold(*flush), Step::Deliver(*flush)])),
+                _ => {}
+            }
+        }
+        self.steps.extend(flushes.into_iter().map(Step::Deliver));
+        Some(())
+    }
+
+    /// The only learner that has the latest proposals connects anew.
+    fn rejoin_during_broadcast(&mut self) -> Option<()> {
+        let (view, leader) = (&self.schedule.view, self.leader()?);
+        let (learner, client) = (self.any(|node| node != leader && view.serves(node))?, self.client(leader));
+        for other in self.running().into_iter().filter(|node| *node != learner) {
+            self.hold(between(Kind::Proposal, leader, other));
+        }
+        let slow = self.rng.choice([leader, learner])?;
+        let flush = between(Kind::Flush, slow, slow);
+        self.hold(flush);
+        self.write(client, 2);
+        if slow == leader && self.rng.bool() {
+            // The end of the old connection waits behind a ping, so the leader has two.
+            let ping = between(Kind::Ping, leader, learner);
+            self.steps.extend([
+                Step::Hold(between(Kind::Ping, learner, leader)),
+                Step::Hold(ping),
+                Step::Deliver(ping),
+            ]);
+            self.restart(learner);
+        } else {
+            self.disconnect(leader, learner);
+        }
+        self.steps.push(Step::Deliver(flush));
+        Some(())
+    }
+
+    /// A learner's requests arrive late, when their client may have moved to another server.
+    fn delay_request(&mut self) -> Option<()> {
+        let (view, leader) = (&self.schedule.view, self.leader()?);
+        let request = between(Kind::Request, leader, self.any(|node| node != leader && view.serves(node))?);
+        self.write(ROAMING, 1);
+        self.hold(request);
+        self.write(ROAMING, 7);
+        self.steps.push(Step::Deliver(request));
+        Some(())
+    }
+
+    /// A server proposes epochs that few hear of, and fails.
+    fn waste_epochs(&mut self) -> Option<()> {
+        let leader = self.leader()?;
+        let (next, kind) = (
+            self.favourite(Some(leader))?,
+            self.rng.choice([Kind::LeaderInfo, Kind::LeaderInfo, Kind::AckEpoch])?,
+        );
+        let others = self.running().into_iter().filter(|node| ![leader, next].contains(node));
+        let posts: Vec<Post> = others.map(|node| between(kind, next, node)).collect();
+        for failing in [leader, next] {
+            self.steps.extend(posts.iter().copied().map(Step::Hold));
+            self.steps.push(Step::Kill { node: Who::Node(failing) });
+        }
+        self.steps.extend(posts.iter().copied().map(Step::Drop));
+        self.steps.extend([Step::Start { node: Who::Node(next) }, Step::Kill { node: Who::Node(next) }]);
+        self.steps.extend(posts.into_iter().map(Step::Drop));
+        self.steps.push(Step::Start { node: Who::Node(leader) });
+        Some(())
+    }
+
     /// The leader fails while some learners lack its last proposals.
     fn diverge(&mut self) -> Option<()> {
         let leader = self.leader()?;
@@ -266,7 +360,7 @@ impl Draft<'_> {
             });
         }
         self.write(client, 2);
-        if self.one_in(3) {
+        if self.rng.bool() {
             self.steps.push(Step::Pause { node: Who::Node(leader) });
         } else {
             self.bring_down(leader);
@@ -386,7 +480,7 @@ impl Draft<'_> {
     fn forge(&mut self) -> Option<()> {
         let (view, head) = (&self.schedule.view, self.head);
         let to = self.any(|node| view.zab.get(&node).is_some_and(|zab| zab.elected.is_none()))?;
-        let leader = self.any(|node| !head.observers.contains(&node))?;
+        let leader = self.any(|_| true)?;
         let near = |rng: &mut Rng| {
             rng.bool().then(|| Term { base: Base::Current, plus: if rng.bool() { 1 } else { -1 } })
         };

@@ -6,8 +6,10 @@
 //! # The end
 //! All servers that reach a majority have the same tree in the end, and in it all that was acknowledged. Where they cannot agree on a leader by then, all is healed first.
 //!
+//! With `judge: invariants` steps do not wait long, so requests overlap, and the play ends with a recovery: see `specs/search/ensembles.md`.
+//!
 //! # What is not here
-//! Several requests at once: a step that changes nodes is over before the next begins. Candidates do what they do by themselves, all the time.
+//! Candidates do what they do by themselves, all the time.
 
 mod epochs;
 mod expect;

@@ -177,7 +177,9 @@ impl Player {
         };
         if is_as_said {
             // What follows is to see what the service has sent by then.
-            return Ok(self.ground.clock()?.pass(LOOK / 10)?);
+            // In a simulated schedule the next step is to overlap it instead.
+            let overlaps = self.is_simulated && self.patience.is_some();
+            return Ok(self.ground.clock()?.pass(LOOK / if overlaps { 100 } else { 10 })?);
         }
         let expected = match fate {
             Fate::Refused(Some(name)) => name,

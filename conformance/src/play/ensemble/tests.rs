@@ -3,9 +3,9 @@
 use std::time::Duration;
 
 use super::history::{Changed, History, Outcome};
-use super::{ServerView, View};
+use super::{Epochs, Oracle, ServerView, View, ZabView};
 use crate::play::{Verdict, play};
-use crate::scenario::{Change, Client, Member, Role, parse};
+use crate::scenario::{Change, Changes, Client, Deed, Fate, Member, Role, Step, parse};
 use crate::target::ensemble::{Belief, Znode};
 use crate::target::reference::Reference;
 
@@ -167,4 +167,82 @@ fn same_seed_is_the_same_play() {
     let scenario = parse(case.text).expect("it makes sense");
     let played = || play(&scenario, &mut Reference::default(), 7);
     assert_eq!(played(), played());
+}
+
+/// The clause that the oracle finds broken, if these writes had the outcomes that they name and the service ends with these nodes.
+fn oracle(is_calm: bool, steps: &str, end: &[&str]) -> Option<&'static str> {
+    let mut oracle = Oracle::new(is_calm);
+    for line in parse(&format!("title: t\nensemble: n1\n{steps}")).expect("it parses").steps {
+        let Step::Client(Deed::Change(Changes { client, changes, fate })) = line.step else {
+            oracle.leaves(Client(1), false);
+            continue;
+        };
+        let (outcome, told) = match fate {
+            Fate::Acknowledged => (Outcome::Acknowledged { zxid: 1 }, None),
+            Fate::Refused(name) => (Outcome::Refused, name),
+            _ => (Outcome::InDoubt, None),
+        };
+        if let Err(broken) =
+            oracle.changed(&Changed { client, changes, outcome, told: told.unwrap_or_default() })
+        {
+            return Some(broken.invariant);
+        }
+    }
+    let end = end.iter().map(|path| ((*path).to_owned(), Znode::default())).collect();
+    oracle.allows(&end).err().map(|broken| broken.invariant)
+}
+
+#[test]
+fn oracle_refuses_only_what_no_expiry_or_late_write_explains() {
+    let (wrong, twice) = (Some("coordination/node/3"), "create c1 /a ephemeral; create c2 /a");
+    assert_eq!(oracle(true, twice, &["/a"]), wrong);
+    assert_eq!(oracle(false, twice, &["/a"]), None);
+    assert_eq!(oracle(false, "create c1 /a; set c1 /a x; delete c2 /a version 0", &[]), wrong);
+    assert_eq!(oracle(false, "create c1 /a anyhow; delete c2 /a refused NONODE", &["/a"]), None);
+    assert_eq!(oracle(false, "create c1 /a", &[]), Some("zab/safety/8"));
+    assert_eq!(oracle(false, "multi c1 create /a & delete /b refused NONODE", &["/a"]), Some("zab/safety/7"));
+    assert_eq!(oracle(false, "create c1 /a ephemeral; kill c1", &["/a"]), Some("coordination/session/4"));
+}
+
+#[test]
+fn half_of_the_voters_carry_no_epoch_and_no_transaction() {
+    let scenario = parse("title: t\nensemble: n1 n2\nheal").expect("it parses");
+    let zxid = 2 << 32 | 1;
+    let look = |accepted, current, logged, is_atomic| {
+        let own = ZabView { accepted: 2, current: 2, logged: zxid, round: 1, elected: Some(Member(2)) };
+        let zab = [(Member(1), ZabView { accepted, current, logged, ..own }), (Member(2), own)].into();
+        let servers = [(Member(2), Some(ServerView { role: Role::Leader, zxid }))].into();
+        Epochs::new(&scenario)
+            .look(&View { zab, servers, ..View::default() }, is_atomic)
+            .map_err(|broken| broken.invariant)
+    };
+    assert_eq!(look(1, 1, 0, true), Err("zab/discovery/5"));
+    assert_eq!(look(2, 1, 0, true), Err("zab/sync/13"));
+    assert_eq!(look(2, 2, 0, true), Err("zab/safety/8"));
+    assert_eq!((look(2, 2, zxid, true), look(1, 1, 0, false)), (Ok(()), Ok(())));
+}
+
+#[test]
+fn schedule_passes_over_faults_that_zab_does_not_tolerate() {
+    let steps = "judge: invariants\ncreate c1 /a x\nwipe n1; wipe n2; wipe n3; start n1\n";
+    assert_eq!(failure(steps), None);
+    assert!(failure(&format!("{steps}expect /a missing")).is_some_and(|told| told.starts_with("line 7")));
+}
+
+#[test]
+fn writes_behind_a_sync_are_answered_when_committed_in_one_batch() {
+    let writes = "set c1 /a y anyhow\n".repeat(12);
+    assert_eq!(
+        failure(&format!(
+            "judge: invariants\nconnect c1 to n3\ncreate c1 /a x\nhold ack n1 -> n3; hold ack n2 -> n3\nhold flush n1 -> n1; hold flush n2 -> n2\n{writes}"
+        )),
+        None
+    );
+}
+
+#[test]
+fn second_snapshot_survives_the_discarding_of_the_first() {
+    let first = "create c1 /a x\nhold flush n1 -> n1; wipe n1; expect held flush n1 -> n1\n";
+    let second = "hold ping n3 -> n1; hold snap n3 -> n1; drop ping n3 -> n1; deliver snap n3 -> n1\n";
+    assert_eq!(failure(&format!("{first}{second}deliver flush n1 -> n1\nexpect /a is x at n1")), None);
 }

@@ -33,6 +33,9 @@ const ENDING: Duration = Duration::from_secs(20);
 /// Who ends the sessions of others. No client of a scenario has this name.
 const GHOST: Name = Name(0);
 
+/// What a client tries in an audit, and no server may accept.
+pub(super) const WRONG_PASSWORD: [u8; 16] = [0xff; 16];
+
 /// All clients, and their connections.
 #[derive(Default)]
 pub(super) struct Clients {
@@ -114,13 +117,17 @@ impl Stage {
 
     /// Changes nodes in one request.
     pub(super) fn change(&mut self, name: Name, changes: &[Change], within: Duration) -> Result<u64, Fault> {
+        // Varies the requests around the write.
+        let dice = fastrand::Rng::with_seed(self.now).u8(..18);
+        let variant = dice % 6;
+        if self.clients.audits && dice < 6 {
+            self.move_on(name);
+        }
         self.wait_for_session(name, within)?;
         let audited = changes
             .last()
             .map(Change::path)
             .filter(|path| self.clients.audits && !path.starts_with("/zookeeper"));
-        // Varies the requests around the write.
-        let variant = highwater_model::check::fingerprint(&self.now) % 6;
         if let Some(path) = audited
             && variant < 2
         {
@@ -149,6 +156,27 @@ impl Stage {
         answer.unwrap_or_else(|| Err(Fault::InDoubt(format!("no answer within {} s", within.as_secs()))))
     }
 
+    /// A client that is bound to no server takes its session to the next one, and tries a wrong password at the old one.
+    fn move_on(&mut self, name: Name) {
+        let Some(client) =
+            self.clients.all.get_mut(&name).filter(|client| client.only.is_none() && client.is_connected)
+        else {
+            return;
+        };
+        let (Some(connection), Some((session, _))) = (client.connection, client.session.clone()) else {
+            return;
+        };
+        client.lose();
+        self.push(WAY, Event::FromClient { connection, frame: None });
+        let only = self.clients.connections.get(&connection).map(|known| known.server);
+        self.clients.all.insert(
+            GHOST,
+            Client { only, session: Some((session, WRONG_PASSWORD.to_vec())), ..Client::default() },
+        );
+        self.dial_server(GHOST);
+        self.kill(GHOST);
+    }
+
     /// Closes a session, and ends the client.
     pub(super) fn close(&mut self, name: Name) -> Result<(), Fault> {
         self.ask(name, &Request::CloseSession(()));
@@ -162,7 +190,8 @@ impl Stage {
         }
         let is_over =
             |stage: &Self| stage.clients.all.get(&name).is_none_or(|client| client.connection.is_none());
-        self.run(SESSION, is_over)?;
+        // In an audit, later steps are to meet a close that is still on its way.
+        self.run(if self.clients.audits { Duration::from_micros(TICK) } else { SESSION }, is_over)?;
         self.kill(name);
         Ok(())
     }
@@ -277,7 +306,8 @@ impl Stage {
             _ => Request::Multi(MultiRequest { ops: changes.iter().map(request).collect() }),
         };
         let (session, xid) = self.send(name, &request)?;
-        self.monitor.service.ask(session, xid, changes);
+        let connection = self.clients.all.get(&name)?.connection?;
+        self.monitor.service.ask(session, xid, self.clients.connections.get(&connection)?.server, changes);
         Some((xid, request.op()))
     }
 

@@ -39,7 +39,8 @@ pub(super) enum Load {
     Bytes(Bytes),
     /// The connection has ended.
     End,
-    Flush(Flusher<SimulatedDisk>),
+    /// With the end of the log when it was begun.
+    Flush(Flusher<SimulatedDisk>, u64),
 }
 
 /// What waits on a way.
@@ -241,6 +242,11 @@ impl Network {
             is_so.then_some(*way)
         };
         self.lines.iter().filter_map(is_it).collect()
+    }
+
+    /// Whether no link is cut and nothing is held back.
+    pub(super) fn is_clear(&self) -> bool {
+        self.cut.is_empty() && self.lines.values().all(|line| !line.is_held)
     }
 
     pub(super) fn held(&self, post: &Post) -> usize {

@@ -10,7 +10,7 @@ use highwater_ensemble::{
 use highwater_log::disk::{Loss, SimulatedDisk};
 
 use super::clients::Clients;
-use super::monitor::{Monitor, Sent};
+use super::monitor::{Monitor, Sent, view};
 use super::network::{Load, Network, Piece, Way};
 use crate::scenario::{Kind, Member, Post, State};
 use crate::target::Fault;
@@ -28,6 +28,8 @@ const SILENCE: u64 = 400_000;
 /// So many things happen at one moment at most: more are a loop without end.
 const MOMENT_MAX: u32 = 100_000;
 
+/// So many connections in a row without any fault are a livelock, which would take minutes to wait out.
+const DIALS_MAX: u32 = 1_000;
 /// The time of what does not happen.
 const NEVER: u64 = u64::MAX;
 
@@ -55,6 +57,8 @@ pub(super) struct Stage {
     /// The latest first.
     events: Vec<(u64, Event)>,
     seed: u64,
+    /// Connections made since the last fault.
+    dials: u32,
 }
 
 /// A server, up or down.
@@ -74,7 +78,7 @@ pub(super) struct Server {
 /// What comes to a server.
 enum Given {
     Input(Input),
-    Flush(Flusher<SimulatedDisk>),
+    Flush(Flusher<SimulatedDisk>, u64),
 }
 
 pub(super) enum Event {
@@ -124,6 +128,7 @@ impl Stage {
             rules,
             events: Vec::new(),
             seed,
+            dials: 0,
         };
         stage.push(0, Event::Tick);
         stage.servers.sort_by_key(|server| server.name);
@@ -162,7 +167,8 @@ impl Stage {
                 self.now = end;
                 return Ok(false);
             }
-            at_once = if next > self.now { 0 } else { at_once + 1 };
+            // A timer that is not set anew comes again after a microsecond.
+            at_once = if next > self.now + 1 { 0 } else { at_once + 1 };
             if at_once > MOMENT_MAX {
                 let found = format!("{MOMENT_MAX} things that happen at one moment, and no end of it");
                 return Err(Fault::Violated(found));
@@ -261,6 +267,7 @@ impl Stage {
         server.alarm = NEVER;
         server.disk.crash(loss);
         self.monitor.end(node);
+        self.dials = 0;
         let last = self.network.ends(node);
         self.send_all(last);
         self.lose_clients_of(node);
@@ -304,13 +311,16 @@ impl Stage {
             still.push_back(given);
             return Ok(());
         }
-        if let Given::Input(input) = &given {
-            self.monitor.input(node, input, self.now);
+        match given {
+            Given::Input(input) => {
+                self.monitor.input(node, &input, self.now);
+                self.step(node, |node| node.handle(now, input))
+            }
+            Given::Flush(flusher, covers) => {
+                let flushed = self.monitor.flush(node, flusher, covers);
+                self.step(node, |node| node.flushed(now, flushed))
+            }
         }
-        self.step(node, |node| match given {
-            Given::Input(input) => node.handle(now, input),
-            Given::Flush(flusher) => node.flushed(now, flusher.run()),
-        })
     }
 
     pub(super) fn give_input(&mut self, node: Member, life: u32, input: Input) -> Result<(), Fault> {
@@ -327,7 +337,8 @@ impl Stage {
             match output {
                 Output::Flush => {
                     if let Some(flusher) = replica.flusher() {
-                        let piece = Piece { kind: Kind::Flush, load: Load::Flush(flusher) };
+                        let piece =
+                            Piece { kind: Kind::Flush, load: Load::Flush(flusher, view(&replica).logged) };
                         self.push(FLUSH, Event::Arrives { way: Way::Disk { node, life }, piece });
                     }
                 }
@@ -358,9 +369,7 @@ impl Stage {
                 let wrong =
                     |why| Fault::Broken(format!("{node} sends what is no packet of ZooKeeper's: {why}"));
                 for (way, piece) in sent.map_err(wrong)? {
-                    if let Load::Bytes(bytes) = &piece.load
-                        && piece.kind != Kind::Ping
-                    {
+                    if let Load::Bytes(bytes) = &piece.load {
                         self.monitor.sent.push(Sent::Packets(link, bytes.clone()));
                     }
                     self.push(WAY, Event::Arrives { way, piece });
@@ -424,6 +433,14 @@ impl Stage {
             self.push(micros, Event::Undialled { from, life, to });
             return Ok(());
         }
+        let is_whole =
+            self.network.is_clear() && self.servers.iter().all(|server| self.node(server.name).is_some());
+        self.dials = if is_whole { self.dials + 1 } else { 0 };
+        if self.dials > DIALS_MAX {
+            return Err(Fault::Violated(format!(
+                "{from} connects to {to} again and again, although nothing fails (zab/liveness/1)"
+            )));
+        }
         let other = self.server(to)?.life;
         let [own, theirs] = self.network.connect([(from, life), (to, other)]);
         self.give_input(to, other, Input::LinkOpened { link: theirs, dialled: None })?;
@@ -444,7 +461,9 @@ impl Stage {
             self.monitor.arrives(piece.kind, from, to);
         }
         match (way, piece.load) {
-            (Way::Disk { node, life }, Load::Flush(flusher)) => self.give(node, life, Given::Flush(flusher)),
+            (Way::Disk { node, life }, Load::Flush(flusher, covers)) => {
+                self.give(node, life, Given::Flush(flusher, covers))
+            }
             (Way::Election { from, to }, Load::Bytes(frame)) => {
                 let life = self.server(to)?.life;
                 self.give_input(to, life, Input::Notification { from: id(from), frame })
@@ -485,6 +504,7 @@ impl Stage {
     /// What is held back is lost; a packet, with its connection. Whether there was any.
     pub(super) fn lose_held(&mut self, post: &Post) -> Result<bool, Fault> {
         let Some((way, _)) = self.network.release(post) else { return Ok(false) };
+        self.dials = 0;
         for (node, life, link) in self.network.sever(way) {
             self.give_input(node, life, Input::LinkClosed { link })?;
         }

@@ -8,7 +8,7 @@ use highwater_jute::connect::{
 };
 use highwater_jute::{DecodeError, ErrorCode, OpCode, Request, Response, Stat};
 
-use super::super::clients::failed;
+use super::super::clients::{WRONG_PASSWORD, failed};
 use super::disk::number;
 use super::history::Ledger;
 use super::service::Service;
@@ -23,6 +23,9 @@ pub(super) struct Connection {
     session: Option<i64>,
     /// The latest zxid that the client was told.
     seen: u64,
+    has_wrong_password: bool,
+    /// Whether it was heard since the server last answered a ping of its leader.
+    is_touched: bool,
     waiting: VecDeque<Waiting>,
     watches: Vec<Watch>,
 }
@@ -60,12 +63,13 @@ impl Server {
     pub(super) fn hear_client(&mut self, id: u64, mut frame: &[u8], ledger: &Ledger, now: u64) {
         let Some(connection) = self.connections.iter_mut().find(|known| known.id == id) else {
             // Other frames may still come on a connection that the server has closed.
-            if let Ok(ConnectRequest { protocol_version: 0, last_zxid_seen, .. }) =
+            if let Ok(ConnectRequest { protocol_version: 0, last_zxid_seen, password, .. }) =
                 ConnectRequest::read(&mut frame)
             {
                 self.connections.push(Connection {
                     id,
                     seen: last_zxid_seen.cast_unsigned(),
+                    has_wrong_password: password == WRONG_PASSWORD,
                     ..Connection::default()
                 });
             }
@@ -80,6 +84,7 @@ impl Server {
             return;
         };
         self.touched.insert(session, now);
+        connection.is_touched = true;
         if let Request::SetWatches(set) = &request {
             for (paths, event) in [
                 (&set.data, event::NODE_DATA_CHANGED),
@@ -115,6 +120,12 @@ impl Server {
             let Some(session) = connection.session else {
                 let granted = ConnectResponse::read(&mut body).map_err(unreadable)?.session_id;
                 connection.session = Some(granted);
+                self.adopted.insert(granted, self.is.node);
+                require!(
+                    granted == 0 || !connection.has_wrong_password,
+                    "coordination/session/2",
+                    "resumes a session with a wrong password"
+                );
                 require!(
                     granted == 0 || applied >= connection.seen,
                     "coordination/session/8",
@@ -139,6 +150,20 @@ impl Server {
             if header.xid != xid::PING {
                 connection.judge_answer(session, &header, body, service)?;
             }
+        }
+        Ok(())
+    }
+
+    /// A learner's ping names the sessions that it has heard of, each with its time-out.
+    pub(super) fn judge_touches(&mut self, ping: &[u8]) -> Judged {
+        for connection in &mut self.connections {
+            let names_it = |entry| Some(number(entry, 0, 8).cast_signed()) == connection.session;
+            require!(
+                !connection.is_touched || ping.chunks(12).any(names_it),
+                "coordination/session/4",
+                "does not tell its leader of a session that it has heard of"
+            );
+            connection.is_touched = false;
         }
         Ok(())
     }

@@ -126,6 +126,20 @@ impl Server {
         }
     }
 
+    pub(super) fn judge_flush(&mut self, node: &Node) -> Judged {
+        if let Some((syncs, sure)) = self.flush.take()
+            && syncs == self.disk.operations().syncs
+        {
+            let flushed = wide(node.zab().history().flushed());
+            require!(
+                flushed <= sure,
+                "zab/broadcast/3",
+                "takes {flushed:#x} for durable by a flush that began before it was written"
+            );
+        }
+        Ok(())
+    }
+
     fn starts(&self) -> bool {
         self.was.zab.round == 0 && self.was.zab.elected.is_none()
     }

@@ -30,7 +30,7 @@ impl Server {
 
     pub(super) fn hear_learner(&mut self, link: usize, packet: &Packet, now: u64) {
         let (own, zxid) = (self.is.zab, packet.zxid);
-        let Link { peer, learner, heard_at, .. } = &mut self.links[link];
+        let Link { peer, learner, heard_at, owes_since, .. } = &mut self.links[link];
         *heard_at = now;
         match packet.kind {
             packet::FOLLOWER_INFO | packet::OBSERVER_INFO => {
@@ -42,9 +42,12 @@ impl Server {
                     promised(packet).is_some_and(|current| (current, zxid) <= (own.current, own.logged));
             }
             packet::ACK if zxid as u32 == 0 => learner.synced = true,
-            packet::ACK => learner.acked = learner.acked.max(zxid),
+            packet::ACK => (learner.acked, *owes_since) = (learner.acked.max(zxid), now),
             // Sessions, each with its time-out.
             packet::PING | packet::REVALIDATE if !packet.data.is_empty() => {
+                if packet.kind == packet::REVALIDATE {
+                    self.adopted.insert(number(&packet.data, 0, 8).cast_signed(), *peer);
+                }
                 self.touched
                     .extend(packet.data.chunks(12).map(|session| (number(session, 0, 8).cast_signed(), now)));
             }
@@ -228,7 +231,21 @@ impl Server {
         }
         let config = node.zab().config();
         let (tick, mut heard) = (config.tick.as_micros() as u64, me);
-        for Link { peer, leader: said, is_open, has_backlog, heard_at, .. } in &self.links {
+        let patience = tick * (SLACK_TICKS + config.sync_limit as u64);
+        for Link { peer, learner, leader: said, is_open, has_backlog, heard_at, owes_since, .. } in
+            &mut self.links
+        {
+            let is_behind = learner.acked < own.logged && said.history < Some(own.logged);
+            if !(is_behind && *is_open && said.up_to_date && voters.has(*peer) && self.was.serves)
+                || *owes_since == 0
+            {
+                *owes_since = now;
+            }
+            require!(
+                now <= *owes_since + patience,
+                "zab/broadcast/6",
+                "keeps {peer}, which has long left a proposal unacknowledged"
+            );
             if *is_open && said.up_to_date && !*has_backlog {
                 require!(
                     said.proposed == own.logged || !voters.has(*peer),
@@ -250,7 +267,6 @@ impl Server {
         if voters.is_quorum(heard) {
             self.quorum_at = now;
         }
-        let patience = tick * (SLACK_TICKS + config.sync_limit as u64);
         require!(
             now <= self.quorum_at + patience,
             "zab/broadcast/6",

@@ -5,7 +5,7 @@ use highwater_jute::quorum::packet;
 use super::disk::number;
 use super::history::Ledger;
 use super::link::{FromLeader, Packet};
-use super::{Judged, Server};
+use super::{Judged, Node, Server, wide};
 
 /// The current epoch in an ACKEPOCH; none if the answer is not to be counted.
 pub(super) fn promised(packet: &Packet) -> Option<u64> {
@@ -90,7 +90,9 @@ impl Server {
                     );
                 }
             }
+            packet::PING => self.judge_touches(&packet.data)?,
             packet::ACK if !self.is.observes => {
+                self.links[link].learner.acked = zxid;
                 require!(
                     self.durable().holds(zxid),
                     "zab/broadcast/3",
@@ -103,9 +105,17 @@ impl Server {
     }
 
     /// It serves clients.
-    pub(super) fn judge_following(&self, delivered_before: u64) -> Judged {
+    pub(super) fn judge_following(&self, node: &Node, delivered_before: u64) -> Judged {
         let FromLeader { up_to_date, committed, proposed, .. } = self.told();
         require!(up_to_date, "zab/sync/14", "serves clients before UPTODATE");
+        let flushed = wide(node.zab().history().flushed());
+        let is_acked = flushed <= committed
+            || self.links.iter().any(|link| link.is_open && link.learner.acked >= flushed);
+        require!(
+            is_acked || self.is.observes,
+            "zab/broadcast/3",
+            "has {flushed:#x} on its disk, and does not acknowledge it"
+        );
         require!(
             self.is.zab.logged == proposed,
             "zab/broadcast/3",

@@ -35,6 +35,8 @@ pub(super) struct Link {
     pub(super) is_open: bool,
     pub(super) has_backlog: bool,
     pub(super) heard_at: u64,
+    /// When the learner last acknowledged something, or owed nothing.
+    pub(super) owes_since: u64,
     pub(super) learner: FromLearner,
     pub(super) leader: FromLeader,
 }
@@ -75,6 +77,7 @@ impl Link {
             is_open: true,
             has_backlog: false,
             heard_at: 0,
+            owes_since: 0,
             learner: FromLearner::default(),
             leader: FromLeader::default(),
         }

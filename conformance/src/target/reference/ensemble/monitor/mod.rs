@@ -23,7 +23,7 @@ use std::collections::BTreeMap;
 
 use bytes::Bytes;
 use highwater_core::Zxid;
-use highwater_ensemble::{Config, Input, LinkId};
+use highwater_ensemble::{Config, Flushed, Flusher, Input, LinkId};
 use highwater_log::disk::SimulatedDisk;
 
 use self::connection::Connection;
@@ -59,12 +59,16 @@ struct Server {
     disk: SimulatedDisk,
     /// What was durable after so many syncs.
     durable: (u64, Files),
+    /// In the step that ends a flush: the count of syncs, and how far the log is sure to be durable.
+    flush: Option<(u64, u64)>,
     ballots: Ballots,
     links: Vec<Link>,
     connections: Vec<Connection>,
     /// Of a leader: when it last had a quorum, and when it last heard of each session.
     quorum_at: u64,
     touched: BTreeMap<i64, u64>,
+    /// Of a leader: the server at which each session was resumed last.
+    adopted: BTreeMap<i64, Member>,
     /// When it began to serve.
     serves_since: u64,
 }
@@ -161,6 +165,8 @@ impl Monitor {
             committed: 0,
             disk: disk.clone(),
             durable: (0, Files::default()),
+            flush: None,
+            adopted: BTreeMap::new(),
             ballots: Ballots::default(),
             links: Vec::new(),
             connections: Vec::new(),
@@ -185,7 +191,7 @@ impl Monitor {
     pub(super) fn resume(&mut self, node: Member, now: u64) {
         if let Some(at) = self.place(node) {
             self.servers[at].quorum_at = now;
-            self.servers[at].links.iter_mut().for_each(|link| link.heard_at = now);
+            self.servers[at].links.iter_mut().for_each(|link| (link.heard_at, link.owes_since) = (now, now));
         }
     }
 
@@ -196,6 +202,17 @@ impl Monitor {
         {
             transitions.push(Transition::of_packet(kind, &self.servers[from].is, &self.servers[to].is));
         }
+    }
+
+    /// Runs a flush. The simulated disk syncs what was written while it waited too, which a real one need not.
+    pub(super) fn flush(&mut self, node: Member, flusher: Flusher<SimulatedDisk>, covers: u64) -> Flushed {
+        let server =
+            self.servers.iter_mut().find(|server| server.is.node == node && server.is.zab.logged > covers);
+        let Some(server) = server else { return flusher.run() };
+        let sure = covers.max(server.durable().last());
+        let flushed = flusher.run();
+        server.flush = Some((server.disk.operations().syncs, sure));
+        flushed
     }
 
     /// A server is about to handle an input.
@@ -249,8 +266,10 @@ impl Monitor {
         let has_changed = server.is != server.was || server.committed != committed_before;
         if serves && !server.was.serves {
             (server.serves_since, server.quorum_at) = (now, now);
+            server.adopted.clear();
         }
 
+        server.judge_flush(node)?;
         server.judge_election(voters, sent)?;
         if has_changed {
             server.judge_epochs(voters, ledger)?;
@@ -281,7 +300,7 @@ impl Monitor {
         if server.leads() {
             server.judge_leading(voters, node, committed_before, now)?;
         } else if serves {
-            server.judge_following(committed_before)?;
+            server.judge_following(node, committed_before)?;
         }
         if !has_changed {
             return Ok(());

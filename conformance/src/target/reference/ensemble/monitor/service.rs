@@ -8,7 +8,7 @@ use highwater_jute::{ErrorCode, Transaction, Txn};
 use super::super::clients::refusal;
 use super::disk::Files;
 use super::{Judged, Server};
-use crate::scenario::Change;
+use crate::scenario::{Change, Member};
 use crate::target::ensemble::tree::Tree;
 
 /// `/zookeeper` and its two children, which the specification leaves out.
@@ -34,8 +34,8 @@ pub(super) struct State {
 
 #[derive(Default)]
 pub(in super::super) struct Service {
-    /// Requests that have not become a transaction, by session and xid.
-    asked: BTreeMap<(i64, i32), Vec<Change>>,
+    /// Requests that have not become a transaction, by session and xid, each with the server that it was sent to.
+    asked: BTreeMap<(i64, i32), (Member, Vec<Change>)>,
     /// The zxid and the error of those that have.
     pub(super) decided: BTreeMap<(i64, i32), (u64, Option<ErrorCode>)>,
     /// There is none after a request about `/zookeeper`.
@@ -52,8 +52,8 @@ fn error_of(txn: &Txn) -> Option<ErrorCode> {
 
 impl Service {
     /// A client sends a write.
-    pub(in super::super) fn ask(&mut self, session: i64, xid: i32, changes: &[Change]) {
-        self.asked.insert((session, xid), changes.to_vec());
+    pub(in super::super) fn ask(&mut self, session: i64, xid: i32, via: Member, changes: &[Change]) {
+        self.asked.insert((session, xid), (via, changes.to_vec()));
     }
 
     /// Judges what a leader has appended in this step.
@@ -70,7 +70,17 @@ impl Service {
             let (key, error) =
                 ((transaction.header.session_id, transaction.header.cxid), error_of(&transaction.txn));
             let is_write = !matches!(transaction.txn, Txn::CreateSession(_) | Txn::CloseSession(_));
-            let changes = if is_write { self.asked.remove(&key) } else { None };
+            let (via, changes) = is_write.then(|| self.asked.remove(&key)).flatten().unzip();
+            if let (Some(via), Some(home), None | Some(ErrorCode::SessionMoved)) =
+                (via, server.adopted.get(&key.0), error)
+            {
+                let verb = if error.is_none() { "grants" } else { "refuses" };
+                require!(
+                    error.is_none() == (via == *home),
+                    "coordination/session/6",
+                    "{verb} a request from {via} of a session that is at {home}"
+                );
+            }
             if changes.is_some() {
                 self.decided.insert(key, (zxid, error));
             }
@@ -147,7 +157,16 @@ impl State {
                 self.sessions.insert(at, Session { id, timeout_ms: created.timeout, xid: 0 });
                 leader.touched.insert(id, now);
             }
-            (Txn::CloseSession(_), Ok(at)) => {
+            (Txn::CloseSession(closed), Ok(at)) => {
+                let is_exact = |paths: &Vec<String>| {
+                    self.tree.0.iter().all(|entry| paths.contains(&entry.path) == (entry.owner == Some(id)))
+                        && paths.iter().all(|path| self.tree.get(path).is_some())
+                };
+                require!(
+                    closed.paths.as_ref().is_none_or(is_exact),
+                    "coordination/session/4",
+                    "closes a session by deleting other nodes than its own"
+                );
                 let timeout_ms = self.sessions.remove(at).timeout_ms;
                 let silent_ms =
                     (now - leader.serves_since.max(leader.touched.get(&id).copied().unwrap_or(0))) / 1000;
