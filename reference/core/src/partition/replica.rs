@@ -222,6 +222,10 @@ impl Replica {
         }
         match (answer.error, answer.diverging) {
             (None, None) => self.take_records(answer),
+            // Only deleted records diverge, so there is nothing to cut, and the next fetch would be the same for ever.
+            (None, Some(end)) if self.diverges_before_start(end) => {
+                self.restart_at(answer.log_start.clamp(0, self.log.start()));
+            }
             (None, Some(end)) => self.truncate_by(end),
             (Some(PartitionError::OffsetOutOfRange), end) => self.take_out_of_range(answer, end),
             (Some(_), _) => {}
@@ -249,6 +253,11 @@ impl Replica {
             return false;
         }
         extent.end <= end || self.log.append(Extent { base: end, ..extent }).is_ok()
+    }
+
+    fn diverges_before_start(&self, diverging: EpochEnd) -> bool {
+        let log = &self.log;
+        log.start() == log.end() && log.end() <= diverging.end && diverging.epoch < log.base_epoch()
     }
 
     /// Cuts the log where it parts from the leader's: at the leader's end of that epoch or the own one, whichever is less.
