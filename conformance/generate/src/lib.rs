@@ -3,6 +3,7 @@
 //! The sets are committed, so users neither compile nor run this crate.
 
 mod ensemble;
+mod isr;
 
 use highwater_conformance::explore::set::Set;
 
@@ -11,6 +12,7 @@ pub type Generator = fn() -> Result<Set, String>;
 
 /// Each model with its generator.
 pub const GENERATORS: &[(&str, Generator)] = &[
+    ("isr", isr::generate),
     ("zab", ensemble::zab),
     ("zk-election", ensemble::zk_election),
     ("zk-controller", ensemble::zk_controller),

@@ -35,6 +35,7 @@ pub fn needs(scenario: &Scenario) -> BTreeSet<Capability> {
             Step::Stop { .. } => needs.insert(Capability::GracefulStop),
             Step::Pause { .. } | Step::Resume { .. } => needs.insert(Capability::Pauses),
             Step::Expire { .. } | Step::Beat { .. } => needs.insert(Capability::Timers),
+            Step::Settle if is_of_cluster => true,
             Step::Campaign { .. } | Step::Replicate { .. } | Step::Exchange { .. } | Step::Settle => {
                 needs.extend([Capability::Timers, Capability::Messages]);
                 true

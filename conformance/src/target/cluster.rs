@@ -97,6 +97,12 @@ pub trait Partitions {
         None
     }
 
+    /// The [classes](crate::explore::cluster::class::Class) of the messages handled since the last call, if the target can tell.
+    /// They guide the search and count as coverage; no verdict depends on them.
+    fn transitions(&mut self) -> Vec<String> {
+        Vec::new()
+    }
+
     /// Asks for an election. [`Fault::Refused`] with Kafka's name of the error, such as `ELECTION_NOT_NEEDED`.
     ///
     /// # Errors

@@ -580,6 +580,11 @@ impl<D: Disk> Node<D> {
         self.control.as_ref().map(|control| &control.core)
     }
 
+    /// The partition cores, in order.
+    pub fn partitions(&self) -> impl Iterator<Item = (TopicPartition, &partition::Partition)> {
+        self.broker.iter().flat_map(|broker| &broker.replicas).map(|(id, replica)| (*id, &replica.core))
+    }
+
     /// The replica of the metadata log.
     pub fn metadata(&self) -> ReplicaView<'_> {
         view::of_metadata(self.metadata.quorum.core())

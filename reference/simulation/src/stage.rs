@@ -10,6 +10,7 @@
 mod post;
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use highwater_core::{NodeId, Uuid};
@@ -23,7 +24,7 @@ use crate::scenario::{
     Disk, Limits, Network, NodeSetup, Rates, SCENARIO_VERSION, Scenario, Script, Shape, Tail, Timing, Topics,
 };
 use crate::world::World;
-pub use crate::world::{Delivery, Letter};
+pub use crate::world::{Delivery, Letter, Moment, Monitor, Snapshot};
 use crate::{Invariant, Violation};
 
 /// What a stage begins with.
@@ -81,6 +82,11 @@ impl Stage {
         let mut stage = Self { world, ids: cast.nodes.clone(), violation: None };
         stage.act(World::form_stage).map_err(NoStage::Violated)?;
         Ok(stage)
+    }
+
+    /// Shows every step from now on to a monitor.
+    pub fn monitor(&mut self, monitor: Arc<Mutex<dyn Monitor>>) {
+        self.world.monitor(monitor);
     }
 
     /// Virtual time since the first start.

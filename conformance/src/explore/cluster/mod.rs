@@ -1,11 +1,47 @@
-//! The search of clusters.
+//! The search of clusters. `specs/search/clusters.md` describes its rules, classes and limits.
 
-use std::collections::BTreeSet;
+mod assumptions;
+pub mod class;
+mod coverage;
+mod moves;
+mod picture;
+pub mod steps;
+#[cfg(test)]
+mod tests;
 
-use super::domain::{Domain, Job, Run};
-use crate::play::Verdict;
-use crate::scenario::Scenario;
+use std::collections::{BTreeSet, VecDeque};
+
+use fastrand::Rng;
+
+use super::domain::{Domain, Extend, Job, Run};
+use crate::play::cluster::{Observed, Outcome, Produced, drive};
+use crate::play::{Act, needs};
+use crate::scenario::{Line, Scenario, Step};
+use crate::target::cluster::Acks;
 use crate::target::{Builder, Capability};
+use assumptions::Assumptions;
+use coverage::Coverage;
+use moves::Moves;
+use picture::Picture;
+use steps::Loss;
+
+/// Nodes, controllers (the last nodes), replicas (the first), `min.insync.replicas`, and what may be lost.
+const HEADS: [(u8, u8, u8, u8, Loss); 14] = [
+    (4, 1, 3, 2, Loss::Nothing),
+    (3, 1, 2, 2, Loss::Nothing),
+    (3, 3, 3, 2, Loss::Nothing),
+    (3, 1, 2, 1, Loss::Unclean),
+    (3, 1, 2, 1, Loss::Nothing),
+    (4, 1, 3, 2, Loss::OnRequest),
+    (4, 1, 3, 3, Loss::Nothing),
+    (4, 1, 3, 2, Loss::Unclean),
+    (4, 1, 3, 1, Loss::Nothing),
+    (5, 1, 4, 3, Loss::Nothing),
+    (5, 3, 3, 2, Loss::Nothing),
+    (3, 3, 3, 1, Loss::Unclean),
+    (2, 2, 2, 2, Loss::Nothing),
+    (1, 1, 1, 1, Loss::OnRequest),
+];
 
 /// The domain of clusters.
 #[derive(Debug, Clone, Copy)]
@@ -15,13 +51,126 @@ impl Domain for Clusters {
     fn name(&self) -> &'static str {
         "clusters"
     }
-    fn heads(&self, _can: &BTreeSet<Capability>) -> Result<Vec<Scenario>, Capability> {
-        Err(Capability::Cluster)
+
+    fn heads(&self, can: &BTreeSet<Capability>) -> Result<Vec<Scenario>, Capability> {
+        if !can.contains(&Capability::Cluster) {
+            return Err(Capability::Cluster);
+        }
+        let heads = HEADS.iter().map(|&(nodes, controllers, replicas, min_isr, loss)| {
+            let controllers = if can.contains(&Capability::BrokersAlone) { controllers } else { nodes };
+            let steps = vec![Line { line: 0, step: steps::produce(None, Acks::All, 1) }];
+            Scenario { steps, ..steps::head(nodes, controllers, replicas, min_isr, loss) }
+        });
+        Ok(heads.collect())
     }
+
     fn default_runs(&self) -> usize {
-        0
+        1200
     }
-    fn run(&self, _job: &Job, _builder: &mut dyn Builder, _seed: u64) -> Run {
-        Run::empty(Verdict::Skip { because: "there is no search of clusters yet".to_owned() })
+
+    fn run(&self, job: &Job, builder: &mut dyn Builder, seed: u64) -> Run {
+        let mut rng = Rng::with_seed(job.dice);
+        let moves = match job.extend {
+            Extend::No => 0,
+            Extend::Little => rng.usize(1..=3),
+            Extend::Much => rng.usize(6..=16),
+        };
+        let mut schedule = Schedule {
+            job,
+            can: builder.capabilities(),
+            rng,
+            moves,
+            queue: job.before.iter().cloned().collect(),
+            after: &job.after,
+            values: BTreeSet::new(),
+            assumptions: Assumptions::default(),
+            coverage: Coverage::default(),
+            steps: Vec::new(),
+            next: Vec::new(),
+        };
+        let given = super::domain::scenario(&job.head, &job.before);
+        let played = drive(&given, builder, seed, &mut |observed| schedule.step(observed));
+        let committed = played.scenes.iter().flat_map(|scene| &scene.acts).any(|act| match act {
+            Act::Produced(Produced { acks: Acks::All, outcome: Outcome::Acknowledged { .. }, .. }) => true,
+            Act::Consumed(consumed) => !consumed.records.is_empty(),
+            _ => false,
+        });
+        let Schedule { steps, next, coverage, .. } = schedule;
+        let (states, classes) = coverage.reached();
+        Run { steps, states, classes, next, committed, ..Run::empty(played.verdict) }
+    }
+}
+
+/// A job in progress.
+struct Schedule<'a> {
+    job: &'a Job,
+    can: BTreeSet<Capability>,
+    rng: Rng,
+    /// How many moves are still to be chosen.
+    moves: usize,
+    queue: VecDeque<Step>,
+    after: &'a [Step],
+    /// The records sent so far.
+    values: BTreeSet<String>,
+    assumptions: Assumptions,
+    coverage: Coverage,
+    steps: Vec<Step>,
+    next: Vec<Step>,
+}
+
+impl Schedule<'_> {
+    /// The next step to play.
+    fn step(&mut self, observed: &Observed<'_>) -> Option<Step> {
+        let Some(picture) = Picture::of(&self.job.head, observed, self.assumptions.min_isr) else {
+            // A corpus may hold a scenario without a topic in its head. It is played as written.
+            return self.queue.pop_front().inspect(|step| self.steps.push(step.clone()));
+        };
+        self.coverage.observe(&picture, observed.transitions, self.steps.len());
+        self.assumptions.observe(&picture);
+        loop {
+            if let Some(mut step) = self.queue.pop_front() {
+                if self.assumptions.allow(&picture, &step) {
+                    self.name_records(&mut step);
+                    self.assumptions.take(&step);
+                    self.steps.push(step.clone());
+                    self.coverage.take(&picture, &step, self.steps.len());
+                    return Some(step);
+                }
+            } else if self.moves > 0 {
+                self.moves -= 1;
+                let chosen = Moves { at: &picture, rng: &mut self.rng }.choose();
+                self.queue = self.supported(chosen).into();
+            } else if !self.after.is_empty() {
+                self.queue.extend(std::mem::take(&mut self.after).iter().cloned());
+            } else {
+                if self.job.extend == Extend::No {
+                    self.next = self.supported(moves::basic(&picture));
+                    self.next.retain(|step| self.assumptions.allow(&picture, step));
+                }
+                return None;
+            }
+        }
+    }
+
+    /// Those of the steps for which the target has the capabilities.
+    fn supported(&self, mut steps: Vec<Step>) -> Vec<Step> {
+        let fit =
+            |steps: &[Step]| needs(&super::domain::scenario(&self.job.head, steps)).is_subset(&self.can);
+        if !fit(&steps) {
+            steps.retain(|step| fit(std::slice::from_ref(step)));
+        }
+        steps
+    }
+
+    /// Gives each record a value of its own.
+    fn name_records(&mut self, step: &mut Step) {
+        let Step::Produce(produce) = step else { return };
+        for value in &mut produce.values {
+            let mut number = self.values.len();
+            while !self.values.insert(value.clone()) {
+                number += 1;
+                *value = format!("x{number}");
+            }
+        }
     }
 }

@@ -139,6 +139,11 @@ impl History {
         self.topics.contains_key(topic)
     }
 
+    /// Whether the scenario allows a topic to lose records.
+    pub(super) fn may_lose(&self, topic: &str) -> bool {
+        self.loses.contains(topic)
+    }
+
     /// The values that were last read of a topic.
     pub fn last_read(&self, topic: &str) -> Vec<Value> {
         let read = self.topics.get(topic).map(|topic| topic.read.iter().map(|(_, value)| value.clone()));
@@ -345,6 +350,6 @@ impl Topic {
     }
 }
 
-fn broken(invariant: &'static str, found: String, expected: &str) -> Result<(), Broken> {
+pub(super) fn broken(invariant: &'static str, found: String, expected: &str) -> Result<(), Broken> {
     Err(Broken { invariant, found, expected: expected.to_owned() })
 }

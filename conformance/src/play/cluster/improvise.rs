@@ -1,9 +1,11 @@
 //! Play of a cluster in which the next step follows from what there is, and in which only what clients saw judges.
 
-use super::{Act, End, Line, Played, Player, Scenario, Scene, Step, System, Verdict, caught, verdict};
+use super::{Act, End, Line, Played, Player, Scenario, Scene, Step, System, Verdict, View, caught, verdict};
 use crate::play::ground::Grounded;
 use crate::play::improvise::{Improvised, Situation, Went};
-use crate::target::Fault;
+use crate::scenario::Post;
+use crate::target::probe::Question;
+use crate::target::{Builder, Fault};
 
 /// Plays the steps of a scenario that only invariants judge.
 pub(super) fn play_what_can_be(system: Box<dyn System>, scenario: &Scenario) -> Played {
@@ -32,6 +34,40 @@ pub(in crate::play) fn improvise(
     head: &Scenario,
     next: &mut dyn FnMut(&Situation) -> Option<Step>,
 ) -> Improvised {
+    run(system, head, &mut |player| Ok(next(&player.situation())))
+}
+
+/// What the search sees between two steps.
+pub(crate) struct Observed<'a> {
+    pub(crate) view: &'a View,
+    /// The messages that are held back.
+    pub(crate) held: &'a [Post],
+    /// The transition classes that the target reports for the last step.
+    pub(crate) transitions: &'a [String],
+}
+
+/// As [`improvise`], on a fresh system that has what `head` needs, and with more to see.
+pub(crate) fn drive(
+    head: &Scenario,
+    builder: &mut dyn Builder,
+    seed: u64,
+    next: &mut dyn FnMut(&Observed<'_>) -> Option<Step>,
+) -> Played {
+    let mut choose = |player: &mut Player| {
+        let (held, transitions) = (player.held()?, player.partitions()?.transitions());
+        Ok(next(&Observed { view: &player.seen, held: &held, transitions: &transitions }))
+    };
+    match crate::play::open(head, builder, seed) {
+        Ok(system) => run(system, head, &mut choose).played,
+        Err(verdict) => Played { verdict, scenes: Vec::new(), events: Vec::new() },
+    }
+}
+
+fn run(
+    system: Box<dyn System>,
+    head: &Scenario,
+    next: &mut impl FnMut(&mut Player) -> Result<Option<Step>, End>,
+) -> Improvised {
     let mut player = Player::new(system, head);
     let (mut scenes, mut taken) = (Vec::new(), Vec::new());
     for topic in &head.topics {
@@ -41,7 +77,11 @@ pub(in crate::play) fn improvise(
             return Improvised { played: Played { verdict, scenes, events: Vec::new() }, taken };
         }
     }
-    while let Some(step) = next(&player.situation()) {
+    let chosen = loop {
+        let step = match next(&mut player) {
+            Ok(Some(step)) => step,
+            last => break last,
+        };
         let line = Line { line: 0, step };
         let played = caught(|| player.take_and_close(&line, &mut scenes));
         match played {
@@ -56,11 +96,15 @@ pub(in crate::play) fn improvise(
                 return Improvised { played: player.panicked(&line, end, scenes), taken };
             }
         }
-    }
+    };
+    // A controller on a blank disk is another voter, so the quorum may be gone for good.
+    let is_voter = |node: Option<_>| node.is_none_or(|node| player.controllers.contains(&node));
+    let must_converge =
+        !taken.iter().any(|step| matches!(step, Step::Wipe { node } if is_voter(node.member())));
     let line = Line { line: 0, step: Step::Heal { node: None } };
     // Whatever was broken, and whoever still says that it leads.
-    let ended = caught(|| match player.mend() {
-        Ok(()) => player.in_the_end(&mut scenes),
+    let ended = caught(|| match chosen.and_then(|_| player.mend()) {
+        Ok(()) => player.in_the_end(&mut scenes, must_converge),
         Err(end) => verdict(&line, end),
     });
     let verdict = ended.unwrap_or_else(|end| verdict(&line, end));
@@ -110,8 +154,30 @@ impl Player {
             }
             Err(end) => (None, Err(end)),
         };
-        let verdict = self.close(line, scenes, result);
+        let verdict = self.close(line, scenes, result).or_else(|| self.audit_and_close(line, scenes));
         (went, verdict)
+    }
+
+    /// Audits the replicas as a part of the last scene. Faults in a row stay simultaneous, since no audit follows them.
+    fn audit_and_close(&mut self, line: &Line, scenes: &mut Vec<Scene>) -> Option<Verdict> {
+        use Step::{Copy, Crash, Cut, Heal, Hold, Isolate, Kill, Pause};
+        if let Kill { .. }
+        | Crash { .. }
+        | Pause { .. }
+        | Cut { .. }
+        | Isolate { .. }
+        | Heal { .. }
+        | Hold(_)
+        | Copy(_) = line.step
+        {
+            return None;
+        }
+        let audited = self.audit();
+        if matches!(audited, Ok(false)) {
+            return None;
+        }
+        self.acts.splice(..0, scenes.pop().into_iter().flat_map(|scene| scene.acts));
+        self.close(line, scenes, audited.map(drop))
     }
 
     fn take(&mut self, step: &Step) -> Result<Went, End> {
@@ -130,7 +196,17 @@ impl Player {
                 Err(fault) => Err(fault.into()),
             };
         }
-        match self.perform(step) {
+        let performed = match step {
+            // Once, too: a deletion that timed out has taken effect at the leader.
+            Step::Ask(ask) if matches!(ask.question, Question::DeleteRecords { .. }) => {
+                let asked = self.resolve(ask.node).and_then(|node| self.ask_once(node, ask));
+                asked.and_then(|done| {
+                    done.map_err(|not| End::Wrong { found: not.found, expected: not.expected })
+                })
+            }
+            _ => self.perform(step),
+        };
+        match performed {
             Ok(()) => Ok(Went::As(step.clone())),
             Err(end @ End::Wrong { .. }) if matches!(step, Step::Expect(_)) => Err(end),
             Err(End::Wrong { found, expected }) => {

@@ -9,10 +9,13 @@
 //! # What is not here
 //! Several clients at once: a step that produces is over before the next begins. Partitions other than the first of a topic.
 
+mod audit;
 mod expect;
 pub mod history;
 mod improvise;
+mod judge;
 mod probe;
+mod settle;
 mod steps;
 #[cfg(test)]
 mod tests;
@@ -25,12 +28,13 @@ use serde::{Deserialize, Serialize};
 use super::ground::{Ground, Grounded, NotYet};
 use super::steps::wrong;
 use super::{Act, End, Played, Scene, Verdict, caught, unsupported, verdict};
-use crate::scenario::{Line, Member, Scenario, Sight, Step, Who};
+use crate::scenario::{Line, Member, Post, Scenario, Sight, Step, Who};
 use crate::target::cluster::{Clients, PartitionView, Partitions, ReplicaView, Topic};
 use crate::target::{Capability, Fault, System};
 use history::History;
 pub use history::{Consumed, Outcome, Produced};
 pub(super) use improvise::improvise;
+pub(crate) use improvise::{Observed, drive};
 
 /// How long one request of a producer or consumer may take.
 const REQUEST: Duration = Duration::from_secs(6);
@@ -82,7 +86,7 @@ pub(super) fn play(system: Box<dyn System>, scenario: &Scenario) -> Played {
             Err(end) => return player.panicked(&line, end, scenes),
         }
     }
-    let verdict = player.in_the_end(&mut scenes);
+    let verdict = player.in_the_end(&mut scenes, false);
     Played { verdict, scenes, events: Vec::new() }
 }
 
@@ -94,11 +98,29 @@ struct Player {
     former: Option<Member>,
     history: History,
     acts: Vec<Act>,
+    controllers: Vec<Member>,
+    /// Whether time stands still between requests, so that a view shows one instant.
+    is_simulated: bool,
+    /// The last view.
+    seen: View,
+    /// Nodes whose process has ever ended.
+    restarted: BTreeSet<Member>,
+    /// The kinds of message that a step has asked to hold or copy.
+    watched: Vec<Post>,
+    audit: audit::Audit,
 }
 
 impl Player {
-    fn new(system: Box<dyn System>, scenario: &Scenario) -> Self {
+    fn new(mut system: Box<dyn System>, scenario: &Scenario) -> Self {
+        let controllers =
+            if scenario.controllers.is_empty() { &scenario.cluster } else { &scenario.controllers };
         Self {
+            controllers: controllers.clone(),
+            is_simulated: system.clock().is_some_and(|clock| clock.elapsed().is_some()),
+            seen: View::default(),
+            restarted: BTreeSet::new(),
+            watched: Vec::new(),
+            audit: audit::Audit::default(),
             ground: Ground::new(system, scenario),
             topics: Vec::new(),
             former: None,
@@ -115,8 +137,8 @@ impl Player {
     }
 
     /// What comes of it once all steps are done.
-    fn in_the_end(&mut self, scenes: &mut Vec<Scene>) -> Verdict {
-        let result = self.finish();
+    fn in_the_end(&mut self, scenes: &mut Vec<Scene>, must_converge: bool) -> Verdict {
+        let result = self.finish().and_then(|()| if must_converge { self.converge() } else { Ok(()) });
         let line = Line { line: 0, step: Step::Settle };
         let verdict = self.close(&line, scenes, result).unwrap_or(Verdict::Pass);
         let told = "in the end all that was acknowledged is read";
@@ -137,7 +159,7 @@ impl Player {
             View::default()
         });
         // What is broken says more than the step at which it shows.
-        if let Err(broken) = self.history.look(&view)
+        if let Err(broken) = self.judge(&line.step, &view)
             && !matches!(end, Some(Verdict::Inconclusive { .. }))
         {
             end = Some(verdict(line, broken.into()));
@@ -147,6 +169,18 @@ impl Player {
         end
     }
 
+    /// Judges the view after a step, and keeps it.
+    fn judge(&mut self, step: &Step, view: &View) -> Result<(), super::invariant::Broken> {
+        let wiped = if let Step::Wipe { node } = step { node.member().or(self.former) } else { None };
+        self.restarted.extend(view.down.iter().copied().chain(wiped));
+        let before = std::mem::replace(&mut self.seen, view.clone());
+        if before.topics == view.topics {
+            return Ok(());
+        }
+        self.history.look(view)?;
+        if self.is_simulated { judge::step(&before, view, &self.restarted, wiped) } else { Ok(()) }
+    }
+
     fn view(&mut self) -> Result<View, Fault> {
         let mut view = View {
             down: self.ground.down.clone(),
@@ -154,13 +188,14 @@ impl Player {
             cut: self.ground.cut.clone(),
             ..View::default()
         };
-        for node in self.ground.running() {
+        let running = self.ground.running();
+        for &node in &running {
             let controller = self.partitions()?.controller(node)?;
             view.controller.insert(node, controller);
         }
         for topic in self.topics.clone() {
             let mut said = BTreeMap::new();
-            for node in self.ground.running() {
+            for &node in &running {
                 let partition = self.partitions()?.partition(node, &topic.name)?;
                 let replica = if topic.replicas.contains(&node) {
                     self.partitions()?.replica(node, &topic.name)?

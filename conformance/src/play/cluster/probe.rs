@@ -15,7 +15,7 @@ impl Player {
         self.wait(|player| player.ask_once(node, ask))
     }
 
-    fn ask_once(&mut self, node: Member, ask: &Ask) -> Result<Result<(), NotYet>, End> {
+    pub(super) fn ask_once(&mut self, node: Member, ask: &Ask) -> Result<Result<(), NotYet>, End> {
         let (question, expected) = match resolve(self.ground.system.as_mut(), &self.ground.members, node, ask)
         {
             Ok(resolved) => resolved,

@@ -14,6 +14,11 @@ impl Player {
     /// Does what a step says.
     pub(super) fn perform(&mut self, step: &Step) -> Result<(), End> {
         if self.perform_on_ground(step)? || self.perform_on_post(step)? {
+            if let Step::Hold(post) | Step::Copy(post) = step
+                && !self.watched.contains(post)
+            {
+                self.watched.push(*post);
+            }
             return Ok(());
         }
         match step {
@@ -31,6 +36,7 @@ impl Player {
                     Ok(player.partitions()?.configure(topic, key, value))
                 })
             }
+            Step::Settle => self.settle(),
             Step::Ask(ask) => self.ask(ask),
             Step::Expect(expectation) => self.expect(expectation),
             _ => Err(wrong("a step of quorums".to_owned(), "one of clusters")),

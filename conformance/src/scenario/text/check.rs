@@ -162,7 +162,7 @@ fn cluster(scenario: &Scenario) -> Result<(), Wrong> {
         if let Some(who) = step.who().into_iter().find(|who| matches!(who, Who::Leader | Who::Client(_))) {
             return Err(at(format!("found {who}, expected a node: n1, n2, …, controller or former")));
         }
-        if step.is_of_quorums() {
+        if step.is_of_quorums() && (*step != Step::Settle || scenario.judge.is_steps()) {
             return Err(at(format!(
                 "found \"{step}\", a step of quorums, expected one of clusters; or name the nodes by quorum:"
             )));

@@ -282,6 +282,9 @@ impl Clients for Remote {
         topic: &str,
         within: Duration,
     ) -> Result<Vec<(u64, Value)>, Fault> {
+        if !self.can(&[Capability::FollowerReads]) {
+            return Err(Fault::Unsupported(format!("reading from {node}, whoever leads")));
+        }
         self.reads(Some(node), topic, within)
     }
 }

@@ -1,6 +1,6 @@
 //! A cluster of the reference in simulated time: nodes as they ship, controllers and brokers at once, over simulated disks and a simulated network.
 //!
-//! The simulation's invariants are checked after every step of a node; one that does not hold fails the scenario ([`Fault::Violated`]).
+//! The simulation's invariants and the rules in `watch` are checked after every step of a node; one that does not hold fails the scenario ([`Fault::Violated`]).
 //! Requests of clients take virtual time, everything that is only looked at takes none.
 //!
 //! # What is not here
@@ -11,8 +11,10 @@ mod clients;
 pub(super) mod errors;
 mod post;
 mod probes;
+mod watch;
 
 use std::collections::BTreeSet;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use highwater_core::NodeId;
@@ -32,6 +34,7 @@ use crate::target::cluster::{
 };
 use crate::target::probe::Probes;
 use crate::target::{Builder, Capability, Fault, Lifecycle, Setup, System};
+use watch::Watch;
 
 const MIN_ISR: &str = "min.insync.replicas";
 const UNCLEAN: &str = "unclean.leader.election.enable";
@@ -103,16 +106,19 @@ impl Builder for ReferenceCluster {
                 _ => return Err(wrong()),
             }
         }
-        let stage = Stage::new(&cast).map_err(|error| match error {
+        let mut stage = Stage::new(&cast).map_err(|error| match error {
             NoStage::Violated(violation) => violated(violation),
             NoStage::Flaw(unknown) => Fault::Broken(unknown.to_string()),
         })?;
-        Ok(Box::new(Cluster { stage, members: setup.cluster.clone(), paused: BTreeSet::new() }))
+        let watch = Arc::new(Mutex::new(Watch::new(cast.unclean)));
+        stage.monitor(watch.clone());
+        Ok(Box::new(Cluster { stage, watch, members: setup.cluster.clone(), paused: BTreeSet::new() }))
     }
 }
 
 struct Cluster {
     stage: Stage,
+    watch: Arc<Mutex<Watch>>,
     members: Vec<Member>,
     paused: BTreeSet<Member>,
 }
@@ -132,6 +138,11 @@ fn members_of(ids: &[NodeId]) -> Result<Vec<Member>, Fault> {
 }
 
 impl Cluster {
+    fn watch(&self) -> MutexGuard<'_, Watch> {
+        // The stage reports a panic in the watch as a violation.
+        self.watch.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
     fn running(&self) -> Vec<Member> {
         let runs = |node: &&Member| self.stage.is_up(node.0.into()) && !self.paused.contains(node);
         self.members.iter().filter(runs).copied().collect()
@@ -227,6 +238,7 @@ impl Lifecycle for Cluster {
     }
 
     fn stop(&mut self, node: Member) -> Result<(), Fault> {
+        self.paused.remove(&node);
         self.stage.stop(node.0.into()).map_err(violated)
     }
 
@@ -298,7 +310,7 @@ impl Partitions for Cluster {
             ControllerResponse::CreateTopics(answer) => {
                 let topic_id = decided(answer)?;
                 let partition = TopicPartition { topic: topic_id, partition: 0 };
-                self.stage.needs_in_sync(partition, topic.min_isr.into());
+                self.stage.needs_in_sync(partition, topic.replicas.len().min(topic.min_isr.into()));
                 Ok(())
             }
             other => nonsense(&other),
@@ -377,12 +389,23 @@ impl Partitions for Cluster {
             && let Ok(count) = value.parse()
             && let Some(partition) = self.running().first().and_then(|node| self.partition_of(*node, topic))
         {
-            self.stage.needs_in_sync(partition, count);
+            let known = self.members.iter().filter_map(|node| self.stage.node(node.0.into()));
+            let replicas = known.filter_map(|node| node.image().partition(partition.topic, 0));
+            let effective = replicas.map(|state| state.replicas.len()).fold(count, usize::min);
+            self.stage.needs_in_sync(partition, effective);
         }
         Ok(())
     }
 
+    fn transitions(&mut self) -> Vec<String> {
+        std::mem::take(&mut self.watch().classes).iter().map(ToString::to_string).collect()
+    }
+
     fn controller(&mut self, node: Member) -> Result<Option<Member>, Fault> {
+        // The player asks this after every step.
+        if let Some(finding) = &self.watch().finding {
+            return Err(Fault::Violated(finding.clone()));
+        }
         let known = self.stage.node(node.0.into()).filter(|_| !self.paused.contains(&node));
         known.and_then(|node| node.metadata().leader).map(member_of).transpose()
     }

@@ -7,7 +7,7 @@ use crate::{Invariant, Violation};
 pub(super) fn appended(ledger: &mut Ledger, node: usize, log: LogIndex, held: Held) -> Check {
     let batch = held.batch;
     let known = *ledger.logs[log].seen.entry((batch.base, batch.epoch)).or_insert(held);
-    if known == held {
+    if known == held || ledger.logs[log].trimmed && known.batch == batch {
         return Ok(());
     }
     let (node, name) = (ledger.ids[node], ledger.name(log));

@@ -92,6 +92,8 @@ pub(crate) struct LogBook {
     pub(crate) elr: NodeSet,
     /// Something was lost that replication cannot keep: nothing is claimed of this partition any more, but that logs match.
     pub(crate) tainted: Option<&'static str>,
+    /// Records were deleted on request. Logs are compared by digests of whole prefixes, which replicas then need not share.
+    pub(crate) trimmed: bool,
     /// Replicas that crashed, as far as they are not back in the ISR since.
     pub(crate) crashed: Vec<Crashed>,
     /// Everything below was acknowledged to somebody who asked for `acks=all`, or lies before such.
@@ -313,6 +315,7 @@ impl LogBook {
             isr: 0,
             elr: 0,
             tainted: None,
+            trimmed: false,
             crashed: Vec::new(),
             acknowledged: 0,
             read: 0,

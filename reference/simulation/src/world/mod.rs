@@ -11,6 +11,7 @@ mod client;
 mod event;
 mod faults;
 mod idempotent;
+mod monitor;
 mod node;
 mod observe;
 mod pace;
@@ -30,6 +31,7 @@ use crate::{Invariant, Violation};
 
 use client::Client;
 use event::Event;
+pub use monitor::{Moment, Monitor, Snapshot};
 use node::Running;
 pub(crate) use pace::{Seen, Standing};
 pub(crate) use post::Way;
@@ -75,6 +77,7 @@ pub(crate) struct World {
     post: post::Post,
     /// What clients notice, where somebody looks at that.
     watch: Option<pace::Watch>,
+    monitored: Option<monitor::Monitored>,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -153,6 +156,7 @@ impl World {
             held: Vec::new(),
             post: post::Post::default(),
             watch: None,
+            monitored: None,
             scenario,
         };
         world.nodes =

@@ -324,6 +324,7 @@ impl World {
 
     /// Gives a node an input and does what it wants.
     pub(super) fn drive(&mut self, index: usize, input: Input) -> Result<(), Violation> {
+        self.show_input(index, &input);
         let running = &mut self.nodes[index];
         let now = running.clock.at(self.now_us);
         let Some(node) = &mut running.node else { return Ok(()) };
@@ -359,6 +360,7 @@ impl World {
     fn after(&mut self, index: usize) -> Result<(), Violation> {
         self.observe(index)?;
         while let Some(output) = self.nodes[index].node.as_mut().and_then(Node::poll) {
+            self.show_output(index, &output);
             self.output(index, output)?;
         }
         self.set_timer(index);
@@ -540,6 +542,7 @@ impl World {
         running.disk.crash(loss);
         running.disk.set_capacity(u64::MAX);
         self.ledger.nodes[index].up = false;
+        self.show_end(index, clean);
     }
 
     pub(super) fn restart_in(&mut self, index: usize, down_us: u64) {

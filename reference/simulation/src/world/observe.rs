@@ -76,6 +76,7 @@ impl World {
             }
         }
         self.forget_dropped(index, &seen);
+        self.show_replicas(index);
         if broker_epoch != self.ledger.nodes[index].broker_epoch {
             self.ledger.nodes[index].broker_epoch = broker_epoch;
             for log in METADATA + 1..self.ledger.logs.len() {
@@ -99,6 +100,12 @@ impl World {
     }
 
     fn changed(&mut self, index: usize, log: LogIndex, seen: &Seen) -> Result<(), Violation> {
+        // The monitor judges deletions, and what follows them.
+        if log != METADATA && seen.start > 0 && self.monitored.is_some() {
+            let book = &mut self.ledger.logs[log];
+            book.trimmed = true;
+            book.tainted.get_or_insert("records were deleted");
+        }
         let led = self.ledger.replica(index, log).filter(|known| known.leads).map(|known| known.epoch);
         let newly_leads = seen.leads && led != Some(seen.epoch);
         if newly_leads {
@@ -240,6 +247,7 @@ impl World {
                 self.note_partition(log);
                 invariant::partition_changed(&self.ledger, log)?;
             }
+            self.show_committed();
         }
         Ok(())
     }

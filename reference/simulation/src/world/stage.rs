@@ -102,6 +102,8 @@ impl World {
 
     /// Tells a node to stop, and waits until it has. If it does not, it is killed in the end.
     pub(crate) fn stop_in_order(&mut self, node: usize) -> Result<(), Violation> {
+        // A paused node would never hear of it.
+        self.resume(node);
         let id = self.ledger.ids[node].0;
         self.fault(Fault::ShutDown { node: id, down_us: NEVER_US })?;
         self.go_on_until(self.now_us + NEVER_US / 2, |world| !world.is_up(node))

@@ -1,0 +1,118 @@
+//! Tests from the model `isr`: a shortest walk to each transition class, for each number of replicas.
+
+mod label;
+mod translate;
+
+use std::collections::BTreeMap;
+
+use highwater_conformance::explore::cluster::steps::{Loss, head};
+use highwater_conformance::explore::domain::scenario;
+use highwater_conformance::explore::set::Set;
+use highwater_model::family::Family;
+use highwater_model::isr::state::NOBODY;
+use highwater_model::isr::{Action, Bounds, Election, Isr, Rules, State};
+use rustc_hash::FxHashSet;
+use stateright::Model;
+
+/// Replicas, `min.insync.replicas`, and whether elections may be unclean. The model has room for three replicas.
+const SHAPES: [(u8, u8, bool); 7] =
+    [(3, 2, false), (2, 2, false), (2, 1, false), (2, 1, true), (3, 3, false), (3, 1, false), (1, 1, false)];
+/// The search of one shape stops at this many states.
+const STATES_MAX: usize = 300_000;
+
+/// One step of the model.
+#[derive(Clone, Copy)]
+struct Transition {
+    before: State,
+    action: Action,
+    after: State,
+}
+
+/// Generates the set.
+pub(crate) fn generate() -> Result<Set, String> {
+    let mut by_size: BTreeMap<u8, Vec<_>> = BTreeMap::new();
+    for (nodes, min_isr, unclean) in SHAPES {
+        let bounds = Bounds {
+            nodes,
+            epochs: 3,
+            records: 2,
+            messages: 1,
+            changes: 5,
+            crashes: 1,
+            min_isr,
+            unfence: 1,
+            atomic_fetch: 0,
+            stabilise: 0,
+        };
+        let election = if unclean { Election::Unclean } else { Election::Clean };
+        let rules = Rules { election, ..Rules::default() };
+        Isr::admit(&bounds, &rules)?;
+        let head = head(nodes + 1, 1, nodes, min_isr, if unclean { Loss::Unclean } else { Loss::Nothing });
+        let candidates = walks(&Isr::new(bounds, rules)).into_iter().map(|walk| {
+            let classes = walk.iter().flat_map(|step| label::classes(&bounds, step));
+            (scenario(&head, &translate::steps(nodes, &walk)), classes.map(|it| it.to_string()).collect())
+        });
+        by_size.entry(nodes).or_default().extend(candidates);
+    }
+    let mut all = Set::default();
+    for set in by_size.into_values().rev().map(|candidates| Set::covering("isr", candidates)) {
+        all.classes.extend(set.classes);
+        for mut scenario in set.scenarios {
+            scenario.title.clear();
+            // Walks that differ only in what no step controls give the same scenario.
+            if !all.scenarios.contains(&scenario) {
+                all.scenarios.push(scenario);
+            }
+        }
+    }
+    for (number, scenario) in (1..).zip(&mut all.scenarios) {
+        scenario.title = format!("isr-{number:03}");
+    }
+    Ok(all)
+}
+
+/// Whether steps can bring an action about. The model's controller elects any candidate; Kafka's elects the first.
+fn can_be_caused(state: &State, action: Action, enabled: &[Action]) -> bool {
+    let election = enabled.iter().find(|it| matches!(it, Action::Elect { .. }));
+    match (action, election) {
+        (_, Some(due)) if state.controller.leader == NOBODY => action == *due,
+        (Action::Elect { node }, _) => node == 0,
+        (Action::Fence { node, successor }, _) => {
+            !(0..successor).any(|successor| enabled.contains(&Action::Fence { node, successor }))
+        }
+        // Nothing is flushed, so a machine loses all of its log and a process none.
+        (Action::Crash { node, keep }, _) => keep == 0 || keep == state.nodes[usize::from(node)].leo(),
+        _ => true,
+    }
+}
+
+/// A shortest walk to each class, breadth first.
+fn walks(model: &Isr) -> Vec<Vec<Transition>> {
+    let mut states: Vec<(State, Option<(usize, Action)>)> =
+        model.init_states().into_iter().map(|state| (state, None)).collect();
+    let mut seen: FxHashSet<State> = states.iter().map(|(state, _)| *state).collect();
+    let (mut classes, mut walks, mut enabled) = (FxHashSet::default(), Vec::new(), Vec::new());
+    for place in 0..STATES_MAX {
+        let Some(&(before, _)) = states.get(place) else { break };
+        enabled.clear();
+        model.actions(&before, &mut enabled);
+        for &action in enabled.iter().filter(|action| can_be_caused(&before, **action, &enabled)) {
+            let Some(after) = model.next_state(&before, action) else { continue };
+            let (step, known) = (Transition { before, action, after }, classes.len());
+            classes.extend(label::classes(&model.bounds(), &step));
+            if classes.len() > known {
+                let (mut walk, mut at) = (vec![step], place);
+                while let (after, Some((parent, action))) = states[at] {
+                    walk.push(Transition { before: states[parent].0, action, after });
+                    at = parent;
+                }
+                walk.reverse();
+                walks.push(walk);
+            }
+            if states.len() < STATES_MAX && seen.insert(after) {
+                states.push((after, Some((place, action))));
+            }
+        }
+    }
+    walks
+}

@@ -1,0 +1,123 @@
+//! Which steps are possible now, and stay within the faults that `specs/isr.md` assumes.
+//!
+//! Every step of a job passes through here, so a spliced or shrunk schedule keeps to the assumptions too.
+
+use std::collections::BTreeMap;
+
+use highwater_core::controller::MIN_ISR;
+
+use super::picture::Picture;
+use crate::scenario::{Kind, Member, Step, Who};
+use crate::target::cluster::Election;
+
+/// What a replica lost when it ended uncleanly.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum Damage {
+    Process,
+    Tail,
+    Disk,
+}
+
+#[derive(Default)]
+pub(super) struct Assumptions {
+    /// As a step has set it.
+    pub(super) min_isr: Option<usize>,
+    /// Replicas that ended uncleanly and are not back in the ISR, and whether each was seen outside it.
+    damaged: BTreeMap<Member, (Damage, bool)>,
+    /// Whether a broker may learn of metadata late although no link is cut.
+    delays_metadata: bool,
+    created: Vec<String>,
+}
+
+fn damage(step: &Step) -> Option<(Member, Damage)> {
+    match step {
+        Step::Kill { node } => Some((node.member()?, Damage::Process)),
+        Step::Crash { node } => Some((node.member()?, Damage::Tail)),
+        Step::Wipe { node } => Some((node.member()?, Damage::Disk)),
+        _ => None,
+    }
+}
+
+impl Assumptions {
+    pub(super) fn observe(&mut self, at: &Picture<'_>) {
+        self.damaged.retain(|node, _| at.topic.replicas.contains(node));
+        if self.damaged.is_empty() || !at.is_agreed() {
+            return;
+        }
+        let leader = at.newest.leader.and_then(|leader| at.offsets(leader));
+        self.damaged.retain(|node, (_, left)| {
+            let member = at.newest.isr.contains(node);
+            *left |= !member;
+            let caught_up = at.offsets(*node).zip(leader).is_some_and(|(own, leader)| own.1 >= leader.1);
+            !(*left && member && caught_up)
+        });
+    }
+
+    pub(super) fn allow(&self, at: &Picture<'_>, step: &Step) -> bool {
+        let view = at.view;
+        if let Some((node, damage)) = damage(step) {
+            return !view.down.contains(&node) && self.tolerates(at, node, damage);
+        }
+        match step {
+            Step::Stop { node: Who::Node(node) } | Step::Pause { node: Who::Node(node) } => at.runs(*node),
+            Step::Start { node: Who::Node(node) } => view.down.contains(node),
+            Step::Resume { node: Who::Node(node) } => view.paused.contains(node),
+            Step::Cut { from: Who::Node(from), to: Who::Node(to) } => {
+                from != to && !view.cut.contains(&(*from, *to))
+            }
+            Step::Heal { .. } => !view.cut.is_empty(),
+            Step::Hold(post) | Step::Copy(post) => post.from != post.to,
+            Step::Deliver(post) => at.held.contains(post) && at.runs(post.to),
+            Step::Drop(post) => at.held.contains(post),
+            Step::Produce(produce) => {
+                let receiver = produce.to.map_or(at.newest.leader, Who::member);
+                view.topics.contains_key(&produce.topic) && receiver.is_some_and(|node| at.runs(node))
+            }
+            Step::Elect { topic, election, .. } => {
+                view.topics.contains_key(topic) && (*election == Election::Preferred || at.may_lose())
+            }
+            Step::Create(topic) => {
+                !self.created.contains(&topic.name) && view.cut.is_empty() && at.is_agreed()
+            }
+            // A change empties the ELR and reaches the leader later than the controller, so it is safe only in a calm partition.
+            Step::Configure { key, value, .. } if key == MIN_ISR => {
+                let size = value.parse().unwrap_or(usize::MAX).min(at.topic.replicas.len());
+                let calm = view.cut.is_empty() && self.damaged.is_empty() && !self.delays_metadata;
+                let isr = &at.newest.isr;
+                calm && at.is_agreed() && isr.len() >= size && isr.iter().all(|node| at.runs(*node))
+            }
+            Step::Configure { .. } => view.cut.is_empty() && at.is_agreed(),
+            _ => true,
+        }
+    }
+
+    /// Any number of processes may end. Once data is lost, fewer than `min.insync.replicas` replicas may be damaged at all.
+    fn tolerates(&self, at: &Picture<'_>, node: Member, damage: Damage) -> bool {
+        if damage == Damage::Disk
+            && (at.is_controller(node) || at.newest.isr.len() < at.min_isr || at.may_lose())
+        {
+            return false;
+        }
+        let worst = self.damaged.values().map(|(damage, _)| *damage).fold(damage, Damage::max);
+        let others = self.damaged.keys().filter(|other| **other != node).count();
+        worst == Damage::Process
+            || at.may_lose()
+            || others + 1 < at.min_isr
+            || !at.topic.replicas.contains(&node)
+    }
+
+    pub(super) fn take(&mut self, step: &Step) {
+        if let Some((node, damage)) = damage(step) {
+            let worst = self.damaged.get(&node).map_or(damage, |(earlier, _)| damage.max(*earlier));
+            self.damaged.insert(node, (worst, false));
+        }
+        match step {
+            Step::Hold(post) => {
+                self.delays_metadata |= matches!(post.kind, Kind::Metadata | Kind::MetadataAnswer)
+            }
+            Step::Create(topic) => self.created.push(topic.name.clone()),
+            Step::Configure { key, value, .. } if key == MIN_ISR => self.min_isr = value.parse().ok(),
+            _ => {}
+        }
+    }
+}

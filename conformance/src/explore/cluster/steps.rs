@@ -1,0 +1,51 @@
+//! The heads and steps that the search and the generated tests are made of.
+
+use crate::scenario::{Fate, Judge, Member, Produce, Scenario, Step, Who};
+use crate::target::cluster::{Acks, Election, Topic};
+
+/// The topic under test.
+pub const TOPIC: &str = "t";
+
+/// How a topic may lose acknowledged records.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Loss {
+    /// It may not.
+    Nothing,
+    /// By DeleteRecords, or an unclean election that a step asks for.
+    OnRequest,
+    /// By automatic unclean elections too.
+    Unclean,
+}
+
+/// A cluster whose last nodes are the controllers, and whose first nodes hold the topic.
+pub fn head(nodes: u8, controllers: u8, replicas: u8, min_isr: u8, loss: Loss) -> Scenario {
+    let (replicas, unclean) = ((1..=replicas).map(Member).collect(), Some(loss == Loss::Unclean));
+    Scenario {
+        title: "A schedule found by the search of clusters".to_owned(),
+        cluster: (1..=nodes).map(Member).collect(),
+        controllers: (1..=nodes)
+            .filter(|node| controllers < nodes && node + controllers > nodes)
+            .map(Member)
+            .collect(),
+        topics: vec![Topic { name: TOPIC.to_owned(), replicas, min_isr, unclean }],
+        loses: if loss == Loss::Nothing { Vec::new() } else { vec![TOPIC.to_owned()] },
+        judge: Judge::Invariants,
+        ..Scenario::default()
+    }
+}
+
+/// Sends the record of this number, whatever comes of it.
+pub fn produce(to: Option<Member>, acks: Acks, number: usize) -> Step {
+    let (topic, values) = (TOPIC.to_owned(), vec![format!("x{number}")]);
+    Step::Produce(Produce { topic, to: to.map(Who::Node), acks, values, fate: Fate::Anyhow })
+}
+
+/// Asks for an election.
+pub fn elect(election: Election) -> Step {
+    Step::Elect { topic: TOPIC.to_owned(), election, refused: None }
+}
+
+/// Cuts a link in one direction.
+pub fn cut(from: Member, to: Member) -> Step {
+    Step::Cut { from: from.into(), to: to.into() }
+}

@@ -1,0 +1,290 @@
+//! Harmless requests between the steps of a schedule, whose answers are judged by what was observed.
+//!
+//! A replica is asked when what it reports has changed. Requests state the leader epoch, so an answer belongs to that epoch however
+//! late it comes. Requests take time, so scenarios that are judged by their steps get none.
+
+use std::collections::BTreeMap;
+
+use fastrand::Rng;
+
+use super::{Player, Said};
+use crate::play::invariant::Broken;
+use crate::play::probe::probes;
+use crate::play::{Act, Asked, End};
+use crate::scenario::Member;
+use crate::target::Fault;
+use crate::target::cluster::PartitionView;
+use crate::target::probe::{Answer, Edge, Landmark, Question};
+
+/// No schedule gets this many epochs ahead.
+const FAR_AHEAD: i64 = 100_000;
+/// How many random requests a leader gets each time.
+const PROBES: usize = 3;
+
+/// What the audit remembers.
+#[derive(Default)]
+pub(super) struct Audit {
+    /// What each replica reported when it was last asked.
+    asked: BTreeMap<(String, Member), Said>,
+    /// By topic and leader epoch, the last answer to ListOffsets(latest).
+    latest: BTreeMap<String, BTreeMap<i64, i64>>,
+}
+
+/// A replica under audit.
+struct Subject<'a> {
+    topic: &'a str,
+    node: Member,
+    view: &'a PartitionView,
+    epoch: i64,
+    end: i64,
+    /// Another replica, in whose name it can be asked.
+    peer: Option<Member>,
+}
+
+impl Subject<'_> {
+    fn fetch(&self, reader: Option<Member>, epoch: i64, offset: i64, last_epoch: Option<i64>) -> Question {
+        let topic = self.topic.to_owned();
+        Question::Fetch { topic, reader, epoch: Some(epoch), offset, last_epoch, broker_epoch: None }
+    }
+
+    fn list(&self, at: Edge, epoch: i64) -> Question {
+        Question::ListOffsets { topic: self.topic.to_owned(), at, epoch: Some(epoch) }
+    }
+
+    fn end_of(&self, epoch: i64, current: i64) -> Question {
+        Question::EndOffset { topic: self.topic.to_owned(), epoch, current: Some(current) }
+    }
+}
+
+/// A node that does not answer breaks no rule.
+fn if_answered<T>(result: Result<T, Fault>) -> Result<Option<T>, End> {
+    match result {
+        Ok(answer) => Ok(Some(answer)),
+        Err(Fault::Refused(_) | Fault::InDoubt(_) | Fault::Unsupported(_)) => Ok(None),
+        Err(fault) => Err(fault.into()),
+    }
+}
+
+impl Player {
+    /// Asks the replicas that have changed in `self.seen`. Returns whether there were any.
+    pub(super) fn audit(&mut self) -> Result<bool, End> {
+        let mut changed = Vec::new();
+        for (topic, nodes) in &self.seen.topics {
+            for (node, said) in nodes.iter().filter(|(_, said)| said.replica.is_some()) {
+                let key = (topic.clone(), *node);
+                if self.audit.asked.get(&key) != Some(said) {
+                    changed.push((key, said.clone()));
+                }
+            }
+        }
+        // A new leader is at its most interesting before its followers have fetched.
+        changed
+            .sort_by_key(|((_, node), said)| said.partition.as_ref().and_then(|it| it.leader) != Some(*node));
+        let any = !changed.is_empty();
+        for ((topic, node), said) in changed {
+            if let (Some(view), Some(end)) = (&said.partition, said.replica.and_then(|it| it.log_end)) {
+                self.audit_replica(&topic, node, view, end.cast_signed())?;
+            }
+            self.audit.asked.insert((topic, node), said);
+        }
+        Ok(any)
+    }
+
+    fn audit_replica(
+        &mut self,
+        topic: &str,
+        node: Member,
+        view: &PartitionView,
+        end: i64,
+    ) -> Result<(), End> {
+        let (epoch, leads) = (view.leader_epoch.cast_signed(), view.leader == Some(node));
+        // The same state gets the same requests, so a failure survives the removal of unrelated steps.
+        let state = (node, epoch, end, &view.isr, &view.elr, &self.ground.cut, &self.ground.down);
+        let rng = &mut Rng::with_seed(highwater_model::check::fingerprint(&state));
+        let replicas = self.topics.iter().filter(|it| it.name == topic).flat_map(|it| &it.replicas);
+        let peer = rng.choice(replicas.copied().filter(|other| *other != node).collect::<Vec<_>>());
+        let subject = Subject { topic, node, view, epoch, end, peer };
+        if self.ground.system.probes().is_some() {
+            let confirmed = leads && self.latest_offset(&subject)?;
+            if self.is_simulated && confirmed {
+                (0..PROBES).try_for_each(|_| self.probe_leader(&subject, rng))?;
+                self.probe_controller(&subject, rng)?;
+            } else if self.is_simulated && !leads && rng.bool() {
+                self.probe_fence(&subject, epoch, rng)?;
+            }
+        }
+        if self.is_simulated && end > 0 && rng.u8(..3) == 0 {
+            match self.consume(topic, Some(node)) {
+                Ok(_) | Err(End::Fault(Fault::Unsupported(_))) => {}
+                Err(end) => return Err(end),
+            }
+        }
+        Ok(())
+    }
+
+    /// Asks once. A refusal is always allowed; any other answer must satisfy `holds`.
+    fn probe(
+        &mut self,
+        node: Member,
+        question: Question,
+        (clause, expected): (&'static str, &str),
+        holds: impl FnOnce(&mut Self, &Answer) -> Result<bool, End>,
+    ) -> Result<Option<Answer>, End> {
+        let answer = if_answered(probes(self.ground.system.as_mut())?.ask(node, &question))?;
+        let Some(answer) = answer else { return Ok(None) };
+        if matches!(answer, Answer::Refused { .. }) || holds(self, &answer)? {
+            return Ok(Some(answer));
+        }
+        let found = format!("{node}, which answers \"{question}\" with: {answer}");
+        self.acts.push(Act::Asked(Asked { node, question, answer }));
+        Err(Broken { invariant: clause, found, expected: expected.to_owned() }.into())
+    }
+
+    fn must_refuse(&mut self, node: Member, question: Question, clause: &'static str) -> Result<(), End> {
+        self.probe(node, question, (clause, "a refusal"), |_, _| Ok(false)).map(drop)
+    }
+
+    /// Whether a leader's high watermark has reached an offset, as far as can still be told.
+    fn has_committed(&mut self, leader: &Subject<'_>, offset: i64) -> Result<bool, End> {
+        if !self.is_simulated {
+            return Ok(true);
+        }
+        let partitions = self.partitions()?;
+        let committed = partitions.replica(leader.node, leader.topic)?.and_then(|it| it.high_watermark);
+        Ok(committed.is_none_or(|committed| offset <= committed.cast_signed())
+            || partitions.partition(leader.node, leader.topic)?.as_ref() != Some(leader.view))
+    }
+
+    /// The end offset never goes back. Returns whether the node confirms that it leads the epoch.
+    fn latest_offset(&mut self, leader: &Subject<'_>) -> Result<bool, End> {
+        let Subject { topic, node, epoch, .. } = *leader;
+        let since = if self.history.may_lose(topic) { epoch } else { 0 };
+        let told = self.audit.latest.get(topic).into_iter().flat_map(|told| told.range(since..=epoch));
+        let least = told.map(|(_, offset)| *offset).max().unwrap_or(0);
+        let expected = format!("a committed offset of at least {least}, which clients were told before");
+        let question = leader.list(Edge::Latest, epoch);
+        let answer = self.probe(node, question, ("isr/read/3", &expected), |player, answer| {
+            let Answer::Offset { offset, .. } = *answer else { return Ok(false) };
+            let kept = offset >= least || player.partitions()?.lost_by_right(topic).is_some();
+            Ok(kept && player.has_committed(leader, offset)?)
+        })?;
+        if let Some(Answer::Offset { offset, .. }) = answer {
+            self.audit.latest.entry(topic.to_owned()).or_default().insert(epoch, offset);
+            return Ok(true);
+        }
+        Ok(matches!(answer, Some(Answer::Refused { error }) if error == "OFFSET_NOT_AVAILABLE"))
+    }
+
+    /// A request for the leader of an epoch that the node does not lead.
+    fn probe_fence(&mut self, subject: &Subject<'_>, epoch: i64, rng: &mut Rng) -> Result<(), End> {
+        let (question, clause) = match rng.u8(..5) {
+            0 | 1 if subject.peer.is_some() => {
+                (subject.fetch(subject.peer, epoch, subject.end, None), "isr/fetch/1")
+            }
+            2 if epoch != subject.epoch => (subject.fetch(None, epoch, subject.end, None), "isr/fetch/5"),
+            3 => (subject.end_of(subject.epoch, epoch), "isr/fetch/5"),
+            _ => (subject.list(if rng.bool() { Edge::Latest } else { Edge::Earliest }, epoch), "isr/fetch/5"),
+        };
+        self.must_refuse(subject.node, question, clause)
+    }
+
+    fn probe_leader(&mut self, leader: &Subject<'_>, rng: &mut Rng) -> Result<(), End> {
+        let Subject { node, epoch, end, .. } = *leader;
+        let offset = rng.i64(0..=end + 1);
+        let question = match rng.u8(..12) {
+            0 | 1 if epoch > 0 => return self.probe_fence(leader, rng.i64(0.max(epoch - 2)..epoch), rng),
+            2 => return self.probe_fence(leader, epoch + FAR_AHEAD, rng),
+            3..=5 => return self.probe_epoch_end(leader, rng),
+            6 => {
+                let question =
+                    Question::DeleteRecords { topic: leader.topic.to_owned(), before: end + FAR_AHEAD };
+                return self.must_refuse(node, question, "isr/truncate/5");
+            }
+            7 => leader.list(Edge::Earliest, epoch),
+            8 => return self.probe_as_member(leader, rng),
+            _ => leader.fetch(None, epoch, offset, Some(rng.i64(-1..=epoch + 1)).filter(|last| *last >= 0)),
+        };
+        let rule = ("isr/read/1", "nothing beyond the high watermark");
+        let holds = |player: &mut Self, answer: &Answer| match answer {
+            Answer::Records { values } if !values.is_empty() => {
+                player.has_committed(leader, offset + values.len() as i64)
+            }
+            Answer::Offset { offset, .. } => player.has_committed(leader, *offset),
+            _ => Ok(true),
+        };
+        self.probe(node, question, rule, holds).map(drop)
+    }
+
+    /// OffsetForLeaderEpoch and a diverging fetch must agree on where an epoch ends.
+    fn probe_epoch_end(&mut self, leader: &Subject<'_>, rng: &mut Rng) -> Result<(), End> {
+        let (asked, current) = (rng.i64(0..=leader.epoch + 1), leader.epoch);
+        let rule = ("isr/fetch/5", "an epoch up to the one asked for, and the log end for its own");
+        let answer = self.probe(leader.node, leader.end_of(asked, current), rule, |_, answer| {
+            let Answer::EpochEnd { epoch, end } = *answer else { return Ok(false) };
+            Ok(epoch <= asked.min(current) && (asked != current || end >= leader.end))
+        })?;
+        let Some(Answer::EpochEnd { epoch, end }) = answer else { return Ok(()) };
+        if asked >= current || end < 0 {
+            return Ok(());
+        }
+        let offset = if epoch < asked { rng.i64(end.min(1)..=end + 1) } else { end + 1 };
+        let question = leader.fetch(leader.peer, current, offset.max(1), Some(asked));
+        let expected = format!("a divergence at offset {end}, where it says that epoch {asked} ends");
+        let holds = |_: &mut Self, answer: &Answer| {
+            Ok(matches!(*answer, Answer::Diverging { epoch, end: at } if at == end && epoch <= asked))
+        };
+        self.probe(leader.node, question, ("isr/truncate/2", &expected), holds).map(drop)
+    }
+
+    /// A fetch without a leader epoch, or by an older incarnation. It claims no record, so it may be served; it cannot diverge.
+    fn probe_as_member(&mut self, leader: &Subject<'_>, rng: &mut Rng) -> Result<(), End> {
+        let Some(member) = leader.peer.filter(|peer| leader.view.isr.contains(peer)) else { return Ok(()) };
+        let registered = self.landmark(leader.node, leader.topic, &Landmark::BrokerEpoch(member))?;
+        let Some(registered) = registered.filter(|registered| *registered > 0) else { return Ok(()) };
+        let (epoch, stated) =
+            if rng.bool() { (None, registered) } else { (Some(leader.epoch), registered - 1) };
+        let (topic, reader, broker_epoch) = (leader.topic.to_owned(), Some(member), Some(stated));
+        let question = Question::Fetch { topic, reader, epoch, offset: 0, last_epoch: None, broker_epoch };
+        let rule = ("isr/truncate/2", "an empty log to match any other");
+        self.probe(leader.node, question, rule, |_, answer| Ok(matches!(answer, Answer::Records { .. })))
+            .map(drop)
+    }
+
+    fn landmark(&mut self, node: Member, topic: &str, landmark: &Landmark) -> Result<Option<i64>, End> {
+        Ok(if_answered(probes(self.ground.system.as_mut())?.landmark(node, Some(topic), landmark))?.flatten())
+    }
+
+    /// An AlterPartition with one defect.
+    fn probe_controller(&mut self, leader: &Subject<'_>, rng: &mut Rng) -> Result<(), End> {
+        // A controller without a majority would keep the probe waiting.
+        let runs = |node| self.seen.controller.contains_key(node);
+        if !self.controllers.iter().all(runs) || self.controllers.len() > 1 && !self.ground.cut.is_empty() {
+            return Ok(());
+        }
+        let Some(&Some(controller)) = self.seen.controller.get(&leader.node) else { return Ok(()) };
+        let version = self.landmark(controller, leader.topic, &Landmark::PartitionEpoch)?;
+        let registered = self.landmark(controller, leader.topic, &Landmark::BrokerEpoch(leader.node))?;
+        let (Some(mut partition_epoch), Some(mut stated)) = (version, registered) else { return Ok(()) };
+        let (mut from, mut leader_epoch, mut isr) = (leader.node, leader.epoch, leader.view.isr.clone());
+        let replicas = self.topics.iter().find(|it| it.name == leader.topic).map(|it| &it.replicas);
+        let stranger =
+            self.ground.members.iter().find(|node| replicas.is_some_and(|all| !all.contains(node)));
+        let defect = rng.u8(..9);
+        match (defect, leader.peer, stranger) {
+            (0, ..) if partition_epoch > 0 => partition_epoch -= 1,
+            (1, ..) if leader_epoch > 0 => leader_epoch -= 1,
+            (2, ..) if stated > 0 => stated -= 1,
+            (3, ..) => partition_epoch += FAR_AHEAD,
+            (4, ..) => leader_epoch += FAR_AHEAD,
+            (5, Some(peer), _) => from = peer,
+            (6, _, Some(stranger)) => isr.push(*stranger),
+            (7, ..) => isr.extend(rng.choice(&leader.view.isr)),
+            (8, ..) => isr.retain(|member| *member != from),
+            _ => return Ok(()),
+        }
+        let (topic, broker_epoch) = (leader.topic.to_owned(), (from == leader.node).then_some(stated));
+        let question =
+            Question::AlterPartition { topic, from, leader_epoch, partition_epoch, broker_epoch, isr };
+        self.must_refuse(controller, question, if defect < 2 { "isr/isr/2" } else { "isr/isr/8" })
+    }
+}

@@ -1,0 +1,85 @@
+//! Letting time pass: the step `settle`, and convergence at the end of a schedule.
+
+use std::time::Duration;
+
+use super::{NotYet, Player};
+use crate::play::End;
+use crate::play::ground::Grounded;
+use crate::play::invariant::Broken;
+use crate::play::post::Postal;
+use crate::scenario::{Member, Post, Sight};
+use crate::target::cluster::{PartitionView, Topic};
+
+/// The pauses between the looks of `settle`, in milliseconds. Together they outlast a broker's session under test, which is 3 s.
+const PAUSES: [u64; 8] = [50, 250, 400, 700, 1100, 500, 500, 500];
+
+impl Player {
+    /// Lets time pass until a node reports another leader, ISR or ELR, or a message is caught.
+    pub(super) fn settle(&mut self) -> Result<(), End> {
+        let running = self.ground.running();
+        let before = (self.reports(&running)?, self.held()?);
+        for pause in PAUSES {
+            self.ground.clock()?.pass(Duration::from_millis(pause))?;
+            let now = self.reports(&running)?;
+            // A node that only catches up with the others is no news.
+            if now.iter().any(|view| !before.0.contains(view)) || self.held()? != before.1 {
+                break;
+            }
+        }
+        Ok(())
+    }
+
+    /// What these nodes say of each topic, by the topic's place.
+    fn reports(&mut self, nodes: &[Member]) -> Result<Vec<(usize, PartitionView)>, End> {
+        let mut views = Vec::new();
+        for place in 0..self.topics.len() {
+            let topic = self.topics[place].name.clone();
+            for node in nodes {
+                views.extend(self.partitions()?.partition(*node, &topic)?.map(|view| (place, view)));
+            }
+        }
+        Ok(views)
+    }
+
+    /// The messages that are held back, one entry for each.
+    pub(super) fn held(&mut self) -> Result<Vec<Post>, End> {
+        let mut held = Vec::new();
+        for post in self.watched.clone() {
+            held.extend(std::iter::repeat_n(post, self.letters()?.held(&post)?));
+        }
+        Ok(held)
+    }
+
+    /// Without faults, every replica of a topic that was written to comes to be in sync.
+    pub(super) fn converge(&mut self) -> Result<(), End> {
+        for topic in self.topics.clone() {
+            if self.history.knows(&topic.name) {
+                self.wait(|player| player.has_converged(&topic)).map_err(|end| match end {
+                    End::Wrong { found, expected } => {
+                        Broken { invariant: "isr/liveness/1", found, expected }.into()
+                    }
+                    other => other,
+                })?;
+            }
+        }
+        Ok(())
+    }
+
+    fn has_converged(&mut self, topic: &Topic) -> Result<Result<(), NotYet>, End> {
+        let in_sync = self.look_at(&topic.name, &Sight::Isr(topic.replicas.clone()), None)?;
+        if in_sync.is_err() {
+            return Ok(in_sync);
+        }
+        let (leader, mut offsets) = (self.leader_now(&topic.name)?, Vec::new());
+        for node in &topic.replicas {
+            let replica = self.partitions()?.replica(*node, &topic.name)?.unwrap_or_default();
+            offsets.extend(replica.log_end);
+            offsets.extend(replica.high_watermark.filter(|_| self.is_simulated || leader == Some(*node)));
+        }
+        if offsets.windows(2).all(|pair| pair[0] == pair[1]) {
+            return Ok(Ok(()));
+        }
+        let found = format!("the log ends and high watermarks {offsets:?} of {}", topic.name);
+        Ok(Err(NotYet { found, expected: "equal logs, fully committed".to_owned() }))
+    }
+}
