@@ -27,6 +27,8 @@ pub(super) struct Assumptions {
     /// Whether a broker may learn of metadata late although no link is cut.
     delays_metadata: bool,
     created: Vec<String>,
+    /// Brokers whose registration may be held back, and whether each has ended since.
+    registering: BTreeMap<Member, bool>,
 }
 
 fn damage(step: &Step) -> Option<(Member, Damage)> {
@@ -67,6 +69,12 @@ impl Assumptions {
             }
             Step::Heal { .. } => !view.cut.is_empty(),
             Step::Hold(post) | Step::Copy(post) => post.from != post.to,
+            // To the controller, the registration of a dead process is one more unclean restart.
+            Step::Deliver(post)
+                if post.kind == Kind::Registration && self.registering.get(&post.from) == Some(&true) =>
+            {
+                false
+            }
             Step::Deliver(post) => at.held.contains(post) && at.runs(post.to),
             Step::Drop(post) => at.held.contains(post),
             Step::Produce(produce) => {
@@ -110,8 +118,15 @@ impl Assumptions {
         if let Some((node, damage)) = damage(step) {
             let worst = self.damaged.get(&node).map_or(damage, |(earlier, _)| damage.max(*earlier));
             self.damaged.insert(node, (worst, false));
+            self.registering.entry(node).and_modify(|ended| *ended = true);
         }
         match step {
+            Step::Stop { node: Who::Node(node) } => {
+                self.registering.entry(*node).and_modify(|ended| *ended = true);
+            }
+            Step::Hold(post) | Step::Copy(post) if post.kind == Kind::Registration => {
+                self.registering.entry(post.from).or_default();
+            }
             Step::Hold(post) => {
                 self.delays_metadata |= matches!(post.kind, Kind::Metadata | Kind::MetadataAnswer)
             }

@@ -156,7 +156,8 @@ impl World {
             return Ok(());
         };
         let own_epoch = known.shadow.epoch_before(seen.start);
-        if seen.start > known.shadow.start() && own_epoch != Some(seen.base_epoch) {
+        let starts_earlier = self.ledger.logs[log].trimmed && seen.start < known.shadow.start();
+        if starts_earlier || seen.start > known.shadow.start() && own_epoch != Some(seen.base_epoch) {
             // The whole log was dropped: it goes on where a snapshot, or the leader's log, begins.
             let base = self.ledger.logs[log].committed.mark(seen.start).unwrap_or(0);
             self.ledger.replica_mut(index, log).shadow = Shadow::empty_from(seen.start, base);

@@ -281,8 +281,12 @@ impl Replica {
             "a leader's high watermark never to fall",
             "the leader {node} going from high watermark {was} to {high_watermark}"
         );
+        // On the controller's node, one step can bring the grant of a proposal and a later change.
+        let passed =
+            self.before.proposal.as_ref().filter(|it| now.state.partition_epoch > it.partition_epoch + 1);
+        let largest = passed.map_or(0, |proposal| proposal.isr.len()).max(isr.len());
         demand!(
-            high_watermark == was || isr.len() >= self.min_isr.min(former_min_isr),
+            high_watermark == was || largest >= self.min_isr.min(former_min_isr),
             "isr/commit/2",
             "the high watermark to rest below min.insync.replicas",
             "{node} committing up to {high_watermark} with ISR {}",
