@@ -4,6 +4,7 @@
 
 mod ensemble;
 mod isr;
+mod quorum;
 
 use highwater_conformance::explore::set::Set;
 
@@ -13,6 +14,8 @@ pub type Generator = fn() -> Result<Set, String>;
 /// Each model with its generator.
 pub const GENERATORS: &[(&str, Generator)] = &[
     ("isr", isr::generate),
+    ("kraft", quorum::kraft),
+    ("raft", quorum::raft),
     ("zab", ensemble::zab),
     ("zk-election", ensemble::zk_election),
     ("zk-controller", ensemble::zk_controller),

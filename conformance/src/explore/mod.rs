@@ -16,6 +16,8 @@ mod runner;
 mod search;
 pub mod set;
 mod shrink;
+#[cfg(test)]
+mod tests;
 
 use std::collections::BTreeSet;
 use std::time::Duration;

@@ -62,6 +62,7 @@ use crate::voting::LogCheck;
 mod action;
 mod claims;
 mod flaws;
+pub mod handlers;
 mod readable;
 mod rules;
 mod state;

@@ -191,7 +191,7 @@ impl Raft {
 
     // Servers act.
 
-    fn time_out(&self, state: &mut State, server: usize) {
+    pub(super) fn time_out(&self, state: &mut State, server: usize) {
         let again = state.role(server) == Role::Candidate && !self.rules.new_term;
         let term = state.term(server) + u8::from(!again);
         state.ballots[server] = Ballot { epoch: term, voted: server as u8 + 1 };
@@ -238,14 +238,14 @@ impl Raft {
         Parts { entry: Entry::NONE, ..request }.pack()
     }
 
-    fn append_own(&self, state: &mut State, leader: usize, entry: Entry) {
+    pub(super) fn append_own(&self, state: &mut State, leader: usize, entry: Entry) {
         let flushed = state.flushed(leader);
         state.logs[leader] = state.logs[leader].with(entry);
         self.written(state, leader, flushed);
         self.advance_commit(state, leader);
     }
 
-    fn restart(&self, state: &mut State, server: usize) {
+    pub(super) fn restart(&self, state: &mut State, server: usize) {
         if !self.rules.ballot_durable {
             state.ballots[server] = Ballot::default();
         }
