@@ -150,6 +150,19 @@ impl Sink {
         }
     }
 
+    /// Writes a file that the next run reads, so that a full disk or a kill leaves the old content.
+    #[cfg(feature = "suite")]
+    pub(crate) fn replace(&self, content: &str) -> Result<(), Failure> {
+        let Some(path) = self.path.as_ref().filter(|path| path.is_file()) else { return self.write(content) };
+        let replaced = path.canonicalize().and_then(|path| {
+            let mut beside = path.clone().into_os_string();
+            beside.push(format!(".{}.new", std::process::id()));
+            fs::write(&beside, content)?;
+            fs::rename(&beside, path)
+        });
+        replaced.map_err(|error| Failure::output(path, &error))
+    }
+
     /// There is nothing to write: says so, and leaves no empty file behind.
     pub(crate) fn leave(&self, reason: &str) -> Result<(), Failure> {
         let Some(path) = &self.path else {

@@ -93,7 +93,7 @@ impl Files {
 
     pub(super) fn write(&self, report: &Report, explored: Explored) -> Result<(), Failure> {
         if let Some(sink) = &self.corpus {
-            sink.write(&Set { scenarios: explored.corpus, ..Set::default() }.to_string())?;
+            sink.replace(&Set { scenarios: explored.corpus, ..Set::default() }.to_string())?;
         }
         if let Some(sink) = &self.coverage {
             sink.write(&format!("{:#}\n", serde_json::json!(explored.coverage)))?;

@@ -15,7 +15,7 @@ fn figure_8() -> String {
 #[test]
 fn model_and_reference_hold() {
     for target in ["model", "reference"] {
-        let told = ends(0, &["conformance", "--target", target]);
+        let told = ends(0, &["conformance", "--target", target, "written"]);
         contains(
             &told,
             &[
@@ -37,8 +37,8 @@ fn flawed_model_is_violated_and_the_failure_names_the_command_that_repeats_it() 
         &[
             "FAIL  KH-01",
             "step      line ",
-            "found     n1 with",
-            "expected  that",
+            "found     n1 in epoch",
+            "expected  older entries",
             "1 case: 1 fail: violated",
         ],
     );
@@ -80,7 +80,7 @@ fn random_schedules_hold_and_one_that_fails_is_written_for_replay() {
 fn counterexample_is_written_as_a_scenario_that_fails_on_the_model_with_the_flaw_alone() {
     let file = scratch("counterexample").join("figure-8.scenario");
     ends(1, &["check", "kraft", "--flaw", "A01", "--scenario", utf8(&file)]);
-    contains(&ends(1, &["replay", utf8(&file), "--target", "model", "--flaw", "A01"]), &["kraft/safety/5"]);
+    contains(&ends(1, &["replay", utf8(&file), "--target", "model", "--flaw", "A01"]), &["kraft/commit/1"]);
     for target in ["model", "reference"] {
         contains(&ends(0, &["replay", utf8(&file), "--target", target]), &["1 pass: holds"]);
     }
@@ -209,8 +209,9 @@ fn reports_are_written_and_several_targets_make_one_page() {
 
 #[test]
 fn json_on_standard_output_stands_alone() {
-    let output =
-        command(&["conformance", "--target", "model", "--json", "-"]).output().expect("the command runs");
+    let output = command(&["conformance", "--target", "model", "KH", "--json", "-"])
+        .output()
+        .expect("the command runs");
     let report: serde_json::Value = serde_json::from_slice(&output.stdout).expect("JSON alone");
     assert_eq!(report["outcome"], "holds");
 }

@@ -28,7 +28,8 @@ pub(crate) struct Example {
 }
 
 /// Examples that are run on what ships: one since it is refused there, the others since they take half a minute without optimisation.
-const OF_WHAT_SHIPS: [&str; 4] = [
+const OF_WHAT_SHIPS: [&str; 5] = [
+    "highwater conformance --target reference --coverage",
     "highwater simulate --flaw",
     "highwater simulate --pace",
     "highwater flaws --check",

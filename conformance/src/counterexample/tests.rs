@@ -37,8 +37,7 @@ fn flaw_that_is_written_fails_on_the_model_with_it_and_passes_without() {
     assert_eq!(unsaid, UNSAID);
 }
 
-/// Of those that are written, these pass on the reference with the flaw. A15: the reference matches answers to requests by number besides, so that the late
-/// answer is taken by nobody. A23: it takes no record before the one that begins the epoch is committed, and the model's does. E02: the same. E06:
+/// Of those that are written, these pass on the reference with the flaw. E02: it takes no record before the one that begins the epoch is committed, and the model does. E06:
 /// answers have numbers in the library that the target runs, so that none is taken twice.
 #[cfg(feature = "flaws")]
 #[test]
@@ -54,7 +53,7 @@ fn flaw_that_is_written_fails_on_the_reference_with_it_and_passes_without() {
             passes.push(flaw.id);
         }
     }
-    assert_eq!(passes, ["A15", "A23", "E02", "E06"]);
+    assert_eq!(passes, ["E02", "E06"]);
 }
 
 #[test]

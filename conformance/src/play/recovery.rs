@@ -54,8 +54,8 @@ impl Player {
             if self.replicate_to(nodes)? {
                 return Ok(());
             }
-            // KRaft needs no election while all follow the leader.
-            if let Some(leader) = self.leader_of(nodes)?.filter(|_| self.judge.is_kraft()) {
+            // While all follow one leader, it has to repair their logs without an election.
+            if let Some(leader) = self.leader_of(nodes)? {
                 let epoch = self.up(leader)?.epoch;
                 let mut states = nodes.iter().filter_map(|node| self.judge.state(*node));
                 if states.all(|state| {

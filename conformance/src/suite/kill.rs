@@ -244,9 +244,9 @@ mod tests {
                 &"KH-01 says that it kills A06, and passes with it; mend its line kills:".to_owned()
             )
         );
-        // With E41 a leader commits alone what it begins its epoch with, upon which an invariant breaks whatever is played.
-        let dies = |flaw: &&Flaw| flaw.id == "E41";
-        assert_eq!(flaws().iter().filter(dies).count(), 1);
+        // With E40 a leader is elected alone, and with E41 it commits alone, whatever is played.
+        let dies = |flaw: &&Flaw| matches!(flaw.id, "E40" | "E41");
+        assert_eq!(flaws().iter().filter(dies).count(), 2);
         let known: String =
             flaws().iter().filter(|flaw| !dies(flaw)).map(|flaw| format!("{} not yet\n", flaw.id)).collect();
         assert_eq!(of(IDLE).complaints(&known).expect("complaints").len(), 1);

@@ -9,7 +9,7 @@ use highwater_model::raft::{Raft, Rules};
 use super::raft::RaftModel;
 
 #[test]
-fn generated_tests_and_search_kill_the_safety_flaws_of_raft() {
+fn generated_tests_and_search_kill_the_flaws_of_raft() {
     let mut plan = Plan::default();
     plan.parts.retain(|part| part.about == About::Quorum && part.id != "generated-kraft");
     (plan.shrink_runs, plan.schedules) = (0, Some(500));

@@ -34,6 +34,8 @@ enum Move {
     Hold,
     Duplicate,
     Drop,
+    /// A leader commits without a follower, which then gets its latest message and none before it.
+    Overtake,
     /// A disk becomes slow.
     HoldFlush,
     Restart,
@@ -57,7 +59,8 @@ const PROGRESS: [(Move, u32); 6] = [
 ];
 
 /// Faults, with their weights and the capability that each needs.
-const FAULTS: [(Move, u32, Capability); 14] = [
+const FAULTS: [(Move, u32, Capability); 15] = [
+    (Move::Overtake, 5, Capability::Push),
     (Move::Canvass, 12, Capability::Timers),
     (Move::Campaign, 3, Capability::Timers),
     (Move::Expire, 10, Capability::Timers),
@@ -143,6 +146,16 @@ pub(super) fn all(at: &Session) -> Vec<Step> {
 fn electors(at: &Session, node: Member) -> Vec<Member> {
     let tail = |one: Member| at.judge().state(one).and_then(|state| state.tail());
     up(at).into_iter().filter(|other| *other != node && tail(*other) <= tail(node)).collect()
+}
+
+/// Leaves out a follower whose log conflicts with the leader's, if there is one.
+fn overtake(at: &Session, one: Member, mut followers: Vec<Member>) -> Option<Vec<Step>> {
+    let leader = at.judge().state(one)?;
+    followers.sort_by_key(|node| at.judge().state(*node).is_some_and(|state| !state.is_prefix_of(leader)));
+    let latest = Post { kind: Kind::Records, from: one, to: followers.pop()? };
+    let commit =
+        followers.into_iter().take(at.members().len() / 2).map(|other| Step::Exchange { one, other });
+    Some(commit.chain([Step::Beat { node: one }, Step::Bring(latest)]).collect())
 }
 
 impl Mover {
@@ -277,6 +290,7 @@ impl Mover {
             (Move::Beat, _) => self.steps([Step::Beat { node }]),
             (Move::Hold, _) => self.steps([Step::Hold(free?)]),
             (Move::Duplicate, _) => self.steps([Step::Copy(free?), Step::Deliver(free?)]),
+            (Move::Overtake, _) => self.steps(overtake(at, leader?, followers)?),
             (Move::Drop, _) => self.steps([Step::Drop(free?)]),
             (Move::HoldFlush, _) => {
                 self.steps([Step::Hold(Post { kind: Kind::Flush, from: node, to: node })])
@@ -331,6 +345,10 @@ impl Mover {
         }
         if self.rng.bool() {
             followers.sort_by_key(|node| !has_led(node));
+        }
+        if judge.can(Capability::Push) && self.rng.u8(..5) == 0 {
+            self.steps(overtake(at, one, followers)?);
+            return Some(());
         }
         followers.truncate([0, 1, 1, 1, half][self.rng.usize(..5)]);
         for other in followers {

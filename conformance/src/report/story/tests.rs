@@ -30,15 +30,15 @@ fn failure_is_told_with_its_messages_and_what_became_of_nodes() {
     let story = told("model", Some("A01"), FIGURE_8);
     let transcript = text::render(&story, &TextStyle::default());
     for part in [
-        "model with A01: T-01 is violated after 10 steps",
+        "model with A01: T-01 is violated after 9 steps",
         "n1@1 → n2 vote: epoch 1",
         "★ n2 leads epoch 2",
         "✝ n1 is killed",
         "+ n1 is given x",
         "✗ lost",
         "✓ n1 knows what is below 2 to be committed",
-        "⊘ n1 with the log -@1 x@1 -@3, committed below 2",
-        "expected  that what it knows to be committed lacks x (kraft/commit/1)",
+        "⊘ n1 in epoch 3, committing offset 1 of epoch 1",
+        "expected  older entries to be committed only with one of its own epoch (kraft/commit/1)",
         "again     again",
     ] {
         assert!(transcript.contains(part), "{part:?} is not in:\n{transcript}");

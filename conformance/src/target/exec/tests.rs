@@ -36,9 +36,14 @@ ask; say '"ok":null'
     )
 }
 
+/// Answers the look at one node before the first step, and goes on with `rest`.
+fn looked_at(rest: &str) -> String {
+    format!("ask; say '{BLANK}'; ask; say '\"ok\":[]'\n{rest}")
+}
+
 /// Plays a first step, which the rest of the script answers, and looks that no process is left.
 fn played(rest: &str) -> Played {
-    played_as("quorum: n1\nexpire n1\nexpect n1 not leader", rest)
+    played_as("quorum: n1\nexpire n1\nexpect n1 not leader", &looked_at(rest))
 }
 
 fn played_as(steps: &str, rest: &str) -> Played {
@@ -73,7 +78,7 @@ fn failure(rest: &str) -> Failure {
 fn fails(rest: &str, came: &str, expected: &str) {
     let failure = failure(rest);
     assert_eq!(failure.step, "expire n1");
-    assert!(failure.found.contains(r#"{"id":3,"do":"expire","node":"n1"}"#), "{failure}");
+    assert!(failure.found.contains(r#"{"id":5,"do":"expire","node":"n1"}"#), "{failure}");
     assert!(failure.found.contains(came), "{failure}");
     assert!(failure.expected.contains(expected), "{failure}");
 }
@@ -156,8 +161,8 @@ fn adapter_that_prints_what_a_terminal_obeys_is_shown_without_it() {
 #[test]
 fn adapter_that_ends_within_a_line_fails() {
     fails(
-        r#"ask; printf '{"id":3,"ok"'"#,
-        r#"a line without its end, {"id":3,"ok""#,
+        r#"ask; printf '{"id":5,"ok"'"#,
+        r#"a line without its end, {"id":5,"ok""#,
         "an answer, in one line",
     );
 }
@@ -169,14 +174,14 @@ fn adapter_that_answers_an_earlier_request_fails() {
 
 #[test]
 fn adapter_that_answers_a_request_that_was_not_made_fails() {
-    fails("ask; n=4; say '\"ok\":null'", r#"{"id":4,"ok":null}, to"#, r#"{"id":3,"ok":…}"#);
+    fails("ask; n=6; say '\"ok\":null'", r#"{"id":6,"ok":null}, to"#, r#"{"id":5,"ok":…}"#);
 }
 
 #[test]
 fn adapter_that_answers_twice_fails() {
     let failure = failure("ask; say '\"ok\":null'; say '\"ok\":null'; ask; sleep 600");
-    assert!(failure.found.contains(r#"{"id":3,"ok":null}"#), "{failure}");
-    assert!(failure.found.contains(r#"to {"id":4,"do":"view","node":"n1"}"#), "{failure}");
+    assert!(failure.found.contains(r#"{"id":5,"ok":null}"#), "{failure}");
+    assert!(failure.found.contains(r#"to {"id":6,"do":"view","node":"n1"}"#), "{failure}");
 }
 
 #[test]
@@ -202,7 +207,7 @@ fn adapter_that_prints_a_line_of_megabytes_fails() {
 
 #[test]
 fn adapter_that_gives_another_type_fails() {
-    fails("ask; say '\"ok\":5'", r#"{"id":3,"ok":5}, to"#, "a result as specs/adapter.md has it");
+    fails("ask; say '\"ok\":5'", r#"{"id":5,"ok":5}, to"#, "a result as specs/adapter.md has it");
     let view = r#"ask; say '"ok":null'; ask; say '"ok":{"role":"king","epoch":0,"log":[],"committed":0}'"#;
     let failure = failure(view);
     assert!(failure.expected.contains("unknown variant `king`, expected one of `leader`"), "{failure}");
@@ -226,7 +231,7 @@ fn adapter_whose_act_has_worked_before_may_have_its_limits() {
     let rest = format!(
         "ask; say '\"ok\":null'; while ask; do case $request in *expire*) {no};; {LOOKED} esac; done"
     );
-    let mut adapter = Adapter::start(&script(&rest), limits()).expect("it says hello");
+    let mut adapter = Adapter::start(&script(&looked_at(&rest)), limits()).expect("it says hello");
     let played = play(&scenario, &mut adapter, 1);
     assert_eq!(played.verdict, Verdict::Skip { because: "no room".to_owned() });
 }
@@ -304,7 +309,7 @@ fn run_goes_on_with_another_process_after_a_misbehaviour() {
         marker.display()
     );
     let scenario = parse("title: t\nquorum: n1\nexpire n1\n").expect("a scenario");
-    let mut adapter = Adapter::start(&script(&rest), limits()).expect("it says hello");
+    let mut adapter = Adapter::start(&script(&looked_at(&rest)), limits()).expect("it says hello");
     assert!(matches!(play(&scenario, &mut adapter, 1).verdict, Verdict::Fail(_)));
     assert_eq!(play(&scenario, &mut adapter, 1).verdict, Verdict::Pass);
 }
