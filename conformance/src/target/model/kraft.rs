@@ -12,7 +12,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use highwater_model::family::Family;
 use highwater_model::kraft::state::{
-    LOG_MAX, Message, NODES_MAX, Node, kind, record_epoch, record_value, role,
+    Fields, LOG_MAX, Message, NODES_MAX, Node, kind, record_epoch, record_value, role,
 };
 use highwater_model::kraft::{Action, Bounds, Kraft, Rules, State};
 use stateright::Model;
@@ -146,12 +146,26 @@ impl Driven {
         let may = enabled.contains(&action);
         if may && let Some(next) = self.kraft.next_state(&self.state, action) {
             self.state = next;
+            self.commit_alone();
             // Each has a name from the beginning, by which it is known when it means nothing any more.
             for message in self.state.in_flight().collect::<Vec<_>>() {
                 self.name(Item::Flying(message));
             }
         }
         may
+    }
+
+    /// The model commits when a fetch arrives, so the only voter fetches from itself.
+    fn commit_alone(&mut self) {
+        let node = *self.node(0);
+        if self.members.len() == 1 && node.leads() {
+            let (epoch, end) = (node.ballot.epoch, node.end());
+            let fetch =
+                Fields { kind: kind::FETCH, epoch, offset: end.offset, last: end.epoch, ..Fields::default() };
+            let (message, mut sent) = (Message::new(fetch), self.state);
+            sent.send(message);
+            self.state = self.kraft.next_state(&sent, Action::Deliver { message }).unwrap_or(self.state);
+        }
     }
 
     fn name(&mut self, item: Item) -> u64 {
