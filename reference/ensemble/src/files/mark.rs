@@ -11,6 +11,7 @@ use highwater_log::LogError;
 use highwater_log::disk::{Disk, File, read_whole};
 
 use super::io;
+use super::scan::HEADER;
 
 const MARK: &str = "version-2/flushed";
 
@@ -30,7 +31,8 @@ pub(super) struct Extent {
 pub(super) fn load<D: Disk>(disk: &D) -> Result<Option<Extent>, LogError> {
     // Of a longer file only the beginning is ours.
     let bytes = read_whole(disk, MARK, 1 << 10).map_err(io(MARK, "read it"))?;
-    Ok(bytes.and_then(|bytes| decode(&bytes)).filter(|extent| extent.end > 0))
+    // A file with only its header has nothing to lose, and is created again by the next append.
+    Ok(bytes.and_then(|bytes| decode(&bytes)).filter(|extent| extent.end > HEADER.len() as u64))
 }
 
 /// The file with the note.

@@ -139,6 +139,17 @@ fn log_that_zookeeper_cut_and_went_on_with_is_read() {
 }
 
 #[test]
+fn log_opens_after_two_failed_attempts_to_begin_a_file() {
+    let disk = disk();
+    drop(filled(&disk, 4));
+    disk.create(&path("log", zxid(1, 5))).unwrap().write_at(0, &HEADER).unwrap();
+    let (mut log, _) = open(&disk, SETTINGS);
+    log.append(zxid(1, 5), transaction(zxid(1, 5), 10)).unwrap();
+    drop(log);
+    assert_eq!(open(&disk, SETTINGS).1.history.last(), zxid(1, 4));
+}
+
+#[test]
 fn missing_file_of_the_log_is_refused() {
     let disk = disk();
     drop(filled(&disk, 8));
