@@ -81,7 +81,7 @@ Examples:
   highwater conformance --list                       the cases
   highwater conformance --target reference           written cases, generated tests and a short search
   highwater conformance --target reference written   the written cases alone
-  highwater conformance --target exec:./adapter --search 20m --corpus raft.scenarios --svg failure.svg
+  highwater conformance --target exec:./adapter --search-time 20m --corpus raft.scenarios --svg failure.svg
   highwater conformance --target reference KH        those of a group; KH-01 is one, kraft/commit those of clauses
   highwater conformance --target model --json m.json --junit m.xml
   highwater conformance --target reference --html matrix.html --with m.json   one page, two targets
@@ -112,7 +112,7 @@ pub(crate) struct ConformanceArguments {
     pub(crate) of: RandomOf,
     /// Search for this long, such as 20m, instead of playing a fixed number of schedules
     #[arg(long, value_name = "TIME", value_parser = humantime::parse_duration, requires = "target", conflicts_with = "random")]
-    pub(crate) search: Option<Duration>,
+    pub(crate) search_time: Option<Duration>,
     /// How many schedules each search plays
     #[arg(long, value_name = "N", value_parser = value_parser!(u32).range(1..), requires = "target", conflicts_with = "random")]
     pub(crate) schedules: Option<u32>,

@@ -40,7 +40,7 @@ pub(super) fn select(
 pub(super) fn plan(arguments: &ConformanceArguments, parts: Vec<Part>) -> Result<Plan, Failure> {
     let searches = parts.iter().any(|part| part.model().is_none());
     for (flag, unused) in [
-        ("--search", arguments.search.is_some() && parts.is_empty()),
+        ("--search-time", arguments.search_time.is_some() && parts.is_empty()),
         ("--schedules", arguments.schedules.is_some() && !searches),
         ("--corpus", arguments.corpus.is_some() && !searches),
     ] {
@@ -50,7 +50,7 @@ pub(super) fn plan(arguments: &ConformanceArguments, parts: Vec<Part>) -> Result
     }
     let mut plan = Plan::default();
     plan.parts = parts;
-    plan.time = arguments.search;
+    plan.time = arguments.search_time;
     plan.schedules = arguments.schedules.map(|count| count as usize);
     plan.shrink_runs = arguments.shrink_runs;
     if let Some(path) = &arguments.corpus {

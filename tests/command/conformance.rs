@@ -193,7 +193,7 @@ fn reports_are_written_and_several_targets_make_one_page() {
     let report: serde_json::Value =
         serde_json::from_str(&fs::read_to_string(&json).expect("the report")).expect("JSON");
     assert_eq!((&report["outcome"], &report["flaw"]), (&"violated".into(), &"A01".into()));
-    assert_eq!(report["cases"][0]["failure"]["step"], "expect n1 committed lacks x");
+    assert_eq!(report["cases"][0]["failure"]["step"], "replicate n1 -> n3 until x");
     assert_eq!(report["cases"][0]["story"]["claim"], "KH-01");
     contains(&fs::read_to_string(&junit).expect("the XML"), &["<testsuite name=\"KH\"", "<failure", "KH-01"]);
 

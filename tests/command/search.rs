@@ -35,7 +35,7 @@ fn failure_is_written_drawn_and_found_again_by_the_command_that_it_names() {
 fn ids_select_as_before_and_coverage_lists_what_was_missed() {
     contains(&on_model(0, &["KH-01"]), &["1 case: 1 pass"]);
     contains(&on_model(2, &["search-quorum"]), &["the nearest is search-quorums"]);
-    contains(&on_model(2, &["KH-01", "--search", "1m"]), &["no search is selected"]);
+    contains(&on_model(2, &["KH-01", "--search-time", "1m"]), &["no search is selected"]);
     let file = scratch("search-coverage").join("coverage.json");
     let told = on_model(0, &["generated-raft", "--coverage", utf8(&file)]);
     let coverage: serde_json::Value =

@@ -131,7 +131,7 @@ impl Runner<'_> {
         let mut words = vec![format!("highwater conformance --target {}", quoted(&self.target.name))];
         words.extend(self.target.flaw.iter().map(|flaw| format!("--flaw {}", quoted(flaw))));
         words.push(format!("--seed {}", self.options.seed));
-        words.extend(self.plan.time.map(|time| format!("--search {}s", time.as_secs().max(1))));
+        words.extend(self.plan.time.map(|time| format!("--search-time {}s", time.as_secs().max(1))));
         words.extend(self.plan.schedules.map(|count| format!("--schedules {count}")));
         let needed =
             |other: &&Part| other.id == part.id || part.model().is_none() && other.about == part.about;
@@ -148,10 +148,12 @@ fn verdict(part: &Part, done: &Done, unplayed: usize) -> (Verdict, Option<String
         _ if done.interrupted => (Verdict::Inconclusive, "the run was interrupted".to_owned()),
         _ if unplayed > 0 => (
             Verdict::Skip,
-            format!("the time ended with {unplayed} scenarios left; give more with --search TIME"),
+            format!("the time ended with {unplayed} scenarios left; give more with --search-time TIME"),
         ),
         (_, Some(lacks)) if *played == 0 => (Verdict::Skip, lacks.clone()),
-        _ if *played == 0 => (Verdict::Skip, "no time was left; give more with --search TIME".to_owned()),
+        _ if *played == 0 => {
+            (Verdict::Skip, "no time was left; give more with --search-time TIME".to_owned())
+        }
         _ if part.model().is_none() && !committed => {
             (Verdict::Inconclusive, "no schedule committed a write, so little was tested".to_owned())
         }
