@@ -101,11 +101,6 @@ impl Archive {
         self.states.list.len()
     }
 
-    /// Whether a transition class was reached.
-    pub fn has(&self, class: &str) -> bool {
-        self.classes.places.contains_key(&hash(&class))
-    }
-
     /// The next schedule to try. `starts` must not be empty.
     pub fn job(&mut self, starts: &[Job], rng: &mut Rng) -> Job {
         let dice = rng.u64(..);

@@ -11,11 +11,8 @@ use crate::target::{Builder, Capability};
 /// One kind of system under search.
 ///
 /// The search cuts, splices and shortens lists of steps. So every subsequence of the steps of a [`Run`] must be a schedule that a sound
-/// system passes: assumptions about faults, and checks at the end of a run, belong in the player and not in `expect` steps.
+/// system passes: the domain or its player passes over faults that the protocol does not tolerate, and no `expect` step stands for a final check.
 pub trait Domain: Sync {
-    /// `quorums`, `clusters` or `ensembles`.
-    fn name(&self) -> &'static str;
-
     /// The starting points of the search: scenarios with `judge: invariants`, whose steps (if any) are played first.
     ///
     /// # Errors
@@ -81,8 +78,6 @@ pub struct Run {
     pub classes: BTreeMap<String, usize>,
     /// Every step that the exhaustive search should try after `steps`. Needed only with [`Extend::No`].
     pub next: Vec<Step>,
-    /// Equal for two runs from one head only if they provably end in the same state, hidden state included.
-    pub end: Option<u64>,
     /// Whether a client's write was committed. A search in which none ever is does not pass.
     pub committed: bool,
 }
@@ -96,7 +91,6 @@ impl Run {
             states: Vec::new(),
             classes: BTreeMap::new(),
             next: Vec::new(),
-            end: None,
             committed: false,
         }
     }

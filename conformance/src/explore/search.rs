@@ -1,7 +1,6 @@
 //! The phases of a search on one kind of system: given scenarios, exhaustive search to a small depth, and guided search.
 
 use std::collections::BTreeSet;
-use std::sync::Arc;
 use std::time::Instant;
 
 use fastrand::Rng;
@@ -47,15 +46,13 @@ impl Search<'_> {
         self.tally.failed.is_none() && Instant::now() < self.deadline && self.observer.goes_on()
     }
 
-    /// Plays jobs while there is time and none fails, and shows `passed` those that pass. Returns how many were tried.
-    pub(super) fn play(&mut self, jobs: &[Job], passed: &mut dyn FnMut(Job, Run)) -> usize {
-        let mut tried = 0;
+    /// Plays jobs while there is time and none fails, and shows `passed` those that pass.
+    pub(super) fn play(&mut self, jobs: &[Job], passed: &mut dyn FnMut(Job, Run)) {
         for batch in jobs.chunks(BATCH) {
             if !self.goes_on() {
                 break;
             }
             for (job, run) in self.pool.play(batch.to_vec(), self.deadline) {
-                tried += 1;
                 self.count(job, run, passed);
             }
             let Tally { played, classes, .. } = &self.tally;
@@ -64,7 +61,6 @@ impl Search<'_> {
                 "{id}  {played} schedules, {states} states, {classes} transition classes"
             ));
         }
-        tried
     }
 
     fn count(&mut self, job: Job, run: Run, passed: &mut dyn FnMut(Job, Run)) {
@@ -123,7 +119,6 @@ impl Search<'_> {
         }
         let mut levels: Vec<Vec<Job>> = starts.iter().map(|start| vec![start.clone()]).collect();
         let mut done = vec![0_usize; starts.len()];
-        let mut ends = BTreeSet::new();
         while let Some(at) =
             (0..levels.len()).filter(|at| !levels[*at].is_empty()).min_by_key(|at| levels[*at].len())
         {
@@ -133,9 +128,7 @@ impl Search<'_> {
             let (mut next, mut passed) = (Vec::new(), 0);
             self.play(&level, &mut |job, run| {
                 passed += 1;
-                if next.len() <= LEVEL_MAX
-                    && run.end.is_none_or(|end| ends.insert((Arc::as_ptr(&job.head), end)))
-                {
+                if next.len() <= LEVEL_MAX {
                     let longer = |step| Job::exactly(&job.head, [&job.before[..], &[step]].concat());
                     next.extend(run.next.into_iter().map(longer));
                 }

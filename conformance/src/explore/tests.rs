@@ -63,7 +63,7 @@ fn part_that_is_cut_short_or_cannot_be_played_does_not_pass() {
 }
 
 #[test]
-fn generated_sets_are_as_the_generator_writes_them() {
+fn generated_sets_parse_and_have_quorums_of_every_size() {
     for part in PARTS.iter().filter(|part| part.model().is_some()) {
         let set = part.set().expect("a set");
         assert!(!set.classes.is_empty() && !set.scenarios.is_empty(), "{}", part.id);

@@ -296,7 +296,7 @@ fn told(entry: &Entry) -> String {
     format!("{value} of epoch {}", entry.epoch)
 }
 
-fn broken(invariant: &'static str, found: String, expected: &str) -> Result<(), Broken> {
+pub(super) fn broken(invariant: &'static str, found: String, expected: &str) -> Result<(), Broken> {
     Err(Broken { invariant, found, expected: expected.to_owned() })
 }
 

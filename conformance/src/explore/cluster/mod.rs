@@ -48,10 +48,6 @@ const HEADS: [(u8, u8, u8, u8, Loss); 14] = [
 pub struct Clusters;
 
 impl Domain for Clusters {
-    fn name(&self) -> &'static str {
-        "clusters"
-    }
-
     fn heads(&self, can: &BTreeSet<Capability>) -> Result<Vec<Scenario>, Capability> {
         if !can.contains(&Capability::Cluster) {
             return Err(Capability::Cluster);

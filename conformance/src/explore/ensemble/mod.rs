@@ -46,10 +46,6 @@ const HEADS: [(u8, u8, Settings); 11] = [
 pub struct Ensembles;
 
 impl Domain for Ensembles {
-    fn name(&self) -> &'static str {
-        "ensembles"
-    }
-
     fn heads(&self, can: &BTreeSet<Capability>) -> Result<Vec<Scenario>, Capability> {
         if !can.contains(&Capability::Ensemble) {
             return Err(Capability::Ensemble);

@@ -7,10 +7,10 @@ use std::collections::BTreeSet;
 
 use super::domain::{Domain, Extend, Job, Run, scenario};
 use crate::play::{RECOVERY, Session, Verdict};
-use crate::scenario::{Judge, Kind, Member, Post, Role, Scenario, Step};
+use crate::scenario::{Judge, Kind, Member, Post, Scenario, Step};
 use crate::target::{Builder, Capability};
 use coverage::Coverage;
-use moves::Mover;
+use moves::{Mover, leads};
 
 /// The reference takes a snapshot after this many bytes of log.
 const SNAPSHOTS: &str = "metadata.log.max.record.bytes.between.snapshots";
@@ -31,10 +31,6 @@ pub fn head(voters: u8, pre_vote: Option<bool>) -> Scenario {
 }
 
 impl Domain for Quorums {
-    fn name(&self) -> &'static str {
-        "quorums"
-    }
-
     fn heads(&self, can: &BTreeSet<Capability>) -> Result<Vec<Scenario>, Capability> {
         use Capability as C;
         if let Some(missing) = [C::Quorum, C::Timers, C::Messages].into_iter().find(|one| !can.contains(one))
@@ -83,7 +79,7 @@ impl Domain for Quorums {
         };
         let committed = session.members().iter().any(has_committed);
         let (states, classes) = coverage.finish();
-        Run { verdict, steps, states, classes, next, end: None, committed }
+        Run { verdict, steps, states, classes, next, committed }
     }
 }
 
@@ -122,7 +118,6 @@ impl Play {
 
     fn may_have_effect(&self, step: &Step) -> bool {
         let (session, judge) = (&self.session, self.session.judge());
-        let leads = |node: &Member| judge.state(*node).is_some_and(|state| state.role == Role::Leader);
         match step {
             // A flush comes first, and may release the message.
             Step::Deliver(post) | Step::Drop(post) => session
@@ -130,9 +125,11 @@ impl Play {
                 .iter()
                 .any(|one| one.post == *post || one.post.kind == Kind::Flush && !one.held),
             Step::Expire { node } | Step::Campaign { node, .. } => {
-                !session.is_down(*node) && (!leads(node) || judge.can(Capability::CheckQuorum))
+                !session.is_down(*node) && (!leads(session, *node) || judge.can(Capability::CheckQuorum))
             }
-            Step::Append { node, .. } | Step::Resign { node } => !session.is_down(*node) && leads(node),
+            Step::Append { node, .. } | Step::Resign { node } => {
+                !session.is_down(*node) && leads(session, *node)
+            }
             Step::Start { node } => node.member().is_some_and(|node| session.is_down(node)),
             // An answer in the name of a node that does not lead would be a lie.
             Step::Forge { leader, follower, .. } => {

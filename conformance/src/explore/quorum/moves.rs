@@ -109,7 +109,7 @@ fn up(at: &Session) -> Vec<Member> {
     at.members().iter().copied().filter(|node| !at.is_down(*node)).collect()
 }
 
-fn leads(at: &Session, node: Member) -> bool {
+pub(super) fn leads(at: &Session, node: Member) -> bool {
     at.judge().state(node).is_some_and(|state| state.role == Role::Leader)
 }
 

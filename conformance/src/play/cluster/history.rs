@@ -30,7 +30,7 @@ use std::fmt;
 use serde::{Deserialize, Serialize};
 
 use super::{NotYet, View};
-use crate::play::invariant::Broken;
+use crate::play::invariant::{Broken, broken};
 use crate::scenario::{Member, Value};
 use crate::target::cluster::Acks;
 
@@ -348,8 +348,4 @@ impl Topic {
         }
         Ok(())
     }
-}
-
-pub(super) fn broken(invariant: &'static str, found: String, expected: &str) -> Result<(), Broken> {
-    Err(Broken { invariant, found, expected: expected.to_owned() })
 }

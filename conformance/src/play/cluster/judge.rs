@@ -4,9 +4,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::history::broken;
 use super::{Said, View};
-use crate::play::invariant::Broken;
+use crate::play::invariant::{Broken, broken};
 use crate::scenario::Member;
 
 /// Judges the view after a step. `restarted` are the nodes whose process has ever ended; `wiped` is one that this step replaced.

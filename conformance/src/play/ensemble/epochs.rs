@@ -3,8 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::View;
-use super::history::broken;
-use crate::play::invariant::Broken;
+use crate::play::invariant::{Broken, broken};
 use crate::scenario::{Member, Role, Scenario, Step, Who};
 use crate::target::ensemble::ZabView;
 

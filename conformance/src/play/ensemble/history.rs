@@ -19,7 +19,7 @@ use serde::{Deserialize, Serialize};
 
 use super::View;
 use super::expect::told;
-use crate::play::invariant::Broken;
+use crate::play::invariant::{Broken, broken};
 use crate::scenario::{Change, Client, Member, Role, Value};
 use crate::target::ensemble::{Belief, Znode};
 
@@ -206,8 +206,4 @@ impl History {
         }
         Ok(())
     }
-}
-
-pub(super) fn broken(invariant: &'static str, found: String, expected: &str) -> Result<(), Broken> {
-    Err(Broken { invariant, found, expected: expected.to_owned() })
 }

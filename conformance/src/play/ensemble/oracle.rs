@@ -5,8 +5,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::history::{Changed, Outcome, broken};
-use crate::play::invariant::Broken;
+use super::history::{Changed, Outcome};
+use crate::play::invariant::{Broken, broken};
 use crate::scenario::{Change, Client};
 use crate::target::ensemble::Znode;
 use crate::target::ensemble::tree::{Entry, REFUSALS, Tree};

@@ -14,7 +14,7 @@ use std::ops::Deref;
 use std::rc::Rc;
 
 use super::Views;
-use super::invariant::Broken;
+use super::invariant::{Broken, broken};
 use super::steps::post_of;
 use crate::scenario::{Kind, Member, Post, Role};
 use crate::target::{Capability, Entry, Envelope, NodeView};
@@ -344,8 +344,4 @@ impl StepJudge {
         };
         self.stamps.insert(envelope.id, Stamp { post, sender, pre_vote, duplicate: false, late: false });
     }
-}
-
-fn broken(invariant: &'static str, found: String, expected: &str) -> Result<(), Broken> {
-    Err(Broken { invariant, found, expected: expected.to_owned() })
 }

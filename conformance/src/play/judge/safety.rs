@@ -100,12 +100,13 @@ impl StepJudge {
         let (offset, epoch) = (after.committed - 1, after.epoch);
         let Some(entry) = after.entry(offset) else { return Ok(()) };
         let leads = after.role == Role::Leader;
-        // An entry on every node can never be overwritten (Raft 5.4.2).
-        let everywhere = |counts: &dyn Fn(&Seen) -> bool| {
-            self.nodes.values().all(|one| one.states.last().is_some_and(|state| counts(state)))
-        };
         if entry.epoch != epoch && entry.epoch != before.epoch {
-            if everywhere(&|state| state.holds(offset, entry)) {
+            // An entry on every node can never be overwritten (Raft 5.4.2).
+            if self
+                .nodes
+                .values()
+                .all(|one| one.states.last().is_some_and(|state| state.holds(offset, entry)))
+            {
                 return Ok(());
             }
             let found =
