@@ -87,7 +87,7 @@ class Judge:
 
     def measure_all(self) -> list[Baseline]:
         note(f"{self.subject.name}: recording which functions each stage executes")
-        brief = self.play(["--search=1ms"], {})
+        brief = self.play(["--search-time=1ms"], {})
         if brief.code not in (0, 3):
             raise Failure(f"the suite fails without a mutant: {result_of(WRITTEN, brief)}")
         parts = {part for ids in PARTS.values() for part in ids}
