@@ -398,14 +398,14 @@ impl Player {
         }
         if !Rc::ptr_eq(&views, &self.checked) {
             self.history.look(&views)?;
-            for (node, view) in views.iter() {
-                if let (Some(view), Some(quorum)) = (view, self.system.quorum())
-                    && let Some(progress) = quorum.progress(*node)?
-                {
-                    History::look_at_progress(*node, view, &progress)?;
-                }
-            }
             self.checked = Rc::clone(&views);
+        }
+        for (node, view) in views.iter() {
+            if let (Some(view), Some(quorum)) = (view, self.system.quorum())
+                && let Some(progress) = quorum.progress(*node)?
+            {
+                History::look_at_progress(*node, view, &progress)?;
+            }
         }
         // A target whose messages are not in the player's hands may move by itself.
         if self.system.messages().is_none() {
