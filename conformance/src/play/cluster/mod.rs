@@ -156,7 +156,7 @@ impl Player {
         let mut end = result.err().map(|end| verdict(line, end));
         let view = self.view().unwrap_or_else(|fault| {
             end.get_or_insert_with(|| verdict(line, fault.into()));
-            View::default()
+            self.seen.clone()
         });
         // What is broken says more than the step at which it shows.
         if let Err(broken) = self.judge(&line.step, &view)
