@@ -48,8 +48,13 @@ pub(crate) fn run(arguments: &ConformanceArguments) -> Result<Exit, Failure> {
     }
     let mut target = targets::open(&arguments.on)?;
     // Only its user knows whether copies of an adapter can run side by side.
-    if let (Some(threads), true) = (arguments.threads, target.name.starts_with("exec:")) {
-        target.at_once = threads.into();
+    if let Some(copies) = arguments.copies {
+        if !target.name.starts_with("exec:") {
+            return Err(Failure::usage(
+                "--copies is for --target exec:COMMAND; use --threads for other targets",
+            ));
+        }
+        target.at_once = copies.into();
     }
     let mut plan = explore::plan(arguments, parts)?;
     let sinks = Sinks::open(arguments)?;
@@ -69,7 +74,7 @@ pub(crate) fn run(arguments: &ConformanceArguments) -> Result<Exit, Failure> {
         output::print(&terminal::render(&report))?;
     }
     let exit = exit(report.outcome);
-    sinks.files.write(&report, explored)?;
+    sinks.files.write(explore::shortest_failure(&report), explored)?;
     sinks.write(report, others)?;
     Ok(exit)
 }
@@ -105,7 +110,8 @@ fn random(arguments: &ConformanceArguments, schedules: u32) -> Result<Exit, Fail
         }
         output::print(&told)?;
     }
-    sinks.files.write(&report, Explored::default())?;
+    // A schedule that failed is written even if it did not fail again.
+    sinks.files.write(outcome.found.as_ref().and(report.cases.first()), Explored::default())?;
     let exit = exit(report.outcome);
     sinks.write(report, Vec::new())?;
     Ok(exit)

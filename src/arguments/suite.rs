@@ -146,9 +146,12 @@ pub(crate) struct ConformanceArguments {
     /// Cases that are expected to fail, `CASE-ID reason` a line; one that passes is a violation
     #[arg(long, value_name = "FILE")]
     pub(crate) expected_failures: Option<PathBuf>,
-    /// Schedules played at once, where the target can; all cores by default. An adapter runs once, unless this asks for more copies
+    /// Schedules played at once, where the target can; all cores by default
     #[arg(long, value_name = "N", value_parser = value_parser!(u16).range(1..=256))]
     pub(crate) threads: Option<u16>,
+    /// Run up to N copies of an exec: adapter at once, one per thread. They must not share ports or files
+    #[arg(long, value_name = "N", value_parser = value_parser!(u16).range(1..=256), conflicts_with = "random")]
+    pub(crate) copies: Option<u16>,
     /// Write the report as JSON; to standard output without FILE or with `-`
     #[arg(long, value_name = "FILE", num_args = 0..=1, default_missing_value = "-")]
     pub(crate) json: Option<PathBuf>,

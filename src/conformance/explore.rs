@@ -4,7 +4,7 @@ use std::path::Path;
 
 use highwater_conformance::explore::set::Set;
 use highwater_conformance::explore::{Explored, PARTS, Part, Plan};
-use highwater_conformance::report::Report;
+use highwater_conformance::report::{CaseReport, Report};
 use highwater_conformance::scenario::Scenario;
 use highwater_conformance::suite::{self, Item};
 use highwater_model::trace::layout::Frame;
@@ -78,6 +78,12 @@ fn read_corpus(path: &Path) -> Result<Vec<Scenario>, Failure> {
     }
 }
 
+/// The failure to write and draw: the shortest, and an expected one only if there is no other.
+pub(super) fn shortest_failure(report: &Report) -> Option<&CaseReport> {
+    let failed = report.cases.iter().filter(|case| case.failure.is_some());
+    failed.min_by_key(|case| (!case.violates, case.scenario.len()))
+}
+
 /// The files that only a run on a target writes.
 pub(super) struct Files {
     pub(super) scenario: Option<Sink>,
@@ -91,15 +97,13 @@ impl Files {
         [&self.scenario, &self.svg, &self.coverage].into_iter().flatten().any(Sink::is_stdout)
     }
 
-    pub(super) fn write(&self, report: &Report, explored: Explored) -> Result<(), Failure> {
+    pub(super) fn write(&self, shortest: Option<&CaseReport>, explored: Explored) -> Result<(), Failure> {
         if let Some(sink) = &self.corpus {
             sink.replace(&Set { scenarios: explored.corpus, ..Set::default() }.to_string())?;
         }
         if let Some(sink) = &self.coverage {
             sink.write(&format!("{:#}\n", serde_json::json!(explored.coverage)))?;
         }
-        let failed = report.cases.iter().filter(|case| case.failure.is_some());
-        let shortest = failed.min_by_key(|case| (!case.violates, case.scenario.len()));
         match (&self.scenario, shortest) {
             (Some(sink), Some(case)) => sink.write(&case.scenario)?,
             (Some(sink), None) => sink.leave("no schedule fails, so there is no scenario")?,

@@ -108,3 +108,16 @@ fn check_writes_its_report_as_json() {
     assert_eq!(report["findings"][0]["judgement"], "sense");
     assert!(report["broke"].is_null());
 }
+
+#[test]
+fn threads_alone_start_no_more_copies_of_an_adapter() {
+    let started = |words: &[&str]| {
+        let log = crate::support::scratch(&format!("copies{}", words.concat())).join("started");
+        let target = format!("exec:echo >> '{}'; {}", log.display(), serve("model"));
+        crate::support::ends(0, &[&["conformance", "--target", &target, "KH"], words].concat());
+        std::fs::read_to_string(log).expect("it was started").lines().count()
+    };
+    let alone = started(&["--threads", "1"]);
+    assert_eq!(started(&["--threads", "4"]), alone);
+    assert!(started(&["--threads", "4", "--copies", "4"]) > alone);
+}
