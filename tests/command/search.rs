@@ -32,6 +32,16 @@ fn failure_is_written_drawn_and_found_again_by_the_command_that_it_names() {
 }
 
 #[test]
+fn generated_test_is_repeated_without_the_flags_of_the_search() {
+    let told = on_model(
+        1,
+        &["--flaw", "E40", "--fail-fast", "--schedules", "1", "generated-raft", "search-quorums"],
+    );
+    let repeat = told.lines().find_map(|line| line.trim().strip_prefix("repeat")).expect("a command");
+    contains(&ends(1, &repeat.split_whitespace().skip(1).collect::<Vec<_>>()), &["FAIL  generated-raft"]);
+}
+
+#[test]
 fn ids_select_as_before_and_coverage_lists_what_was_missed() {
     contains(&on_model(0, &["KH-01"]), &["1 case: 1 pass"]);
     contains(&on_model(2, &["search-quorum"]), &["the nearest is search-quorums"]);

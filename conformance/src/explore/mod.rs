@@ -35,7 +35,7 @@ use crate::suite::{self, Options, Silent, Target};
 pub struct Plan {
     /// All by default.
     pub parts: Vec<Part>,
-    /// Search until this time is used. Without it, a fixed number of schedules is played, for at most [`Plan::TIME_MAX`].
+    /// Search until this time is used. Without it, a fixed number of schedules is played.
     pub time: Option<Duration>,
     /// How many schedules each search plays, in place of its default.
     pub schedules: Option<usize>,
@@ -46,7 +46,7 @@ pub struct Plan {
 }
 
 impl Plan {
-    /// How long the default run goes on starting schedules on a slow target.
+    /// How long the default run goes on starting schedules on a target outside this process.
     pub const TIME_MAX: Duration = Duration::from_secs(200);
 }
 

@@ -74,8 +74,8 @@ impl Runner<'_> {
         }
     }
 
-    pub(super) fn report(&self, part: &Part, done: &Done, unplayed: usize, took: Duration) -> CaseReport {
-        let (verdict, because) = verdict(part, done, unplayed);
+    pub(super) fn report(&self, part: &Part, done: &Done, took: Duration) -> CaseReport {
+        let (verdict, because) = verdict(part, done);
         let (title, seconds) = (done.title.clone(), took.as_secs_f64());
         let mut case = CaseReport { title, verdict, because, seconds, ..self.not_begun(part) };
         if let (Some(shrunk), Some((job, run))) = (&done.shrunk, &done.tally.failed) {
@@ -132,7 +132,8 @@ impl Runner<'_> {
         words.extend(self.target.flaw.iter().map(|flaw| format!("--flaw {}", quoted(flaw))));
         words.push(format!("--seed {}", self.options.seed));
         words.extend(self.plan.time.map(|time| format!("--search-time {}s", time.as_secs().max(1))));
-        words.extend(self.plan.schedules.map(|count| format!("--schedules {count}")));
+        let schedules = self.plan.schedules.filter(|_| part.model().is_none());
+        words.extend(schedules.map(|count| format!("--schedules {count}")));
         let needed =
             |other: &&Part| other.id == part.id || part.model().is_none() && other.about == part.about;
         words.extend(self.plan.parts.iter().filter(needed).map(|part| part.id.to_owned()));
@@ -141,14 +142,14 @@ impl Runner<'_> {
 }
 
 /// The verdict of a part in which nothing failed, and the reason.
-fn verdict(part: &Part, done: &Done, unplayed: usize) -> (Verdict, Option<String>) {
-    let Tally { played, skipped, lacks, committed, broke, .. } = &done.tally;
+fn verdict(part: &Part, done: &Done) -> (Verdict, Option<String>) {
+    let Tally { played, skipped, unplayed, lacks, committed, broke, .. } = &done.tally;
     let (verdict, because) = match (broke.as_ref().map(|(_, run)| &run.verdict), lacks) {
         (Some(play::Verdict::Inconclusive { because }), _) => (Verdict::Inconclusive, because.clone()),
         _ if done.interrupted => (Verdict::Inconclusive, "the run was interrupted".to_owned()),
-        _ if unplayed > 0 => (
+        _ if *unplayed > 0 => (
             Verdict::Skip,
-            format!("the time ended with {unplayed} scenarios left; give more with --search-time TIME"),
+            format!("the time ended with {unplayed} schedules left; give more with --search-time TIME"),
         ),
         (_, Some(lacks)) if *played == 0 => (Verdict::Skip, lacks.clone()),
         _ if *played == 0 => {

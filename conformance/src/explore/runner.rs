@@ -39,7 +39,10 @@ pub fn run(
         return Ok(explored);
     }
     let runner = Runner { target, plan, options, observer, can: target.builder()?.capabilities() };
-    let end = Instant::now() + plan.time.unwrap_or(Plan::TIME_MAX).min(CENTURY);
+    // The result on a target inside this process must not depend on how busy the machine is.
+    let plays_all = plan.schedules.is_some() || target.at_once == usize::MAX;
+    let end =
+        Instant::now() + plan.time.unwrap_or(if plays_all { CENTURY } else { Plan::TIME_MAX }).min(CENTURY);
     let kinds: BTreeSet<About> = plan.parts.iter().map(|part| part.about).collect();
     for about in &kinds {
         let later = kinds.iter().filter(|kind| *kind > about && domain_of(**kind).heads(&runner.can).is_ok());
@@ -94,8 +97,7 @@ impl Runner<'_> {
                 explored.corpus.retain(|kept| kept.to_string() != text);
                 explored.corpus.insert(0, failing.clone());
             }
-            let unplayed = set.scenarios.len().saturating_sub(done.tally.played + done.tally.skipped);
-            explored.cases.push(self.report(part, &done, unplayed, began.elapsed()));
+            explored.cases.push(self.report(part, &done, began.elapsed()));
         }
         for (place, model, classes) in models {
             let (reached, missed) = classes.into_iter().partition(|class| seen.contains(class));
@@ -108,6 +110,7 @@ impl Runner<'_> {
 
     fn generated(&self, search: &mut Search<'_>, scenarios: &[Scenario]) -> String {
         search.play(&scenarios.iter().map(Job::of).collect::<Vec<_>>(), &mut |_, _| {});
+        search.tally.unplayed = scenarios.len() - search.tally.played - search.tally.skipped;
         format!("{} of {} scenarios played", search.tally.played, scenarios.len())
     }
 
@@ -125,6 +128,7 @@ impl Runner<'_> {
         let (end, mut replayed) = (search.deadline, 0);
         search.deadline = share(end, 1, 2);
         search.play(&earlier, &mut |_, _| replayed += 1);
+        let corpus_left = earlier.len() - search.tally.played - search.tally.skipped;
 
         let unless_given = if self.plan.time.is_some() { usize::MAX } else { domain.default_runs() };
         let runs = self.plan.schedules.unwrap_or(unless_given);
@@ -140,6 +144,11 @@ impl Runner<'_> {
         let depths = search.exhaustive(&starts, runs / EXHAUSTIVE_SHARE as usize);
         search.deadline = end;
         search.guided(&starts, left(search), &mut rng);
+        // A search that was given only a time is complete when the time is used.
+        if runs != usize::MAX && Instant::now() >= end {
+            search.tally.unplayed = left(search);
+        }
+        search.tally.unplayed += corpus_left;
 
         // A corpus that was not replayed whole still knows things that the archive does not.
         if replayed == earlier.len() {

@@ -22,6 +22,8 @@ pub(super) struct Tally {
     pub(super) played: usize,
     pub(super) steps: usize,
     pub(super) skipped: usize,
+    /// How many of a fixed number of schedules were not begun.
+    pub(super) unplayed: usize,
     /// Why the first was skipped.
     pub(super) lacks: Option<String>,
     pub(super) committed: bool,

@@ -63,6 +63,13 @@ fn part_that_is_cut_short_or_cannot_be_played_does_not_pass() {
 }
 
 #[test]
+fn search_whose_time_ends_before_its_schedules_does_not_pass() {
+    let endless = Plan { time: Some(Duration::from_millis(300)), ..plan("search-quorums", usize::MAX - 1) };
+    let case = &on_model(None, &endless, 1).cases[0];
+    assert_eq!(case.verdict, Verdict::Skip, "{case:?}");
+}
+
+#[test]
 fn generated_sets_parse_and_have_quorums_of_every_size() {
     for part in PARTS.iter().filter(|part| part.model().is_some()) {
         let set = part.set().expect("a set");
