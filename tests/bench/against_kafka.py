@@ -21,13 +21,16 @@ import platform
 import re
 import resource
 import signal
-import socket
 import statistics
 import subprocess
+import sys
 import threading
 import time
 
 import kafka_wire
+
+sys.path.append(str(pathlib.Path(__file__).resolve().parents[1]))
+from ports import free_ports
 
 ARGUMENTS = argparse.ArgumentParser()
 ARGUMENTS.add_argument("highwater")
@@ -110,16 +113,6 @@ def fail(what):
 
 def note(what):
     print(f"  {time.strftime('%H:%M:%S')} {what}", flush=True)
-
-
-def free_ports(count):
-    sockets = [socket.socket() for _ in range(count)]
-    for one in sockets:
-        one.bind(("127.0.0.1", 0))
-    ports = [one.getsockname()[1] for one in sockets]
-    for one in sockets:
-        one.close()
-    return ports
 
 
 def run(command, seconds=600):

@@ -2,7 +2,6 @@
 
 use std::fs;
 use std::io::{BufRead, BufReader, Read};
-use std::net::TcpListener;
 use std::process::{Child, Command, Output, Stdio};
 
 use serde_json::Value;
@@ -115,9 +114,8 @@ fn checkpoint_in_the_way_is_refused() {
 fn processes_with_different_arguments_refuse_each_other() {
     let directory = scratch("different");
     let hosts = directory.join("hosts");
-    // Free a moment ago, and nobody else asks for ports below the ephemeral ones.
-    let free = |from: u16| (from..from + 500).find(|port| TcpListener::bind(("127.0.0.1", *port)).is_ok());
-    let ports = [free(21_000), free(22_000)].map(|port| port.expect("a free port"));
+    let mut reserved = highwater_ports::Reservations::default();
+    let ports = [(); 2].map(|()| reserved.any().expect("a free port"));
     let [one, other] = ports.map(|port| format!("127.0.0.1:{port}"));
     fs::write(&hosts, format!("# two of them\n{one}\n{other} # here\n")).expect("a file");
     let start = |index: &str, epochs: &str| {

@@ -2,15 +2,16 @@
 
 use std::collections::BTreeMap;
 use std::fs::{self, File, OpenOptions};
-use std::net::TcpListener;
 use std::os::unix::fs::PermissionsExt;
 use std::os::unix::process::CommandExt;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, ExitStatus, Stdio};
+use std::sync::{LazyLock, Mutex};
 use std::time::Duration;
 
 use highwater_client::admin::QuorumAnswer;
 use highwater_client::{Admin, Cluster, ClusterConfig, Connection, ConnectionConfig};
+use highwater_ports::Reservations;
 use highwater_wire::messages::MetadataRequest;
 use highwater_wire::messages::create_topics::request::CreatableTopic;
 use highwater_wire::messages::metadata::request::MetadataRequestTopic;
@@ -62,19 +63,10 @@ impl Place {
     }
 }
 
-/// Ports that were free, on loopback; below those that the system gives to connections, so that a node that was killed finds its own free.
+/// Places on loopback. Their ports stay reserved until all tests have run.
 pub(crate) fn on_loopback() -> Vec<Place> {
-    let mut held = Vec::new();
-    let mut free = || {
-        for _ in 0..1_000 {
-            let port = fastrand::u16(20_000..32_000);
-            if let Ok(listener) = TcpListener::bind(("127.0.0.1", port)) {
-                held.push(listener);
-                return port;
-            }
-        }
-        panic!("found no free port on 127.0.0.1 from 20000 to 31999");
-    };
+    static RESERVED: LazyLock<Mutex<Reservations>> = LazyLock::new(Mutex::default);
+    let free = || RESERVED.lock().expect("no panic while reserving").any().expect("a free port");
     NODES.map(|_| Place { host: "127.0.0.1".to_owned(), broker: free(), controller: free() }).to_vec()
 }
 

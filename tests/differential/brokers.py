@@ -1,12 +1,15 @@
 """The two brokers as processes: one combined node each, on loopback, with the same settings."""
 
-import socket
 import subprocess
+import sys
 import time
 from collections.abc import Callable
 from pathlib import Path
 
 from protocol import Connection, Message, Schemas
+
+sys.path.append(str(Path(__file__).resolve().parents[1]))
+from ports import free_ports
 
 CLUSTER_ID = "ZGlmZmVyZW50aWFsLXRlcw"
 PATIENCE_SECONDS = 180
@@ -41,14 +44,6 @@ num.network.threads=1
 
 class BrokerFailure(Exception):
     """A broker exited, or never got to the state that was waited for."""
-
-
-def free_ports(count: int) -> list[int]:
-    sockets = [socket.create_server(("127.0.0.1", 0)) for _ in range(count)]
-    ports = [one.getsockname()[1] for one in sockets]
-    for one in sockets:
-        one.close()
-    return ports
 
 
 class Broker:

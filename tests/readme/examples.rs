@@ -2,13 +2,12 @@
 
 use std::fs;
 use std::io::{BufRead, BufReader};
-use std::net::TcpListener;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
-use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::mpsc::{Receiver, RecvTimeoutError, channel};
 use std::time::{Duration, Instant};
 
+use highwater_ports::Reservations;
 use rustix::process::{Pid, Signal, kill_process};
 use tempfile::TempDir;
 
@@ -186,9 +185,6 @@ impl Example {
     }
 }
 
-/// How many there were.
-static SCENES: AtomicUsize = AtomicUsize::new(0);
-
 /// Where examples are run: a directory of their own, other ports than those of the README, and what goes on.
 pub(crate) struct Scene {
     /// Where the command is.
@@ -197,6 +193,7 @@ pub(crate) struct Scene {
     /// What the README says, and what it is here.
     replaced: Vec<(String, String)>,
     running: Vec<(String, Running)>,
+    _ports: Reservations,
 }
 
 impl Scene {
@@ -207,11 +204,9 @@ impl Scene {
         // Examples name files of the repository.
         #[cfg(unix)]
         std::os::unix::fs::symlink(root().join("specs"), directory.path().join("specs")).expect("a link");
-        // Scenes that are set at the same time look in different places.
-        let first = std::process::id() as usize + 100 * SCENES.fetch_add(1, Ordering::Relaxed);
-        let mut free = (2_000..3_200).cycle().skip(first % 1_200).filter(|tens| {
-            let ports = (tens * 10..tens * 10 + 10).map(|port| TcpListener::bind(("127.0.0.1", port)));
-            ports.collect::<Result<Vec<_>, _>>().is_ok()
+        let mut ports = Reservations::default();
+        let mut free = (2_000..3_200).filter(|tens| {
+            (tens * 10..tens * 10 + 10).all(|port| ports.try_reserve(port).expect("a socket"))
         });
         let mut replaced = vec![("/tmp/".to_owned(), format!("{}/", directory.path().display()))];
         for tens in ["909", "919"] {
@@ -220,7 +215,7 @@ impl Scene {
                 replaced.push((format!("{before}{tens}"), format!("{before}{others}")));
             }
         }
-        Self { programs: programs.to_owned(), directory, replaced, running: Vec::new() }
+        Self { programs: programs.to_owned(), directory, replaced, running: Vec::new(), _ports: ports }
     }
 
     fn here(&self, text: &str) -> String {

@@ -3,11 +3,11 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::io;
-use std::net::TcpListener;
 use std::path::PathBuf;
 use std::time::Duration;
 
 use highwater_conformance::target::Fault;
+use highwater_ports::Reservations;
 use rustix::process::Signal;
 use tempfile::TempDir;
 
@@ -15,12 +15,6 @@ use crate::Place;
 use crate::network::{Network, address};
 use crate::process::{Process, tail};
 use crate::product::{Blank, Product, identity};
-
-/// Ports are taken from here: below those that the system gives to connections, so that a node which was killed finds its own free.
-const PORTS: std::ops::Range<u16> = 20_000..32_000;
-
-/// How often a port is drawn before it is given up.
-const DRAWS_MAX: usize = 1_000;
 
 /// How long a node may take to stop in good order.
 const STOPPING: Duration = Duration::from_secs(60);
@@ -40,6 +34,7 @@ pub(crate) struct Nodes {
     // Fields are dropped in this order: processes before their files and their network.
     network: Option<Network>,
     scratch: TempDir,
+    _ports: Reservations,
 }
 
 impl Nodes {
@@ -54,7 +49,8 @@ impl Nodes {
         let made = || -> io::Result<Self> {
             let scratch = tempfile::Builder::new().prefix("hw-nodes-").tempdir()?;
             let network = if linked { Some(Network::new(ids)?) } else { None };
-            let places = if linked { in_namespaces(ids) } else { on_loopback(ids)? };
+            let mut ports = Reservations::default();
+            let places = if linked { in_namespaces(ids) } else { on_loopback(ids, &mut ports)? };
             let nodes = Self {
                 product: product.clone(),
                 blank: blank.clone(),
@@ -67,6 +63,7 @@ impl Nodes {
                 record: None,
                 network,
                 scratch,
+                _ports: ports,
             };
             product.write_logging(&nodes.logging())?;
             for &id in ids {
@@ -267,25 +264,16 @@ fn in_namespaces(ids: &[i32]) -> BTreeMap<i32, Place> {
     ids.iter().map(place).collect()
 }
 
-/// Ports that are free, held until all are drawn.
-fn on_loopback(ids: &[i32]) -> io::Result<BTreeMap<i32, Place>> {
-    let mut held = Vec::new();
-    let mut free = || {
-        for _ in 0..DRAWS_MAX {
-            let port = fastrand::u16(PORTS);
-            if let Ok(listener) = TcpListener::bind(("127.0.0.1", port)) {
-                held.push(listener);
-                return Ok(port);
-            }
-        }
-        let (first, last) = (PORTS.start, PORTS.end - 1);
-        let cure = "stop what listens there";
-        Err(io::Error::other(format!("found no free port on 127.0.0.1 from {first} to {last}; {cure}")))
-    };
+fn on_loopback(ids: &[i32], ports: &mut Reservations) -> io::Result<BTreeMap<i32, Place>> {
     let mut places = BTreeMap::new();
     for &id in ids {
         let host = "127.0.0.1".to_owned();
-        let place = Place { host, broker: free()?, controller: Some(free()?), election: Some(free()?) };
+        let place = Place {
+            host,
+            broker: ports.any()?,
+            controller: Some(ports.any()?),
+            election: Some(ports.any()?),
+        };
         places.insert(id, place);
     }
     Ok(places)

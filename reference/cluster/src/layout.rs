@@ -5,7 +5,7 @@
 use std::fmt;
 use std::fs::{self, File};
 use std::io;
-use std::net::{Ipv4Addr, SocketAddr, TcpListener};
+use std::net::{Ipv4Addr, SocketAddr};
 use std::path::{Path, PathBuf};
 
 use highwater_coordination::ServiceConfig;
@@ -18,6 +18,7 @@ use highwater_tool::storage::{self, FormatArgs, StorageArgs, StorageCommand};
 use serde::{Deserialize, Serialize};
 
 use crate::ClusterError;
+use crate::ports::Ports;
 
 /// The file in the cluster's directory that a layout is kept in.
 const FILE: &str = "cluster.json";
@@ -28,17 +29,8 @@ const VERSION: u32 = 1;
 /// More nodes than that make more doors between them than a machine has a use for.
 pub const NODES_MAX: u16 = 16;
 
-/// Ports are taken from here: below those that the system gives to connections, so that a node which was killed finds its own free.
-const PORTS: std::ops::Range<u16> = 20_000..32_000;
-
 /// Properties of a coordination server that a broker hosts begin so.
 const HOSTED: &str = "highwater.coordination.";
-
-/// What no layout takes.
-const PORTS_BESIDE: std::ops::Range<u16> = 12_000..20_000;
-
-/// How often a port is drawn before it is given up.
-const DRAWS_MAX: usize = 1_000;
 
 /// The largest layout file.
 const FILE_BYTES_MAX: u64 = 1 << 20;
@@ -224,7 +216,11 @@ impl Layout {
     /// # Errors
     /// If there are not enough, or one that was asked for is not free.
     pub fn new(shape: Shape) -> Result<Self, ClusterError> {
-        let mut ports = Ports::default();
+        Self::reserving(shape, &mut Ports::default())
+    }
+
+    /// A new one, whose ports stay reserved in `ports`.
+    pub(crate) fn reserving(shape: Shape, ports: &mut Ports) -> Result<Self, ClusterError> {
         let others = shape.electorate.others();
         let mut nodes = Vec::new();
         // Before any is drawn, which could be one of them.
@@ -530,55 +526,4 @@ pub(crate) fn hold(directory: &Path) -> Result<File, ClusterError> {
         ))),
         Err(fs::TryLockError::Error(error)) => Err(ClusterError::file(&path, "could not be locked", &error)),
     }
-}
-
-/// Ports that are free, and stay so as long as this lives.
-#[derive(Default)]
-struct Ports {
-    held: Vec<TcpListener>,
-}
-
-impl Ports {
-    /// This one.
-    fn take(&mut self, port: u16) -> Result<u16, ClusterError> {
-        let listener = TcpListener::bind(loopback(port)).map_err(|error| {
-            ClusterError::Refused(format!(
-                "127.0.0.1:{port}: {error}. Stop what listens there, or name another with --port; each broker takes the port after the \
-                 one before it."
-            ))
-        })?;
-        self.held.push(listener);
-        Ok(port)
-    }
-
-    /// One of `range`.
-    fn of_range(&mut self, range: std::ops::Range<u16>) -> Result<u16, ClusterError> {
-        for _ in 0..DRAWS_MAX {
-            let port = fastrand::u16(range.clone());
-            if let Ok(listener) = TcpListener::bind(loopback(port)) {
-                self.held.push(listener);
-                return Ok(port);
-            }
-        }
-        Err(ClusterError::Refused(format!(
-            "found no free port on 127.0.0.1 from {} to {}. Stop what listens there.",
-            range.start,
-            range.end - 1
-        )))
-    }
-
-    /// Three, for a coordination server.
-    fn of_server(&mut self) -> Result<ServerPorts, ClusterError> {
-        Ok(ServerPorts { client: self.free()?, learners: self.free()?, election: self.free()? })
-    }
-
-    fn free(&mut self) -> Result<u16, ClusterError> {
-        self.of_range(PORTS)
-    }
-}
-
-/// So many ports that are free and that no layout has, for whatever nodes are to listen at besides.
-pub(crate) fn ports_beside(count: usize) -> Result<Vec<u16>, ClusterError> {
-    let mut ports = Ports::default();
-    (0..count).map(|_| ports.of_range(PORTS_BESIDE)).collect()
 }

@@ -55,6 +55,7 @@ mod door;
 mod error;
 pub mod layout;
 pub mod links;
+mod ports;
 mod process;
 mod run;
 pub mod state;

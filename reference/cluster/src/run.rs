@@ -17,6 +17,7 @@ use crate::control::{self, Command, Order};
 use crate::door::{self, Way};
 use crate::layout::{self, Electorate, EnsembleDoor, Layout, Shape, loopback};
 use crate::links::{Links, Talk};
+use crate::ports::Ports;
 use crate::process::News;
 use crate::state::Observation;
 use crate::supervisor::{GRACE, Supervisor};
@@ -138,7 +139,7 @@ fn electorate(arguments: &RunArguments) -> Result<Option<Electorate>, ClusterErr
 }
 
 /// The layout that is in a directory, which must be what is asked for; or a new one.
-fn lay_out(arguments: &RunArguments, directory: &Path) -> Result<Layout, ClusterError> {
+fn lay_out(arguments: &RunArguments, directory: &Path, ports: &mut Ports) -> Result<Layout, ClusterError> {
     let asked = electorate(arguments)?;
     if let Some(layout) = Layout::load(directory)? {
         let shape = layout.shape();
@@ -174,20 +175,28 @@ fn lay_out(arguments: &RunArguments, directory: &Path) -> Result<Layout, Cluster
                 directory.display()
             )));
         }
+        ports.retake(&layout)?;
         return Ok(layout);
     }
-    let layout = Layout::new(Shape {
-        nodes: arguments.nodes.unwrap_or(NODES),
-        electorate: asked.unwrap_or(Electorate::Quorum(0)),
-        direct: arguments.direct,
-        port: arguments.port,
-    })?;
+    let layout = Layout::reserving(
+        Shape {
+            nodes: arguments.nodes.unwrap_or(NODES),
+            electorate: asked.unwrap_or(Electorate::Quorum(0)),
+            direct: arguments.direct,
+            port: arguments.port,
+        },
+        ports,
+    )?;
     layout.save(directory)?;
     Ok(layout)
 }
 
 /// Opens the doors between nodes. They are shut when what is returned is dropped.
-pub(crate) async fn open_doors(layout: &Layout, links: &Links) -> Result<JoinSet<()>, ClusterError> {
+pub(crate) async fn open_doors(
+    layout: &Layout,
+    links: &Links,
+    ports: &mut Ports,
+) -> Result<JoinSet<()>, ClusterError> {
     let mut ways = Vec::new();
     for door in &layout.quorum_doors {
         if let Some(port) = layout.node(door.to).and_then(|node| node.controller) {
@@ -219,6 +228,7 @@ pub(crate) async fn open_doors(layout: &Layout, links: &Links) -> Result<JoinSet
                 way.to
             ))
         })?;
+        ports.release(port);
         doors.spawn(door::keep(listener, way, links.clone()));
     }
     Ok(doors)
@@ -264,12 +274,13 @@ async fn start(
 ) -> Result<(), ClusterError> {
     let signals = Signals::listen()?;
     let home = Home::open(arguments.dir.as_deref())?;
-    let layout = lay_out(arguments, &home.path)?;
+    let mut ports = Ports::default();
+    let layout = lay_out(arguments, &home.path, &mut ports)?;
     for node in &layout.nodes {
         layout.prepare(&home.path, node, &arguments.properties)?;
     }
     let links = Links::default();
-    let doors = open_doors(&layout, &links).await?;
+    let doors = open_doors(&layout, &links, &mut ports).await?;
     let (order, orders) = mpsc::channel(ORDERS_MAX);
     tokio::spawn(control::serve(control::listen(&home.path)?, order));
     let (tell, news) = mpsc::unbounded_channel();

@@ -1,6 +1,6 @@
 //! Servers with their sockets, under a client that others wrote and under no client's bytes at all.
 
-use std::net::{SocketAddr, TcpListener};
+use std::net::SocketAddr;
 use std::time::Duration;
 
 use highwater_coordination::{Server, ServiceConfig};
@@ -125,10 +125,8 @@ async fn more_connections_of_an_address_than_allowed_are_closed() {
 
 #[tokio::test]
 async fn three_servers_go_on_without_their_leader() {
-    let ports: Vec<u16> = {
-        let sockets: Vec<TcpListener> = (0..9).map(|_| TcpListener::bind("127.0.0.1:0").unwrap()).collect();
-        sockets.iter().map(|socket| socket.local_addr().unwrap().port()).collect()
-    };
+    let mut reserved = highwater_ports::Reservations::default();
+    let ports: Vec<u16> = (0..9).map(|_| reserved.any().unwrap()).collect();
     let lines: String = (0..3)
         .map(|id| format!("server.{id}=127.0.0.1:{}:{}\n", ports[id * 3 + 1], ports[id * 3 + 2]))
         .collect();

@@ -102,7 +102,9 @@ async fn relay(listener: TcpListener) {
 #[tokio::test]
 #[ignore = "needs a ZooKeeper: .ci/zookeeper-cases"]
 async fn leader_that_loses_its_connection_is_in_doubt_and_leads_on_in_its_session() {
-    let listener = TcpListener::bind("127.0.0.1:0").await.expect("a port");
+    let mut reserved = highwater_ports::Reservations::default();
+    let listener =
+        TcpListener::bind(("127.0.0.1", reserved.any().expect("a free port"))).await.expect("a port");
     let address = listener.local_addr().expect("its address");
     let task: JoinHandle<()> = tokio::spawn(relay(listener));
     let client = Client::connector().with_session_timeout(Duration::from_secs(10));

@@ -14,8 +14,9 @@ use tokio::time::{Instant, sleep};
 use super::eyes::{self, Seen};
 use crate::ClusterError;
 use crate::control::{Command, Done, Order};
-use crate::layout::{Layout, NodePlan, Shape, loopback, ports_beside};
+use crate::layout::{Layout, NodePlan, Shape, loopback};
 use crate::links::Links;
+use crate::ports::Ports;
 use crate::process::News;
 use crate::run::open_doors;
 use crate::state::ProcessState;
@@ -37,6 +38,7 @@ pub(super) struct Stage {
     orders: mpsc::Sender<Order>,
     keeper: JoinHandle<()>,
     _doors: JoinSet<()>,
+    _ports: Ports,
 }
 
 pub(super) fn failed(what: &str, error: &dyn std::fmt::Display) -> ClusterError {
@@ -53,10 +55,12 @@ impl Stage {
     ) -> Result<Self, ClusterError> {
         std::fs::create_dir_all(&directory)
             .map_err(|error| ClusterError::file(&directory, "could not be made", &error))?;
-        let layout = Layout::new(shape)?;
-        let told: Vec<&NodePlan> = layout.nodes.iter().filter(|node| !node.is_server_alone()).collect();
-        let metrics: BTreeMap<i32, u16> =
-            told.iter().map(|node| node.id).zip(ports_beside(told.len())?).collect();
+        let mut ports = Ports::default();
+        let layout = Layout::reserving(shape, &mut ports)?;
+        let mut metrics = BTreeMap::new();
+        for node in layout.nodes.iter().filter(|node| !node.is_server_alone()) {
+            metrics.insert(node.id, ports.free()?);
+        }
         for node in &layout.nodes {
             let port =
                 metrics.get(&node.id).map(|port| ("highwater.metrics.listener".to_owned(), port.to_string()));
@@ -64,7 +68,7 @@ impl Stage {
             layout.prepare(&directory, node, &properties)?;
         }
         let links = Links::default();
-        let doors = open_doors(&layout, &links).await?;
+        let doors = open_doors(&layout, &links, &mut ports).await?;
         let (tell, news) = mpsc::unbounded_channel();
         let mut supervisor =
             Supervisor::new(program.to_owned(), directory.clone(), layout.clone(), links.clone(), tell);
@@ -76,6 +80,7 @@ impl Stage {
             keeper: tokio::spawn(keep(supervisor, news, receiver)),
             metrics: metrics.into_iter().map(|(id, port)| (id, loopback(port))).collect(),
             _doors: doors,
+            _ports: ports,
             layout,
             links,
             directory,

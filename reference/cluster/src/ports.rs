@@ -1,0 +1,61 @@
+//! The ports of a cluster, reserved while it runs.
+
+use std::io;
+
+use highwater_ports::{Reservations, probe};
+
+use crate::ClusterError;
+use crate::layout::{Layout, ServerPorts};
+
+/// Ports that no other cluster draws while this lives.
+#[derive(Default)]
+pub(crate) struct Ports(Reservations);
+
+fn refused(error: io::Error) -> ClusterError {
+    ClusterError::Refused(error.to_string())
+}
+
+impl Ports {
+    /// A port that the user named. The user may hold its reservation already.
+    pub(crate) fn take(&mut self, port: u16) -> Result<u16, ClusterError> {
+        probe(port).map_err(|error| {
+            ClusterError::Refused(format!(
+                "127.0.0.1:{port}: {error}. Stop what listens there, or name another with --port; each broker takes the port after the \
+                 one before it."
+            ))
+        })?;
+        self.0.try_reserve(port).map_err(refused)?;
+        Ok(port)
+    }
+
+    /// Reserves the nodes' ports of a stored layout again. If one is in use, its node reports that when it starts.
+    pub(crate) fn retake(&mut self, layout: &Layout) -> Result<(), ClusterError> {
+        for node in &layout.nodes {
+            let mut ports = Vec::from_iter(node.controller);
+            if let Some(broker) = node.broker {
+                ports.extend([broker.client, broker.internal]);
+            }
+            if let Some(server) = node.coordination {
+                ports.extend([server.client, server.learners, server.election]);
+            }
+            for port in ports {
+                self.0.try_reserve(port).map_err(refused)?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Three, for a coordination server.
+    pub(crate) fn of_server(&mut self) -> Result<ServerPorts, ClusterError> {
+        Ok(ServerPorts { client: self.free()?, learners: self.free()?, election: self.free()? })
+    }
+
+    pub(crate) fn free(&mut self) -> Result<u16, ClusterError> {
+        self.0.any().map_err(refused)
+    }
+
+    /// For a port on which this process listens until the end. A large cluster has hundreds, and each reservation is a file descriptor.
+    pub(crate) fn release(&mut self, port: u16) {
+        self.0.release(port);
+    }
+}
