@@ -311,6 +311,10 @@ impl<D: Disk> Looker<'_, D> {
                 Err(error) => return Err(log.fault(error, position)),
             }
         }
+        // After a clean stop the log ends at its recovery point, if it has one.
+        if ![0, contents.end].contains(&self.recorded.recovery_point) {
+            return Ok(None);
+        }
         if let Ok(Some(first)) = Scan::new(&log.file, 0, bounds.file_size, 0).header() {
             contents.notes.first_timestamp = Some(first.max_timestamp);
         }
@@ -392,7 +396,9 @@ impl<D: Disk> Looker<'_, D> {
         match Scan::new(&log.file, after, bounds.file_size, 0).header() {
             // The next batch fits what came before this one, and not this one.
             Ok(Some(next)) => Ok(!(end + 1..header.end_offset()).contains(&next.base_offset)),
-            Ok(None) | Err(ScanError::Batch(_)) => Ok(true),
+            // With one bit of its base offset cleared, it would follow without a gap and end where the log was flushed.
+            Ok(None) | Err(ScanError::Batch(_)) => Ok((header.base_offset ^ end).count_ones() != 1
+                || header.end_offset() - header.base_offset + end != self.recorded.recovery_point),
             Err(error) => Err(log.fault(error, after)),
         }
     }

@@ -50,6 +50,23 @@ fn damaged_base_offset_is_not_taken_for_a_gap() {
 }
 
 #[test]
+fn damaged_base_offset_of_the_last_flushed_batch_is_refused() {
+    for (bases, clean) in [(&[0][..], true), (&[0, 2, 4], true), (&[0, 2, 4], false)] {
+        for bit in 0..64 {
+            let disk = SimulatedDisk::new(1);
+            write(&disk, "topic-0", 0, &at(bases));
+            open(&disk, small()).0.close().expect("closed");
+            let last = at(&bases[1..]).len() as u64;
+            disk.flip_bit("topic-0/00000000000000000000.log", last + u64::from(bit / 8), bit % 8);
+            let recorded =
+                Recorded { clean, recovery_point: 2 * bases.len() as Offset, ..Recorded::default() };
+            let opened = Log::open(&disk, "topic-0", small(), recorded);
+            assert!(matches!(opened, Err(LogError::Damaged(_))), "{bases:?}, clean {clean}, bit {bit}");
+        }
+    }
+}
+
+#[test]
 fn metadata_log_has_no_gaps() {
     let disk = SimulatedDisk::new(1);
     write(&disk, METADATA, 0, &at(&[0, 5]));
