@@ -133,6 +133,11 @@ impl<D: Disk> DataDirectory<D> {
         }
     }
 
+    /// Whether the checkpoint of recovery points names the log in the directory `name`.
+    pub fn is_recorded(&self, name: &str) -> bool {
+        self.recovery_points.contains_key(name)
+    }
+
     /// The high watermark that was recorded of the log in the directory `name`; 0 if none was.
     pub fn high_watermark(&self, name: &str) -> Offset {
         self.high_watermarks.get(name).copied().unwrap_or(0)

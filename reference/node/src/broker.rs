@@ -4,10 +4,11 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use bytes::Bytes;
 use highwater_core::controller::{
-    Change, ConfigKey, ControllerRequest, ControllerResponse, MetadataVersion, RegisterBroker,
+    Change, ConfigKey, ControllerRequest, ControllerResponse, Image, MetadataVersion, RegisterBroker,
 };
 use highwater_core::partition::AlterPartition;
 use highwater_core::{Instant, Offset, Token, Uuid};
+use highwater_log::PartitionDirectory;
 use highwater_log::disk::Disk;
 
 use crate::config::NodeConfig;
@@ -24,6 +25,11 @@ use crate::waiting::WaitingFetches;
 /// The feature of eligible leader replicas (KIP-966).
 pub(crate) const ELR_FEATURE: &str = "eligible.leader.replicas.version";
 
+/// Features that Kafka 4 switches on when it formats a directory, with their highest levels. They only govern requests that this broker
+/// refuses at any level, so it can serve a cluster that has them. It does not offer them to a cluster that has not.
+const TOLERATED_FEATURES: [(&str, i16); 4] =
+    [("group.version", 1), ("share.version", 1), ("streams.version", 1), ("transaction.version", 2)];
+
 /// A broker.
 ///
 /// - No replica has a role before the broker has applied its own registration: `published` is the broker epoch of that.
@@ -34,6 +40,8 @@ pub(crate) struct Broker<D: Disk> {
     /// See [`Disk::adopted_directories`].
     adopted_directories: Vec<Uuid>,
     pub(crate) replicas: BTreeMap<TopicPartition, Replica<D>>,
+    /// Logs that wait for their topic's id.
+    pub(crate) unidentified: Vec<PartitionDirectory>,
     pub(crate) fetchers: Fetchers,
     pub(crate) sessions: Sessions,
     pub(crate) waiting: WaitingFetches,
@@ -112,11 +120,13 @@ impl<D: Disk> Broker<D> {
         lifecycle: Lifecycle,
         adopted_directories: Vec<Uuid>,
         replicas: BTreeMap<TopicPartition, Replica<D>>,
+        unidentified: Vec<PartitionDirectory>,
     ) -> Self {
         Self {
             lifecycle,
             adopted_directories,
             replicas,
+            unidentified,
             fetchers: Fetchers::default(),
             sessions: Sessions::default(),
             waiting: WaitingFetches::default(),
@@ -171,12 +181,18 @@ impl<D: Disk> Broker<D> {
         &mut self,
         ports: &mut Ports,
         config: &NodeConfig,
+        image: &Image,
         applied: Offset,
     ) -> Option<(Caller, ControllerRequest)> {
         if let Some(call) = self.lifecycle.next_call(ports, config, applied, registration) {
             return Some(match call {
                 Call::Register(attempt, mut register) => {
                     register.directories.extend(&self.adopted_directories);
+                    for (name, highest) in TOLERATED_FEATURES {
+                        if image.features().contains_key(name) {
+                            register.features.insert(name.to_owned(), (0, highest));
+                        }
+                    }
                     (Caller::Register(attempt), ControllerRequest::RegisterBroker(*register))
                 }
                 Call::Heartbeat(attempt, heartbeat) => {

@@ -92,6 +92,7 @@ mod snapshot;
 mod store;
 mod timers;
 mod told;
+mod unidentified;
 mod validate;
 mod view;
 mod waiting;

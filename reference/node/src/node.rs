@@ -406,7 +406,7 @@ impl<D: Disk> Node<D> {
         }
         broker.fetch_from_leaders(&mut self.ports, &self.config);
         if let Some((caller, request)) =
-            broker.next_call(&mut self.ports, &self.config, self.metadata.applied)
+            broker.next_call(&mut self.ports, &self.config, image, self.metadata.applied)
         {
             self.ask_controller(caller, request)?;
             busy = true;

@@ -7,7 +7,7 @@ use highwater_core::partition::Partition;
 use highwater_core::quorum::{self, ElectionState, Quorum, SnapshotId};
 use highwater_core::{Dice, Instant, NO_EPOCH, Uuid};
 use highwater_log::disk::Disk;
-use highwater_log::{DataDirectory, METADATA};
+use highwater_log::{DataDirectory, METADATA, PartitionDirectory};
 use highwater_quorum::log::{LogSettings, QuorumLog};
 
 use crate::broker::{Broker, ELR_FEATURE};
@@ -21,6 +21,7 @@ use crate::ports::{Fatal, Ports};
 use crate::publish::partition_config;
 use crate::replica::Replica;
 use crate::store::{self, FoundReplica};
+use crate::unidentified;
 
 impl From<Fatal> for OpenError {
     fn from(Fatal(message): Fatal) -> Self {
@@ -48,10 +49,14 @@ pub(crate) fn open<D: Disk>(
         Control::new(core, config.waiting_requests_max)
     });
     let broker = if config.roles.broker {
-        let replicas = open_replicas(&config, rules, &metadata.image, &mut directory, &mut ports)?;
+        let partitions = directory.partitions()?;
+        let unidentified = unidentified::sort_out(&mut directory, &partitions, config.zookeeper, &mut ports)?;
+        // A broker that lacks records must not stay eligible as a leader.
+        let previous_broker_epoch = if unidentified.lacks_records { -1 } else { previous_broker_epoch };
+        let replicas = open_replicas(&config, rules, &metadata.image, &directory, partitions, &mut ports)?;
         let incarnation = Uuid(u128::from(ports.dice.roll()) << 64 | u128::from(ports.dice.roll()));
         let lifecycle = Lifecycle::new(&config, incarnation, previous_broker_epoch, &mut ports);
-        Some(Broker::new(lifecycle, disk.adopted_directories(), replicas))
+        Some(Broker::new(lifecycle, disk.adopted_directories(), replicas, unidentified.waiting))
     } else {
         None
     };
@@ -140,11 +145,12 @@ fn open_replicas<D: Disk>(
     config: &NodeConfig,
     rules: Rules,
     image: &Image,
-    directory: &mut DataDirectory<D>,
+    directory: &DataDirectory<D>,
+    partitions: Vec<PartitionDirectory>,
     ports: &mut Ports,
 ) -> Result<BTreeMap<TopicPartition, Replica<D>>, OpenError> {
     let mut replicas = BTreeMap::new();
-    for found in store::open_replicas(directory, config, image, ports)? {
+    for found in store::open_replicas(directory, partitions, config, image, ports)? {
         let FoundReplica { id, topic, log, high_watermark, settings } = found;
         let core_config = partition_config(config, settings.min_isr, NO_EPOCH.into());
         let core =

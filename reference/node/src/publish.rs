@@ -20,6 +20,7 @@ use crate::replica::Replica;
 use crate::settings::{self, TopicSettings};
 use crate::store;
 use crate::timers::Timer;
+use crate::unidentified;
 
 /// So many new partitions' files are made in one step. Ten thousand at once take a slow disk seconds, in which the node would hear and say nothing: its leader
 /// would be given up, or its followers would elect another.
@@ -154,6 +155,18 @@ impl<D: Disk> Broker<D> {
                 dropped.push(replica.log);
             }
         }
+        if with.is_complete {
+            for found in std::mem::take(&mut self.unidentified) {
+                let topic = with.image.topic_id(&found.topic);
+                if topic
+                    .is_some_and(|topic| hosted(with, TopicPartition { topic, partition: found.partition }))
+                {
+                    self.unidentified.push(found);
+                } else {
+                    unidentified::set_aside(with.directory, &found.name(), ports)?;
+                }
+            }
+        }
         store::delete_replicas(with.directory, dropped)
     }
 
@@ -184,11 +197,25 @@ impl<D: Disk> Broker<D> {
         let Some(topic) = with.image.topic(id.topic) else { return Ok(()) };
         if let Entry::Vacant(place) = self.replicas.entry(id) {
             let settings = with.settings_of(id.topic, &topic.name);
-            let log = store::create_replica(with.directory, settings.log.clone(), &topic.name, id)?;
+            let waiting = self
+                .unidentified
+                .iter()
+                .position(|found| found.partition == id.partition && found.topic == topic.name);
+            let adopted = waiting.map(|at| self.unidentified.swap_remove(at).name());
+            let log = match &adopted {
+                Some(name) => {
+                    store::adopt_replica(with.directory, settings.log.clone(), name, id.topic, ports)?
+                }
+                None => store::create_replica(with.directory, settings.log.clone(), &topic.name, id)?,
+            };
+            let high_watermark = adopted.as_ref().map_or(0, |name| with.directory.high_watermark(name));
             let config = partition_config(with.config, settings.min_isr, broker_epoch);
-            let mut core = Partition::open(config, with.rules, log.view().clone(), 0, ports.now);
+            let mut core = Partition::open(config, with.rules, log.view().clone(), high_watermark, ports.now);
             core.set_brokers(&brokers(with.image));
-            place.insert(Replica::new(topic.name.clone(), log, core, settings));
+            let replica = place.insert(Replica::new(topic.name.clone(), log, core, settings));
+            if adopted.is_some() {
+                replica.open_producers(false, ports)?;
+            }
         }
         if let Some(replica) = self.replicas.get_mut(&id) {
             replica.core.assign(ports.now, state);

@@ -6,7 +6,7 @@ use highwater_core::batch::Record;
 use highwater_core::controller::{Image, MetadataRecord, MetadataVersion};
 use highwater_core::quorum::{ElectionState, SnapshotId};
 use highwater_core::{NodeId, Offset, Uuid};
-use highwater_log::disk::{Disk, join};
+use highwater_log::disk::Disk;
 use highwater_log::files::clean_shutdown::{self, CleanShutdown};
 use highwater_log::files::meta_properties::{self, MetaProperties};
 use highwater_log::files::snapshot::{self, SnapshotReader};
@@ -139,16 +139,12 @@ pub(crate) fn open_metadata_log<D: Disk>(
 
 /// Opens the logs of all replicas that are on the disk. Nothing of them is synced for that: what was not flushed is not, as before.
 pub(crate) fn open_replicas<D: Disk>(
-    directory: &mut DataDirectory<D>,
+    directory: &DataDirectory<D>,
+    partitions: Vec<PartitionDirectory>,
     config: &NodeConfig,
     image: &Image,
     ports: &mut Ports,
 ) -> Result<Vec<FoundReplica<D>>, OpenError> {
-    let partitions = directory.partitions()?;
-    // What was being made or removed when the node died: nothing is in it that anybody could miss.
-    let leftovers: Vec<String> =
-        partitions.iter().filter(|found| found.topic_id.is_none()).map(PartitionDirectory::name).collect();
-    directory.remove(&leftovers.iter().map(String::as_str).collect::<Vec<_>>())?;
     let mut found: Vec<FoundReplica<D>> = Vec::new();
     for partition in partitions {
         let name = partition.name();
@@ -197,6 +193,22 @@ pub(crate) fn create_replica<D: Disk>(
     Ok(log)
 }
 
+/// Opens a log that has no topic id, and gives it this one.
+pub(crate) fn adopt_replica<D: Disk>(
+    directory: &DataDirectory<D>,
+    settings: LogConfig,
+    name: &str,
+    topic: Uuid,
+    ports: &mut Ports,
+) -> Result<Log<D>, Fatal> {
+    partition_metadata::save(directory.disk(), name, topic)?;
+    // The last clean stop may not have closed this log.
+    let recorded = Recorded { clean: false, ..directory.recorded(name) };
+    let (log, recovery) = Log::open(directory.disk(), name, settings, recorded)?;
+    report(name, &recovery, ports);
+    Ok(log)
+}
+
 /// Deletes the logs of replicas.
 pub(crate) fn delete_replicas<D: Disk>(
     directory: &mut DataDirectory<D>,
@@ -204,12 +216,6 @@ pub(crate) fn delete_replicas<D: Disk>(
 ) -> Result<(), Fatal> {
     let names: Vec<String> = logs.iter().map(|log| log.directory().to_owned()).collect();
     drop(logs);
-    for name in &names {
-        // Without its topic's id it is no log any more, whatever a crash leaves of it.
-        let path = join(name, partition_metadata::NAME);
-        let removed = directory.disk().remove(&path).and_then(|()| directory.disk().sync_directory(name));
-        removed.map_err(|error| Fatal::new(path, error))?;
-    }
     let names: Vec<&str> = names.iter().map(String::as_str).collect();
     Ok(directory.remove(&names)?)
 }

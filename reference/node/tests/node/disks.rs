@@ -292,3 +292,23 @@ fn vote_of_a_node_that_forgets_votes_is_on_no_disk() {
     assert_eq!(node.metadata().role, Role::Leader);
     assert_eq!(quorum_state::load(&disk, METADATA).expect("a sound file"), None);
 }
+
+#[test]
+fn broker_whose_log_was_set_aside_does_not_lead_with_an_empty_one() {
+    let mut cluster = Cluster::start([(1, Roles::BROKER), (2, Roles::BROKER), (3, Roles::COMBINED)], |_| {});
+    cluster.settle();
+    let partition = cluster.create_topic_with(1, "t", &[&[1, 2]], &[("min.insync.replicas", "2")])[0];
+    cluster.produce(1, partition, Acks::All, "a").expect("acknowledged");
+    for id in [2, 1] {
+        cluster.shut_down(id, Duration::from_secs(60));
+    }
+    cluster.disks[&NodeId(1)].remove("t-0/partition.metadata").expect("removed");
+    for id in [1, 2] {
+        cluster.restart(id).expect("it starts");
+        cluster.run_until("it serves", Duration::from_secs(60), |cluster| !cluster.node(id).fenced());
+    }
+    cluster.run_until_isr(partition, &[1, 2]);
+    let leader = cluster.leader(partition).expect("a leader");
+    cluster.produce(leader, partition, Acks::All, "b").expect("acknowledged");
+    assert_eq!(cluster.consume(leader, partition).0, ["a", "b"]);
+}

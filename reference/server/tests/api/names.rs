@@ -186,3 +186,31 @@ fn name_that_is_used_again_leads_to_the_new_topic_at_once() {
         assert_eq!(append(&mut c, "t").await, 0);
     });
 }
+
+#[test]
+fn log_without_a_topic_id_keeps_its_records() {
+    in_both_modes(async |place| {
+        let (server, mut c) = start(place).await;
+        create(&mut c, "t", 1, 1).await;
+        append(&mut c, "t").await;
+        server.stop().await.expect("it stops");
+        let log = place.directory().join("t-0");
+        fs::remove_file(log.join(partition_metadata::NAME)).expect("removed");
+        let (mut server, mut c) = start(place).await;
+        if !server.node().look(|node| node.config().zookeeper).await.expect("it runs") {
+            // Bring it back as the warning says.
+            assert_eq!(append(&mut c, "t").await, 0);
+            server.stop().await.expect("it stops");
+            let mut paths =
+                fs::read_dir(place.directory()).expect("listed").map(|entry| entry.expect("read").path());
+            let stray = paths.find(|path| path.to_string_lossy().ends_with("-stray")).expect("set aside");
+            fs::copy(log.join(partition_metadata::NAME), stray.join(partition_metadata::NAME))
+                .expect("copied");
+            fs::remove_dir_all(&log).expect("removed");
+            fs::rename(stray, &log).expect("renamed");
+            (server, c) = start(place).await;
+        }
+        assert_eq!(append(&mut c, "t").await, 1);
+        server.abandon().await;
+    });
+}

@@ -305,6 +305,9 @@ impl Disk for SimulatedDisk {
         if parent(from) != parent(to) {
             return Err(io::Error::new(io::ErrorKind::InvalidInput, "a rename stays in its directory"));
         }
+        if state.names.get(from) == Some(&Entry::Directory) {
+            return state.rename_directory(from, to);
+        }
         let id = state.file(from)?;
         if state.names.get(to) == Some(&Entry::Directory) {
             return Err(io::ErrorKind::IsADirectory.into());
@@ -562,6 +565,23 @@ impl State {
             before.push((name, was));
         }
         self.changes.push(Change { directory: directory.into(), before });
+    }
+
+    /// Moves a directory with all that is in it. The names in it become durable.
+    fn rename_directory(&mut self, old: &str, new: &str) -> io::Result<()> {
+        if self.names.contains_key(new) {
+            return Err(io::ErrorKind::AlreadyExists.into());
+        }
+        self.settle(old);
+        let mut names = Vec::new();
+        for (name, entry) in &self.names {
+            if let Some(rest) = name.strip_prefix(old).filter(|rest| rest.is_empty() || rest.starts_with('/'))
+            {
+                names.extend([(name.to_string(), None), (format!("{new}{rest}"), Some(*entry))]);
+            }
+        }
+        self.change(parent(old), names.iter().map(|(name, entry)| (name.as_str(), *entry)));
+        Ok(())
     }
 
     /// Makes everything durable.
