@@ -17,6 +17,11 @@ pub(crate) fn run(arguments: &CoordinationArguments) -> Result<Exit, Failure> {
         output::complain(&warning.to_string());
     }
     log_to_stderr(arguments.log_level);
+    if config.client_host == highwater_coordination::LOOPBACK {
+        tracing::info!(
+            "clients are served on loopback only; for other machines and containers add --override clientPortAddress=0.0.0.0"
+        );
+    }
     raise_open_files();
     if arguments.until_end_of_input {
         end_with_input()?;

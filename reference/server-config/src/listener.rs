@@ -295,16 +295,10 @@ fn parse(values: &mut Values, key: &'static str, text: &str) -> Vec<Listener> {
 fn bound(values: &mut Values) -> Vec<Listener> {
     let text = values.text(LISTENERS).unwrap_or_default().to_owned();
     let mut listeners = parse(values, LISTENERS, &text);
+    warn_of_loopback(values, &listeners);
     for listener in &mut listeners {
         if listener.host.is_empty() {
             listener.host = LOOPBACK.to_owned();
-            if values.given(LISTENERS).is_some() {
-                let message = format!(
-                    "the listener {} has no host and is bound to loopback only; write 0.0.0.0 for all addresses",
-                    listener.name
-                );
-                values.warn(values.place(LISTENERS), LISTENERS, message);
-            }
         }
     }
     for (index, one) in listeners.iter().enumerate() {
@@ -318,6 +312,25 @@ fn bound(values: &mut Values) -> Vec<Listener> {
         values.refuse(LISTENERS, "nothing", FORM, "Name a listener, or take it out for the default.");
     }
     listeners
+}
+
+/// Says which options bind the listeners without a host as Kafka does, unless the file says nothing of listeners at all.
+fn warn_of_loopback(values: &mut Values, listeners: &[Listener]) {
+    let is_advertised = values.given(ADVERTISED).is_some_and(|text| !text.is_empty());
+    let hostless: Vec<&str> =
+        listeners.iter().filter(|each| each.host.is_empty()).map(|each| each.name.as_str()).collect();
+    if hostless.is_empty() || !is_advertised && values.given(LISTENERS).is_none() {
+        return;
+    }
+    let given = listeners.iter().map(Listener::to_string).collect::<Vec<_>>().join(",");
+    let advertise = if is_advertised { String::new() } else { format!(" --override {ADVERTISED}={given}") };
+    let message = format!(
+        "without a host, a listener ({}) is bound to loopback only, so other machines and containers cannot connect. To bind all \
+         addresses as Kafka does, add --override {LISTENERS}={}{advertise}",
+        hostless.join(", "),
+        given.replace("://:", "://0.0.0.0:")
+    );
+    values.warn(values.place(LISTENERS), LISTENERS, message);
 }
 
 fn names(values: &Values, key: &'static str) -> Vec<String> {

@@ -114,3 +114,16 @@ async fn broker_without_an_id_gets_one_from_zookeeper_and_keeps_it() {
         server.stop().await.unwrap();
     }
 }
+
+#[test]
+fn options_in_the_warning_of_loopback_bind_all_addresses() {
+    let by_default = "broker.id=1\nzookeeper.connect=zk\nadvertised.listeners=PLAINTEXT://kafka:9092\n";
+    for text in [&NODE.replace("//localhost", "//"), by_default] {
+        let warnings = read(text).expect("accepted").warnings;
+        let warning =
+            warnings.iter().find(|warning| warning.message.contains("loopback")).expect("a warning");
+        let options: Vec<&str> = warning.message.split(" --override ").skip(1).collect();
+        let config = read(&format!("{text}{}", options.join("\n"))).expect("accepted");
+        assert!(config.listeners.iter().all(|listener| listener.host == "0.0.0.0"), "{warning}");
+    }
+}
