@@ -241,3 +241,18 @@ async fn standalone_server_starts_with_a_myid_as_editors_save_it() {
         assert_eq!(server.config().id.0, 2);
     }
 }
+
+#[tokio::test]
+async fn identities_cannot_blow_up_a_transaction() {
+    let (_directory, server) = alone().await;
+    let client = client(server.address()).await;
+    client.auth("digest", &vec![b'u'; 60_000]).await.unwrap();
+    let own = CreateMode::Persistent.with_acls(Acls::creator_all());
+    let mut multi = client.new_multi_writer();
+    for index in 0..40 {
+        multi.add_create(&format!("/{index}"), b"", &own).unwrap();
+    }
+    assert_eq!(multi.commit().await.err().map(Error::from), Some(Error::InvalidAcl));
+    client.create("/0", b"", &own).await.unwrap();
+    assert!(client.auth("digest", &vec![b'v'; 60_000]).await.is_err());
+}

@@ -1,6 +1,6 @@
 //! Who may do what: lists that nodes share, and how they are read.
 
-use alloc::collections::BTreeMap;
+use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 
@@ -27,14 +27,16 @@ fn is_world(id: &Id) -> bool {
 /// `auth`.
 ///
 /// # Errors
-/// [`InvalidAcl`](ErrorCode::InvalidAcl) if nobody would be on it, or somebody who cannot be.
-pub(super) fn resolve(list: Vec<Acl>, identities: &[Id]) -> Result<Vec<Acl>, ErrorCode> {
+/// [`InvalidAcl`](ErrorCode::InvalidAcl) if nobody would be on it, or somebody who cannot be; or if what `auth` stands for
+/// takes more than `room` bytes, which are counted down.
+pub(super) fn resolve(list: Vec<Acl>, identities: &[Id], room: &mut usize) -> Result<Vec<Acl>, ErrorCode> {
     if is_open(&list) {
         return Ok(list);
     }
     let mut resolved: Vec<Acl> = Vec::with_capacity(list.len());
-    for (index, acl) in list.iter().enumerate() {
-        if list[..index].contains(acl) {
+    let mut seen = BTreeSet::new();
+    for acl in &list {
+        if !seen.insert(acl) {
             continue;
         }
         if is_world(&acl.id) {
@@ -43,7 +45,10 @@ pub(super) fn resolve(list: Vec<Acl>, identities: &[Id]) -> Result<Vec<Acl>, Err
             let mut proven =
                 identities.iter().filter(|identity| identity::is_authenticated(identity)).peekable();
             proven.peek().ok_or(ErrorCode::InvalidAcl)?;
-            resolved.extend(proven.map(|identity| Acl { perms: acl.perms, id: identity.clone() }));
+            for identity in proven {
+                *room = room.checked_sub(identity.id.len()).ok_or(ErrorCode::InvalidAcl)?;
+                resolved.push(Acl { perms: acl.perms, id: identity.clone() });
+            }
         } else if identity::is_valid(&acl.id) {
             resolved.push(acl.clone());
         } else {

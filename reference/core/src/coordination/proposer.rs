@@ -27,6 +27,13 @@ use super::tree::{Owner, TTL_MAX};
 use super::{ClosingSession, Database, is_valid_path, path};
 use crate::{Instant, ServerId, Zxid};
 
+/// How many bytes of identities `auth` may stand for in one transaction. Without this limit and the next, small requests could make a
+/// transaction that is too large to be read back from the log.
+const AUTH_BYTES_MAX: usize = 2 << 20;
+
+/// How many bytes of paths the end of a session lists. Whoever applies it finds the session's other nodes in the tree.
+const CLOSED_BYTES_MAX: usize = 16 << 20;
+
 /// A request as the leader hears of it.
 #[derive(Debug, Clone)]
 pub struct Asked<'a> {
@@ -54,6 +61,8 @@ pub struct Proposer {
     queue: VecDeque<(i64, Arc<str>)>,
     /// What the request at hand has replaced.
     undo: Vec<(Arc<str>, Option<Change>)>,
+    /// What the request at hand has left of [`AUTH_BYTES_MAX`].
+    auth_room: usize,
     /// Nodes of sessions among the changes.
     ephemerals: BTreeSet<(i64, Arc<str>)>,
     /// Ends of sessions under way.
@@ -120,6 +129,7 @@ impl Proposer {
             changes: HashMap::with_hasher(FixedState::with_seed(seed)),
             queue: VecDeque::new(),
             undo: Vec::new(),
+            auth_room: AUTH_BYTES_MAX,
             ephemerals: BTreeSet::new(),
             closing: VecDeque::new(),
             expiry,
@@ -142,6 +152,7 @@ impl Proposer {
         let mut header = TxnHeader { session_id: session, cxid, zxid: zxid.into(), time: time_ms, op };
         let turn = Turn { database, header: &header, identities, via };
         self.undo.clear();
+        self.auth_room = AUTH_BYTES_MAX;
         let txn = match request {
             Request::Multi(request) => Ok(self.multi(&turn, request.ops)),
             Request::CreateSession(request) => {
@@ -274,6 +285,11 @@ impl Proposer {
         for path in &paths {
             self.delete(turn.database, zxid, path);
         }
+        let mut bytes = 0;
+        paths.retain(|path| {
+            bytes += path.len();
+            bytes <= CLOSED_BYTES_MAX
+        });
         self.expiry.close(session);
         self.closing.push_back((zxid, session));
         Txn::CloseSession(CloseSessionTxn { paths: Some(paths) })
@@ -346,7 +362,7 @@ impl Proposer {
             Request::SetAcl(set) => {
                 self.check_session(turn)?;
                 is_valid_path(&set.path).then_some(()).ok_or(ErrorCode::BadArguments)?;
-                let acl = resolve(set.acl, identities)?;
+                let acl = resolve(set.acl, identities, &mut self.auth_room)?;
                 let mut node = self.find(database, &set.path)?;
                 may(&node, perms::ADMIN)?;
                 let version = next_version(node.aversion, set.version)?;
@@ -402,7 +418,7 @@ impl Proposer {
         if path.contains('\0') {
             return Err(ErrorCode::BadArguments);
         }
-        let acl = resolve(acl, identities)?;
+        let acl = resolve(acl, identities, &mut self.auth_room)?;
         let mut parent = self.find(database, above)?;
         if !allows(&parent.acl, perms::CREATE, identities) {
             return Err(ErrorCode::NoAuth);

@@ -4,6 +4,8 @@ use std::time::Duration;
 
 use highwater_core::coordination::{Database, Proposer, SessionIds, Settings, negotiate, password};
 use highwater_core::{Instant, ServerId};
+use highwater_jute::request::CreateRequest;
+use highwater_jute::{Acl, Request};
 
 use crate::world::{TICK, World};
 
@@ -57,4 +59,22 @@ fn new_leader_gives_sessions_their_whole_time() {
     assert_eq!(proposer.expire(now + Duration::from_secs(9)), None);
     assert_eq!(proposer.expire(now + Duration::from_secs(12)), Some(1));
     assert_eq!(Proposer::new(&Database::new(Settings::default()), TICK, now).deadline(), None);
+}
+
+#[test]
+fn end_of_a_session_is_bounded_in_size_and_takes_all_its_nodes() {
+    let create = |index| {
+        let path = format!("/{index}{}", "x".repeat(1_000_000));
+        Request::Create(CreateRequest { path, data: None, acl: Acl::open(), flags: 1 })
+    };
+    let mut world = World::new(Settings::default());
+    world.connect(1, 1, 10_000);
+    world.ask(1, (0..18).map(create).collect());
+    assert_eq!(world.database.ephemerals().len(), 18);
+    world.propose(None, 1, &[], Request::CloseSession(()));
+    let mut bytes = Vec::new();
+    world.pending[0].1.write(&mut bytes);
+    assert!(bytes.len() < 17_000_000);
+    world.commit_all();
+    assert_eq!(world.database.ephemerals().len(), 0);
 }

@@ -41,7 +41,7 @@ pub(crate) struct World {
     /// The clock on the wall, in milliseconds.
     pub(crate) time: i64,
     /// Proposed and not committed, with the connection that waits.
-    pending: VecDeque<(Option<Token>, Transaction)>,
+    pub(crate) pending: VecDeque<(Option<Token>, Transaction)>,
     /// All that was committed.
     pub(crate) log: Vec<Transaction>,
     pub(crate) peers: BTreeMap<Token, Peer>,

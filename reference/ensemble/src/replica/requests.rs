@@ -17,6 +17,9 @@ use crate::message::ClientId;
 /// A client's next request waits while more bytes of answers than this are on their way to it.
 const BACKLOG_BYTES_MAX: usize = 1 << 20;
 
+/// How large a connection's identities may be together. They go to the leader with each write.
+const IDENTITY_BYTES_MAX: usize = 64 << 10;
+
 impl<D: Disk> Replica<D> {
     /// Whether a client's next frame should be handed in now, given the bytes that the driver has yet to write to it.
     ///
@@ -82,6 +85,17 @@ impl<D: Disk> Replica<D> {
                 if let Some(known) = self.clients.get_mut(client) {
                     known.identities.retain(|identity| !identities.contains(identity));
                     known.identities.extend(identities);
+                    let bytes: usize = known.identities.iter().map(|identity| identity.id.len()).sum();
+                    if bytes > IDENTITY_BYTES_MAX {
+                        self.report_of(
+                            client,
+                            format_args!(
+                                "was disconnected: its identities exceed {IDENTITY_BYTES_MAX} bytes"
+                            ),
+                        );
+                        self.tell(client, xid, ErrorCode::AuthFailed.number(), true);
+                        return Ok(());
+                    }
                 }
                 self.tell(client, xid, 0, false);
             }

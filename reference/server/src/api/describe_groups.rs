@@ -11,7 +11,7 @@ use highwater_wire::messages::describe_groups::response::{DescribedGroup, Descri
 use highwater_wire::messages::{DescribeGroupsRequest, DescribeGroupsResponse};
 
 use super::groups::{bytes, code, other, text};
-use super::{Begun, Context, Later, answered, cluster, decode};
+use super::{Begun, Context, Later, answered, budget, cluster, decode};
 
 /// From here on it is an error that a group is not there (KIP-1043).
 const MISSING_IS_ERROR_SINCE: i16 = 6;
@@ -23,6 +23,7 @@ pub(super) async fn begin(
     body: Bytes,
 ) -> Result<Begun, Begun> {
     let request: DescribeGroupsRequest = decode(header, body)?;
+    budget::repeats(header.api, request.groups.iter())?;
     let coordinators = &context.state.coordinators;
     let mut replies = Vec::new();
     for (partition, groups) in by_partition(context, &request.groups) {

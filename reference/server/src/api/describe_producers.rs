@@ -15,7 +15,7 @@ use highwater_wire::messages::describe_producers::response::{
 };
 use highwater_wire::messages::{DescribeProducersRequest, DescribeProducersResponse};
 
-use super::{Begun, Context, cluster, decode, ready};
+use super::{Begun, Context, budget, cluster, decode, ready};
 
 /// Answers.
 pub(super) async fn begin(
@@ -24,6 +24,17 @@ pub(super) async fn begin(
     body: Bytes,
 ) -> Result<Begun, Begun> {
     let request: DescribeProducersRequest = decode(header, body)?;
+    budget::partitions(
+        header.api,
+        request.topics.iter().map(|topic| (topic.name.len(), topic.partition_indexes.len())),
+    )?;
+    budget::repeats(
+        header.api,
+        request
+            .topics
+            .iter()
+            .flat_map(|topic| topic.partition_indexes.iter().map(|index| (&topic.name, *index))),
+    )?;
     let topics = context
         .node
         .look(move |node| request.topics.into_iter().map(|topic| describe(node, topic)).collect::<Vec<_>>());

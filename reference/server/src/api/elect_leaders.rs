@@ -8,7 +8,7 @@ use highwater_wire::ErrorCode;
 use highwater_wire::header::RequestHeader;
 use highwater_wire::messages::{ElectLeadersRequest, ElectLeadersResponse};
 
-use super::{Begun, Client, Context, controller, decode, ready};
+use super::{Begun, Client, Context, budget, controller, decode, ready};
 use crate::translate::elections;
 
 /// Before, an answer has no place for an error of the whole.
@@ -22,6 +22,10 @@ pub(super) async fn begin(
     body: Bytes,
 ) -> Result<Begun, Begun> {
     let request: ElectLeadersRequest = decode(header, body)?;
+    budget::partitions(
+        header.api,
+        request.topic_partitions.iter().flatten().map(|topic| (topic.topic.len(), topic.partitions.len())),
+    )?;
     let kind = match elections::election_kind(request.election_type) {
         Ok(kind) => kind,
         Err(error) => return ready::<ElectLeadersRequest>(header, &elections::elected(Err(error))),

@@ -32,6 +32,7 @@
 
 mod alter_configs;
 mod api_versions;
+mod budget;
 mod cluster;
 mod controller;
 mod create_partitions;

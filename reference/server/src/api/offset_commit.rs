@@ -15,7 +15,7 @@ use highwater_wire::messages::{OffsetCommitRequest, OffsetCommitResponse};
 use highwater_wire::{ErrorCode, Uuid};
 
 use super::groups::{self, FoundTopic, NamedTopic, ask, code, later, owned};
-use super::{Begun, Context, decode, ready};
+use super::{Begun, Context, budget, decode, ready};
 
 /// From here on an error says that a group is not there.
 const MISSING_IS_ERROR_SINCE: i16 = 9;
@@ -29,6 +29,19 @@ pub(super) async fn begin(
     body: Bytes,
 ) -> Result<Begun, Begun> {
     let request: OffsetCommitRequest = decode(header, body)?;
+    budget::partitions(
+        header.api,
+        request
+            .topics
+            .iter()
+            .map(|topic| (request.group_id.len() + topic.name.len(), topic.partitions.len())),
+    )?;
+    budget::repeats(
+        header.api,
+        request.topics.iter().flat_map(|topic| {
+            topic.partitions.iter().map(|partition| (&topic.name, topic.topic_id, partition.partition_index))
+        }),
+    )?;
     let uses_ids = header.version >= IDS_SINCE;
     let named = request.topics.iter().map(|topic| NamedTopic {
         name: topic.name.clone(),

@@ -12,7 +12,7 @@ use highwater_wire::messages::{OffsetDeleteRequest, OffsetDeleteResponse};
 use highwater_wire::{ErrorCode, Uuid};
 
 use super::groups::{self, NamedTopic, ask, code, later};
-use super::{Begun, Context, decode};
+use super::{Begun, Context, budget, decode};
 
 /// Has the offsets of partitions that there are deleted by the group's coordinator.
 pub(super) async fn begin(
@@ -21,6 +21,19 @@ pub(super) async fn begin(
     body: Bytes,
 ) -> Result<Begun, Begun> {
     let request: OffsetDeleteRequest = decode(header, body)?;
+    budget::partitions(
+        header.api,
+        request
+            .topics
+            .iter()
+            .map(|topic| (request.group_id.len() + topic.name.len(), topic.partitions.len())),
+    )?;
+    budget::repeats(
+        header.api,
+        request.topics.iter().flat_map(|topic| {
+            topic.partitions.iter().map(|partition| (&topic.name, partition.partition_index))
+        }),
+    )?;
     let named = request.topics.iter().map(|topic| NamedTopic {
         name: topic.name.clone(),
         id: Uuid::ZERO,

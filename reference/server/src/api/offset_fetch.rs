@@ -19,7 +19,7 @@ use highwater_wire::messages::{OffsetFetchRequest, OffsetFetchResponse};
 use highwater_wire::{ErrorCode, Str, Uuid};
 
 use super::groups::{self, NamedTopic, ask, code, other};
-use super::{Answer, Begun, Context, Later, answered, decode};
+use super::{Answer, Begun, Context, Later, answered, budget, decode};
 use crate::group::Reply;
 use crate::runtime::Stopped;
 
@@ -49,7 +49,17 @@ pub(super) async fn begin(
     let require_stable = request.require_stable;
     context.state.coordinators.forget_deleted_topics().await?;
     let mut open = Vec::new();
-    for asked in groups_of(request, version) {
+    let groups = groups_of(request, version);
+    let topics = groups.iter().flat_map(|group| group.topics.iter().flatten());
+    budget::partitions(header.api, topics.map(|topic| (topic.name.len(), topic.partition_indexes.len())))?;
+    budget::repeats(header.api, groups.iter().map(|group| &group.group_id))?;
+    for asked in groups {
+        budget::repeats(
+            header.api,
+            asked.topics.iter().flatten().flat_map(|topic| {
+                topic.partition_indexes.iter().map(|index| (&topic.name, topic.topic_id, *index))
+            }),
+        )?;
         open.push(begin_group(context, version, require_stable, asked).await?);
     }
     let (context, header) = (context.clone(), header.clone());

@@ -56,6 +56,29 @@ fn frame_beyond_the_limit_closes_its_connection_before_it_is_read() {
 }
 
 #[test]
+fn request_that_multiplies_names_or_stored_data_closes_its_connection() {
+    let text = |length: u16| [&length.to_be_bytes()[..], &vec![b'x'; length.into()]].concat();
+    let list = |count: u32, item: &[u8]| [&count.to_be_bytes()[..], &item.repeat(count as usize)].concat();
+    let topic = |name, count, size| list(1, &[text(name), list(count, &vec![0; size])].concat());
+    run(async {
+        let place = &places(1, &[])[0];
+        let server = place.start().await;
+        for (api, version, body) in [
+            (Api::OffsetFetch, 5, vec![text(1), topic(1, 102, 4)]),
+            (Api::OffsetCommit, 5, vec![text(32_000), vec![0; 6], topic(1, 5000, 14)]),
+            (Api::OffsetDelete, 0, vec![text(1), topic(1, 102, 4)]),
+            (Api::DescribeGroups, 0, vec![list(102, &text(1))]),
+            (Api::ElectLeaders, 0, vec![topic(32_000, 5000, 4), vec![0; 4]]),
+        ] {
+            let mut connection = Connection::open(address(&server, "PLAINTEXT")).await;
+            connection.write(&framed(&[header(api.key(), version), body.concat()].concat())).await;
+            assert!(connection.frame().await.is_none(), "{api:?} is answered");
+        }
+        server.abandon().await;
+    });
+}
+
+#[test]
 fn garbage_closes_its_connection() {
     closes(&framed(&[0xa5; 100]));
 }

@@ -13,6 +13,7 @@
 //! under way has gone through. All decisions that were made meanwhile are the next write.
 
 pub(crate) mod restore;
+mod size;
 mod tell;
 mod write;
 
@@ -365,7 +366,7 @@ impl Elected {
                 let message = "clusters on ZooKeeper do not have this".to_owned();
                 Some(ControllerError { code: ErrorCode::UNSUPPORTED_VERSION.0, message })
             }
-            _ => None,
+            (State::Active(active), _) => size::check(active.core.image(), &request).err(),
         };
         if let Some(refusal) = refusal {
             out.push(Effect::Reply { token, response: Some(request.refused(refusal)) });

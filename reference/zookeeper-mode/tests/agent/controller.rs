@@ -206,3 +206,25 @@ fn producer_ids_are_never_given_twice_over_controllers() {
     world.kill(1);
     assert_eq!(block(&mut world, 2), 1_000);
 }
+
+#[test]
+fn settings_too_large_for_a_node_are_refused() {
+    let mut world = World::with_brokers(1, Rules::default());
+    created(world.create(1, "t", &[&[1]]));
+    // JSON takes six bytes for each of these blanks.
+    let operation = ConfigOperation::Set("\u{b}".repeat(32_000) + "1");
+    let keys = [
+        "retention.ms",
+        "retention.bytes",
+        "segment.ms",
+        "flush.ms",
+        "flush.messages",
+        "delete.retention.ms",
+    ];
+    let changes = keys.map(|key| ConfigChange { key: key.into(), operation: operation.clone() });
+    let changes = vec![(ConfigResource::Topic("t".into()), changes.into())];
+    let answer = world.ask(1, ControllerRequest::AlterConfigs { changes, validate_only: false });
+    assert!(
+        matches!(answer, Some(ControllerResponse::AlterConfigs(Err(error))) if error.code == ErrorCode::INVALID_CONFIG.0)
+    );
+}

@@ -1,5 +1,6 @@
 //! Configuration of topics and brokers (KIP-339), as far as controllers check it.
 
+use alloc::collections::BTreeSet;
 use alloc::format;
 use alloc::string::{String, ToString};
 use alloc::vec::Vec;
@@ -171,13 +172,16 @@ fn changed_value(old: Option<&str>, change: &ConfigChange) -> Result<Option<Stri
             return Err(invalid(format!("{} is no list: nothing can be appended or removed", change.key)));
         }
         let mut list: Vec<&str> = items(old.or(key.map(|key| key.default)).unwrap_or_default()).collect();
-        list.retain(|item| keep_new || !items(value).any(|removed| removed == *item));
         if keep_new {
+            let mut seen: BTreeSet<&str> = list.iter().copied().collect();
+            // More items than this are too long a value in any case.
+            list.extend(items(value).filter(|item| seen.insert(item)).take(VALUE_MAX));
+        } else {
+            let mut kept: BTreeSet<&str> = list.iter().copied().collect();
             for item in items(value) {
-                if !list.contains(&item) {
-                    list.push(item);
-                }
+                kept.remove(item);
             }
+            list.retain(|item| kept.contains(item));
         }
         Ok(Some(list.join(",")))
     };

@@ -102,15 +102,19 @@ impl Decision<'_> {
             // Otherwise a client's `__consumer.offsets` would keep all groups from working.
             return Ok(());
         }
-        let Some(at) = name.find(['.', '_']) else { return Ok(()) };
-        let prefix = &name[..at];
-        let collides =
-            |other: &str| other.len() == name.len() && other.replace('.', "_") == name.replace('.', "_");
-        let similar =
-            names.range::<str, _>((core::ops::Bound::Included(prefix), core::ops::Bound::Unbounded));
-        let mut similar =
-            similar.map(|(other, _)| other.as_str()).take_while(|other| other.starts_with(prefix));
-        match similar.find(|other| collides(other)) {
+        // The spellings of the name so far that some topic begins with.
+        let mut pieces = name.split(['.', '_']);
+        let mut spellings: Vec<String> = pieces.next().map(String::from).into_iter().collect();
+        for piece in pieces {
+            spellings = spellings
+                .iter()
+                .flat_map(|front| [".", "_"].map(|mark| [front, mark, piece].concat()))
+                .collect();
+            spellings.retain(|front| {
+                names.range::<String, _>(front..).next().is_some_and(|(other, _)| other.starts_with(front))
+            });
+        }
+        match spellings.iter().find(|other| names.contains_key(*other)) {
             Some(other) => {
                 let message = format!("topic {name} collides with {other}: '.' and '_' count as the same");
                 Err(error(ControllerError::INVALID_TOPIC, message))
@@ -157,12 +161,13 @@ impl Decision<'_> {
     fn check_assignments(&self, assignments: &[Vec<NodeId>], factor: usize) -> Result<(), ControllerError> {
         for (index, replicas) in assignments.iter().enumerate() {
             let unknown = replicas.iter().find(|&&id| self.image.broker(id).is_none());
-            let twice = (1..replicas.len()).find(|&at| replicas[..at].contains(&replicas[at]));
+            // Only among registered brokers does this search end soon.
+            let twice = || (1..replicas.len()).find(|&at| replicas[..at].contains(&replicas[at]));
             let message = if replicas.is_empty() {
                 format!("assignment {index} names no replica")
             } else if let Some(id) = unknown {
                 format!("assignment {index} names broker {}, which is not registered", id.0)
-            } else if let Some(at) = twice {
+            } else if let Some(at) = twice() {
                 format!("assignment {index} names broker {} twice", replicas[at].0)
             } else if replicas.len() != factor {
                 format!("assignment {index} names {} replicas, others {factor}", replicas.len())
