@@ -97,3 +97,13 @@ fn reference_does_as_the_cases_say() {
     assert_eq!(reference.unlinked(), None, "links cannot be cut; `.ci/wire-cases` sees to it");
     plays::cases::hold(&mut reference, highwater_conformance::scenario::About::Cluster, "", WITHIN);
 }
+
+#[test]
+#[ignore = "starts two ensembles: .ci/wire-cases"]
+fn coordination_service_passes_the_cases_of_requests() {
+    let mut command = Command::new(env!("CARGO_BIN_EXE_highwater"));
+    let output =
+        command.args(["conformance", "--target", "coordination-tcp", "ZR"]).output().expect("it runs");
+    let told = String::from_utf8_lossy(&output.stdout);
+    assert!(output.status.success() && !told.contains("skip"), "{told}");
+}

@@ -8,9 +8,16 @@ use crate::case::{Case, cases};
 use crate::target::model::{ElectionModel, KraftModel, Models};
 use crate::target::reference::Reference;
 
+/// All cases but those that need clients on a socket, which `.ci/wire-cases` plays.
+fn simulated_cases() -> Vec<Case> {
+    let mut cases = cases().expect("cases that can be read");
+    cases.retain(|case| !matches!(crate::suite::group(case.id), "RQ" | "ZR"));
+    cases
+}
+
 /// Cases that a target fails, or cannot play, are told in full.
 fn all_pass(builder: &mut dyn Builder, seed: u64) {
-    for case in cases().expect("cases that can be read") {
+    for case in simulated_cases() {
         let played = play(&case.scenario, builder, seed);
         let lacks = ["has no", "has room for", "metadata.log"];
         let may_skip = matches!(&played.verdict, Verdict::Skip { because } if lacks.iter().any(|what| because.contains(what)));
@@ -37,7 +44,7 @@ fn slow_reference_passes_every_case_whatever_the_seed() {
 
 #[test]
 fn reference_plays_every_case_of_clusters() {
-    for case in cases().expect("cases that can be read").iter().filter(|case| case.scenario.is_of_cluster()) {
+    for case in simulated_cases().iter().filter(|case| case.scenario.is_of_cluster()) {
         assert_eq!(play(&case.scenario, &mut Reference::default(), 1).verdict, Verdict::Pass, "{}", case.id);
     }
 }

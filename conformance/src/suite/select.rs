@@ -18,7 +18,7 @@ pub struct Item {
 }
 
 /// What begins the ids of cases that belong together, and what they are about.
-const GROUPS: [(&str, &str); 12] = [
+const GROUPS: [(&str, &str); 14] = [
     ("KE", "elections of the quorum"),
     ("KH", "commits and high watermarks of the quorum"),
     ("DT", "divergence and truncation"),
@@ -29,6 +29,8 @@ const GROUPS: [(&str, &str); 12] = [
     ("CF", "controllers"),
     ("ZE", "elections through a coordination service"),
     ("ZB", "the ensemble of a coordination service"),
+    ("RQ", "requests of Kafka's clients"),
+    ("ZR", "requests of ZooKeeper's clients"),
     ("generated", "tests generated from the models"),
     ("search", "search guided by model coverage"),
 ];

@@ -109,6 +109,10 @@ fn story<M: Family + Storyboard>(model: &M, walk: &Walk<M>, id: &str, scenario: 
 /// Whether a witness tells of such a case: one about a cluster, or about servers of an ensemble. All others are played on the target `model`.
 pub fn is_told_of(scenario: &Scenario) -> bool {
     let is_of_candidates = |step: &Step| matches!(step, Step::Client(Deed::Offer { .. }));
+    // The models know nothing of how clients form their requests.
+    if scenario.config.keys().any(|key| key.starts_with("client.")) {
+        return false;
+    }
     match scenario.about() {
         About::Quorum => false,
         About::Cluster => true,

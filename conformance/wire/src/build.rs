@@ -14,6 +14,7 @@ use crate::Place;
 use crate::network::Network;
 use crate::nodes::Nodes;
 use crate::product::{Blank, Product};
+use crate::settings::ClientSettings;
 use crate::system::{Cluster, Kept};
 use crate::wire::{Wire, connection_config, describe_quorum};
 
@@ -148,16 +149,17 @@ impl Builder for Started {
                 "nodes {ids:?}: they are called n1, n2, … without a gap"
             )));
         }
-        if let Some(cluster) = self.again(&ids, &setup.config) {
-            return Ok(Box::new(cluster));
+        let (clients, config) = ClientSettings::split(setup)?;
+        if let Some(cluster) = self.again(&ids, &config) {
+            return Ok(Box::new(cluster.with_clients(clients)));
         }
-        let mut last = self.afresh(&ids, &setup.config);
+        let mut last = self.afresh(&ids, &config);
         for _ in 1..ATTEMPTS {
             if matches!(last, Err(Fault::Broken(_))) {
-                last = self.afresh(&ids, &setup.config);
+                last = self.afresh(&ids, &config);
             }
         }
-        Ok(Box::new(last?))
+        Ok(Box::new(last?.with_clients(clients)))
     }
 }
 
@@ -244,10 +246,8 @@ impl Builder for Reached {
         if asked != found {
             return Err(Fault::Unsupported(format!("{asked} nodes: the cluster has {found}")));
         }
-        if let Some((key, value)) = setup.config.first_key_value() {
-            return Err(Fault::Unsupported(format!("{key}={value}: the cluster was configured by others")));
-        }
-        Ok(Box::new(Cluster::new(Wire::new(&self.places), None, Kept::default())?))
+        let clients = ClientSettings::of_guest(setup, "cluster")?;
+        Ok(Box::new(Cluster::new(Wire::new(&self.places), None, Kept::default())?.with_clients(clients)))
     }
 }
 

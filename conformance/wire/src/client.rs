@@ -56,6 +56,9 @@ const CONNECT: Duration = Duration::from_secs(2);
 /// As much as one fetch takes.
 pub(crate) const FETCH_BYTES: i32 = 1 << 20;
 
+/// The key of records that only fill a batch.
+pub(crate) const PADDING: &[u8] = b"padding";
+
 /// A topic's configuration, and that a value is set.
 const TOPIC_RESOURCE: i8 = 2;
 const SET: i8 = 0;
@@ -336,7 +339,9 @@ impl Wire {
                         };
                         let sent = match opened {
                             Ok(opened) => {
-                                let sent = send(&opened, topic, acks, value, left).await;
+                                let sent =
+                                    send(&opened, topic, acks, value, self.settings.batch_padding, left)
+                                        .await;
                                 line = Some((node, opened));
                                 sent
                             }
@@ -453,7 +458,7 @@ fn unpack(bytes: &[u8], at: i64, end: i64, records: &mut Vec<(u64, Value)>) -> R
         }
         for record in batch.records().map_err(|error| error.to_string())? {
             let record = record.map_err(|error| error.to_string())?;
-            if (at..end).contains(&record.offset) {
+            if (at..end).contains(&record.offset) && record.key != Some(PADDING) {
                 let value = String::from_utf8_lossy(record.value.unwrap_or_default()).into_owned();
                 records.push((record.offset.unsigned_abs(), value));
             }
@@ -462,17 +467,22 @@ fn unpack(bytes: &[u8], at: i64, end: i64, records: &mut Vec<(u64, Value)>) -> R
     Ok(next.min(end))
 }
 
-/// One record in one request. The offset, where there is an answer.
+/// One record in one request, after `padding` records that consumers skip. The offset, where there is an answer.
 async fn send(
     to: &Connection,
     topic: &str,
     acks: Acks,
     value: &str,
+    padding: u8,
     left: Duration,
 ) -> Result<Option<u64>, ClientError> {
     let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
     let mut batch = BatchBuilder::default();
-    batch.record(i64::try_from(now.as_millis()).unwrap_or(i64::MAX), None, Some(value.as_bytes()));
+    let now = i64::try_from(now.as_millis()).unwrap_or(i64::MAX);
+    for _ in 0..padding {
+        batch.record(now, Some(PADDING), None);
+    }
+    batch.record(now, None, Some(value.as_bytes()));
     let data = PartitionProduceData { index: 0, records: Some(batch.build().into()) };
     let request = ProduceRequest {
         transactional_id: None,

@@ -46,7 +46,9 @@ mod nodes;
 mod probe;
 mod process;
 mod product;
+mod settings;
 mod system;
+mod trailing;
 mod wire;
 
 pub use build::{Reached, Started};

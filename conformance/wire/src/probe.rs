@@ -23,17 +23,18 @@ use highwater_wire::messages::delete_records::request::{DeleteRecordsPartition, 
 use highwater_wire::messages::end_quorum_epoch::request as end_epoch;
 use highwater_wire::messages::fetch::request::{FetchPartition, FetchTopic, ReplicaState};
 use highwater_wire::messages::fetch::response::PartitionData as Fetched;
+use highwater_wire::messages::metadata::request::MetadataRequestTopic;
 use highwater_wire::messages::offset_for_leader_epoch::request::{
     OffsetForLeaderPartition, OffsetForLeaderTopic,
 };
 use highwater_wire::messages::vote::request as vote;
 use highwater_wire::messages::{
     AlterPartitionRequest, BeginQuorumEpochRequest, DeleteRecordsRequest, EndQuorumEpochRequest,
-    FetchRequest, OffsetForLeaderEpochRequest, VoteRequest,
+    FetchRequest, MetadataRequest, MetadataResponse, OffsetForLeaderEpochRequest, VoteRequest,
 };
 use highwater_wire::{ErrorCode, Request, Str};
 
-use crate::client::{FETCH_BYTES, milliseconds, name};
+use crate::client::{FETCH_BYTES, PADDING, milliseconds, name};
 use crate::wire::{ANY_REPLICA, CONSUMER, Door, EARLIEST, LATEST, METADATA_TOPIC, Silence, Wire};
 
 /// As whom the metadata log is read: an id that no node of a cluster under test has. The quorum takes it for one more observer.
@@ -102,7 +103,9 @@ fn records(bytes: &[u8]) -> Result<(Vec<Placed>, Option<i64>), Fault> {
         for record in batch.records().map_err(|error| broken(&error))? {
             let record = record.map_err(|error| broken(&error))?;
             let value = String::from_utf8_lossy(record.value.unwrap_or_default()).into_owned();
-            all.push((record.offset, header.leader_epoch, value));
+            if record.key != Some(PADDING) {
+                all.push((record.offset, header.leader_epoch, value));
+            }
         }
     }
     Ok((all, end))
@@ -141,7 +144,7 @@ impl Wire {
                     current_leader_epoch: maybe(*epoch)?,
                     fetch_offset: *offset,
                     last_fetched_epoch: maybe(*last_epoch)?,
-                    partition_max_bytes: FETCH_BYTES,
+                    partition_max_bytes: self.settings.fetch_bytes.unwrap_or(FETCH_BYTES),
                     ..Default::default()
                 };
                 let replica_id = reader.map_or(Ok(CONSUMER), |reader| self.id(reader))?;
@@ -182,7 +185,12 @@ impl Wire {
                 )
             }
             Question::Metadata { .. } => {
-                let answer = self.metadata(node, Some(topic)).await.map_err(silent)?;
+                let answer = self.probe_metadata(node, topic).await?;
+                if let Some(topic) =
+                    answer.topics.iter().find(|topic| topic.error_code != 0 && topic.partitions.is_empty())
+                {
+                    return Ok(refused(topic.error_code));
+                }
                 let found = answer.topics.into_iter().flat_map(|topic| topic.partitions).next();
                 let Some(found) = found else { return empty(node) };
                 // A listener of a leader that is not there is no error of the leader's epoch.
@@ -269,6 +277,19 @@ impl Wire {
         }
     }
 
+    async fn probe_metadata(&mut self, node: Member, topic: &str) -> Result<MetadataResponse, Fault> {
+        let topics = Some(vec![MetadataRequestTopic { name: Some(topic.into()), ..Default::default() }]);
+        let request = MetadataRequest {
+            topics,
+            allow_auto_topic_creation: self.settings.auto_create,
+            ..Default::default()
+        };
+        match self.settings.trailing_bytes {
+            0 => self.ask(node, &request).await.map_err(silent),
+            count => crate::trailing::ask(&self.address(node)?, &request, count).await,
+        }
+    }
+
     /// The id of a node; of one that the cluster does not have, an id as good as any.
     fn id_or_stranger(&self, member: Member) -> i32 {
         self.id(member).unwrap_or(i32::from(member.0))
@@ -295,7 +316,12 @@ impl Wire {
         replica_state: ReplicaState,
     ) -> Result<Result<Fetched, i16>, Fault> {
         let topics = vec![FetchTopic { topic_id, partitions: vec![part], ..Default::default() }];
-        let request = FetchRequest { max_bytes: FETCH_BYTES, topics, replica_state, ..Default::default() };
+        let mut request =
+            FetchRequest { max_bytes: FETCH_BYTES, topics, replica_state, ..Default::default() };
+        if let Some(bytes) = self.settings.fetch_bytes.filter(|_| door == Door::Broker) {
+            // Far longer than the probe waits: a broker that holds the fetch back has not answered.
+            (request.min_bytes, request.max_wait_ms) = (bytes, 30_000);
+        }
         let answer = self.knock(node, door, &request, i16::MAX, None).await.map_err(silent)?;
         if answer.error_code != 0 {
             return Ok(Err(answer.error_code));

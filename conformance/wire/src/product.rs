@@ -245,6 +245,10 @@ impl Product {
     ) -> Vec<OsString> {
         let mut words = vec![java.into()];
         words.extend(JAVA.map(OsString::from));
+        if matches!(self, Self::ZooKeeper { .. }) {
+            // It looks for expired TTL nodes once a minute otherwise, and zoo.cfg cannot change that.
+            words.push("-Dznode.container.checkIntervalMs=500".into());
+        }
         words.extend(match record {
             Some(record) => Some(with_path("-XX:ArchiveClassesAtExit=", record)),
             None => self.shared(),

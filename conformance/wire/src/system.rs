@@ -14,6 +14,7 @@ use highwater_conformance::target::{Fault, Lifecycle, System};
 use tokio::runtime::Runtime;
 
 use crate::nodes::Nodes;
+use crate::settings::ClientSettings;
 use crate::wire::{Silence, Wire};
 
 /// How long all nodes may take until they serve.
@@ -44,6 +45,13 @@ impl Cluster {
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
         let runtime = runtime.map_err(|error| Fault::Broken(format!("no runtime: {error}")))?;
         Ok(Self { wire, runtime, nodes, topics: BTreeMap::new(), is_clean: true, kept })
+    }
+
+    pub(crate) fn with_clients(mut self, settings: ClientSettings) -> Self {
+        // These leave topics that a later scenario could meet.
+        self.is_clean &= !settings.exact_names && !settings.auto_create;
+        self.wire.settings = settings;
+        self
     }
 
     /// Waits until all nodes answer, know of each other and agree on the active controller.
@@ -244,7 +252,10 @@ impl Lifecycle for Cluster {
 
 impl Partitions for Cluster {
     fn create(&mut self, topic: &Topic) -> Result<(), Fault> {
-        let fresh = || format!("{}-{:08x}", topic.name, fastrand::u32(..));
+        let fresh = || match self.wire.settings.exact_names {
+            true => topic.name.clone(),
+            false => format!("{}-{:08x}", topic.name, fastrand::u32(..)),
+        };
         // Before it is asked for: it is to be deleted even if nobody says that it is there. Who asks again means the same.
         let real = self.topics.entry(topic.name.clone()).or_insert_with(fresh).clone();
         self.with_awake(async |wire, awake| wire.create(awake, topic, &real).await)

@@ -32,6 +32,7 @@ use highwater_wire::messages::{
 use highwater_wire::{Request, Str};
 
 use crate::Place;
+use crate::settings::ClientSettings;
 
 /// How long a node that has answered before may take to answer.
 const PATIENCE: Duration = Duration::from_millis(2_000);
@@ -75,6 +76,7 @@ struct Seat {
 #[derive(Debug)]
 pub(crate) struct Wire {
     seats: BTreeMap<Member, Seat>,
+    pub(crate) settings: ClientSettings,
 }
 
 /// How a connection is made that waits so long.
@@ -100,7 +102,7 @@ impl Wire {
             has_answered: false,
         };
         let members = (1..=9).map(Member);
-        Self { seats: members.zip(places.iter().map(seat)).collect() }
+        Self { seats: members.zip(places.iter().map(seat)).collect(), settings: ClientSettings::default() }
     }
 
     /// All of them.

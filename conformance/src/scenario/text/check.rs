@@ -178,6 +178,8 @@ fn cluster(scenario: &Scenario) -> Result<(), Wrong> {
         }
         if let Some(topic) = step.topic()
             && !topics.contains(topic)
+            // A probe may ask about Kafka's own topics, which no scenario creates.
+            && !(topic.starts_with("__") && matches!(step, Step::Ask(_)))
         {
             let known: Vec<&str> = topics.iter().copied().collect();
             return Err(at(format!(

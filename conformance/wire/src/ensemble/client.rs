@@ -7,13 +7,14 @@ use highwater_conformance::scenario::{Change, Client as Name};
 use highwater_conformance::target::Fault;
 use highwater_conformance::target::ensemble::{Belief, Standing};
 use highwater_election::zookeeper_client::{
-    Acls, Client as Session, CreateMode, Error as Cause, SessionState,
+    Acls, Client as Session, CreateMode, EnsembleUpdate, Error as Cause, SessionState,
 };
 use highwater_election::{Election, Offer, Rules};
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
 
 use super::line::Line;
+use crate::settings::ClientSettings;
 
 /// So long does a session live without its client.
 const SESSION: Duration = Duration::from_secs(4);
@@ -129,9 +130,14 @@ impl Client {
     }
 
     /// Changes nodes in one request.
-    pub(crate) async fn change(&self, changes: &[Change], within: Duration) -> Result<u64, Fault> {
+    pub(crate) async fn change(
+        &self,
+        changes: &[Change],
+        settings: &ClientSettings,
+        within: Duration,
+    ) -> Result<u64, Fault> {
         let session = self.session(within).await?;
-        match tokio::time::timeout(within, change(&session, changes)).await {
+        match tokio::time::timeout(within, change(&session, changes, settings)).await {
             Ok(Ok(())) => Ok(self.line.state.borrow().zxid),
             Ok(Err(cause)) => Err(told(cause)),
             Err(_) => Err(Fault::InDoubt(format!("no answer within {} s", within.as_secs()))),
@@ -261,7 +267,10 @@ fn is_over(state: SessionState) -> bool {
     matches!(state, SessionState::Expired | SessionState::Closed | SessionState::AuthFailed)
 }
 
-async fn change(session: &Session, changes: &[Change]) -> Result<(), Cause> {
+async fn change(session: &Session, changes: &[Change], settings: &ClientSettings) -> Result<(), Cause> {
+    if let Some(address) = &settings.auth_ip {
+        session.auth("ip", address.as_bytes()).await?;
+    }
     let options = |ephemeral: bool, sequential: bool| {
         let mode = match (ephemeral, sequential) {
             (false, false) => CreateMode::Persistent,
@@ -269,7 +278,11 @@ async fn change(session: &Session, changes: &[Change]) -> Result<(), Cause> {
             (true, false) => CreateMode::Ephemeral,
             (true, true) => CreateMode::EphemeralSequential,
         };
-        mode.with_acls(Acls::anyone_all())
+        let options = mode.with_acls(Acls::anyone_all());
+        match settings.ttl_ms {
+            Some(ttl) if sequential && !ephemeral => options.with_ttl(Duration::from_millis(ttl)),
+            _ => options,
+        }
     };
     let version = |version: &Option<u32>| version.and_then(|version| i32::try_from(version).ok());
     if let [change] = changes {
@@ -277,6 +290,12 @@ async fn change(session: &Session, changes: &[Change]) -> Result<(), Cause> {
             Change::Create { path, value, ephemeral, sequential } => {
                 return session
                     .create(path, value.as_bytes(), &options(*ephemeral, *sequential))
+                    .await
+                    .map(drop);
+            }
+            Change::Set { path, value, .. } if settings.reconfig && path == "/zookeeper/config" => {
+                return session
+                    .update_ensemble(EnsembleUpdate::New { ensemble: value.split(',') }, None)
                     .await
                     .map(drop);
             }
@@ -317,6 +336,7 @@ pub(crate) fn told(cause: Cause) -> Fault {
         Cause::InvalidAcl => "INVALIDACL",
         Cause::BadArguments(why) => return Fault::Refused(format!("BADARGUMENTS {why}")),
         Cause::QuotaExceeded => "QUOTAEXCEEDED",
+        Cause::ReconfigDisabled => "RECONFIGDISABLED",
         Cause::Unimplemented => "UNIMPLEMENTED",
         cause => return Fault::InDoubt(cause.to_string()),
     };

@@ -7,6 +7,7 @@
 //! ```
 //! Candidates are those of `highwater-election`. Each scenario has a tree of its own, below a node with a random name, so that a service can serve several, one after the other.
 
+mod burst;
 mod client;
 mod line;
 mod server;
@@ -23,6 +24,7 @@ use tokio::runtime::Runtime;
 use crate::network::Network;
 use crate::nodes::Nodes;
 use crate::product::{Blank, Product};
+use crate::settings::ClientSettings;
 use server::Server;
 use system::{Ensemble, Kept};
 
@@ -155,9 +157,10 @@ impl Builder for StartedEnsemble {
         let mut ids: Vec<i32> = setup.ensemble.iter().map(|member| i32::from(member.0)).collect();
         ids.sort_unstable();
         let runtime = runtime()?;
-        let nodes = self.servers(&runtime, &ids, &setup.config)?;
+        let (clients, config) = ClientSettings::split(setup)?;
+        let nodes = self.servers(&runtime, &ids, &config)?;
         let addresses = addresses(&nodes);
-        Ok(Box::new(Ensemble::new(runtime, addresses, Some(nodes), self.kept.clone(), self.rules)?))
+        Ok(Box::new(Ensemble::new(runtime, addresses, Some(nodes), self.kept.clone(), self.rules, clients)?))
     }
 }
 
@@ -207,13 +210,11 @@ impl Builder for ReachedEnsemble {
         if asked != found {
             return Err(Fault::Unsupported(format!("{asked} servers: the service has {found}")));
         }
-        if let Some((key, value)) = setup.config.first_key_value() {
-            return Err(Fault::Unsupported(format!("{key}={value}: the service was configured by others")));
-        }
+        let clients = ClientSettings::of_guest(setup, "service")?;
         let mut names = setup.ensemble.clone();
         names.sort_unstable();
         let addresses = names.into_iter().zip(self.addresses.iter().cloned()).collect();
-        Ok(Box::new(Ensemble::new(runtime()?, addresses, None, Kept::default(), Rules::default())?))
+        Ok(Box::new(Ensemble::new(runtime()?, addresses, None, Kept::default(), Rules::default(), clients)?))
     }
 }
 

@@ -18,6 +18,7 @@ use tokio::runtime::Runtime;
 use super::client::{Beliefs, Client};
 use super::server::{Server, expire};
 use crate::nodes::Nodes;
+use crate::settings::ClientSettings;
 
 /// Servers that a scenario is done with, for the next one.
 pub(crate) type Kept = Rc<RefCell<Option<Nodes>>>;
@@ -43,6 +44,7 @@ pub(crate) struct Ensemble {
     kept: Kept,
     /// Of candidates.
     rules: Rules,
+    settings: ClientSettings,
 }
 
 impl Ensemble {
@@ -53,6 +55,7 @@ impl Ensemble {
         nodes: Option<Nodes>,
         kept: Kept,
         rules: Rules,
+        settings: ClientSettings,
     ) -> Result<Self, Fault> {
         let root = format!("/highwater-{:016x}", fastrand::u64(..));
         let servers = addresses.into_iter().map(|(node, address)| (node, Server::new(address))).collect();
@@ -67,6 +70,7 @@ impl Ensemble {
             is_clean: true,
             kept,
             rules,
+            settings,
         };
         ensemble.plant()?;
         Ok(ensemble)
@@ -275,7 +279,7 @@ impl Servers for Ensemble {
         let Some(client) = self.clients.get(&client) else {
             return Err(Fault::Refused("no client".to_owned()));
         };
-        self.runtime.block_on(client.change(changes, within))
+        self.runtime.block_on(client.change(changes, &self.settings, within))
     }
 }
 
@@ -283,6 +287,13 @@ impl Sessions for Ensemble {
     fn connect(&mut self, client: Name, to: Option<Member>, within: Duration) -> Result<(), Fault> {
         if self.clients.contains_key(&client) {
             self.close(client)?;
+        }
+        if self.settings.read_burst > 0 {
+            let servers = match to {
+                Some(to) => self.server_of(to)?.address.clone(),
+                None => self.all(),
+            };
+            self.runtime.block_on(super::burst::read(&(servers + &self.root), self.settings.read_burst))?;
         }
         if let Some(to) = to {
             let address = self.server_of(to)?.address.clone();

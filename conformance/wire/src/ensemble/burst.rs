@@ -1,0 +1,40 @@
+//! A client that asks for far more than fits a connection's buffers.
+
+use std::time::Duration;
+
+use highwater_conformance::target::Fault;
+use highwater_election::zookeeper_client::{Acls, Client as Session, CreateMode, Error as Cause};
+
+const PATIENCE: Duration = Duration::from_secs(60);
+const NODE_BYTES: usize = 1_000_000;
+
+/// Requests with small answers that go first, so that a server cannot judge the client by its past.
+const SMALL_REQUESTS: usize = 1000;
+
+/// Reads a large node `count` times at once, in a session of its own. Every read must be answered in full.
+pub(super) async fn read(servers: &str, count: u16) -> Result<(), Fault> {
+    let found = match tokio::time::timeout(PATIENCE, answered(servers, count)).await {
+        Ok(Ok(answered)) if answered == count => return Ok(()),
+        Ok(Ok(answered)) => format!("{answered} answers"),
+        Ok(Err(cause)) => cause.to_string(),
+        Err(_) => format!("no end within {} s", PATIENCE.as_secs()),
+    };
+    Err(Fault::Misbehaved { found, expected: format!("answers to {count} reads of {NODE_BYTES} bytes") })
+}
+
+async fn answered(servers: &str, count: u16) -> Result<u16, Cause> {
+    let session = Session::connector().with_session_timeout(PATIENCE).connect(servers).await?;
+    let data = vec![7; NODE_BYTES];
+    let options = CreateMode::EphemeralSequential.with_acls(Acls::anyone_all());
+    let (_, number) = session.create("/burst-", &data, &options).await?;
+    let path = format!("/burst-{number}");
+    // The library sends each request when it is made.
+    for small in (0..SMALL_REQUESTS).map(|_| session.check_stat(&path)).collect::<Vec<_>>() {
+        small.await?;
+    }
+    let mut answered = 0;
+    for read in (0..count).map(|_| session.get_data(&path)).collect::<Vec<_>>() {
+        answered += u16::from(read.await.is_ok_and(|(found, _)| found == data));
+    }
+    Ok(answered)
+}

@@ -1,0 +1,46 @@
+//! A Metadata request with bytes after its end, as librdkafka sends it. The client library cannot write one.
+
+use std::error::Error;
+use std::time::Duration;
+
+use highwater_client::Connection;
+use highwater_conformance::target::Fault;
+use highwater_wire::frame::Frame;
+use highwater_wire::header::decode_response;
+use highwater_wire::messages::{MetadataRequest, MetadataResponse};
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use tokio::net::TcpStream;
+
+use crate::wire::connection_config;
+
+const PATIENCE: Duration = Duration::from_secs(5);
+
+/// Sends the request in the newest version that the broker has, followed by `count` zeros in the same frame.
+pub(crate) async fn ask(
+    address: &str,
+    request: &MetadataRequest,
+    count: u8,
+) -> Result<MetadataResponse, Fault> {
+    let answer = tokio::time::timeout(PATIENCE, exchange(address, request, count)).await;
+    let answer = answer.unwrap_or_else(|elapsed| Err(elapsed.into()));
+    answer.map_err(|error| Fault::InDoubt(format!("{address}, asked with {count} trailing bytes: {error}")))
+}
+
+async fn exchange(
+    address: &str,
+    request: &MetadataRequest,
+    count: u8,
+) -> Result<MetadataResponse, Box<dyn Error>> {
+    let version = Connection::open(address, &connection_config(PATIENCE))
+        .await?
+        .version::<MetadataRequest>(i16::MAX)?;
+    let mut frame = Frame::request(request, version, 1, None)?.pieces.concat();
+    frame.resize(frame.len() + usize::from(count), 0);
+    let length = u32::try_from(frame.len() - 4)?;
+    frame[..4].copy_from_slice(&length.to_be_bytes());
+    let mut stream = TcpStream::connect(address).await?;
+    stream.write_all(&frame).await?;
+    let (length, mut answer) = (stream.read_u32().await?, Vec::new());
+    stream.take(length.into()).read_to_end(&mut answer).await?;
+    Ok(decode_response::<MetadataRequest>(version, answer.into())?)
+}
