@@ -44,7 +44,7 @@ fn the_last_event_breaks_the_named_clause() {
     for (clause, events) in [
         ("epoch/7", "n2 started unattached 0 - 1 0"),
         ("epoch/1", "n2 up unattached 2 - 1 0"),
-        ("epoch/2", "n1 started leader 1 n1 1,1 0"),
+        ("epoch/2", "n1 started unattached 1 n1 1,1 0; n1 up leader 1 n1 1,1 0"),
         ("vote/1", "n3000 up candidate 1 n3000 - 0; n2 up follower 1 n3000 1 0"),
         ("vote/2", "n3000 up candidate 2 n3000 - 0; n2 up unattached 2 n3000 1 0"),
         ("vote/4", "n2 up leader 2 n2 1,2 0"),
@@ -67,6 +67,16 @@ fn the_last_event_breaks_the_named_clause() {
             let (last, said) = (text.lines().count(), verdict(text));
             assert!(said.contains(&format!("(file:{last}) breaks kraft/{clause}\n")), "{events}: {said}");
         }
+    }
+}
+
+#[test]
+fn a_leader_that_pushes_may_lead_on_after_a_restart_with_its_whole_log() {
+    for (push, log, expected) in
+        [(true, "1,1", "admitted"), (true, "1", "kraft/safety/2"), (false, "1,1", "kraft/epoch/2")]
+    {
+        let said = verdict(file(push, &format!("{VOTED}{REPLICATED} n1 started leader 1 n1 {log} 0")));
+        assert!(said.contains(expected), "{push} {log}: {said}");
     }
 }
 

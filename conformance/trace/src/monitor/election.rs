@@ -61,6 +61,12 @@ impl Monitor {
         let could_win = stood || self.is_majority(1) && !step.keeps_epoch();
         match after.role {
             Role::Leader if step.was_leading() && !step.started => {}
+            // Only KRaft demands a resignation. Other designs may lead on, which is safe if no record was lost.
+            Role::Leader if self.push && before.role == Role::Leader && step.keeps_epoch() => {
+                let kept = before.log.zip(after.log).is_none_or(|(old, new)| new.end >= old.end);
+                require(kept, &rule::APPEND_ONLY)?;
+                return Ok(true);
+            }
             Role::Leader => {
                 require(before.led != Some(after.epoch), &rule::LEADS_ONCE)?;
                 require(could_win, &rule::CAMPAIGNED)?;
