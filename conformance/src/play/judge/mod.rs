@@ -307,10 +307,23 @@ impl StepJudge {
         }
     }
 
+    /// Whether `leader` leads the node's epoch, and was seen with the node's log in it. A snapshot may cover other entries than the node's.
+    fn matches_leader(&self, node: Member, leader: Member) -> bool {
+        let Some(own) = self.state(node) else { return false };
+        let shows = |state: &Rc<Seen>| {
+            state.epoch == own.epoch
+                && own.is_prefix_of(state)
+                && (own.log.is_empty() || state.log_start < own.log_end())
+        };
+        self.leaders.get(&own.epoch).is_some_and(|(elected, _)| *elected == leader)
+            && self.nodes[&leader].states.iter().rev().any(shows)
+    }
+
     fn send(&mut self, envelope: &Envelope, arrived: Option<&Stamp>) {
         if envelope.kind != Kind::Flush && self.stamps.contains_key(&envelope.id) {
             return;
         }
+        let follows = envelope.kind == Kind::Position && self.matches_leader(envelope.from, envelope.to);
         let Some(node) = self.nodes.get_mut(&envelope.from) else { return };
         let Some(sender) = node.states.last().cloned() else { return };
         let post = post_of(envelope);
@@ -319,7 +332,6 @@ impl StepJudge {
             self.stamps.insert(envelope.id, Stamp { duplicate: true, ..original.clone() });
             return;
         }
-        let follows = |(leader, state): &(Member, Rc<Seen>)| *leader == post.to && sender.is_prefix_of(state);
         // A node that finds its leader and takes records in one step may have fetched in between.
         let joined = sender.since == self.looks
             && self.can.contains(&Capability::Pull)
@@ -332,7 +344,7 @@ impl StepJudge {
         match post.kind {
             Kind::Flush => node.flushing = true,
             Kind::VoteAnswer if sender.voted == Some(post.to) => node.vote = Some((sender.epoch, post.to)),
-            Kind::Position if acknowledges && self.leaders.get(&sender.epoch).is_some_and(follows) => {
+            Kind::Position if acknowledges && follows => {
                 node.acknowledged = Some(Rc::clone(&sender));
             }
             _ => {}
