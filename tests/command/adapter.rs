@@ -121,3 +121,28 @@ fn threads_alone_start_no_more_copies_of_an_adapter() {
     assert_eq!(started(&["--threads", "4"]), alone);
     assert!(started(&["--threads", "4", "--copies", "4"]) > alone);
 }
+
+#[test]
+fn random_schedule_that_fails_only_once_is_still_written() {
+    let directory = crate::support::scratch("fails-once");
+    let (marker, file) = (directory.join("failed"), directory.join("found.scenario"));
+    // The first request to let a timer run out ends the adapter.
+    let filter = format!(
+        r#"while read -r line; do case $line in *expire*) mkdir '{}' && exit;; esac; printf '%s\n' "$line"; done"#,
+        marker.display()
+    );
+    let target = format!("exec:{filter} | {}", serve("model"));
+    let words = [
+        "conformance",
+        "--random",
+        "5",
+        "--shrink-runs",
+        "0",
+        "--target",
+        &target,
+        "--scenario",
+        crate::support::utf8(&file),
+    ];
+    crate::support::contains(&crate::support::ends(3, &words), &["does not do the same twice"]);
+    assert!(std::fs::read_to_string(file).expect("a scenario").contains("judge: invariants"));
+}

@@ -70,3 +70,9 @@ fn stored_corpus_opens_however_it_was_saved_and_another_file_is_left_alone() {
     contains(&on_model(2, &words), &["--corpus", "line 1", "name a file that --corpus wrote"]);
     assert_eq!(fs::read_to_string(&file).expect("kept"), "my notes\n");
 }
+
+#[test]
+fn search_that_runs_out_of_time_makes_the_run_incomplete() {
+    let told = on_model(3, &["KH-01", "search-quorums", "--schedules", "1000000", "--search-time", "1ms"]);
+    contains(&told, &["schedules left", "1 pass, 1 inconclusive"]);
+}

@@ -8,6 +8,9 @@ use crate::play::Verdict;
 use crate::scenario::{Line, Scenario, Step};
 use crate::target::{Builder, Capability};
 
+/// Begins an entry of [`Run::classes`] that is no class: the rest says why a check at the end could not be made.
+pub(super) const UNCHECKED: &str = "unchecked: ";
+
 /// One kind of system under search.
 ///
 /// The search cuts, splices and shortens lists of steps. So every subsequence of the steps of a [`Run`] must be a schedule that a sound

@@ -46,7 +46,7 @@ pub struct Plan {
 }
 
 impl Plan {
-    /// How long the default run goes on starting schedules on a target outside this process.
+    /// A value for [`Plan::time`] that keeps a run through an adapter within five minutes.
     pub const TIME_MAX: Duration = Duration::from_secs(200);
 }
 

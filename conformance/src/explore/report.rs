@@ -143,23 +143,39 @@ impl Runner<'_> {
 
 /// The verdict of a part in which nothing failed, and the reason.
 fn verdict(part: &Part, done: &Done) -> (Verdict, Option<String>) {
-    let Tally { played, skipped, unplayed, lacks, committed, broke, .. } = &done.tally;
+    let Tally { played, unplayed, lacks, committed, broke, .. } = &done.tally;
     let (verdict, because) = match (broke.as_ref().map(|(_, run)| &run.verdict), lacks) {
         (Some(play::Verdict::Inconclusive { because }), _) => (Verdict::Inconclusive, because.clone()),
         _ if done.interrupted => (Verdict::Inconclusive, "the run was interrupted".to_owned()),
         _ if *unplayed > 0 => (
-            Verdict::Skip,
-            format!("the time ended with {unplayed} schedules left; give more with --search-time TIME"),
+            Verdict::Inconclusive,
+            format!(
+                "its share of the time ended with {unplayed} schedules left; give more with --search-time TIME"
+            ),
         ),
         (_, Some(lacks)) if *played == 0 => (Verdict::Skip, lacks.clone()),
         _ if *played == 0 => {
-            (Verdict::Skip, "no time was left; give more with --search-time TIME".to_owned())
+            (Verdict::Inconclusive, "no time was left; give more with --search-time TIME".to_owned())
         }
         _ if part.model().is_none() && !committed => {
             (Verdict::Inconclusive, "no schedule committed a write, so little was tested".to_owned())
         }
-        (_, Some(lacks)) => (Verdict::Pass, format!("{skipped} skipped, the first because: {lacks}")),
-        _ => return (Verdict::Pass, None),
+        _ => return (Verdict::Pass, left_out(&done.tally)),
     };
     (verdict, Some(because))
+}
+
+/// What a part that passes has not tested, one line for each reason.
+fn left_out(Tally { skipped, lacks, unsampled, unchecked, .. }: &Tally) -> Option<String> {
+    let mut lines = Vec::new();
+    if let Some(lacks) = lacks {
+        lines.push(format!("{skipped} skipped, the first because: {lacks}"));
+    }
+    if *unsampled > 0 {
+        lines.push(format!("{unsampled} are not in this seed's sample; --search-time TIME plays them all"));
+    }
+    if let Some((count, why)) = unchecked {
+        lines.push(format!("{count} ended without all final checks, the first because of: {why}"));
+    }
+    (!lines.is_empty()).then(|| lines.join("\n"))
 }

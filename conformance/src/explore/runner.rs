@@ -21,6 +21,10 @@ use crate::target::Capability;
 const CORPUS_MAX: usize = 500;
 /// The exhaustive search gets one part in this many of the schedules and of the time.
 const EXHAUSTIVE_SHARE: u32 = 6;
+/// How many schedules each part plays by default on an external cluster or ensemble, where one takes seconds.
+const EXTERNAL_RUNS: usize = 6;
+/// The same if the target holds single messages back, as simulated ones do.
+const EXTERNAL_SIMULATED_RUNS: usize = 100;
 /// Longer budgets are cut to this, so that a deadline can always be represented.
 const CENTURY: Duration = Duration::from_secs(100 * 365 * 86_400);
 
@@ -39,10 +43,8 @@ pub fn run(
         return Ok(explored);
     }
     let runner = Runner { target, plan, options, observer, can: target.builder()?.capabilities() };
-    // The result on a target inside this process must not depend on how busy the machine is.
-    let plays_all = plan.schedules.is_some() || target.at_once == usize::MAX;
-    let end =
-        Instant::now() + plan.time.unwrap_or(if plays_all { CENTURY } else { Plan::TIME_MAX }).min(CENTURY);
+    // The verdict of a default run must not depend on how busy the machine is.
+    let end = Instant::now() + plan.time.unwrap_or(CENTURY).min(CENTURY);
     let kinds: BTreeSet<About> = plan.parts.iter().map(|part| part.about).collect();
     for about in &kinds {
         let later = kinds.iter().filter(|kind| *kind > about && domain_of(**kind).heads(&runner.can).is_ok());
@@ -83,7 +85,7 @@ impl Runner<'_> {
                 let (id, observer, archive) = (part.id, self.observer, &mut archive);
                 let mut search = Search { id, pool, observer, archive, deadline, tally: Tally::default() };
                 let title = match part.model() {
-                    Some(_) => self.generated(&mut search, &set.scenarios),
+                    Some(_) => self.generated(&mut search, about, &set.scenarios),
                     None => self.search(&mut search, about, &mut explored.corpus),
                 };
                 self.conclude(pool, part, title, search.tally)
@@ -108,9 +110,33 @@ impl Runner<'_> {
         Ok(())
     }
 
-    fn generated(&self, search: &mut Search<'_>, scenarios: &[Scenario]) -> String {
-        search.play(&scenarios.iter().map(Job::of).collect::<Vec<_>>(), &mut |_, _| {});
-        search.tally.unplayed = scenarios.len() - search.tally.played - search.tally.skipped;
+    /// The most schedules that a part plays unless the plan gives a time or a number.
+    fn default_limit(&self, about: About) -> usize {
+        let is_default = self.plan.time.is_none() && self.plan.schedules.is_none();
+        if !is_default || about == About::Quorum || self.target.at_once == usize::MAX {
+            usize::MAX
+        } else if self.can.contains(&Capability::LateMessages) {
+            EXTERNAL_SIMULATED_RUNS
+        } else {
+            EXTERNAL_RUNS
+        }
+    }
+
+    fn generated(&self, search: &mut Search<'_>, about: About, scenarios: &[Scenario]) -> String {
+        let (mut jobs, limit) =
+            (scenarios.iter().map(Job::of).collect::<Vec<_>>(), self.default_limit(about));
+        if limit < jobs.len() {
+            Rng::with_seed(self.options.seed).shuffle(&mut jobs);
+        }
+        // Skipped scenarios do not count towards a sample.
+        let mut rest = &jobs[..];
+        while !rest.is_empty() && search.tally.played < limit {
+            let (next, later) = rest.split_at(rest.len().min(limit - search.tally.played));
+            search.play(next, &mut |_, _| {});
+            rest = later;
+        }
+        search.tally.unsampled = rest.len();
+        search.tally.unplayed = jobs.len() - rest.len() - search.tally.played - search.tally.skipped;
         format!("{} of {} scenarios played", search.tally.played, scenarios.len())
     }
 
@@ -131,7 +157,7 @@ impl Runner<'_> {
         let corpus_left = earlier.len() - search.tally.played - search.tally.skipped;
 
         let unless_given = if self.plan.time.is_some() { usize::MAX } else { domain.default_runs() };
-        let runs = self.plan.schedules.unwrap_or(unless_given);
+        let runs = self.plan.schedules.unwrap_or(unless_given).min(self.default_limit(about));
         let mut rng = Rng::with_seed(self.options.seed);
         search.deadline = end;
         let before = search.tally.played;

@@ -6,7 +6,7 @@ use std::time::Instant;
 use fastrand::Rng;
 
 use super::archive::Archive;
-use super::domain::{Extend, Job, Run};
+use super::domain::{Extend, Job, Run, UNCHECKED};
 use super::pool::Pool;
 use crate::play::Verdict;
 use crate::suite::Observer;
@@ -24,6 +24,10 @@ pub(super) struct Tally {
     pub(super) skipped: usize,
     /// How many of a fixed number of schedules were not begun.
     pub(super) unplayed: usize,
+    /// How many generated tests lie outside the sample that the run plays.
+    pub(super) unsampled: usize,
+    /// How many schedules lacked a check at their end, and why the first did.
+    pub(super) unchecked: Option<(usize, String)>,
     /// Why the first was skipped.
     pub(super) lacks: Option<String>,
     pub(super) committed: bool,
@@ -65,7 +69,7 @@ impl Search<'_> {
         }
     }
 
-    fn count(&mut self, job: Job, run: Run, passed: &mut dyn FnMut(Job, Run)) {
+    fn count(&mut self, job: Job, mut run: Run, passed: &mut dyn FnMut(Job, Run)) {
         let tally = &mut self.tally;
         if let Verdict::Skip { because } = run.verdict {
             tally.skipped += 1;
@@ -75,6 +79,11 @@ impl Search<'_> {
         tally.played += 1;
         tally.steps += run.steps.len();
         tally.committed |= run.committed;
+        run.classes.retain(|class, _| {
+            let Some(why) = class.strip_prefix(UNCHECKED) else { return true };
+            tally.unchecked.get_or_insert_with(|| (0, why.to_owned())).0 += 1;
+            false
+        });
         tally.classes.extend(run.classes.keys().cloned());
         match run.verdict {
             Verdict::Pass => {

@@ -57,7 +57,7 @@ fn part_that_is_cut_short_or_cannot_be_played_does_not_pass() {
     assert_eq!((stopped.cases[0].verdict, stopped.corpus), (Verdict::Inconclusive, corpus));
     for id in ["generated-raft", "search-quorums"] {
         let hurried = Plan { time: Some(Duration::ZERO), ..plan(id, 10) };
-        assert_eq!(on_model(None, &hurried, 1).cases[0].verdict, Verdict::Skip, "{id}");
+        assert_eq!(on_model(None, &hurried, 1).cases[0].verdict, Verdict::Inconclusive, "{id}");
     }
     assert_eq!(on_model(None, &plan("search-clusters", 10), 1).cases[0].verdict, Verdict::Skip);
 }
@@ -66,7 +66,7 @@ fn part_that_is_cut_short_or_cannot_be_played_does_not_pass() {
 fn search_whose_time_ends_before_its_schedules_does_not_pass() {
     let endless = Plan { time: Some(Duration::from_millis(300)), ..plan("search-quorums", usize::MAX - 1) };
     let case = &on_model(None, &endless, 1).cases[0];
-    assert_eq!(case.verdict, Verdict::Skip, "{case:?}");
+    assert_eq!(case.verdict, Verdict::Inconclusive, "{case:?}");
 }
 
 #[test]
@@ -88,4 +88,64 @@ fn error_in_a_set_names_the_line_of_the_file() {
     assert_eq!(text.parse::<Set>().expect_err("a typo").line, 9);
     assert_eq!(text.replace("setle", "settle").parse::<Set>().expect("a set").scenarios.len(), 2);
     assert_eq!("title: a\nquorum: n1\n".parse::<Set>().expect_err("one scenario").line, 1);
+}
+
+fn written(head: &str, steps: &str) -> Scenario {
+    let text = format!("title: t\nquorum: n1 n2 n3\njudge: invariants\n{head}\n{steps}\n");
+    crate::scenario::parse(&text).expect("a scenario")
+}
+
+#[test]
+fn final_check_that_the_target_cannot_support_is_reported() {
+    // The model has no room for the record of the recovery.
+    let full =
+        written("clauses: kraft/liveness/2", "campaign n1; settle; append n1 a; append n1 b; append n1 c");
+    let explored = on_model(None, &Plan { corpus: vec![full], ..plan("search-quorums", 10) }, 1);
+    let note = explored.cases[0].because.as_deref().unwrap_or_default();
+    assert!(note.contains("without all final checks, the first because of: another record"), "{note}");
+}
+
+#[test]
+fn failure_does_not_say_that_a_winner_loses() {
+    let corpus = vec![written("", "campaign n1 loses")];
+    let explored = on_model(Some("E40"), &Plan { corpus, ..plan("search-quorums", 1) }, 1);
+    assert_eq!(explored.cases[0].failure.as_ref().expect("a failure").step, "campaign n1");
+}
+
+#[test]
+fn default_run_on_an_external_cluster_plays_a_sample_and_says_so() {
+    use crate::target::reference::ReferenceCluster;
+    use crate::target::{Builder, Capability, Fault, Setup, System};
+    struct Processes(ReferenceCluster);
+    impl Builder for Processes {
+        fn name(&self) -> String {
+            self.0.name()
+        }
+
+        fn capabilities(&self) -> BTreeSet<Capability> {
+            &self.0.capabilities() - &[Capability::LateMessages].into()
+        }
+
+        fn build(&mut self, setup: &Setup) -> Result<Box<dyn System>, Fault> {
+            self.0.build(setup)
+        }
+    }
+    let target = Target::new("processes", 1, || Ok(Box::new(Processes(ReferenceCluster::default()))));
+    let plan = Plan { schedules: None, ..plan("generated-isr", 0) };
+    let case = &run(&target, &plan, &Options::default(), &Silent).expect("a run").cases[0];
+    assert!(case.verdict == Verdict::Pass && case.title.starts_with("6 of "), "{case:?}");
+    assert!(case.because.as_ref().is_some_and(|note| note.contains("not in this seed's sample")));
+}
+
+#[test]
+fn diverging_entry_below_the_leaders_snapshot_is_not_acknowledged() {
+    let scenario = written(
+        "pre-vote: off\nconfig: metadata.log.max.record.bytes.between.snapshots=1",
+        "expire n2; deliver vote n2 -> n3; deliver vote-answer n3 -> n2\n\
+         expire n3; deliver vote n3 -> n1; deliver vote-answer n1 -> n3\n\
+         deliver announcement n3 -> n2; deliver position n2 -> n3; exchange n3 -- n1\n\
+         beat n2; deliver records n3 -> n2",
+    );
+    let played = play(&scenario, &mut crate::target::reference::Reference::default(), 1);
+    assert_eq!(played.verdict, play::Verdict::Pass);
 }

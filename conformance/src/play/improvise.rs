@@ -130,10 +130,17 @@ impl Player {
                 Err(fault) => break verdict(&Line { line: 0, step: Step::Settle }, fault.into()),
             };
             let Some(step) = next(&situation) else {
-                let Err(end) = self.finish() else { break Verdict::Pass };
+                let verdict = match self.finish() {
+                    Ok(None) => break Verdict::Pass,
+                    Ok(Some(why)) => {
+                        self.acts.push(Act::PassedOver(why));
+                        Verdict::Pass
+                    }
+                    Err(end) => at_the_end(end),
+                };
                 let (acts, views) = (std::mem::take(&mut self.acts), (*self.checked).clone());
                 scenes.push(Scene { step: AT_THE_END.to_owned(), acts, views, ..Scene::default() });
-                break at_the_end(end);
+                break verdict;
             };
             let performed = caught(|| self.take_and_look(&step));
             let panicked = performed.is_err();
@@ -185,16 +192,16 @@ impl Player {
         })
     }
 
-    /// The checks after the last step. Those that the target has no room for are left out.
-    pub(super) fn finish(&mut self) -> Result<(), End> {
-        let checked = caught(|| {
-            self.audit()?;
-            if self.recovers { self.recover() } else { Ok(()) }
-        });
-        match checked? {
-            Err(End::Fault(Fault::Unsupported(_))) => Ok(()),
-            other => other,
-        }
+    /// The checks after the last step. If the target cannot support one, returns why.
+    pub(super) fn finish(&mut self) -> Result<Option<String>, End> {
+        let unsupported = |checked| match checked {
+            Ok(()) => Ok(None),
+            Err(End::Fault(Fault::Unsupported(why))) => Ok(Some(why)),
+            Err(end) => Err(end),
+        };
+        let audit = unsupported(caught(|| self.audit())?)?;
+        let recovery = if self.recovers { unsupported(caught(|| self.recover())?)? } else { None };
+        Ok(audit.or(recovery))
     }
 
     pub(super) fn take_and_look(&mut self, step: &Step) -> Result<Went, End> {
@@ -204,7 +211,12 @@ impl Player {
             // What is broken says more than the step at which it shows.
             Err(end @ End::Broken(_)) => Err(end),
             Err(end) => went.and(Err(end)),
-            Ok(()) => went.and_then(|went| self.audit_if_suspect().map(|()| went)),
+            Ok(()) => {
+                let went = went?;
+                self.audit_if_suspect()?;
+                self.system.self_check()?;
+                Ok(went)
+            }
         }
     }
 

@@ -264,10 +264,24 @@ fn verdict(line: &Line, end: End) -> Verdict {
     }
 }
 
-/// The system found by itself that something does not hold.
-fn violated(found: String) -> Failure {
-    let expected = "all that the system watches by itself to hold".to_owned();
-    Failure { line: 0, step: String::new(), found, expected, invariant: None }
+/// The system found by itself that something does not hold. It may say `RULE: found X; expected Y`, or end with `(CLAUSE)`.
+fn violated(text: String) -> Failure {
+    const WATCHED: &str = "all that the system watches by itself to hold";
+    let in_full = || {
+        let (rule, rest) = text.split_once(": found ").filter(|(rule, _)| !rule.contains(' '))?;
+        rest.rsplit_once("; expected ").map(|(found, expected)| (found, expected, Some(rule)))
+    };
+    let with_clause = || {
+        let (found, clause) = text.strip_suffix(')')?.rsplit_once(" (")?;
+        (clause.starts_with("zab/") || clause.starts_with("coordination/")).then_some((
+            found,
+            WATCHED,
+            Some(clause),
+        ))
+    };
+    let (found, expected, rule) = in_full().or_else(with_clause).unwrap_or((&text, WATCHED, None));
+    let (found, expected) = (found.to_owned(), expected.to_owned());
+    Failure { line: 0, step: String::new(), found, expected, invariant: rule.map(str::to_owned) }
 }
 
 /// The state of each node; nothing of one that is down.

@@ -6,7 +6,7 @@ use super::improvise::at_the_end;
 use super::judge::{StepJudge, Transition};
 use super::steps::post_of;
 use super::{Player, Verdict, caught, open, verdict};
-use crate::scenario::{Line, Member, Post, Scenario, Step};
+use crate::scenario::{Line, Member, Post, Role, Scenario, Step};
 use crate::target::{Builder, Envelope};
 
 /// One play.
@@ -42,9 +42,15 @@ impl Session {
         Ok(())
     }
 
-    /// Runs the checks at the end of a play.
-    pub(crate) fn finish(&mut self) -> Verdict {
-        self.player.finish().map_or_else(at_the_end, |()| Verdict::Pass)
+    /// Runs the checks at the end of a play. If the target cannot support one, returns why.
+    pub(crate) fn finish(&mut self) -> Result<Option<String>, Verdict> {
+        self.player.finish().map_err(at_the_end)
+    }
+
+    /// Whether a node led at the last look, even if that look found a violation.
+    pub(crate) fn was_seen_leading(&self, node: Member) -> bool {
+        let views = self.player.cache.views.as_ref().unwrap_or(&self.player.checked);
+        matches!(views.get(&node), Some(Some(view)) if view.role == Role::Leader)
     }
 
     pub(crate) fn judge(&self) -> &StepJudge {

@@ -6,7 +6,7 @@ use std::sync::atomic::AtomicBool;
 use super::*;
 use crate::report::Outcome;
 use crate::scenario::{Member, Value, parse};
-use crate::target::{Capability, Fault, NodeView, Quorum, Setup, System};
+use crate::target::{Capability, Fault, NodeView, Progress, Quorum, Setup, System};
 
 /// A target that appends to a log, and does what a record's value says.
 struct Odd;
@@ -22,11 +22,13 @@ impl Builder for Odd {
 
     fn build(&mut self, setup: &Setup) -> Result<Box<dyn System>, Fault> {
         assert!(setup.quorum.len() < 5, "no room for five");
-        Ok(Box::new(Log))
+        Ok(Box::new(Log { applied: 0 }))
     }
 }
 
-struct Log;
+struct Log {
+    applied: u64,
+}
 
 impl System for Log {
     fn quorum(&mut self) -> Option<&mut dyn Quorum> {
@@ -40,8 +42,16 @@ impl Quorum for Log {
             "panic" => panic!("an assertion"),
             "broken" => Err(Fault::Broken("it hangs".to_owned())),
             "refuse" => Err(Fault::Refused("no".to_owned())),
+            "apply" => {
+                self.applied = 1;
+                Ok(())
+            }
             _ => Ok(()),
         }
+    }
+
+    fn progress(&mut self, _node: Member) -> Result<Option<Progress>, Fault> {
+        Ok(Some(Progress { snapshot: 0, applied: self.applied, committed: 0 }))
     }
 
     fn resign(&mut self, _node: Member) -> Result<(), Fault> {
@@ -205,4 +215,11 @@ fn repeating_command_names_target_flaw_seed_and_case() {
 fn model_conforms() {
     let target = Registry::default().open("model", None).expect("a target");
     conforms(&target).unwrap_or_else(|told| panic!("{told}"));
+}
+
+#[test]
+fn progress_is_judged_even_if_no_view_changes() {
+    let played = play(&item("X-01", "must", "append n1 apply").scenario, &mut Odd, 1);
+    let play::Verdict::Fail(failure) = played.verdict else { panic!("{:?}", played.verdict) };
+    assert_eq!(failure.invariant.as_deref(), Some("kraft/snapshot/2"));
 }

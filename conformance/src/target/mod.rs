@@ -316,6 +316,14 @@ pub trait Builder {
 
 /// A system under test, by what it can do. Each default says that it cannot.
 pub trait System {
+    /// Checks what only the system itself can see, without changing its state. Called after the steps of a scenario with `judge: invariants`.
+    ///
+    /// # Errors
+    /// [`Fault::Violated`], best in the form `CLAUSE: found X; expected Y`.
+    fn self_check(&mut self) -> Result<(), Fault> {
+        Ok(())
+    }
+
     /// See [`Lifecycle`].
     fn lifecycle(&mut self) -> Option<&mut dyn Lifecycle> {
         None

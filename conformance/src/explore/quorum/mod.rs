@@ -5,7 +5,7 @@ mod moves;
 
 use std::collections::BTreeSet;
 
-use super::domain::{Domain, Extend, Job, Run, scenario};
+use super::domain::{Domain, Extend, Job, Run, UNCHECKED, scenario};
 use crate::play::{RECOVERY, Session, Verdict};
 use crate::scenario::{Judge, Kind, Member, Post, Scenario, Step};
 use crate::target::{Builder, Capability};
@@ -69,16 +69,26 @@ impl Domain for Quorums {
             Ok(session) => session,
             Err(verdict) => return Run::empty(verdict),
         };
-        let mut play = Play { session, coverage: Coverage::default(), steps: Vec::new() };
+        let mut play = Play { session, coverage: Coverage::default(), steps: Vec::new(), won: Vec::new() };
         let played = play.all(job);
-        let Play { mut session, coverage, steps } = play;
+        let Play { mut session, coverage, mut steps, won } = play;
         let next = if job.extend == Extend::No { moves::all(&session) } else { Vec::new() };
-        let verdict = played.err().unwrap_or_else(|| session.finish());
+        let (verdict, unchecked) = match played.and_then(|()| session.finish()) {
+            Ok(unchecked) => (Verdict::Pass, unchecked),
+            Err(verdict) => (verdict, None),
+        };
+        // The search uses `loses` for a single round, whoever wins. People read a failure, so it has to say what happened.
+        for place in won {
+            if let (Verdict::Fail(_), Step::Campaign { loses, .. }) = (&verdict, &mut steps[place]) {
+                *loses = false;
+            }
+        }
         let has_committed = |node: &Member| {
             session.judge().state(*node).is_some_and(|state| !state.committed_values().is_empty())
         };
         let committed = session.members().iter().any(has_committed);
-        let (states, classes) = coverage.finish();
+        let (states, mut classes) = coverage.finish();
+        classes.extend(unchecked.map(|why| (format!("{UNCHECKED}{why}"), steps.len())));
         Run { verdict, steps, states, classes, next, committed }
     }
 }
@@ -87,6 +97,8 @@ struct Play {
     session: Session,
     coverage: Coverage,
     steps: Vec<Step>,
+    /// The places of the campaigns that were won.
+    won: Vec<usize>,
 }
 
 impl Play {
@@ -111,6 +123,9 @@ impl Play {
             );
         }
         let taken = self.session.take(&step);
+        if matches!(step, Step::Campaign { node, .. } if self.session.was_seen_leading(node)) {
+            self.won.push(self.steps.len());
+        }
         self.steps.push(step);
         self.coverage.note(&mut self.session, self.steps.len());
         taken

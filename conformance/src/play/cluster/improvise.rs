@@ -105,7 +105,7 @@ fn run(
     // Whatever was broken, and whoever still says that it leads.
     let ended = caught(|| match chosen.and_then(|_| player.mend()) {
         Ok(()) => player.in_the_end(&mut scenes, must_converge),
-        Err(end) => verdict(&line, end),
+        Err(end) => player.ended(&line, end),
     });
     let verdict = ended.unwrap_or_else(|end| verdict(&line, end));
     let verdict = player.unless_by_right(verdict, &mut scenes);
@@ -120,7 +120,7 @@ impl Player {
         let is_loss = |clause: &String| {
             ["isr/safety/4", "isr/safety/5", "isr/safety/6", "isr/produce/1"].contains(&clause.as_str())
         };
-        if !failure.invariant.as_ref().is_some_and(is_loss) {
+        if self.target_objects || !failure.invariant.as_ref().is_some_and(is_loss) {
             return verdict;
         }
         let topics: Vec<String> = self.topics.iter().map(|topic| topic.name.clone()).collect();
@@ -154,6 +154,7 @@ impl Player {
             }
             Err(end) => (None, Err(end)),
         };
+        let result = result.and_then(|()| Ok(self.ground.system.self_check()?));
         let verdict = self.close(line, scenes, result).or_else(|| self.audit_and_close(line, scenes));
         (went, verdict)
     }

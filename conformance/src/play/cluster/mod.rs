@@ -108,6 +108,8 @@ struct Player {
     /// The kinds of message that a step has asked to hold or copy.
     watched: Vec<Post>,
     audit: audit::Audit,
+    /// Whether the target has reported a violation itself.
+    target_objects: bool,
 }
 
 impl Player {
@@ -121,6 +123,7 @@ impl Player {
             restarted: BTreeSet::new(),
             watched: Vec::new(),
             audit: audit::Audit::default(),
+            target_objects: false,
             ground: Ground::new(system, scenario),
             topics: Vec::new(),
             former: None,
@@ -151,11 +154,16 @@ impl Player {
         }
     }
 
+    fn ended(&mut self, line: &Line, end: End) -> Verdict {
+        self.target_objects |= matches!(end, End::Fault(Fault::Violated(_)));
+        verdict(line, end)
+    }
+
     /// Looks at everything after a step. Something came of it if the play is over.
     fn close(&mut self, line: &Line, scenes: &mut Vec<Scene>, result: Result<(), End>) -> Option<Verdict> {
-        let mut end = result.err().map(|end| verdict(line, end));
+        let mut end = result.err().map(|end| self.ended(line, end));
         let view = self.view().unwrap_or_else(|fault| {
-            end.get_or_insert_with(|| verdict(line, fault.into()));
+            end.get_or_insert_with(|| self.ended(line, fault.into()));
             self.seen.clone()
         });
         // What is broken says more than the step at which it shows.

@@ -136,3 +136,18 @@ fn high_watermark_beyond_the_log_is_seen() {
     let view = View { topics: [("t".to_owned(), [(Member(1), said)].into())].into(), ..View::default() };
     assert_eq!(history().look(&view).expect_err("beyond").invariant, "isr/commit/1");
 }
+
+#[cfg(feature = "flaws")]
+#[test]
+fn finding_of_the_monitor_has_its_clause_and_the_last_view() {
+    use crate::play::{Verdict, play};
+    let cases = crate::case::cases().expect("cases");
+    let case = cases.iter().find(|case| case.scenario.kills == ["E20"]).expect("a case");
+    let mut flawed = crate::target::reference::Reference::with_flaw("E20").expect("a flaw");
+    let played = play(&case.scenario, &mut flawed, 1);
+    let Verdict::Fail(failure) = played.verdict else { panic!("{:?}", played.verdict) };
+    assert_eq!(failure.invariant.as_deref(), Some("isr/commit/2"), "{failure}");
+    assert_eq!(failure.expected, "the high watermark to rest below min.insync.replicas");
+    let last = played.scenes.last().and_then(|scene| scene.cluster.as_ref());
+    assert!(last.is_some_and(|view| !view.topics.is_empty()));
+}

@@ -100,18 +100,6 @@ pub(super) fn play(system: Box<dyn System>, scenario: &Scenario) -> Played {
     Played { verdict, scenes, events: Vec::new() }
 }
 
-/// Takes the clause from the end of what a target has found by itself.
-fn with_clause(mut verdict: Verdict) -> Verdict {
-    if let Verdict::Fail(failure) = &mut verdict
-        && failure.invariant.is_none()
-        && let Some((found, clause)) = failure.found.strip_suffix(')').and_then(|text| text.rsplit_once(" ("))
-        && (clause.starts_with("zab/") || clause.starts_with("coordination/"))
-    {
-        (failure.invariant, failure.found) = (Some(clause.to_owned()), found.to_owned());
-    }
-    verdict
-}
-
 /// Plays on one ensemble.
 struct Player {
     ground: Ground,
@@ -169,7 +157,7 @@ impl Player {
 
     /// Looks at everything after a step. Something came of it if the play is over.
     fn close(&mut self, line: &Line, scenes: &mut Vec<Scene>, result: Result<(), End>) -> Option<Verdict> {
-        let mut end = result.err().map(|end| with_clause(verdict(line, end)));
+        let mut end = result.err().map(|end| verdict(line, end));
         let looked = self.view().map_err(End::from).and_then(|view| {
             let judged = self.judge(&view);
             Ok((view, judged?))

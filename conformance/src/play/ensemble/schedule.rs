@@ -140,7 +140,7 @@ impl Schedule {
             result.and(looked)
         });
         if let Err(end) = result.and_then(|result| result) {
-            self.verdict = super::with_clause(verdict(line, end));
+            self.verdict = verdict(line, end);
         }
         self.acts = std::mem::take(&mut self.player.acts);
         if self.records {
@@ -157,7 +157,8 @@ impl Schedule {
         let view = &self.view;
         self.restarted.retain(|node| !view.serves(*node));
         self.restarted.extend(&view.down);
-        Ok(self.player.judge(view)?)
+        self.player.judge(view)?;
+        Ok(self.player.ground.system.self_check()?)
     }
 
     /// Why a step is not even tried.

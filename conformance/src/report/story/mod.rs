@@ -69,7 +69,12 @@ pub fn tell(subject: &Subject<'_>, played: &Played) -> Story {
             Some(rest) => rest.to_owned(),
             None => format!("found {}", failure.found),
         };
-        last.events.push(Event::Note { lane: last.about, mark: Mark::Expire, text });
+        let notes = if scenario.is_of_cluster() { pieces(&text) } else { vec![text] };
+        last.events.extend(notes.into_iter().map(|text| Event::Note {
+            lane: last.about,
+            mark: Mark::Expire,
+            text,
+        }));
     }
     let scene = |lanes: Vec<LaneView>| Scene { landmark: None, lanes, state: serde_json::Value::Null };
     let blank = |lane: &Lane| {
@@ -96,6 +101,19 @@ pub fn tell(subject: &Subject<'_>, played: &Played) -> Story {
         lanes,
         loop_to: None,
     }
+}
+
+/// Cuts a finding between words into notes that a picture shows in full.
+fn pieces(text: &str) -> Vec<String> {
+    const NOTE_MAX: usize = 44;
+    let mut pieces: Vec<String> = Vec::new();
+    for word in text.split(' ') {
+        match pieces.last_mut().filter(|piece| piece.len() + word.len() < NOTE_MAX) {
+            Some(piece) => piece.extend([" ", word]),
+            None => pieces.push(word.to_owned()),
+        }
+    }
+    pieces
 }
 
 /// A probe and its answer.

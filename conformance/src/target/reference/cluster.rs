@@ -4,7 +4,7 @@
 //! Requests of clients take virtual time, everything that is only looked at takes none.
 //!
 //! # What is not here
-//! Idempotent producers, transactions, groups. Configuration of brokers other than `min.insync.replicas` and `unclean.leader.election.enable`. Brokers and
+//! Producers that retry, transactions, groups. Configuration of brokers other than `min.insync.replicas` and `unclean.leader.election.enable`. Brokers and
 //! controllers in processes of their own.
 
 mod clients;
@@ -17,17 +17,18 @@ use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use highwater_core::NodeId;
 use highwater_core::controller::{
     ConfigChange, ConfigOperation, ConfigResource, ControllerError, ControllerRequest, ControllerResponse,
     ElectionKind, NewTopic, TopicReference,
 };
+use highwater_core::{Instant, NodeId};
 use highwater_node::Role;
 use highwater_node::message::{ClientRequest, ClientResponse, TopicPartition};
 use highwater_simulation::Violation;
 use highwater_simulation::scenario::Tail;
 use highwater_simulation::stage::{Cast, NoStage, Reply, Stage};
 
+use super::trial::Trials;
 use crate::scenario::Member;
 use crate::target::cluster::{
     Clients, Clock, Election, Letters, Links, PartitionView, Partitions, Pauses, ReplicaView, Topic,
@@ -112,7 +113,14 @@ impl Builder for ReferenceCluster {
         })?;
         let watch = Arc::new(Mutex::new(Watch::new(cast.unclean)));
         stage.monitor(watch.clone());
-        Ok(Box::new(Cluster { stage, watch, members: setup.cluster.clone(), paused: BTreeSet::new() }))
+        Ok(Box::new(Cluster {
+            stage,
+            watch,
+            members: setup.cluster.clone(),
+            paused: BTreeSet::new(),
+            trials: Trials::default(),
+            next_producer: None,
+        }))
     }
 }
 
@@ -121,6 +129,9 @@ struct Cluster {
     watch: Arc<Mutex<Watch>>,
     members: Vec<Member>,
     paused: BTreeSet<Member>,
+    trials: Trials,
+    /// From the first self-check on, each record comes from a new idempotent producer.
+    next_producer: Option<i64>,
 }
 
 fn violated(violation: Violation) -> Fault {
@@ -198,6 +209,17 @@ fn nonsense<T>(other: &ControllerResponse) -> Result<T, Fault> {
 }
 
 impl System for Cluster {
+    fn self_check(&mut self) -> Result<(), Fault> {
+        self.next_producer.get_or_insert(0);
+        let now = Instant(0) + self.stage.now();
+        for member in &self.members {
+            if let Some(node) = self.stage.node(member.0.into()) {
+                self.trials.node(node, now).map_err(Fault::Violated)?;
+            }
+        }
+        Ok(())
+    }
+
     fn lifecycle(&mut self) -> Option<&mut dyn Lifecycle> {
         Some(self)
     }

@@ -1,9 +1,20 @@
 //! The reference as a target: what ships, in simulated time, over simulated disks.
 
+/// Returns a finding unless the condition holds.
+macro_rules! demand {
+    ($holds:expr, $clause:expr, $expected:literal, $($found:tt)+) => {{
+        let holds: bool = $holds;
+        if !holds {
+            return Err(format!("{}: found {}; expected {}", $clause, format_args!($($found)+), $expected));
+        }
+    }};
+}
+
 mod cluster;
 mod ensemble;
 mod probes;
 mod quorum;
+mod trial;
 
 use std::collections::BTreeSet;
 
@@ -12,6 +23,9 @@ pub use ensemble::ReferenceEnsemble;
 pub use quorum::ReferenceQuorum;
 
 use super::{Builder, Capability, Fault, Setup, System};
+
+/// The clause, what was found and what was expected, if a rule is broken.
+type Check = Result<(), String>;
 
 /// Builds quorums, clusters or ensembles of the reference, as the scenario wants.
 #[derive(Debug, Clone)]

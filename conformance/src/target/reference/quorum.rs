@@ -20,7 +20,9 @@ use highwater_quorum::{
     StateMachine, Uuid,
 };
 
+use super::Check;
 use super::probes::{forged_answer, quorum_answer, quorum_request};
+use super::trial::Trials;
 use crate::scenario::{Kind, Member, Role, Value};
 use crate::target::probe::{Answer, Forgeries, Landmark, Probes, Question};
 use crate::target::{
@@ -112,6 +114,9 @@ impl Builder for ReferenceQuorum {
             probe: None,
             probed: None,
             last: 0,
+            trials: Trials::default(),
+            touched: Vec::new(),
+            digests: BTreeMap::new(),
         };
         for member in &setup.quorum {
             let disk = SimulatedDisk::new(setup.seed ^ u64::from(member.0));
@@ -125,26 +130,30 @@ impl Builder for ReferenceQuorum {
     }
 }
 
-/// Remembers nothing: the log is looked at.
-struct Nothing;
+/// A hash of the records that were applied, in their order.
+struct Digest(u64);
 
-impl StateMachine for Nothing {
+impl StateMachine for Digest {
     type Answer = ();
 
-    fn apply(&mut self, _offset: Offset, _epoch: Epoch, _record: &[u8]) {}
-
-    fn snapshot(&self, _out: &mut dyn Write) -> io::Result<()> {
-        Ok(())
+    fn apply(&mut self, offset: Offset, epoch: Epoch, record: &[u8]) {
+        self.0 = highwater_model::check::fingerprint(&(self.0, offset, epoch, record));
     }
 
-    fn restore(_from: &mut dyn Read) -> io::Result<Self> {
-        Ok(Self)
+    fn snapshot(&self, out: &mut dyn Write) -> io::Result<()> {
+        out.write_all(&self.0.to_be_bytes())
+    }
+
+    fn restore(from: &mut dyn Read) -> io::Result<Self> {
+        let mut bytes = [0; 8];
+        from.read_exact(&mut bytes)?;
+        Ok(Self(u64::from_be_bytes(bytes)))
     }
 }
 
 struct Node {
     disk: SimulatedDisk,
-    replica: Option<Replica<SimulatedDisk, Nothing>>,
+    replica: Option<Replica<SimulatedDisk, Digest>>,
     now: Instant,
     /// Counts disks.
     disks: u64,
@@ -176,6 +185,11 @@ struct World {
     probe: Option<u64>,
     probed: Option<(Response, Bytes)>,
     last: u64,
+    trials: Trials,
+    /// The nodes that have taken a step since the last self-check.
+    touched: Vec<Member>,
+    /// The first state that any node had after applying so many records.
+    digests: BTreeMap<Offset, u64>,
 }
 
 fn id_of(member: Member) -> NodeId {
@@ -191,6 +205,21 @@ fn broken(error: impl std::fmt::Display) -> Fault {
 }
 
 impl World {
+    fn check_touched(&mut self) -> Check {
+        while let Some(member) = self.touched.pop() {
+            let Some(Node { replica: Some(replica), now, .. }) = self.nodes.get(&member) else { continue };
+            let (applied, digest) = (replica.status().applied, replica.machine().0);
+            demand!(
+                *self.digests.entry(applied).or_insert(digest) == digest,
+                "kraft/safety/6",
+                "the state that was seen there before",
+                "{member} with another state after applying up to offset {applied}"
+            );
+            self.trials.quorum(replica.quorum(), *now)?;
+        }
+        Ok(())
+    }
+
     fn next(&mut self) -> u64 {
         self.last += 1;
         self.last
@@ -210,7 +239,7 @@ impl World {
     fn format(&mut self, member: Member) -> Result<Uuid, Fault> {
         let config = self.config_of(member);
         let disk = self.node(member)?.disk.clone();
-        Replica::<_, Nothing>::format(&config, &disk).map_err(broken)
+        Replica::<_, Digest>::format(&config, &disk).map_err(broken)
     }
 
     fn open(&mut self, member: Member) -> Result<(), Fault> {
@@ -223,7 +252,7 @@ impl World {
         self.carry_out(member)
     }
 
-    fn replica(&mut self, member: Member) -> Result<(&mut Replica<SimulatedDisk, Nothing>, Instant), Fault> {
+    fn replica(&mut self, member: Member) -> Result<(&mut Replica<SimulatedDisk, Digest>, Instant), Fault> {
         let node = self.node(member)?;
         let now = node.now;
         node.replica.as_mut().map(|replica| (replica, now)).ok_or_else(|| broken(format!("{member} is down")))
@@ -236,6 +265,9 @@ impl World {
     }
 
     fn carry_out(&mut self, member: Member) -> Result<(), Fault> {
+        if !self.touched.contains(&member) {
+            self.touched.push(member);
+        }
         loop {
             let (replica, _) = self.replica(member)?;
             let Some(output) = replica.poll() else { return Ok(()) };
@@ -317,8 +349,8 @@ fn open(
     disk: SimulatedDisk,
     seed: u64,
     now: Instant,
-) -> Result<Replica<SimulatedDisk, Nothing>, highwater_quorum::OpenError> {
-    Replica::open_flawed(rules, config, disk, Nothing, seed, now)
+) -> Result<Replica<SimulatedDisk, Digest>, highwater_quorum::OpenError> {
+    Replica::open_flawed(rules, config, disk, Digest(0), seed, now)
 }
 
 /// Opens a replica. There are no other rules than the protocol's.
@@ -329,8 +361,8 @@ fn open(
     disk: SimulatedDisk,
     seed: u64,
     now: Instant,
-) -> Result<Replica<SimulatedDisk, Nothing>, highwater_quorum::OpenError> {
-    Replica::open(config, disk, Nothing, seed, now)
+) -> Result<Replica<SimulatedDisk, Digest>, highwater_quorum::OpenError> {
+    Replica::open(config, disk, Digest(0), seed, now)
 }
 
 fn kind_of(request: &Request) -> Kind {
@@ -354,6 +386,10 @@ fn kind_of_answer(request: Kind) -> Kind {
 }
 
 impl System for World {
+    fn self_check(&mut self) -> Result<(), Fault> {
+        self.check_touched().map_err(Fault::Violated)
+    }
+
     fn lifecycle(&mut self) -> Option<&mut dyn Lifecycle> {
         Some(self)
     }

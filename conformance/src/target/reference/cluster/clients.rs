@@ -57,6 +57,10 @@ impl Cluster {
     ) -> Result<Option<u64>, Fault> {
         let milliseconds = i64::try_from(self.stage.now().as_millis()).unwrap_or(i64::MAX);
         let mut builder = BatchBuilder::new(0, NO_EPOCH);
+        if let Some(producer) = &mut self.next_producer {
+            builder = builder.producer(*producer, 0, 0);
+            *producer += 1;
+        }
         builder.record(milliseconds, None, Some(value.as_bytes()));
         let produce = Produce {
             acks: match acks {

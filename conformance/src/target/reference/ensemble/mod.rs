@@ -28,6 +28,7 @@ use highwater_jute::{Acl, ErrorCode, Id, OpCode, Request, Response};
 use highwater_log::disk::Loss;
 
 use self::stage::{Rules, Stage};
+use super::trial::Trials;
 use crate::scenario::{Change, Client, Member, Post, Role};
 use crate::target::cluster::{Clock, Letters, Links, Pauses};
 use crate::target::ensemble::{Notice, ServerView, Servers, Sessions, Transition, ZabView, Znode};
@@ -103,7 +104,7 @@ impl Builder for ReferenceEnsemble {
         }
         // Until the leader has been heard of since: before that, learners are as patient as while they join.
         stage.pass(HEARD)?;
-        Ok(Box::new(Ensemble { stage, copy: None }))
+        Ok(Box::new(Ensemble { stage, copy: None, trials: Trials::default() }))
     }
 }
 
@@ -152,11 +153,22 @@ fn configs(setup: &Setup) -> Result<Vec<Config>, Fault> {
 
 struct Ensemble {
     stage: Stage,
+    trials: Trials,
     /// The database that was read last, with its server, the time and its zxid.
     copy: Option<((Member, u64, Zxid), Database)>,
 }
 
 impl System for Ensemble {
+    fn self_check(&mut self) -> Result<(), Fault> {
+        let now = highwater_core::Instant(self.stage.now);
+        for server in &self.stage.servers {
+            if let Some(node) = &server.node {
+                self.trials.server(node.zab(), node.database(), now).map_err(Fault::Violated)?;
+            }
+        }
+        Ok(())
+    }
+
     fn lifecycle(&mut self) -> Option<&mut dyn Lifecycle> {
         Some(self)
     }

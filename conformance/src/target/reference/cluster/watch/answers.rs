@@ -13,6 +13,7 @@ use highwater_node::message::{
 use highwater_simulation::stage::{Moment, Snapshot};
 
 use super::replica::{Replica, noted};
+use super::words::Words;
 use super::{Check, Watch, answered, broker_epoch};
 use crate::explore::cluster::class::{Class, Position};
 
@@ -99,8 +100,10 @@ fn serves(
             error.is_some() && (barred || error == fenced),
             "isr/fetch/1",
             "a refusal for another epoch, role or incarnation",
-            "{node}, {:?} in epoch {epoch}, answering {fetch:?} with error {error:?}",
-            replica.role
+            "{node}, {} in epoch {epoch}, answering {} with {}",
+            replica.role.words(),
+            fetch.words(),
+            error.map_or("no error".to_owned(), |error| error.words())
         );
         return Ok(());
     }
@@ -111,7 +114,10 @@ fn serves(
         found == expected,
         "isr/truncate/2",
         "the position to be compared with its log",
-        "{node} answering {fetch:?} with {found:?} instead of {expected:?}"
+        "{node} answering {} with {} instead of {}",
+        fetch.words(),
+        found.words(),
+        expected.words()
     );
     let readable = expected == Located::Within && fetch.offset < limit;
     let sent = answer.records.first().zip(answer.records.last()).map(|(first, last)| first.base..last.end);
@@ -119,7 +125,9 @@ fn serves(
         sent.as_ref().map_or(!readable, |sent| readable && sent.start == fetch.offset && sent.end <= limit),
         "isr/read/1",
         "the next records that the reader may see",
-        "{node} answering {fetch:?} with offsets {sent:?}, where the limit is {limit}"
+        "{node} answering {} with {}, where the limit is {limit}",
+        fetch.words(),
+        sent.map_or("no records".to_owned(), |sent| format!("offsets {} to {}", sent.start, sent.end - 1))
     );
     Ok(())
 }
@@ -159,10 +167,11 @@ fn lists(
         found == expected,
         "isr/read/3",
         "an offset and epoch that cannot go back, from the leader alone",
-        "{} answering ListOffsets({:?}) of epoch {} with {found:?} instead of {expected:?}",
+        "{} answering ListOffsets of epoch {} with {} instead of {}",
         replica.node,
-        query.at,
-        query.leader_epoch
+        query.leader_epoch,
+        found.words(),
+        expected.words()
     );
     Ok(())
 }
@@ -180,8 +189,10 @@ fn ends_epoch(
         found == expected,
         "isr/fetch/5",
         "the end of that epoch in the leader's log",
-        "{} answering OffsetForLeaderEpoch({epoch}) with {found:?} instead of {expected:?}",
-        replica.node
+        "{} answering OffsetForLeaderEpoch({epoch}) with {} instead of {}",
+        replica.node,
+        found.words(),
+        expected.words()
     );
     Ok(())
 }
@@ -198,7 +209,9 @@ fn acknowledges(
             found == Err(*refusal) && own.log.end() == *offset,
             "isr/produce/3",
             "a refusal, and nothing appended",
-            "{node} answering a producer with {found:?} instead of {refusal:?}"
+            "{node} answering a producer with {} instead of {}",
+            found.words(),
+            refusal.words()
         );
         return Ok(());
     }
@@ -219,7 +232,9 @@ fn acknowledges(
         justified,
         "isr/produce/1",
         "an acknowledgement exactly when the acks are met",
-        "{node} answering the record at {offset}, acks {acks:?}, with {found:?} at high watermark {}",
+        "{node} answering the record at {offset}, {}, with {} at high watermark {}",
+        acks.words(),
+        found.words(),
         own.high_watermark
     );
     Ok(())
@@ -410,7 +425,8 @@ impl Watch {
                         justified,
                         "isr/truncate/5",
                         "success for committed records alone, once all live replicas have deleted them",
-                        "{node} answering DeleteRecords({before}) with {found:?}"
+                        "{node} answering DeleteRecords({before}) with {}",
+                        found.words()
                     );
                 }
                 Ok(())

@@ -3,20 +3,11 @@
 //! The simulation's invariants wait for damage. These rules name the step that could cause it. They need each message and the state
 //! around it, so they apply to the simulated reference alone. `specs/search/clusters.md` lists them.
 
-/// Returns a finding unless the condition holds.
-macro_rules! demand {
-    ($holds:expr, $clause:literal, $expected:literal, $($found:tt)+) => {{
-        let holds: bool = $holds;
-        if !holds {
-            return Err(format!("{}: found {}; expected {}", $clause, format_args!($($found)+), $expected));
-        }
-    }};
-}
-
 mod answers;
 mod decisions;
 mod replica;
 mod requests;
+mod words;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -29,13 +20,11 @@ use highwater_node::message::{Input, Output, PeerRequest, PeerResponse, TopicPar
 use highwater_simulation::stage::{Moment, Monitor, Snapshot};
 
 use crate::explore::cluster::class::{Class, Content};
+use crate::target::reference::Check;
 use answers::Asked;
 use decisions::Decisions;
 use replica::Replica;
 use requests::Request;
-
-/// The clause, what was found and what was expected, if a rule is broken.
-type Check = Result<(), String>;
 
 /// The monitor of one cluster.
 #[derive(Default)]

@@ -12,6 +12,7 @@ use highwater_node::message::{ReplicaFetchPartition, TopicPartition};
 use highwater_simulation::stage::{Moment, Snapshot};
 
 use super::answers::{Located, locate};
+use super::words::Words;
 use super::{Check, broker_epoch, is_active, min_isr, names, setting, state_of};
 use crate::explore::cluster::class::{self, Class};
 
@@ -190,8 +191,8 @@ impl Replica {
             self.now.role == role && (now.partition_epoch < most || agrees()),
             "isr/elect/1",
             "the role and ISR that the controller decided",
-            "{node} as {:?} in epoch {} with ISR {}",
-            self.now.role,
+            "{node} as {} in epoch {} with ISR {}",
+            self.now.role.words(),
             now.leader_epoch,
             names(&now.isr)
         );
@@ -340,7 +341,11 @@ impl Replica {
                 && proposes(proposal, node),
             "isr/isr/8",
             "its own epochs, and itself as a member",
-            "{node} proposing {proposal:?}"
+            "{node} proposing {} under leader epoch {}, partition epoch {} and broker epoch {}",
+            names(&proposal.isr.iter().map(|(id, _)| *id).collect::<Vec<_>>()),
+            proposal.leader_epoch,
+            proposal.partition_epoch,
+            proposal.broker_epoch
         );
         for &(joiner, stated) in proposal.isr.iter().filter(|(id, _)| !now.state.isr.contains(id)) {
             let needed = now.high_watermark.max(self.epoch_start);
@@ -398,9 +403,7 @@ impl Replica {
                 part.fetch == position && incarnation == own.broker_epoch,
                 "isr/truncate/3",
                 "a fetch to state the follower's true position and epochs",
-                "{} at {position:?} asking {leader} for {:?} under broker epoch {incarnation}",
-                self.node,
-                part.fetch
+                "{} at {offset}@{last_epoch} in epoch {} sending {leader} {} under broker epoch {incarnation}", self.node, position.leader_epoch, part.fetch.words()
             );
             Ok(())
         })

@@ -8,6 +8,7 @@ use highwater_core::partition::{AlterPartition, LeaderRecovery, PartitionError, 
 use highwater_node::message::TopicPartition;
 use highwater_simulation::stage::Moment;
 
+use super::words::Words;
 use super::{Check, Watch, answered, broker_epoch, is_active, state_of};
 use crate::explore::cluster::class::{Class, Defect};
 
@@ -115,7 +116,9 @@ impl Watch {
                         justified,
                         "isr/isr/2",
                         "an error that applies, or else the committed result",
-                        "the controller answering AlterPartition with {found:?}, where {errors:?} apply"
+                        "the controller answering AlterPartition with {}, where {} applies",
+                        found.map_or_else(Words::words, |epoch| format!("partition epoch {epoch}")),
+                        errors.first().map_or("no error".to_owned(), Words::words)
                     );
                 }
                 Ok(())
@@ -133,7 +136,11 @@ impl Watch {
             beat.is_current && (standing.fenced || !beat.stays_fenced && !standing.should_shut_down),
             "isr/broker/3",
             "only a registered broker that has caught up and stays to be unfenced",
-            "the controller answering {request:?} with {standing:?}"
+            "the controller leaving {} {} after a heartbeat of broker epoch {} at metadata offset {}",
+            request.id,
+            if standing.fenced { "fenced" } else { "unfenced" },
+            request.broker_epoch,
+            request.metadata_offset
         );
         // Among several controllers, the one that answers may be deposed.
         let config = at.node.config();

@@ -282,8 +282,7 @@ impl Connection {
         require!(
             is_read_of(tree, &path, response.as_ref()),
             "coordination/node/2",
-            "reads {path} at {zxid:#x} as {response:?}, where the requests leave {:?}",
-            tree.get(&path)
+            "reads {path} at {zxid:#x} with other data, children or stat than the requests leave"
         );
         self.watches.extend(event.map(|event| Watch { path, event, since: header.zxid }));
         Ok(())

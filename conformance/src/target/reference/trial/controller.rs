@@ -1,0 +1,399 @@
+//! Trials of the active controller.
+
+use std::time::Duration;
+
+use highwater_core::controller::{
+    BeginTransactionRecord, BrokerRegistration, ConfigChange, ConfigOperation, ConfigResource, Controller,
+    ControllerRequest as Request, ControllerResponse as Response, Effect, ElectionKind, Heartbeat, Image,
+    MIN_ISR, MetadataRecord, MorePartitions, NewTopic, ProducerIdsRecord, RegisterBroker, Timer,
+    TopicReference,
+};
+use highwater_core::partition::PartitionState;
+use highwater_core::{Dice, Epoch, Instant, NodeId, Token, Uuid};
+
+use super::{Check, pick};
+
+/// No request of a schedule has this token.
+const TOKEN: Token = Token::MAX;
+const TWIN: &str = "a copy of the controller";
+/// No session lasts so long.
+const SILENCE: Duration = Duration::from_secs(3600);
+
+/// A copy of the controller, and the broker that the trial is about.
+struct Twin<'a> {
+    core: Controller,
+    cluster: &'a str,
+    now: Instant,
+    id: NodeId,
+    broker: BrokerRegistration,
+    /// What the records written so far add up to.
+    standby: Image,
+}
+
+pub(super) fn run(core: &Controller, cluster: &str, now: Instant, dice: &mut Dice) -> Check {
+    let brokers: Vec<_> = core.image().brokers().iter().collect();
+    if brokers.is_empty() {
+        return Ok(());
+    }
+    let (id, broker) = pick(dice, &brokers);
+    let mut twin = Twin {
+        core: core.clone(),
+        cluster,
+        now,
+        id: *id,
+        broker: broker.clone(),
+        standby: core.image().clone(),
+    };
+    twin.commit()?;
+    let trials: [fn(&mut Twin<'_>, &mut Dice) -> Check; 8] =
+        [registers, registers, hears_heartbeats, removes_brokers, elects, creates, allocates, takes_over];
+    pick(dice, &trials)(&mut twin, dice)?;
+    twin.commit()?;
+    demand!(
+        twin.standby == *twin.core.image(),
+        "kraft/safety/6",
+        "a standby to reach the same metadata",
+        "{TWIN} with metadata that its records do not give"
+    );
+    let mut restored = Image::default();
+    apply(&mut restored, &twin.standby.records())?;
+    demand!(
+        restored == twin.standby,
+        "kraft/snapshot/2",
+        "the same metadata",
+        "a snapshot of {TWIN} that restores to something else"
+    );
+    Ok(())
+}
+
+fn apply(image: &mut Image, records: &[MetadataRecord]) -> Check {
+    for record in records {
+        image
+            .apply(record)
+            .map_err(|error| format!("{TWIN} writes a record that cannot be applied: {error}"))?;
+    }
+    Ok(())
+}
+
+impl Twin<'_> {
+    fn drain(&mut self) -> Result<Option<Response>, String> {
+        let mut answer = None;
+        while let Some(effect) = self.core.poll() {
+            match effect {
+                Effect::Append { records, .. } => apply(&mut self.standby, &records)?,
+                Effect::Reply { token: TOKEN, response } => answer = Some(response),
+                Effect::Reply { .. } => {}
+            }
+        }
+        Ok(answer)
+    }
+
+    fn commit(&mut self) -> Result<Option<Response>, String> {
+        self.core.committed(self.now, self.core.applied());
+        self.drain()
+    }
+
+    /// A decision is answered once it is committed, and is undone if the leadership ends before.
+    fn ask(&mut self, request: Request) -> Result<Option<Response>, String> {
+        self.commit()?;
+        let start = self.core.applied();
+        self.core.handle(self.now, TOKEN, request.clone());
+        if self.core.applied() > start {
+            let mut deposed = self.core.clone();
+            deposed.unlead(self.now);
+            demand!(
+                *deposed.image() == self.standby && deposed.applied() == start,
+                "kraft/safety/6",
+                "it to be undone",
+                "{TWIN} keeping an uncommitted decision when it is deposed"
+            );
+            let told = std::iter::from_fn(|| deposed.poll()).last();
+            // A retry may find nothing left to do, but its answer depends on the decision all the same.
+            let mut retried = self.core.clone();
+            retried.handle(self.now, TOKEN, request);
+            retried.committed(self.now, self.core.applied() - 1);
+            let is_early =
+                std::iter::from_fn(|| retried.poll()).any(|effect| matches!(effect, Effect::Reply { .. }));
+            let answer = self.commit()?;
+            let is_false =
+                matches!(told, Some(Effect::Reply { response, .. }) if Some(&response) == answer.as_ref());
+            demand!(
+                !is_early && !is_false,
+                "kraft/safety/8",
+                "it to wait for the commit",
+                "{TWIN} answering with an uncommitted decision"
+            );
+            return Ok(answer);
+        }
+        self.commit()
+    }
+
+    fn register(&mut self, incarnation: u128, previous_broker_epoch: i64) -> Result<Option<i64>, String> {
+        let BrokerRegistration { endpoints: listeners, features, rack, directories, .. } =
+            self.broker.clone();
+        let (id, cluster, incarnation) = (self.id, self.cluster.to_owned(), Uuid(incarnation));
+        let request = RegisterBroker {
+            id,
+            cluster,
+            incarnation,
+            previous_broker_epoch,
+            listeners,
+            features,
+            rack,
+            directories,
+        };
+        Ok(match self.ask(Request::RegisterBroker(request))? {
+            Some(Response::RegisterBroker(Ok(epoch))) => Some(epoch),
+            _ => None,
+        })
+    }
+
+    /// A heartbeat of a broker that has applied everything.
+    fn beat(&self, broker_epoch: i64) -> Heartbeat {
+        Heartbeat {
+            id: self.id,
+            broker_epoch,
+            metadata_offset: self.core.applied(),
+            want_fence: false,
+            want_shut_down: false,
+        }
+    }
+
+    fn is_active(&self, id: NodeId) -> bool {
+        self.core.image().broker(id).is_some_and(|it| !it.fenced && !it.in_controlled_shutdown)
+    }
+
+    fn partitions(&self) -> Vec<PartitionState> {
+        let topics = self.core.image().topics().values();
+        topics.flat_map(|topic| topic.partitions.values().map(|it| it.state.clone())).collect()
+    }
+
+    fn is_in_sync(&self) -> bool {
+        self.partitions().iter().any(|it| it.isr.contains(&self.id) || it.leader == Some(self.id))
+    }
+
+    fn end_all_sessions(&mut self) -> Check {
+        self.now = self.now + SILENCE;
+        self.core.elapse(self.now);
+        demand!(
+            self.core.image().brokers().values().all(|it| it.fenced),
+            "isr/broker/3",
+            "it to be fenced",
+            "{TWIN} keeping a broker that has been silent for an hour"
+        );
+        Ok(())
+    }
+}
+
+fn registers(twin: &mut Twin<'_>, dice: &mut Dice) -> Check {
+    let (id, old) = (twin.id, twin.broker.epoch);
+    twin.end_all_sessions()?;
+    let eligible = |twin: &Twin<'_>| twin.partitions().iter().filter(|it| it.elr.contains(&id)).count();
+    let (before, stated) = (eligible(twin), pick(dice, &[-1, old - 1, old, old + 1]));
+    let epoch = twin.register(1, stated)?.unwrap_or(-1);
+    demand!(
+        epoch == twin.core.applied() - 1,
+        "isr/broker/1",
+        "the offset of its registration",
+        "{TWIN} giving a new process of {id} broker epoch {epoch}"
+    );
+    demand!(
+        eligible(twin) == if stated == old { before } else { 0 },
+        "isr/elr/2",
+        "only a clean shutdown of that epoch to keep its place in the ELR",
+        "{TWIN} misjudging {id}, registered under epoch {old}, which states a clean shutdown of {stated}"
+    );
+    let fair = twin.beat(epoch);
+    for (beat, defect) in [
+        (Heartbeat { broker_epoch: old, ..fair }, "of its former process"),
+        (
+            Heartbeat { metadata_offset: fair.metadata_offset - 1, ..fair },
+            "from before its registration was applied",
+        ),
+        (Heartbeat { want_fence: true, ..fair }, "that asks to stay fenced"),
+    ] {
+        twin.ask(Request::Heartbeat(beat))?;
+        demand!(
+            !twin.is_active(id),
+            "isr/broker/3",
+            "it to stay fenced",
+            "{TWIN} unfencing {id} by a heartbeat {defect}"
+        );
+    }
+    twin.ask(Request::Heartbeat(fair))?;
+    demand!(
+        twin.register(2, epoch)?.is_none(),
+        "isr/broker/1",
+        "a refusal",
+        "{TWIN} registering a second process of {id} while the first lives"
+    );
+    demand!(
+        twin.register(1, stated)? == Some(epoch) && twin.is_active(id),
+        "isr/broker/3",
+        "it to keep its epoch and stay unfenced",
+        "{TWIN} taking a repeated registration of {id} for a restart"
+    );
+    Ok(())
+}
+
+fn hears_heartbeats(twin: &mut Twin<'_>, dice: &mut Dice) -> Check {
+    let (id, fair, want_fence) = (twin.id, twin.beat(twin.broker.epoch), dice.below(2) == 0);
+    let leaving = Heartbeat { want_fence, want_shut_down: !want_fence, ..fair };
+    for broker_epoch in [fair.broker_epoch - 1, fair.broker_epoch + 1] {
+        let before = twin.core.clone();
+        twin.ask(Request::Heartbeat(Heartbeat { broker_epoch, ..leaving }))?;
+        demand!(
+            twin.core == before,
+            "isr/broker/3",
+            "it to change nothing",
+            "{TWIN} counting a heartbeat of {id} under another broker epoch"
+        );
+    }
+    twin.ask(Request::Heartbeat(leaving))?;
+    demand!(
+        !twin.is_active(id) && !twin.is_in_sync(),
+        "isr/safety/10",
+        "it to leave every ISR",
+        "{TWIN} keeping {id}, which asks to leave"
+    );
+    Ok(())
+}
+
+fn removes_brokers(twin: &mut Twin<'_>, dice: &mut Dice) -> Check {
+    let id = twin.id;
+    twin.ask(Request::UnregisterBroker(id))?;
+    demand!(
+        twin.core.image().broker(id).is_none() && !twin.is_in_sync(),
+        "isr/safety/10",
+        "it to be gone, and in no ISR",
+        "{TWIN} keeping {id}, which was unregistered"
+    );
+    twin.end_all_sessions()?;
+    let Some((name, topic)) = twin.standby.topic_names().iter().next().map(|(name, id)| (name.clone(), *id))
+    else {
+        return Ok(());
+    };
+    let set = |operation| vec![ConfigChange { key: MIN_ISR.to_owned(), operation }];
+    let operation =
+        if dice.below(2) == 0 { ConfigOperation::Delete } else { ConfigOperation::Set("1".to_owned()) };
+    let is_lower = twin.standby.topic_config(&name, MIN_ISR) != Some("1");
+    twin.ask(Request::AlterConfigs {
+        changes: vec![(ConfigResource::Topic(name), set(operation))],
+        validate_only: false,
+    })?;
+    let is_empty = twin.standby.partition(topic, 0).is_none_or(|it| it.elr.is_empty());
+    demand!(
+        is_empty || !is_lower,
+        "isr/elr/3",
+        "an empty ELR",
+        "{TWIN} keeping eligible replicas when min.insync.replicas changes"
+    );
+    Ok(())
+}
+
+fn elects(twin: &mut Twin<'_>, dice: &mut Dice) -> Check {
+    let before = twin.partitions();
+    if dice.below(2) == 0 && twin.core.timers().any(|timer| timer == Timer::Rebalance) {
+        twin.core.expire(twin.now, Timer::Rebalance);
+    } else {
+        twin.ask(Request::ElectLeaders { kind: ElectionKind::Preferred, partitions: None })?;
+    }
+    for (old, new) in before.iter().zip(twin.partitions()) {
+        let expected = old.replicas.first().copied().filter(|first| old.isr.contains(first)).or(old.leader);
+        demand!(
+            new.leader == expected && (new.leader == old.leader || new.leader_epoch > old.leader_epoch),
+            "isr/elect/2",
+            "the preferred replica in a new epoch if it is in the ISR, and else no change",
+            "{TWIN} choosing a wrong leader in an election for all partitions"
+        );
+    }
+    Ok(())
+}
+
+fn creates(twin: &mut Twin<'_>, dice: &mut Dice) -> Check {
+    const NAME: &str = "on-trial";
+    if !twin.is_active(twin.id) {
+        return Ok(());
+    }
+    let usable = twin.standby.brokers().values().filter(|it| !it.in_controlled_shutdown).count();
+    let factor = 1 + dice.below(usable as u64) as usize;
+    let configs = vec![(MIN_ISR.to_owned(), "1".to_owned())];
+    let topic = NewTopic {
+        name: NAME.to_owned(),
+        partitions: 2,
+        replication_factor: factor as i16,
+        assignments: Vec::new(),
+        configs,
+    };
+    for validate_only in [true, false] {
+        twin.ask(Request::CreateTopics { topics: vec![topic.clone()], validate_only })?;
+    }
+    let more = MorePartitions { name: NAME.to_owned(), count: 3, assignments: Vec::new() };
+    twin.ask(Request::CreatePartitions { topics: vec![more], validate_only: false })?;
+    for index in 0..3 {
+        let state = twin.standby.topic_id(NAME).and_then(|id| twin.standby.partition(id, index));
+        let is_sound = state.is_some_and(|PartitionState { replicas, isr, leader, .. }| {
+            replicas.len() == factor
+                && (0..factor).all(|at| !replicas[..at].contains(&replicas[at]))
+                && replicas.iter().all(|id| isr.contains(id) == twin.is_active(*id))
+                && leader.is_some_and(|leader| isr.contains(&leader))
+        });
+        demand!(
+            is_sound,
+            "isr/isr/6",
+            "distinct replicas, the active ones in the ISR, and a leader among them",
+            "{TWIN} misplacing a new partition of {factor} replicas"
+        );
+    }
+    twin.ask(Request::DeleteTopics(vec![TopicReference::Name(NAME.to_owned())])).map(drop)
+}
+
+fn allocates(twin: &mut Twin<'_>, _: &mut Dice) -> Check {
+    let mut free = 0;
+    for _ in 0..2 {
+        let block = match twin
+            .ask(Request::AllocateProducerIds { broker: twin.id, broker_epoch: twin.broker.epoch })?
+        {
+            Some(Response::AllocateProducerIds(Ok((first, count)))) => first..first + i64::from(count),
+            _ => 0..0,
+        };
+        demand!(
+            block.start >= free && !block.is_empty(),
+            "isr/produce/5",
+            "unused ids",
+            "{TWIN} handing out producer ids from {} to {}, with {free} used",
+            block.start,
+            block.end
+        );
+        free = block.end;
+    }
+    Ok(())
+}
+
+/// It is elected again after another controller has left a transaction unfinished.
+fn takes_over(twin: &mut Twin<'_>, _: &mut Dice) -> Check {
+    twin.core.unlead(twin.now);
+    let (start, used) = (twin.core.applied(), twin.standby.next_producer_id());
+    twin.core.lead(twin.now, Epoch::MAX, start + 2);
+    let block = ProducerIdsRecord { broker: twin.id, broker_epoch: twin.broker.epoch, next: used + 1 };
+    for (end, records) in
+        [(start + 1, [BeginTransactionRecord { name: None }.into()]), (start + 2, [block.into()])]
+    {
+        demand!(
+            !twin.core.is_active(),
+            "kraft/activation/1",
+            "it to wait",
+            "{TWIN} deciding before it has applied all earlier records"
+        );
+        apply(&mut twin.standby, &records)?;
+        twin.core.replay(twin.now, end, Epoch::MAX - 1, &records).map_err(|error| error.to_string())?;
+    }
+    let image = twin.core.image();
+    demand!(
+        !image.is_in_transaction() && image.next_producer_id() == used,
+        "kraft/activation/1",
+        "it to be aborted",
+        "{TWIN} keeping its predecessor's unfinished transaction"
+    );
+    twin.end_all_sessions()
+}

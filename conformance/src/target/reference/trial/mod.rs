@@ -1,0 +1,108 @@
+//! Trials: inputs that schedules rarely bring about, given to a copy of a core in a state that a schedule has reached.
+//!
+//! A stale answer that differs from the awaited one in a single field needs a long run of luck to arise by itself. A trial makes it up, judges
+//! what the copy does, and drops the copy, so the schedule goes on undisturbed. `specs/search/trials.md` lists them.
+
+mod controller;
+mod partition;
+mod producers;
+mod quorum;
+#[cfg(all(test, feature = "flaws"))]
+mod tests;
+mod tree;
+mod zab;
+
+use std::collections::BTreeSet;
+
+use highwater_core::controller::Controller;
+use highwater_core::coordination::Database;
+use highwater_core::partition::Partition;
+use highwater_core::quorum::Quorum;
+use highwater_core::zab::Zab;
+use highwater_core::{Dice, Instant};
+use highwater_log::disk::SimulatedDisk;
+use highwater_node::Node;
+use highwater_node::message::TopicPartition;
+
+use super::Check;
+
+/// Chooses the trials of one play: at most one for each state, and always the same, so that a failure replays.
+#[derive(Default)]
+pub(super) struct Trials {
+    seen: BTreeSet<u64>,
+}
+
+impl Trials {
+    /// Dice that depend on the state alone, for one in `sparse` of the new states.
+    fn dice(&mut self, state: &[i64], sparse: u64) -> Option<Dice> {
+        let mut hash = 0;
+        for part in state {
+            hash = Dice::new(hash ^ *part as u64).roll();
+        }
+        (hash.is_multiple_of(sparse) && self.seen.insert(hash)).then(|| Dice::new(hash))
+    }
+
+    pub(super) fn quorum(&mut self, core: &Quorum, now: Instant) -> Check {
+        let (log, voted) = (core.log(), core.election().voted.map_or(0, |key| key.id.0));
+        let place = i64::from(core.config().me.id.0) << 8 | core.voters().count() as i64;
+        let state = [
+            place,
+            core.role() as i64,
+            core.epoch().into(),
+            voted.into(),
+            log.start(),
+            log.end(),
+            log.last_epoch().into(),
+        ];
+        self.dice(&state, 2).map_or(Ok(()), |mut dice| quorum::run(core, now, &mut dice))
+    }
+
+    pub(super) fn node(&mut self, node: &Node<SimulatedDisk>, now: Instant) -> Check {
+        for (id, core) in node.partitions() {
+            self.replica(node, id, core, now)?;
+        }
+        node.controller().map_or(Ok(()), |core| self.controller(core, &node.config().cluster_id, now))
+    }
+
+    fn replica(
+        &mut self,
+        node: &Node<SimulatedDisk>,
+        id: TopicPartition,
+        core: &Partition,
+        now: Instant,
+    ) -> Check {
+        let (log, config) = (core.log(), core.config());
+        let state =
+            [config.broker_epoch, core.state().partition_epoch.into(), log.end(), log.last_epoch().into()];
+        let Some(mut dice) = self.dice(&state, 1) else { return Ok(()) };
+        producers::match_log(node, id, log)?;
+        match dice.below(32) {
+            0 => producers::run(node, id, &mut dice),
+            1..12 => partition::run(core, now, &mut dice),
+            _ => Ok(()),
+        }
+    }
+
+    fn controller(&mut self, core: &Controller, cluster: &str, now: Instant) -> Check {
+        if !core.is_active() {
+            return Ok(());
+        }
+        let mut state = vec![core.applied()];
+        state.extend(
+            core.image().brokers().values().map(|broker| 2 * broker.epoch + i64::from(broker.fenced)),
+        );
+        self.dice(&state, 4).map_or(Ok(()), |mut dice| controller::run(core, cluster, now, &mut dice))
+    }
+
+    pub(super) fn server(&mut self, core: &Zab, database: &Database, now: Instant) -> Check {
+        let place = i64::from(core.config().me.0) << 8 | core.config().participants.len() as i64;
+        let state = [place, core.role() as i64, core.epochs().accepted.into(), core.history().last().into()];
+        let Some(mut dice) = self.dice(&state, 5) else { return Ok(()) };
+        if dice.below(3) == 0 { tree::run(database, &mut dice) } else { zab::run(core, now, &mut dice) }
+    }
+}
+
+/// One of some items, which must not be empty.
+fn pick<T: Copy>(dice: &mut Dice, items: &[T]) -> T {
+    items[dice.below(items.len() as u64) as usize]
+}

@@ -1,0 +1,373 @@
+//! Trials of a partition's replica.
+
+use std::fmt;
+use std::time::Duration;
+
+use highwater_core::partition::{
+    Acks, AlterPartition, Effect, LeaderRecovery, Partition, PartitionError, PartitionFetch,
+    PartitionFetched, PartitionState, Reader, Role,
+};
+use highwater_core::{Dice, EpochEnd, Extent, Instant, NodeId, Offset, Token};
+
+use super::{Check, pick};
+
+/// No request of a schedule has this token.
+const TOKEN: Token = Token::MAX;
+/// The broker epoch of all replicas in a trial.
+const INCARNATION: i64 = 1 << 40;
+/// No trial takes so long.
+const PATIENCE: Duration = Duration::from_secs(3600);
+
+/// A copy of a replica, and another replica of its partition.
+#[derive(Clone)]
+struct Twin {
+    core: Partition,
+    now: Instant,
+    peer: NodeId,
+}
+
+pub(super) fn run(core: &Partition, now: Instant, dice: &mut Dice) -> Check {
+    let mut peers = core.state().replicas.clone();
+    peers.retain(|id| *id != core.config().me);
+    if peers.is_empty() || core.role() == Role::Unassigned {
+        return Ok(());
+    }
+    let mut twin = Twin { core: core.clone(), now, peer: pick(dice, &peers) };
+    twin.core.set_brokers(&[(twin.peer, INCARNATION, true)]);
+    twin.core.set_min_isr(now, 1);
+    let trials: [fn(Twin) -> Check; 6] =
+        [ignores_stale_answers, takes_answers, acknowledges, expands, keeps_proposals, shrinks];
+    pick(dice, &trials)(twin)
+}
+
+impl fmt::Display for Twin {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "a copy of {}", self.me())
+    }
+}
+
+impl Twin {
+    fn me(&self) -> NodeId {
+        self.core.config().me
+    }
+
+    fn end(&self) -> Offset {
+        self.core.log().end()
+    }
+
+    /// Begins an epoch that the first of `isr` leads.
+    fn elect(&mut self, isr: &[NodeId]) {
+        let mut state = self.core.state().clone();
+        (state.leader, state.isr, state.recovery) = (Some(isr[0]), isr.to_vec(), LeaderRecovery::Recovered);
+        state.leader_epoch += 1;
+        state.partition_epoch += 1;
+        self.core.assign(self.now, &state);
+    }
+
+    /// Appends a batch of three records with acks=all.
+    fn produce(&mut self) -> Check {
+        let appended = self.core.produce(self.now, TOKEN, Acks::All, 3, self.now + PATIENCE);
+        demand!(
+            appended.is_ok(),
+            "isr/produce/1",
+            "it to be appended",
+            "{self} refusing a batch as the leader of a large enough ISR"
+        );
+        Ok(())
+    }
+
+    /// Leads with the peer in the ISR, and has a batch that the peer lacks.
+    fn lead(&mut self) -> Check {
+        self.elect(&[self.me(), self.peer]);
+        self.produce()
+    }
+
+    fn position(&self, offset: Offset) -> PartitionFetch {
+        let log = self.core.log();
+        let last_epoch = log.epochs().epoch_at(offset - 1).unwrap_or(log.base_epoch());
+        PartitionFetch { leader_epoch: self.core.leader_epoch(), offset, last_epoch }
+    }
+
+    fn is_fetched(&mut self, offset: Offset) {
+        self.core.fetch(
+            self.now,
+            Reader::Replica { id: self.peer, broker_epoch: INCARNATION },
+            &self.position(offset),
+        );
+    }
+
+    /// How many of the trial's batches were acknowledged since the last call.
+    fn acknowledged(&mut self) -> usize {
+        let mut count = 0;
+        while let Some(effect) = self.core.poll() {
+            count += usize::from(matches!(effect, Effect::Produced { token: TOKEN, result: Ok(_) }));
+        }
+        count
+    }
+
+    /// An answer without records, which commits more than it has.
+    fn answer(&self) -> PartitionFetched {
+        let (leader_epoch, high_watermark) = (self.core.leader_epoch(), self.end() + 9);
+        PartitionFetched {
+            error: None,
+            leader_epoch,
+            high_watermark,
+            log_start: 0,
+            diverging: None,
+            records: Vec::new(),
+        }
+    }
+
+    /// Its log end and high watermark after an answer.
+    fn after(&self, asked: PartitionFetch, answer: &PartitionFetched) -> (Offset, Offset) {
+        let mut core = self.core.clone();
+        core.fetched(self.now, self.peer, &asked, answer);
+        (core.log().end(), core.high_watermark())
+    }
+}
+
+fn ignores_stale_answers(mut twin: Twin) -> Check {
+    twin.lead()?;
+    twin.elect(&[twin.peer, twin.me()]);
+    let (asked, old) = (twin.position(twin.end()), twin.core.state().clone());
+    let diverging = Some(EpochEnd { epoch: asked.last_epoch, end: asked.offset - 3 });
+    let (cut, before) =
+        (PartitionFetched { diverging, ..twin.answer() }, (twin.end(), twin.core.high_watermark()));
+    for other in [
+        PartitionFetch { offset: asked.offset + 1, ..asked },
+        PartitionFetch { last_epoch: asked.last_epoch - 1, ..asked },
+    ] {
+        demand!(
+            twin.after(other, &cut) == before,
+            "isr/truncate/2",
+            "it to be dropped",
+            "{twin} taking the answer to a fetch from another position"
+        );
+    }
+    let refusal = PartitionFetched { error: Some(PartitionError::NotLeaderOrFollower), ..twin.answer() };
+    demand!(
+        twin.after(asked, &refusal) == before,
+        "isr/read/2",
+        "it to stay",
+        "{twin} taking the high watermark of a refusal"
+    );
+    for isr in [[twin.peer, twin.me()], [twin.me(), twin.peer]] {
+        twin.elect(&isr);
+        demand!(
+            twin.after(asked, &cut) == before,
+            "isr/fetch/2",
+            "it to be dropped",
+            "{twin} taking an answer of an earlier leader epoch"
+        );
+    }
+    twin.core.assign(twin.now, &old);
+    demand!(
+        twin.core.role() == Role::Leader,
+        "isr/elect/1",
+        "leader epochs that grow",
+        "{twin} going back to older metadata"
+    );
+    Ok(())
+}
+
+fn takes_answers(mut twin: Twin) -> Check {
+    twin.lead()?;
+    let (shared, epoch) = (twin.end(), twin.core.leader_epoch());
+    twin.lead()?;
+    twin.elect(&[twin.peer, twin.me()]);
+    let (asked, end, committed) = (twin.position(twin.end()), twin.end(), twin.core.high_watermark());
+    for theirs in [shared - 3, shared + 2, end + 1] {
+        let answer = PartitionFetched { diverging: Some(EpochEnd { epoch, end: theirs }), ..twin.answer() };
+        let (cut, high_watermark) = twin.after(asked, &answer);
+        demand!(
+            cut == shared.min(theirs),
+            "isr/truncate/2",
+            "the lesser end",
+            "{twin} truncating to {cut}, where an epoch ends at {shared} and the leader's at {theirs}"
+        );
+        demand!(
+            high_watermark <= committed,
+            "isr/read/2",
+            "it to stay",
+            "{twin} taking the high watermark of an answer that diverges"
+        );
+    }
+    for (epoch, base, expected) in [
+        (asked.leader_epoch, end, end + 3),
+        (asked.leader_epoch, end + 1, end),
+        (asked.leader_epoch + 1, end, end),
+    ] {
+        let answer =
+            PartitionFetched { records: vec![Extent { epoch, base, end: base + 3 }], ..twin.answer() };
+        let (found, high_watermark) = twin.after(asked, &answer);
+        demand!(
+            found == expected,
+            "isr/safety/6",
+            "only the next records, of no later epoch than its own",
+            "{twin} going from log end {end} to {found} by a batch at {base}@{epoch}"
+        );
+        demand!(
+            high_watermark <= found,
+            "isr/read/2",
+            "a high watermark within its log",
+            "{twin} committing records that it lacks"
+        );
+    }
+    Ok(())
+}
+
+/// A batch and its retry are acknowledged once all of it is committed, and not when the leadership ends.
+fn acknowledges(mut twin: Twin) -> Check {
+    twin.lead()?;
+    let end = twin.end();
+    twin.produce()?;
+    let repeated = twin.core.repeat(TOKEN, Acks::All, (end - 3, end), twin.now + PATIENCE);
+    twin.is_fetched(end - 1);
+    demand!(
+        twin.acknowledged() == 0,
+        "isr/produce/1",
+        "it to wait",
+        "{twin} acknowledging a batch, or its retry, before its last record is committed"
+    );
+    twin.is_fetched(end);
+    let count = twin.acknowledged();
+    demand!(
+        repeated.is_ok() && count == 2,
+        "isr/produce/1",
+        "two: the batch and its retry",
+        "{twin} sending {count} acknowledgements when one batch is committed"
+    );
+    let mut late = twin.clone();
+    late.core.forget_before(end + 1);
+    demand!(
+        late.core.log().start() <= end,
+        "isr/truncate/5",
+        "only committed records to be deleted",
+        "{twin} deleting beyond its high watermark"
+    );
+    late.core.elapse(twin.now + PATIENCE);
+    twin.elect(&[twin.peer]);
+    demand!(
+        twin.acknowledged() + late.acknowledged() == 0,
+        "isr/produce/1",
+        "an error",
+        "{twin} acknowledging an uncommitted batch when its time or its leadership ends"
+    );
+    Ok(())
+}
+
+fn expands(mut twin: Twin) -> Check {
+    twin.lead()?;
+    twin.core.set_min_isr(twin.now, 2);
+    twin.elect(&[twin.me()]);
+    let end = twin.end();
+    let mut ahead = twin.clone();
+    ahead.core.set_min_isr(twin.now, 1);
+    ahead.produce()?;
+    for (leader, offset, (incarnation, active), clause, defect) in [
+        (&twin, end - 1, (INCARNATION, true), "isr/isr/1", "short of the epoch's start"),
+        (&ahead, end + 2, (INCARNATION, true), "isr/isr/1", "short of the high watermark"),
+        (&twin, end, (INCARNATION + 1, true), "isr/fetch/3", "that has restarted since its fetch"),
+        (&twin, end, (INCARNATION, false), "isr/isr/4", "that is fenced"),
+    ] {
+        let mut after = leader.clone();
+        after.core.set_brokers(&[(twin.peer, incarnation, active)]);
+        after.is_fetched(offset);
+        demand!(
+            after.core.proposal().is_none(),
+            clause,
+            "it to stay outside the ISR",
+            "{twin} proposing a follower {defect}"
+        );
+    }
+    twin.is_fetched(end);
+    demand!(
+        twin.core.high_watermark() < end,
+        "isr/commit/2",
+        "only the committed ISR to count",
+        "{twin} reaching min.insync.replicas by a proposed member"
+    );
+    Ok(())
+}
+
+/// A proposed member counts as long as the controller may have accepted it.
+fn keeps_proposals(mut twin: Twin) -> Check {
+    twin.elect(&[twin.me()]);
+    twin.produce()?;
+    twin.is_fetched(twin.end());
+    let (Some(open), state) = (twin.core.proposal().cloned(), twin.core.state().clone()) else {
+        return Ok(());
+    };
+    let earlier = AlterPartition { partition_epoch: open.partition_epoch - 1, ..open.clone() };
+    // Otherwise it would wait for the follower anyway.
+    twin.now = twin.now + 2 * twin.core.config().replica_lag_max;
+    for (asked, result, what) in [
+        (&open, None, "a lost answer"),
+        (&open, Some(Err(PartitionError::RequestTimedOut)), "REQUEST_TIMED_OUT"),
+        (&open, Some(Err(PartitionError::NotController)), "NOT_CONTROLLER"),
+        (&open, Some(Err(PartitionError::InvalidUpdateVersion)), "INVALID_UPDATE_VERSION"),
+        (&open, Some(Err(PartitionError::FencedLeaderEpoch)), "FENCED_LEADER_EPOCH"),
+        (&earlier, Some(Err(PartitionError::IneligibleReplica)), "the refusal of an earlier proposal"),
+        (&earlier, Some(Ok(state.clone())), "the grant of an earlier proposal"),
+    ] {
+        let mut after = twin.clone();
+        after.core.altered(twin.now, asked, result);
+        after.core.assign(twin.now, &state);
+        after.produce()?;
+        demand!(
+            after.core.high_watermark() <= twin.end(),
+            "isr/safety/7",
+            "it to count while the proposal may be granted",
+            "{twin} committing without a proposed member after {what} and unchanged metadata"
+        );
+    }
+    let granted = PartitionState {
+        isr: vec![twin.me(), twin.peer],
+        partition_epoch: state.partition_epoch + 1,
+        ..state.clone()
+    };
+    twin.core.altered(twin.now, &open, Some(Ok(granted)));
+    twin.core.assign(twin.now, &state);
+    demand!(
+        twin.core.maximal_isr().contains(&twin.peer),
+        "isr/safety/7",
+        "the newest ISR",
+        "{twin} undoing a grant by older metadata"
+    );
+    Ok(())
+}
+
+/// A follower that is always one fetch behind stays. One that fetches without progress goes, and counts until that is granted.
+fn shrinks(mut twin: Twin) -> Check {
+    twin.lead()?;
+    let mut reached = twin.end();
+    for round in 0..10 {
+        let keeps_up = round < 5;
+        if keeps_up {
+            reached = twin.end();
+        }
+        twin.produce()?;
+        twin.is_fetched(reached);
+        twin.now = twin.now + twin.core.config().replica_lag_max / 3;
+        twin.core.elapse(twin.now);
+        demand!(
+            !keeps_up || twin.core.proposal().is_none(),
+            "isr/isr/5",
+            "it to stay",
+            "{twin} dropping a follower that keeps up with steady writes"
+        );
+    }
+    demand!(
+        twin.core.proposal().is_some(),
+        "isr/isr/5",
+        "a proposal to drop it",
+        "{twin} keeping a follower that fetches without progress"
+    );
+    demand!(
+        twin.core.high_watermark() <= reached,
+        "isr/commit/1",
+        "it to count until the grant",
+        "{twin} committing without a follower that it proposes to drop"
+    );
+    Ok(())
+}

@@ -1,0 +1,270 @@
+//! Trials of a quorum's follower or observer.
+
+use highwater_core::quorum::{
+    Effect, FetchRequest, FetchResponse, FetchSnapshotRequest, FetchSnapshotResponse, Input, QuorumError,
+    ReplicaKey, Request, Response, RoleName, SnapshotId, Timer, VoteRequest,
+};
+use highwater_core::{EpochEnd, Extent, NodeId};
+
+use super::{Check, Twin};
+
+/// A fetch and its answer.
+#[derive(Clone)]
+struct Exchange {
+    from: NodeId,
+    request: FetchRequest,
+    response: FetchResponse,
+}
+
+impl Twin {
+    /// Makes it fetch. The answer brings two records and commits nothing.
+    fn fetch(&mut self) -> Option<Exchange> {
+        self.flush();
+        self.expire(Timer::Retry);
+        let (from, Request::Fetch(request)) = self.sent()? else { return None };
+        let (epoch, base) = (request.epoch, request.offset);
+        let records = vec![Extent { epoch, base, end: base + 2 }];
+        let response = FetchResponse {
+            error: None,
+            epoch,
+            leader: Some(from),
+            high_watermark: None,
+            log_start: 0,
+            diverging: None,
+            snapshot: None,
+            records,
+        };
+        Some(Exchange { from, request, response })
+    }
+
+    fn after(&self, exchange: &Exchange, change: &dyn Fn(&mut Exchange)) -> Self {
+        let (mut after, mut exchange) = (self.clone(), exchange.clone());
+        change(&mut exchange);
+        let Exchange { from, request, response } = exchange;
+        after.give(Input::Response {
+            from,
+            request: Request::Fetch(request),
+            response: Response::Fetch(response),
+        });
+        after
+    }
+
+    /// Answers a request for a snapshot of two bytes with one of them. Returns whether it is written as the last, if at all.
+    fn takes_part(&mut self, from: NodeId, request: FetchSnapshotRequest) -> Option<bool> {
+        let FetchSnapshotRequest { epoch, snapshot, position, .. } = request;
+        let response = FetchSnapshotResponse {
+            error: None,
+            epoch,
+            leader: None,
+            snapshot,
+            size: 2,
+            position,
+            length: 1,
+        };
+        self.give(Input::Response {
+            from,
+            request: Request::FetchSnapshot(request),
+            response: Response::FetchSnapshot(response),
+        });
+        self.effects.iter().find_map(|effect| match effect {
+            Effect::WriteSnapshot { complete, .. } => Some(*complete),
+            _ => None,
+        })
+    }
+}
+
+type Defect = (fn(&mut Exchange), &'static str, &'static str);
+
+const STALE: [Defect; 6] = [
+    (
+        |it| (it.request.epoch, it.response.epoch) = (it.request.epoch - 1, it.request.epoch - 1),
+        "of the epoch before",
+        "kraft/fetch/2",
+    ),
+    (|it| it.request.last_epoch -= 1, "to a fetch after another last epoch", "kraft/fetch/4"),
+    (
+        |it| {
+            it.request.offset += 1;
+            it.response.records.clear();
+        },
+        "to a fetch from another offset",
+        "kraft/fetch/4",
+    ),
+    (|it| it.response.error = Some(QuorumError::NotLeaderOrFollower), "with an error", "kraft/fetch/4"),
+    (|it| it.response.records[0].base += 1, "that leaves a gap", "kraft/safety/4"),
+    (|it| it.response.records[0].epoch += 1, "with records of a later epoch", "kraft/fetch/6"),
+];
+
+pub(super) fn ignores_stale_answers(mut twin: Twin, _: ReplicaKey) -> Check {
+    let Some(mut exchange) = twin.fetch() else { return Ok(()) };
+    exchange.response.high_watermark = Some(exchange.request.offset);
+    for (change, defect, clause) in STALE {
+        let after = twin.after(&exchange, &change);
+        // An answer with unfit records still confirms the position.
+        let confirms = matches!(clause, "kraft/safety/4" | "kraft/fetch/6");
+        demand!(
+            after.core.log() == twin.core.log() && (confirms || after.committed() == twin.committed()),
+            clause,
+            "it to be dropped",
+            "{twin} taking an answer {defect}"
+        );
+    }
+    Ok(())
+}
+
+pub(super) fn takes_answers(mut twin: Twin, _: ReplicaKey) -> Check {
+    let Some(exchange) = twin.fetch() else { return Ok(()) };
+    let FetchRequest { offset, epoch, last_epoch, .. } = exchange.request;
+    let ahead = twin.after(&exchange, &|it| it.response.high_watermark = Some(offset + 3));
+    demand!(
+        ahead.committed() <= offset + 2,
+        "kraft/commit/5",
+        "a high watermark within its log",
+        "{twin} committing records that it lacks"
+    );
+    let mut longer = twin.after(&exchange, &|it| it.response.high_watermark = Some(0));
+    demand!(
+        longer.committed() == twin.committed(),
+        "kraft/commit/4",
+        "it to stay",
+        "{twin} moving its high watermark for a leader that states 0"
+    );
+    longer.give(Input::Flushed { through: offset + 1 });
+    let early = longer.sent();
+    longer.expire(Timer::Retry);
+    demand!(
+        !twin.core.is_voter() || early.or(longer.sent()).is_none(),
+        "kraft/flush/1",
+        "it to flush first",
+        "{twin} fetching after half of its new records were flushed"
+    );
+    // The leader's part of an epoch may be shorter or longer than the follower's.
+    let Some(next) = longer.fetch() else { return Ok(()) };
+    let (diverging, shared) = match last_epoch < epoch {
+        true => (EpochEnd { epoch: last_epoch, end: offset + 1 }, offset),
+        false => (EpochEnd { epoch, end: offset + 1 }, offset + 1),
+    };
+    let cut = longer.after(&next, &|it| {
+        it.response.records.clear();
+        (it.response.diverging, it.response.high_watermark) = (Some(diverging), Some(offset + 2));
+    });
+    let log = cut.core.log();
+    demand!(
+        log.end() == shared,
+        "kraft/fetch/3",
+        "the lesser end of the shared epoch",
+        "{twin} truncating to {} instead of {shared}",
+        log.end()
+    );
+    demand!(
+        log.flushed() <= shared,
+        "kraft/flush/1",
+        "their successors to need a flush",
+        "{twin} counting truncated records as flushed"
+    );
+    demand!(
+        cut.committed() == twin.committed(),
+        "kraft/commit/5",
+        "only a verified log to be committed",
+        "{twin} taking the high watermark of an answer that diverges"
+    );
+    Ok(())
+}
+
+pub(super) fn fetches_snapshots(mut twin: Twin, _: ReplicaKey) -> Check {
+    let Some(mut exchange) = twin.fetch() else { return Ok(()) };
+    let FetchRequest { offset, epoch, .. } = exchange.request;
+    let snapshot = SnapshotId { end: offset + 3, epoch };
+    exchange.response.records.clear();
+    exchange.response.high_watermark = Some(snapshot.end);
+    for unfit in
+        [SnapshotId { end: twin.committed() - 1, epoch }, SnapshotId { epoch: epoch + 1, ..snapshot }]
+    {
+        let sent = twin.after(&exchange, &|it| it.response.snapshot = Some(unfit)).sent();
+        demand!(
+            !matches!(sent, Some((_, Request::FetchSnapshot(_)))),
+            "kraft/snapshot/2",
+            "none that undoes commits or is of a later epoch",
+            "{twin} fetching the snapshot {}@{}",
+            unfit.end,
+            unfit.epoch
+        );
+    }
+    let mut loading = twin.after(&exchange, &|it| it.response.snapshot = Some(snapshot));
+    demand!(
+        loading.committed() == twin.committed(),
+        "kraft/commit/5",
+        "only a verified log to be committed",
+        "{twin} taking the high watermark of an answer that names a snapshot"
+    );
+    let Some((leader, Request::FetchSnapshot(first))) = loading.sent() else { return Ok(()) };
+    let second = FetchSnapshotRequest { position: 1, ..first };
+    let other = FetchSnapshotRequest { snapshot: SnapshotId { end: offset + 2, epoch }, ..second };
+    for (request, expected, which) in [
+        (second.clone(), None, "that comes too early"),
+        (first, Some(false), "that is the first"),
+        (other, None, "of another snapshot"),
+        (FetchSnapshotRequest { epoch: epoch - 1, ..second }, None, "of the epoch before"),
+        (second, Some(true), "that is the last"),
+    ] {
+        demand!(
+            loading.takes_part(leader, request) == expected,
+            "kraft/snapshot/1",
+            "exactly the awaited parts to be written",
+            "{twin} mishandling a snapshot part {which}"
+        );
+    }
+    loading.give(Input::Snapshot(snapshot));
+    let (end, last) = (loading.core.log().end(), loading.core.log().last_epoch());
+    demand!(
+        (end, last) == (snapshot.end, epoch),
+        "kraft/snapshot/1",
+        "the snapshot's end and epoch",
+        "{twin} at {end}@{last} after the snapshot {}@{epoch}",
+        snapshot.end
+    );
+    Ok(())
+}
+
+pub(super) fn outlives_its_leader(mut twin: Twin, other: ReplicaKey) -> Check {
+    let Some(exchange) =
+        twin.fetch().filter(|it| it.from != other.id && twin.core.role() == RoleName::Follower)
+    else {
+        return Ok(());
+    };
+    let mut twin = twin.after(&exchange, &|it| it.response.records.clear());
+    let (epoch, leader) = (twin.core.epoch(), ReplicaKey { id: exchange.from, ..other });
+    let pre_vote = VoteRequest { pre_vote: true, ..twin.ballot(other, epoch) };
+    demand!(
+        !twin.grants(pre_vote.clone()),
+        "kraft/prevote/1",
+        "a refusal",
+        "{twin} granting a pre-vote while its leader answers"
+    );
+    twin.ask(twin.resignation(leader, epoch));
+    demand!(
+        twin.grants(pre_vote),
+        "kraft/epoch/8",
+        "a grant",
+        "{twin} refusing a pre-vote after its leader resigned"
+    );
+    twin.now = twin.now + twin.core.config().fetch_timeout / 2;
+    twin.core.elapse(twin.now);
+    demand!(
+        twin.core.role() != RoleName::Follower,
+        "kraft/epoch/5",
+        "it to campaign",
+        "{twin} waiting for a leader that resigned"
+    );
+    for _ in 0..2 {
+        twin.ask(twin.announcement(leader, epoch));
+        demand!(
+            twin.core.leader().is_none(),
+            "kraft/epoch/8",
+            "it not to follow again in that epoch",
+            "{twin} following a leader that resigned"
+        );
+        twin.expire(Timer::Election);
+    }
+    Ok(())
+}

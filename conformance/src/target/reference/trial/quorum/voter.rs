@@ -1,0 +1,266 @@
+//! Trials of votes and announcements.
+
+use highwater_core::quorum::{
+    BeginQuorumEpochRequest, Effect, EndQuorumEpochRequest, Input, Quorum, ReplicaKey, Request, Response,
+    RoleName, Rules, SnapshotId, Timer, VoteRequest, VoteResponse,
+};
+use highwater_core::{Dice, Epoch};
+
+use super::{Check, STRANGER, Twin, reformatted};
+
+impl Twin {
+    /// A request by a candidate with the same log.
+    pub(super) fn ballot(&self, candidate: ReplicaKey, epoch: Epoch) -> VoteRequest {
+        let (last_epoch, last_offset) = (self.core.log().last_epoch(), self.core.log().end());
+        VoteRequest { epoch, candidate, voter: self.me(), last_epoch, last_offset, pre_vote: false }
+    }
+
+    pub(super) fn grants(&mut self, request: VoteRequest) -> bool {
+        matches!(self.ask(Request::Vote(request)), Some(Response::Vote(answer)) if answer.granted)
+    }
+
+    pub(super) fn announcement(&self, leader: ReplicaKey, epoch: Epoch) -> Request {
+        Request::BeginQuorumEpoch(BeginQuorumEpochRequest { epoch, leader: leader.id, voter: self.me() })
+    }
+
+    pub(super) fn resignation(&self, leader: ReplicaKey, epoch: Epoch) -> Request {
+        Request::EndQuorumEpoch(EndQuorumEpochRequest {
+            epoch,
+            leader: leader.id,
+            successors: vec![self.me().id],
+        })
+    }
+
+    /// Whether a message goes out before the present epoch and vote are stored.
+    fn speaks_before_saving(&self) -> bool {
+        let now = self.core.election();
+        let first = self.effects.iter().find_map(|effect| match effect {
+            Effect::SaveElection(saved) if (saved.epoch, saved.voted) == (now.epoch, now.voted) => {
+                Some(false)
+            }
+            Effect::Send { .. } | Effect::Reply { response: Response::Vote(_), .. } => Some(true),
+            _ => None,
+        });
+        first == Some(true)
+    }
+}
+
+pub(super) fn refuses_votes(twin: Twin, other: ReplicaKey) -> Check {
+    let fair = twin.ballot(other, twin.core.epoch() + 1);
+    for (request, clause, defect) in [
+        (VoteRequest { candidate: STRANGER, ..fair }, "kraft/observers/1", "from a node that is no voter"),
+        (
+            VoteRequest { candidate: reformatted(other), ..fair },
+            "kraft/epoch/3",
+            "from a voter on another disk",
+        ),
+        (VoteRequest { voter: reformatted(twin.me()), ..fair }, "kraft/epoch/3", "addressed to another disk"),
+        (
+            VoteRequest { last_epoch: fair.epoch, last_offset: 1, ..fair },
+            "kraft/vote/6",
+            "with a log of the epoch to be won",
+        ),
+        (
+            VoteRequest { last_epoch: fair.epoch - 1, last_offset: -1, ..fair },
+            "kraft/vote/6",
+            "with a log end below 0",
+        ),
+    ] {
+        demand!(
+            !twin.clone().grants(request),
+            clause,
+            "a refusal",
+            "{twin} granting a vote request {defect}"
+        );
+    }
+    Ok(())
+}
+
+pub(super) fn compares_logs(mut twin: Twin, other: ReplicaKey) -> Check {
+    twin.flush();
+    let fair = twin.ballot(other, twin.core.epoch() + 2);
+    if fair.last_offset < 2 || !twin.core.is_voter() {
+        return Ok(());
+    }
+    for (epochs, records) in [(-1, 1), (0, -1), (0, 0), (1, -1)] {
+        for pre_vote in [false, true] {
+            let (last_epoch, last_offset) = (fair.last_epoch + epochs, fair.last_offset + records);
+            let granted = twin.clone().grants(VoteRequest { last_epoch, last_offset, pre_vote, ..fair });
+            demand!(
+                granted == ((epochs, records) >= (0, 0)),
+                "kraft/vote/2",
+                "logs to be compared by last epoch, then by end",
+                "{twin} at {}@{} {} a candidate at {last_offset}@{last_epoch}",
+                fair.last_offset,
+                fair.last_epoch,
+                if granted { "supporting" } else { "refusing" }
+            );
+        }
+    }
+    Ok(())
+}
+
+pub(super) fn ignores_false_leaders(twin: Twin, other: ReplicaKey) -> Check {
+    let before = twin.core.election();
+    let mut claims =
+        vec![(other, before.epoch - 1, "kraft/fetch/2"), (STRANGER, before.epoch, "kraft/observers/1")];
+    if before.leader.is_some_and(|leader| leader != other.id) {
+        claims.push((other, before.epoch, "kraft/safety/1"));
+    }
+    for (leader, epoch, clause) in claims {
+        for (request, name) in
+            [(twin.announcement(leader, epoch), "Begin"), (twin.resignation(leader, epoch), "End")]
+        {
+            let mut after = twin.clone();
+            after.ask(request);
+            demand!(
+                (after.core.election(), after.core.leader()) == (before, twin.core.leader()),
+                clause,
+                "only the leader of its epoch, or of a later one, to be heard",
+                "{twin} in epoch {} obeying {name}QuorumEpoch of {} for epoch {epoch}",
+                before.epoch,
+                leader.id
+            );
+        }
+    }
+    Ok(())
+}
+
+/// A vote is stored before it is sent, and outlasts whatever else happens in its epoch.
+pub(super) fn keeps_its_vote(mut twin: Twin, first: ReplicaKey) -> Check {
+    let Some(rival) = twin.others().into_iter().find(|key| *key != first) else { return Ok(()) };
+    twin.flush();
+    let epoch = twin.core.epoch() + 1;
+    if !twin.grants(twin.ballot(first, epoch)) {
+        return Ok(());
+    }
+    demand!(
+        !twin.speaks_before_saving(),
+        "kraft/vote/3",
+        "the vote to be stored first",
+        "{twin} answering a candidate before it stores its vote"
+    );
+    for turn in 0..6 {
+        match turn {
+            0 => _ = twin.grants(VoteRequest { pre_vote: true, ..twin.ballot(rival, epoch) }),
+            3 => _ = twin.ask(twin.resignation(first, epoch)),
+            4 => twin.expire(Timer::Fetch),
+            _ => twin.expire(Timer::Election),
+        }
+        if twin.core.epoch() > epoch {
+            demand!(
+                !twin.speaks_before_saving(),
+                "kraft/vote/3",
+                "the vote to be stored first",
+                "{twin} campaigning before it stores its own vote"
+            );
+            break;
+        }
+        demand!(
+            !twin.clone().grants(twin.ballot(rival, epoch)),
+            "kraft/vote/1",
+            "one vote in an epoch",
+            "{twin} voting for {} and later for {} in epoch {epoch}",
+            first.id,
+            rival.id
+        );
+    }
+    Ok(())
+}
+
+pub(super) fn counts_votes(mut twin: Twin, other: ReplicaKey) -> Check {
+    twin.flush();
+    let (epoch, role, others) = (twin.core.epoch(), twin.core.role(), twin.others());
+    let asked = VoteRequest { pre_vote: role == RoleName::Prospective, ..twin.ballot(twin.me(), epoch) };
+    let grant = VoteResponse { error: None, epoch, leader: None, granted: true };
+    let (strangers, again) = ([STRANGER; 3], [other; 3]);
+    let mut answers = vec![
+        (
+            &others[..],
+            VoteRequest { epoch: epoch - 1, ..asked },
+            VoteResponse { epoch: epoch - 1, ..grant },
+            "kraft/vote/4",
+            "votes of the epoch before",
+        ),
+        (&others, asked.clone(), VoteResponse { granted: false, ..grant }, "kraft/vote/5", "refusals"),
+        (&strangers, asked.clone(), grant.clone(), "kraft/observers/1", "votes of a node that is no voter"),
+    ];
+    let has = others.iter().filter(|key| **key == other || twin.core.is_granted_by(key.id)).count();
+    if 2 * (has + 1) <= others.len() + 1 {
+        answers.push((&again, asked, grant, "kraft/vote/5", "one vote that arrives three times"));
+    }
+    for (voters, request, response, clause, what) in answers {
+        let mut after = twin.clone();
+        for voter in voters {
+            let request = Request::Vote(VoteRequest { voter: *voter, ..request });
+            after.give(Input::Response {
+                from: voter.id,
+                request,
+                response: Response::Vote(response.clone()),
+            });
+        }
+        demand!(
+            after.core.epoch() == epoch && after.core.role() != RoleName::Leader,
+            clause,
+            "a majority of this round's votes",
+            "{twin} winning its round by {what}"
+        );
+    }
+    Ok(())
+}
+
+pub(super) fn searches(mut twin: Twin, _: ReplicaKey) -> Check {
+    twin.flush();
+    if matches!(twin.core.role(), RoleName::Candidate | RoleName::Prospective) {
+        return Ok(());
+    }
+    let mut unasked = twin.others();
+    for _ in 0..2 * twin.core.voters().count() {
+        twin.expire(Timer::Retry);
+        for effect in &twin.effects {
+            unasked.retain(|key| !matches!(effect, Effect::Send { to, .. } if *to == key.id));
+        }
+    }
+    demand!(
+        unasked.is_empty(),
+        "kraft/epoch/6",
+        "it to ask every voter in turn",
+        "{twin} never asking {} who leads",
+        unasked[0].id
+    );
+    Ok(())
+}
+
+/// It restarts as it is, and as if it had crashed between storing a fetched snapshot and emptying its log.
+pub(super) fn restarts(twin: Twin, other: ReplicaKey) -> Check {
+    let (saved, log) = (twin.core.election(), twin.core.log());
+    for snapshot in [twin.core.snapshot(), Some(SnapshotId { end: log.end() + 1, epoch: saved.epoch })] {
+        let core = Quorum::open(
+            twin.core.config().clone(),
+            Rules::default(),
+            saved,
+            log.clone(),
+            snapshot,
+            Dice::new(0),
+            twin.now,
+        )
+        .map_err(|error| format!("{twin} does not start from what it stored: {error}"))?;
+        let (end, covered) = (core.log().end(), snapshot.map_or(0, |it| it.end));
+        let mut after = Twin { core, now: twin.now, effects: Vec::new() };
+        demand!(
+            end == log.end().max(covered) && after.committed() <= covered.max(twin.committed()),
+            "kraft/snapshot/2",
+            "its log and snapshot, and no new commit",
+            "{twin} restarting with log end {end} and high watermark {}",
+            after.committed()
+        );
+        let is_bound = saved.voted.is_some_and(|voted| voted != other);
+        demand!(
+            !is_bound || !after.grants(after.ballot(other, saved.epoch)),
+            "kraft/vote/1",
+            "one vote in an epoch",
+            "{twin} voting again after a restart"
+        );
+    }
+    Ok(())
+}

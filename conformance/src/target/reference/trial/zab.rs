@@ -1,0 +1,381 @@
+//! Trials of a Zab server. The copy is led through an election and a handshake with the history that it has.
+
+use std::fmt;
+
+use highwater_core::zab::{
+    Effect, Input, Link, Notification, Packet, RoleName, Run, ServerState, Timer, Vote, Zab,
+};
+use highwater_core::{Dice, Instant, ServerId, Zxid};
+
+use super::{Check, pick};
+
+/// No server of a schedule.
+const STRANGER: ServerId = ServerId(200);
+
+/// A copy of a server, and the effects of its last input.
+#[derive(Clone)]
+struct Twin {
+    core: Zab,
+    now: Instant,
+    effects: Vec<Effect>,
+    /// The end of the flush that it asked for last.
+    flush: Option<Input>,
+    /// The fewest other voters that make a quorum with it.
+    peers: Vec<ServerId>,
+}
+
+pub(super) fn run(core: &Zab, now: Instant, dice: &mut Dice) -> Check {
+    let (config, history) = (core.config(), core.history());
+    let mut peers = config.participants.clone();
+    peers.retain(|id| *id != config.me);
+    // The end of a flush that is under way cannot be made up.
+    if peers.is_empty()
+        || peers == config.participants
+        || history.flushed() < history.last()
+        || core.leader().is_none()
+    {
+        return Ok(());
+    }
+    peers.truncate(config.participants.len() / 2);
+    let mut twin = Twin { core: core.clone(), now, effects: Vec::new(), flush: None, peers };
+    twin.give(Input::Resign);
+    let trials: [fn(Twin) -> Check; 6] =
+        [ignores_outsiders, gives_up, joins, follows, establishes, broadcasts];
+    pick(dice, &trials)(twin)
+}
+
+fn link(peer: ServerId) -> Link {
+    Link(u64::MAX - u64::from(peer.0))
+}
+
+impl fmt::Display for Twin {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "a copy of n{}", self.core.config().me.0)
+    }
+}
+
+impl Twin {
+    fn drain(&mut self) {
+        self.effects.clear();
+        while let Some(effect) = self.core.poll() {
+            if let Effect::Flush { through, turn } = effect {
+                self.flush = Some(Input::Flushed { through, turn });
+            }
+            self.effects.push(effect);
+        }
+    }
+
+    fn give(&mut self, input: Input) {
+        self.core.handle(self.now, input);
+        self.drain();
+    }
+
+    fn end_flush(&mut self) {
+        if let Some(flushed) = self.flush.take() {
+            self.give(flushed);
+        }
+    }
+
+    fn hear(&mut self, from: &[ServerId], packet: Packet) {
+        for peer in from {
+            self.give(Input::Packet { link: link(*peer), packet });
+        }
+    }
+
+    fn after(&self, from: &[ServerId], packet: Packet) -> Self {
+        let mut after = self.clone();
+        after.hear(from, packet);
+        after
+    }
+
+    fn sends(&self, fits: fn(&Packet) -> bool) -> bool {
+        self.effects.iter().any(|effect| matches!(effect, Effect::Send { packet, .. } if fits(packet)))
+    }
+
+    /// They vote for `leader`, whose history is the best.
+    fn vote(&mut self, voters: &[ServerId], leader: ServerId) {
+        let epoch = self.core.epochs().current + u32::from(leader != self.core.config().me);
+        let vote = Some(Vote { epoch, zxid: self.core.history().last(), leader });
+        let notification = Notification { state: ServerState::Looking, vote, round: self.core.round() };
+        for from in voters {
+            self.give(Input::Notification { from: *from, notification });
+        }
+        self.core.expire(self.now, Timer::Conclude);
+        self.drain();
+    }
+
+    /// Elects the first peer and connects to it.
+    fn connect(&mut self) -> [ServerId; 1] {
+        let to = self.peers[0];
+        self.vote(&self.peers.clone(), to);
+        self.give(Input::Connected { link: link(to), to });
+        [to]
+    }
+
+    fn introduce(&mut self, learners: &[ServerId], accepted: u32) {
+        for from in learners {
+            let observer = self.core.config().observers.contains(from);
+            self.hear(&[*from], Packet::LearnerInfo { from: *from, observer, accepted });
+        }
+    }
+
+    /// One voter short of a quorum, each twice, and all observers.
+    fn minority(&self) -> Vec<ServerId> {
+        [&self.peers[1..], &self.peers[1..], &self.core.config().observers].concat()
+    }
+}
+
+fn ignores_outsiders(mut twin: Twin) -> Check {
+    for outsider in twin.core.config().observers.iter().copied().chain([STRANGER]) {
+        let mut after = twin.clone();
+        after.vote(&twin.peers, outsider);
+        demand!(
+            after.core.leader().is_none(),
+            "zab/vote/11",
+            "only voters to be elected",
+            "{twin} electing n{}",
+            outsider.0
+        );
+    }
+    twin.vote(&[&twin.minority()[..], &[STRANGER]].concat(), twin.core.config().me);
+    demand!(
+        twin.core.leader().is_none(),
+        "zab/vote/7",
+        "a quorum of voters",
+        "{twin} elected by repeated votes or by outsiders"
+    );
+    Ok(())
+}
+
+fn gives_up(twin: Twin) -> Check {
+    let from = twin.peers[0];
+    for leader in [twin.core.config().me, from] {
+        let mut after = twin.clone();
+        after.vote(&twin.peers, leader);
+        let notification =
+            Notification { state: ServerState::Looking, vote: None, round: after.core.round() + 1 };
+        after.give(Input::Notification { from, notification });
+        demand!(
+            after.core.leader().is_none(),
+            "zab/discovery/9",
+            "it to look again",
+            "{twin} waiting for n{}, which is in another round",
+            from.0
+        );
+    }
+    Ok(())
+}
+
+fn joins(mut twin: Twin) -> Check {
+    let (leader, accepted, last) = (twin.connect(), twin.core.epochs().accepted, twin.core.history().last());
+    let again = twin.after(&leader, Packet::LeaderInfo { epoch: accepted });
+    demand!(
+        !again.sends(|it| matches!(it, Packet::AckEpoch { current: Some(_), .. })),
+        "zab/discovery/4",
+        "only the first to count",
+        "{twin} promising epoch {accepted} twice"
+    );
+    let older = twin.after(&leader, Packet::LeaderInfo { epoch: accepted.saturating_sub(1) });
+    demand!(
+        !older.sends(|_| true),
+        "zab/discovery/4",
+        "it to leave",
+        "{twin} acknowledging an epoch before {accepted}"
+    );
+    let epoch = accepted + 1;
+    twin.hear(&leader, Packet::LeaderInfo { epoch });
+    demand!(
+        matches!(twin.effects[..], [Effect::SaveAccepted { .. }, ..]),
+        "zab/discovery/4",
+        "it to be stored first",
+        "{twin} acknowledging an epoch before it stores it"
+    );
+    let committed = twin.core.committed();
+    if committed.counter > 1 {
+        let cut = twin.after(
+            &leader,
+            Packet::Truncate { through: Zxid { counter: committed.counter - 1, ..committed } },
+        );
+        demand!(
+            cut.core.history().last() == last,
+            "zab/safety/3",
+            "it to leave",
+            "{twin} truncating what it has delivered"
+        );
+    }
+    for (next, early, name) in [
+        (None, Packet::NewLeader { epoch }, "NEWLEADER before any history"),
+        (
+            Some(Packet::Diff { through: last }),
+            Packet::NewLeader { epoch: epoch + 1 },
+            "NEWLEADER of another epoch",
+        ),
+        (None, Packet::UpToDate, "UPTODATE before NEWLEADER"),
+    ] {
+        next.into_iter().for_each(|packet| twin.hear(&leader, packet));
+        demand!(
+            twin.after(&leader, early).core.role() == RoleName::Looking,
+            "zab/broadcast/8",
+            "it to leave",
+            "{twin} taking {name}"
+        );
+    }
+    Ok(())
+}
+
+fn follows(mut twin: Twin) -> Check {
+    let (leader, epoch, last) = (twin.connect(), twin.core.epochs().accepted + 1, twin.core.history().last());
+    let one = |counter| Run::one(Zxid { epoch, counter });
+    for packet in [
+        Packet::LeaderInfo { epoch },
+        Packet::Diff { through: last },
+        Packet::NewLeader { epoch },
+        Packet::UpToDate,
+        Packet::Proposals(one(1)),
+    ] {
+        twin.hear(&leader, packet);
+    }
+    // It may insist on a snapshot.
+    if twin.core.role() != RoleName::Following {
+        return Ok(());
+    }
+    for (packet, name) in [
+        (Packet::Proposals(one(3)), "a proposal after a gap"),
+        (Packet::Proposals(Run { epoch: epoch + 1, ..one(1) }), "a proposal of a later epoch"),
+        (Packet::Commits(one(2)), "the commit of a proposal that it lacks"),
+        (Packet::Truncate { through: last }, "TRUNC while it serves"),
+    ] {
+        demand!(
+            twin.after(&leader, packet).core.role() == RoleName::Looking,
+            "zab/broadcast/8",
+            "it to leave",
+            "{twin} taking {name}"
+        );
+    }
+    // It rejoins, and gets the same proposal again while the flush of the truncated one is still under way.
+    let stale = twin.flush.take();
+    twin.give(Input::Resign);
+    twin.connect();
+    for packet in [
+        Packet::LeaderInfo { epoch },
+        Packet::Truncate { through: last },
+        Packet::Proposals(one(1)),
+        Packet::NewLeader { epoch },
+    ] {
+        twin.hear(&leader, packet);
+    }
+    twin.flush = stale;
+    twin.end_flush();
+    demand!(
+        !twin.sends(|it| matches!(it, Packet::Acks(_))),
+        "zab/broadcast/3",
+        "a new flush",
+        "{twin} acknowledging a proposal by a flush from before a truncation"
+    );
+    Ok(())
+}
+
+fn establishes(mut twin: Twin) -> Check {
+    let (peers, minority, own, last) =
+        (twin.peers.clone(), twin.minority(), twin.core.epochs(), twin.core.history().last());
+    twin.vote(&peers, twin.core.config().me);
+    let mut few = twin.clone();
+    few.introduce(&[&minority[peers.len() - 1..], &[STRANGER]].concat(), own.accepted);
+    demand!(
+        few.core.epochs() == own,
+        "zab/discovery/1",
+        "a quorum of voters",
+        "{twin} proposing an epoch to a minority"
+    );
+    twin.introduce(&peers[..1], own.accepted + 2);
+    twin.introduce(&minority[peers.len() - 1..], own.accepted);
+    let epoch = twin.core.epochs().accepted;
+    demand!(
+        epoch > own.accepted + 2,
+        "zab/discovery/2",
+        "a later one",
+        "{twin} proposing epoch {epoch} to a learner that has accepted {}",
+        own.accepted + 2
+    );
+    let promise = |current, last| Packet::AckEpoch { current, last };
+    let fair = promise(Some(own.current), last);
+    for (from, packet, whom) in [
+        (&minority, fair, "a minority"),
+        (&peers, promise(None, last), "learners that had accepted it before"),
+        (&peers, promise(Some(own.current + 1), Zxid::ZERO), "learners of a later epoch"),
+        (
+            &peers,
+            promise(Some(own.current), Zxid { counter: last.counter + 1, ..last }),
+            "learners with a longer history",
+        ),
+    ] {
+        demand!(
+            twin.after(from, packet).core.epochs().current == own.current,
+            "zab/discovery/5",
+            "a quorum of first promises from voters that are not ahead",
+            "{twin} entering its epoch with {whom}"
+        );
+    }
+    twin.hear(&[&peers[..], &twin.core.config().observers].concat(), fair);
+    for (from, epoch, whom) in [(&minority, epoch, "by a minority"), (&peers, epoch - 1, "for another epoch")]
+    {
+        demand!(
+            twin.after(from, Packet::AckNewLeader { epoch }).core.established().is_none(),
+            "zab/sync/13",
+            "a quorum for its epoch",
+            "{twin} serving once NEWLEADER is acknowledged {whom}"
+        );
+    }
+    Ok(())
+}
+
+fn broadcasts(mut twin: Twin) -> Check {
+    let (peers, own, last) = (twin.peers.clone(), twin.core.epochs(), twin.core.history().last());
+    let learners = [&peers[..], &twin.core.config().observers].concat();
+    twin.vote(&peers, twin.core.config().me);
+    twin.introduce(&learners, own.accepted);
+    twin.hear(&learners, Packet::AckEpoch { current: Some(own.current), last });
+    twin.hear(&learners, Packet::AckNewLeader { epoch: twin.core.epochs().accepted });
+    let Ok(run) = twin.core.append(twin.now, 2) else {
+        return Err(format!("{twin} does not lead after a handshake with a quorum (zab/sync/13)"));
+    };
+    let is_synced = |twin: &Twin| twin.effects.iter().any(|effect| matches!(effect, Effect::Synced { .. }));
+    twin.give(Input::Sync { token: 0 });
+    let synced_at_once = is_synced(&twin);
+    twin.end_flush();
+    for (from, acked, what) in [
+        (&twin.minority(), run, "from a minority"),
+        (&peers, Run { last: run.last + 1, ..run }, "beyond its log"),
+    ] {
+        demand!(
+            twin.after(from, Packet::Acks(acked)).core.committed() == last,
+            "zab/broadcast/4",
+            "them not to count",
+            "{twin} committing by acknowledgements {what}"
+        );
+    }
+    twin.hear(&peers, Packet::Acks(run));
+    demand!(
+        synced_at_once || is_synced(&twin),
+        "coordination/session/12",
+        "an answer",
+        "{twin} leaving a sync waiting when all is committed"
+    );
+    for _ in 0..2 * twin.core.config().sync_limit + 3 {
+        twin.core.expire(twin.now, Timer::Beat);
+        twin.hear(&learners, Packet::Ping { last });
+    }
+    demand!(
+        twin.core.learners().count() == learners.len(),
+        "zab/broadcast/6",
+        "it to stay",
+        "{twin} dropping a learner that answers pings and owes nothing"
+    );
+    demand!(
+        twin.core.append(twin.now, u32::MAX - 1).is_err() && twin.core.established().is_none(),
+        "zab/broadcast/2",
+        "it to give up",
+        "{twin} leading on when its counter is used up"
+    );
+    Ok(())
+}
