@@ -109,10 +109,6 @@ fn story<M: Family + Storyboard>(model: &M, walk: &Walk<M>, id: &str, scenario: 
 /// Whether a witness tells of such a case: one about a cluster, or about servers of an ensemble. All others are played on the target `model`.
 pub fn is_told_of(scenario: &Scenario) -> bool {
     let is_of_candidates = |step: &Step| matches!(step, Step::Client(Deed::Offer { .. }));
-    // The models know nothing of how clients form their requests.
-    if scenario.config.keys().any(|key| key.starts_with("client.")) {
-        return false;
-    }
     match scenario.about() {
         About::Quorum => false,
         About::Cluster => true,
@@ -125,6 +121,9 @@ pub fn is_told_of(scenario: &Scenario) -> bool {
 /// # Errors
 /// What the model has no words for; or at which step no walk was found that gets further.
 pub fn of(scenario: &Scenario) -> Result<Witness, String> {
+    if let Some(key) = scenario.config.keys().find(|key| key.starts_with("client.")) {
+        return Err(format!("{key}: the models have no client settings"));
+    }
     if scenario.is_of_cluster() {
         let plan = partition::plan(scenario)?;
         return found(Isr::new(plan.bounds, plan.rules), &plan.stages, Way::Partition);
