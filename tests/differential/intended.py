@@ -15,6 +15,8 @@ UNKNOWN_SERVER_ERROR, NONE, CORRUPT_MESSAGE, UNKNOWN_TOPIC, TOO_LARGE, INVALID_T
 INVALID_ACKS, ILLEGAL_GENERATION, INCONSISTENT_PROTOCOL, UNKNOWN_MEMBER, INVALID_TIMESTAMP, INVALID_ASSIGNMENT, INVALID_CONFIG = 21, 22, 23, 25, 32, 39, 40
 INVALID_REQUEST, OUT_OF_ORDER, OLD_PRODUCER_EPOCH, GROUP_NOT_FOUND, UNSUPPORTED_COMPRESSION, INVALID_RECORD, UNKNOWN_TOPIC_ID = 42, 45, 47, 69, 76, 87, 100
 
+SUBTRACT = 3
+
 PRODUCE_ERROR = "Produce.Responses.PartitionResponses.ErrorCode"
 CREATE_ERROR = "CreateTopics.Topics.ErrorCode"
 ALTER_ERROR = "*AlterConfigs.Responses.ErrorCode"
@@ -147,6 +149,15 @@ def tolerated_setting(d: Difference) -> bool:
     return d.kafka == INVALID_CONFIG and bool(TOLERATED_SETTINGS.search(d.kafka_parent["ErrorMessage"]))
 
 
+def spaced_list_item(d: Difference) -> bool:
+    resources = [resource for operation in d.history for resource in operation.body.get("Resources") or operation.body.get("Topics") or []]
+    configs = [config for resource in resources if isinstance(resource, dict) for config in resource.get("Configs") or []]
+    policies = [config for config in configs if config["Name"] == "cleanup.policy"]
+    subtracted = any(policy.get("ConfigOperation") == SUBTRACT for policy in policies)
+    spaced = any(" " in (policy["Value"] or "") for policy in policies)
+    return subtracted and spaced and "compact" in str(d.kafka) and "compact" not in str(d.highwater)
+
+
 def default_synonym(d: Difference) -> bool:
     synonyms = d.kafka + d.highwater if d.path.endswith("Synonyms") else [d.kafka_parent, d.highwater_parent]
     return all(synonym["Source"] == 5 for synonym in synonyms)
@@ -174,6 +185,7 @@ RULES = [
     Rule("internal-partitions", [GROW_ERROR], lambda d: identity(d.kafka_parent) == OFFSETS and d.highwater == INVALID_TOPIC),
     Rule("empty-assignment", [GROW_ERROR], lambda d: d.highwater == NONE and "only 0 assignment" in d.kafka_parent["ErrorMessage"], diverges=True),
     Rule("tolerated-setting", [CREATE_ERROR, ALTER_ERROR], tolerated_setting, diverges=True),
+    Rule("spaced-list-item", ["Audit.Topics.Settings.cleanup.policy", "DescribeConfigs.*.Value"], spaced_list_item, diverges=True),
     Rule("default-synonym", ["DescribeConfigs.*.Synonyms*"], default_synonym),
     Rule("batch-over-segment", [PRODUCE_ERROR], codes([LARGER_THAN_SEGMENT], [NONE]), diverges=True),
     Rule("misleading-batch", [PRODUCE_ERROR, "Produce.Closed"], misleading_batch, diverges=True),
