@@ -135,3 +135,17 @@ fn toy_is_as_short_as_the_documentation_says() {
         std::fs::read_to_string(root().join("conformance/adapters/toy/toy.py")).expect("the toy's adapter");
     assert!(text.lines().count() <= 150, "{} lines, expected 150 at most", text.lines().count());
 }
+
+#[test]
+#[ignore = "needs the adapters, which have to be built: .ci/adapters"]
+fn recovery_lets_a_deposed_leader_without_a_timer_send_heartbeats() {
+    let text = "title: t\nclauses: kraft/liveness/2\nquorum: n1 n2 n3\npre-vote: on\njudge: invariants\n\
+        expire n2; exchange n2 -- n3; expire n3\n\
+        deliver vote n3 -> n1; deliver vote-answer n1 -> n3; deliver vote n3 -> n1; crash n1\n";
+    let scenario = highwater_conformance::scenario::parse(text).expect("a scenario");
+    for command in [tikv(), etcd()] {
+        let mut adapter =
+            Adapter::start(&command, Limits::default()).unwrap_or_else(|error| panic!("{error}"));
+        assert_eq!(play(&scenario, &mut adapter, 1).verdict, Verdict::Pass, "{command}");
+    }
+}

@@ -69,6 +69,9 @@ impl Player {
             let node = if attempt % 2 == 0 { voters[0] } else { nodes[attempt / 2 % nodes.len()] };
             if self.up(node)?.role != Role::Leader || self.judge.can(Capability::CheckQuorum) {
                 self.expire(node)?;
+            } else {
+                // A deposed leader without a timer learns of the later epoch from the answers to its heartbeats.
+                self.beat(node)?;
             }
         }
         let mut found = Vec::new();
