@@ -64,7 +64,7 @@ fn part_that_is_cut_short_or_cannot_be_played_does_not_pass() {
 
 #[test]
 fn search_whose_time_ends_before_its_schedules_does_not_pass() {
-    let endless = Plan { time: Some(Duration::from_millis(300)), ..plan("search-quorums", usize::MAX - 1) };
+    let endless = Plan { time: Some(Duration::from_millis(50)), ..plan("search-quorums", usize::MAX - 1) };
     let case = &on_model(None, &endless, 1).cases[0];
     assert_eq!(case.verdict, Verdict::Inconclusive, "{case:?}");
 }
@@ -148,4 +148,16 @@ fn diverging_entry_below_the_leaders_snapshot_is_not_acknowledged() {
     );
     let played = play(&scenario, &mut crate::target::reference::Reference::default(), 1);
     assert_eq!(played.verdict, play::Verdict::Pass);
+}
+
+#[test]
+fn copy_that_does_not_fit_the_model_is_no_violation() {
+    let text = "title: t\nquorum: n1 n2 n3 n4\njudge: invariants\n\
+        expire n2; deliver vote n2 -> n4; deliver vote n2 -> n3; deliver vote-answer n4 -> n2; deliver vote-answer n3 -> n2\n\
+        deliver announcement n2 -> n3; campaign n1 loses; beat n1; deliver announcement n2 -> n4\n\
+        beat n3; copy position n3 -> n2; deliver position n3 -> n2\n\
+        beat n4; copy position n4 -> n2; deliver position n4 -> n2";
+    let scenario = crate::scenario::parse(text).expect("a scenario");
+    let verdict = play(&scenario, &mut crate::target::model::KraftModel::default(), 1).verdict;
+    assert_eq!(verdict, play::Verdict::Pass);
 }

@@ -12,7 +12,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use highwater_model::family::Family;
 use highwater_model::kraft::state::{
-    Fields, LOG_MAX, Message, NODES_MAX, Node, kind, record_epoch, record_value, role,
+    Fields, LOG_MAX, MESSAGES_MAX, Message, NODES_MAX, Node, kind, record_epoch, record_value, role,
 };
 use highwater_model::kraft::{Action, Bounds, Kraft, Rules, State};
 use stateright::Model;
@@ -244,6 +244,12 @@ impl Driven {
     fn arrive(&mut self, item: Item, stays: bool) -> Result<(), Fault> {
         match item {
             Item::Flying(message) if stays => {
+                // The answer needs a slot beside the fetch that stays.
+                if message.fields().kind == kind::FETCH && self.state.in_flight().count() == MESSAGES_MAX {
+                    return Err(Fault::Unsupported(format!(
+                        "a copy of a fetch: the model has room for {MESSAGES_MAX} messages"
+                    )));
+                }
                 // A copy that would change nothing is not kept in the model's state, but its name is.
                 match self.kraft.next_state(&self.state, Action::Duplicate { message }) {
                     Some(next) => self.state = next,
