@@ -46,9 +46,16 @@ pub fn run(
     // The verdict of a default run must not depend on how busy the machine is.
     let end = Instant::now() + plan.time.unwrap_or(CENTURY).min(CENTURY);
     let kinds: BTreeSet<About> = plan.parts.iter().map(|part| part.about).collect();
+    let is_searchable = |kind: About| domain_of(kind).heads(&runner.can).is_ok();
     for about in &kinds {
-        let later = kinds.iter().filter(|kind| *kind > about && domain_of(**kind).heads(&runner.can).is_ok());
-        runner.explore(*about, share(end, 1, 1 + later.count() as u32), &mut explored)?;
+        let later = kinds.iter().filter(|kind| *kind > about && is_searchable(**kind));
+        // A kind that the target lacks gets no share. Its tests must be reported as skipped, not as out of time.
+        let deadline = if is_searchable(*about) {
+            share(end, 1, 1 + later.count() as u32)
+        } else {
+            Instant::now() + CENTURY
+        };
+        runner.explore(*about, deadline, &mut explored)?;
     }
     explored.cases.sort_by_key(|case| PARTS.iter().position(|part| part.id == case.id));
     Ok(explored)

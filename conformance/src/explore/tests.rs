@@ -161,3 +161,9 @@ fn copy_that_does_not_fit_the_model_is_no_violation() {
     let verdict = play(&scenario, &mut crate::target::model::KraftModel::default(), 1).verdict;
     assert_eq!(verdict, play::Verdict::Pass);
 }
+
+#[test]
+fn tests_of_another_kind_of_system_are_skipped_even_when_the_time_is_used() {
+    let late = Plan { time: Some(Duration::ZERO), ..plan("generated-isr", 10) };
+    assert_eq!(on_model(None, &late, 1).cases[0].verdict, Verdict::Skip);
+}
