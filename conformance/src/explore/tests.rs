@@ -112,8 +112,8 @@ fn failure_does_not_say_that_a_winner_loses() {
     assert_eq!(explored.cases[0].failure.as_ref().expect("a failure").step, "campaign n1");
 }
 
-#[test]
-fn default_run_on_an_external_cluster_plays_a_sample_and_says_so() {
+/// The reference cluster with the capabilities of real processes.
+fn processes() -> Box<dyn crate::target::Builder> {
     use crate::target::reference::ReferenceCluster;
     use crate::target::{Builder, Capability, Fault, Setup, System};
     struct Processes(ReferenceCluster);
@@ -130,7 +130,25 @@ fn default_run_on_an_external_cluster_plays_a_sample_and_says_so() {
             self.0.build(setup)
         }
     }
-    let target = Target::new("processes", 1, || Ok(Box::new(Processes(ReferenceCluster::default()))));
+    Box::new(Processes(ReferenceCluster::default()))
+}
+
+#[test]
+fn real_broker_is_stopped_only_while_it_can_reach_a_controller() {
+    use super::domain::{Domain, Job};
+    for (before, stops) in [("stop n2", true), ("cut n1 -> n3", false), ("stop n2; stop n3", false)] {
+        let text = format!(
+            "title: t\ncluster: n1 n2 n3\njudge: invariants\ntopic: t on n1 n2 n3\n{before}; stop n1"
+        );
+        let job = Job::of(&crate::scenario::parse(&text).expect("a scenario"));
+        let run = super::cluster::Clusters.run(&job, &mut *processes(), 1);
+        assert_eq!(run.steps.last() == job.before.last(), stops, "{before}");
+    }
+}
+
+#[test]
+fn default_run_on_an_external_cluster_plays_a_sample_and_says_so() {
+    let target = Target::new("processes", 1, || Ok(processes()));
     let plan = Plan { schedules: None, ..plan("generated-isr", 0) };
     let case = &run(&target, &plan, &Options::default(), &Silent).expect("a run").cases[0];
     assert!(case.verdict == Verdict::Pass && case.title.starts_with("6 of "), "{case:?}");

@@ -26,6 +26,8 @@ pub(super) struct Assumptions {
     damaged: BTreeMap<Member, (Damage, bool)>,
     /// Whether a broker may learn of metadata late although no link is cut.
     delays_metadata: bool,
+    /// Whether nodes run in real time. Without a controller, Kafka's controlled shutdown waits for minutes.
+    real_time: bool,
     created: Vec<String>,
     /// Brokers whose registration may be held back, and whether each has ended since.
     registering: BTreeMap<Member, bool>,
@@ -41,6 +43,10 @@ fn damage(step: &Step) -> Option<(Member, Damage)> {
 }
 
 impl Assumptions {
+    pub(super) fn new(real_time: bool) -> Self {
+        Self { real_time, ..Self::default() }
+    }
+
     pub(super) fn observe(&mut self, at: &Picture<'_>) {
         self.damaged.retain(|node, _| at.topic.replicas.contains(node));
         if self.damaged.is_empty() || !at.is_agreed() {
@@ -61,6 +67,7 @@ impl Assumptions {
             return !view.down.contains(&node) && self.tolerates(at, node, damage);
         }
         match step {
+            Step::Stop { .. } if self.real_time && !at.reaches_quorum() => false,
             Step::Stop { node: Who::Node(node) } | Step::Pause { node: Who::Node(node) } => at.runs(*node),
             Step::Start { node: Who::Node(node) } => view.down.contains(node),
             Step::Resume { node: Who::Node(node) } => view.paused.contains(node),

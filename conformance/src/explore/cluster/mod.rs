@@ -71,15 +71,17 @@ impl Domain for Clusters {
             Extend::Little => rng.usize(1..=3),
             Extend::Much => rng.usize(6..=16),
         };
+        let can = builder.capabilities();
+        let assumptions = Assumptions::new(!can.contains(&Capability::LateMessages));
         let mut schedule = Schedule {
             job,
-            can: builder.capabilities(),
+            can,
             rng,
             moves,
             queue: job.before.iter().cloned().collect(),
             after: &job.after,
             values: BTreeSet::new(),
-            assumptions: Assumptions::default(),
+            assumptions,
             coverage: Coverage::default(),
             steps: Vec::new(),
             next: Vec::new(),

@@ -46,6 +46,13 @@ impl<'a> Picture<'a> {
         self.head.controllers.is_empty() || self.head.controllers.contains(&node)
     }
 
+    /// Whether no link is cut and a majority of the controllers runs.
+    pub(super) fn reaches_quorum(&self) -> bool {
+        let controllers = || self.head.cluster.iter().filter(|node| self.is_controller(**node));
+        self.view.cut.is_empty()
+            && 2 * controllers().filter(|node| self.runs(**node)).count() > controllers().count()
+    }
+
     /// Whether all controllers run and all running nodes know the newest state.
     pub(super) fn is_agreed(&self) -> bool {
         self.head.cluster.iter().all(|node| match self.runs(*node) {
