@@ -9,7 +9,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::Fault;
-use crate::scenario::{Member, Post, Value};
+use crate::scenario::{Member, Post, Step, Value};
 
 /// A topic of one partition.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
@@ -72,6 +72,15 @@ pub trait Partitions {
     /// # Errors
     /// See [`Fault`].
     fn create(&mut self, topic: &Topic) -> Result<(), Fault>;
+
+    /// Whether the system has what a step needs, where that shows only once it runs: versions of requests, or a say in where replicas are.
+    /// Asked of the steps to come after each topic is created.
+    ///
+    /// # Errors
+    /// [`Fault::Unsupported`] with what is missing, which skips the scenario.
+    fn offers(&mut self, _step: &Step) -> Result<(), Fault> {
+        Ok(())
+    }
 
     /// Deletes a topic, and returns once the controller has done it. [`Fault::Refused`] with Kafka's name of the error, such as
     /// `UNKNOWN_TOPIC_OR_PARTITION`.

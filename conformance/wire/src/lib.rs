@@ -35,17 +35,21 @@
 //!
 //! # Not implemented
 //! - Observation of the metadata quorum's log, so that scenarios of quorums are skipped: they are the cores', step by step.
-//! - Nodes that are only broker or only controller; TLS and SASL; compressed records in what is read; IPv6 within namespaces.
+//! - Nodes that are only broker or only controller; TLS and SASL; IPv6 within namespaces.
 //! - Windows and macOS: signals, namespaces and guards are those of Linux.
 
+mod admin;
 mod build;
 mod client;
+mod compat;
 mod ensemble;
 pub mod network;
 mod nodes;
+mod offers;
 mod probe;
 mod process;
 mod product;
+mod records;
 mod settings;
 mod system;
 mod trailing;

@@ -10,7 +10,6 @@
 use std::time::Duration;
 
 use bytes::Bytes;
-use highwater_client::ClientError;
 use highwater_conformance::scenario::Member;
 use highwater_conformance::target::Fault;
 use highwater_conformance::target::probe::{Answer, Edge, Landmark, Question};
@@ -34,8 +33,11 @@ use highwater_wire::messages::{
 };
 use highwater_wire::{ErrorCode, Request, Str};
 
-use crate::client::{FETCH_BYTES, PADDING, milliseconds, name};
-use crate::wire::{ANY_REPLICA, CONSUMER, Door, EARLIEST, LATEST, METADATA_TOPIC, Silence, Wire};
+use crate::client::{FETCH_BYTES, milliseconds, name};
+use crate::records::Stored;
+use crate::wire::{
+    ANY_REPLICA, CONSUMER, Door, EARLIEST, FETCH_BY_NAME, LATEST, METADATA_TOPIC, Silence, Wire,
+};
 
 /// As whom the metadata log is read: an id that no node of a cluster under test has. The quorum takes it for one more observer.
 const OBSERVER: i32 = 9_999;
@@ -45,20 +47,6 @@ const METADATA_LOG: Str = Str::from_static("__cluster_metadata");
 
 /// How long a change may take.
 const CHANGE: Duration = Duration::from_secs(5);
-
-/// A client's record where it is: offset, epoch, value.
-type Placed = (i64, i32, String);
-
-/// No answer, which may come another time.
-fn silent(silence: Silence) -> Fault {
-    match silence {
-        Silence::Fault(fault) => fault,
-        Silence::Asking(ClientError::Unsupported { place, api }) => {
-            Fault::Unsupported(format!("{place} has no version of {api} that is known here"))
-        }
-        Silence::Asking(error) => Fault::InDoubt(error.to_string()),
-    }
-}
 
 fn refused(code: i16) -> Answer {
     Answer::Refused { error: name(ErrorCode(code)) }
@@ -87,28 +75,8 @@ fn heard(node: Member, all: i16, of_log: Option<i16>) -> Result<Answer, Fault> {
 }
 
 /// The clients' records of these bytes, as far as whole batches are there; and the offset behind the last.
-fn records(bytes: &[u8]) -> Result<(Vec<Placed>, Option<i64>), Fault> {
-    let broken = |error: &dyn std::fmt::Display| Fault::Broken(format!("an answer has batches with {error}"));
-    let (mut all, mut end) = (Vec::new(), None);
-    for batch in batches(bytes) {
-        let batch = match batch {
-            Err(BatchError::Truncated { .. }) => break,
-            batch => batch.map_err(|error| broken(&error))?,
-        };
-        let header = batch.header();
-        end = Some(header.base_offset + i64::from(header.last_offset_delta) + 1);
-        if header.is_control() {
-            continue;
-        }
-        for record in batch.records().map_err(|error| broken(&error))? {
-            let record = record.map_err(|error| broken(&error))?;
-            let value = String::from_utf8_lossy(record.value.unwrap_or_default()).into_owned();
-            if record.key != Some(PADDING) {
-                all.push((record.offset, header.leader_epoch, value));
-            }
-        }
-    }
-    Ok((all, end))
+fn records(bytes: &[u8]) -> Result<(Vec<Stored>, Option<i64>), Fault> {
+    crate::records::read(bytes).map_err(|error| Fault::Broken(format!("an answer has batches with {error}")))
 }
 
 /// What a fetch says of its one partition.
@@ -126,8 +94,8 @@ fn fetched(part: &Fetched, from: i64, is_of_clients: bool) -> Result<Answer, Fau
     let bytes: Bytes = part.records.clone().unwrap_or_default();
     // Of the metadata log nothing is a client's.
     let records = if is_of_clients { records(&bytes)?.0 } else { Vec::new() };
-    let values = records.into_iter().filter(|(offset, ..)| *offset >= from);
-    Ok(Answer::Records { values: values.map(|(_, _, value)| value).collect() })
+    let values = records.into_iter().filter(|record| record.offset >= from);
+    Ok(Answer::Records { values: values.map(|record| record.value).collect() })
 }
 
 impl Wire {
@@ -138,6 +106,8 @@ impl Wire {
         topic: &str,
         question: &Question,
     ) -> Result<Answer, Fault> {
+        self.connect(node, Door::Broker).await.map_err(Silence::fault)?;
+        self.offers_question(question)?;
         match question {
             Question::Fetch { reader, epoch, offset, last_epoch, broker_epoch, .. } => {
                 let part = FetchPartition {
@@ -147,10 +117,10 @@ impl Wire {
                     partition_max_bytes: self.settings.fetch_bytes.unwrap_or(FETCH_BYTES),
                     ..Default::default()
                 };
-                let replica_id = reader.map_or(Ok(CONSUMER), |reader| self.id(reader))?;
+                let replica_id = reader.map_or(Ok(CONSUMER), |reader| self.broker_id(reader))?;
                 let replica = ReplicaState { replica_id, replica_epoch: broker_epoch.unwrap_or(-1) };
                 let topic_id = self.topic_id(node, topic).await?;
-                self.probe_fetch(node, Door::Broker, topic_id, part, replica).await
+                self.probe_fetch(node, Door::Broker, (topic, topic_id), part, replica).await
             }
             Question::EndOffset { epoch, current, .. } => {
                 let partitions = vec![OffsetForLeaderPartition {
@@ -160,7 +130,7 @@ impl Wire {
                 }];
                 let topics = vec![OffsetForLeaderTopic { topic: topic.into(), partitions }];
                 let request = OffsetForLeaderEpochRequest { replica_id: CONSUMER, topics };
-                let answer = self.ask(node, &request).await.map_err(silent)?;
+                let answer = self.ask(node, &request).await.map_err(Silence::fault)?;
                 let found = answer.topics.into_iter().flat_map(|topic| topic.partitions).next();
                 found.map_or_else(
                     || empty(node),
@@ -176,7 +146,7 @@ impl Wire {
                     Edge::Latest => LATEST,
                 };
                 let said = self.list_offsets(node, topic, CONSUMER, at, maybe(*epoch)?).await;
-                said.map_err(silent)?.map_or_else(
+                said.map_err(Silence::fault)?.map_or_else(
                     || empty(node),
                     |found| match found.error_code {
                         0 => Ok(Answer::Offset { epoch: found.leader_epoch.into(), offset: found.offset }),
@@ -200,7 +170,8 @@ impl Wire {
                 let partitions = vec![DeleteRecordsPartition { partition_index: 0, offset: *before }];
                 let topics = vec![DeleteRecordsTopic { name: topic.into(), partitions }];
                 let request = DeleteRecordsRequest { topics, timeout_ms: milliseconds(CHANGE) };
-                let answer = self.ask_in(node, &request, i16::MAX, Some(CHANGE)).await.map_err(silent)?;
+                let answer =
+                    self.ask_in(node, &request, i16::MAX, Some(CHANGE)).await.map_err(Silence::fault)?;
                 let found = answer.topics.into_iter().flat_map(|topic| topic.partitions).next();
                 found.map_or_else(
                     || empty(node),
@@ -222,7 +193,7 @@ impl Wire {
                     ..Default::default()
                 };
                 let topics = vec![vote::TopicData { topic_name: METADATA_LOG, partitions: vec![part] }];
-                let request = VoteRequest { cluster_id: None, voter_id: self.id(node)?, topics };
+                let request = VoteRequest { cluster_id: None, voter_id: self.broker_id(node)?, topics };
                 let answer = self.ask_controller(node, &request).await?;
                 if answer.error_code != 0 {
                     return Ok(refused(answer.error_code));
@@ -245,9 +216,9 @@ impl Wire {
                     partition_max_bytes: FETCH_BYTES,
                     ..Default::default()
                 };
-                let replica_id = self.id(reader.unwrap_or(node))?;
+                let replica_id = self.broker_id(reader.unwrap_or(node))?;
                 let replica = ReplicaState { replica_id, replica_epoch: -1 };
-                self.probe_fetch(node, Door::Controller, METADATA_TOPIC, part, replica).await
+                self.probe_fetch(node, Door::Controller, (&METADATA_LOG, METADATA_TOPIC), part, replica).await
             }
             Question::BeginEpoch { from, epoch } => {
                 let part = begin::PartitionData {
@@ -257,7 +228,7 @@ impl Wire {
                 };
                 let topics = vec![begin::TopicData { topic_name: METADATA_LOG, partitions: vec![part] }];
                 let request =
-                    BeginQuorumEpochRequest { voter_id: self.id(node)?, topics, ..Default::default() };
+                    BeginQuorumEpochRequest { voter_id: self.broker_id(node)?, topics, ..Default::default() };
                 let answer = self.ask_controller(node, &request).await?;
                 let parts = answer.topics.into_iter().flat_map(|topic| topic.partitions);
                 heard(node, answer.error_code, parts.map(|part| part.error_code).next())
@@ -285,23 +256,27 @@ impl Wire {
             ..Default::default()
         };
         match self.settings.trailing_bytes {
-            0 => self.ask(node, &request).await.map_err(silent),
+            0 => self.ask(node, &request).await.map_err(Silence::fault),
             count => crate::trailing::ask(&self.address(node)?, &request, count).await,
         }
     }
 
     /// The id of a node; of one that the cluster does not have, an id as good as any.
     fn id_or_stranger(&self, member: Member) -> i32 {
-        self.id(member).unwrap_or(i32::from(member.0))
+        self.broker_id(member).unwrap_or(i32::from(member.0))
     }
 
     /// What a node's controller answers.
-    async fn ask_controller<R: Request>(&mut self, node: Member, request: &R) -> Result<R::Response, Fault> {
-        self.knock(node, Door::Controller, request, i16::MAX, None).await.map_err(silent)
+    async fn ask_controller<R: Request + Clone>(
+        &mut self,
+        node: Member,
+        request: &R,
+    ) -> Result<R::Response, Fault> {
+        self.knock(node, Door::Controller, request, i16::MAX, None).await.map_err(Silence::fault)
     }
 
     async fn topic_id(&mut self, node: Member, topic: &str) -> Result<Uuid, Fault> {
-        let answer = self.metadata(node, Some(topic)).await.map_err(silent)?;
+        let answer = self.metadata(node, Some(topic)).await.map_err(Silence::fault)?;
         let found = answer.topics.into_iter().next().filter(|topic| topic.error_code == 0);
         let unknown = || Fault::InDoubt(format!("{node} knows no topic {topic}"));
         found.map(|topic| topic.topic_id).ok_or_else(unknown)
@@ -311,18 +286,21 @@ impl Wire {
         &mut self,
         node: Member,
         door: Door,
-        topic_id: Uuid,
+        (topic, topic_id): (&str, Uuid),
         part: FetchPartition,
         replica_state: ReplicaState,
     ) -> Result<Result<Fetched, i16>, Fault> {
-        let topics = vec![FetchTopic { topic_id, partitions: vec![part], ..Default::default() }];
+        let topics = vec![FetchTopic { topic: topic.into(), topic_id, partitions: vec![part] }];
+        // Which of the two fields names the replica depends on the version.
+        let replica_id = replica_state.replica_id;
         let mut request =
-            FetchRequest { max_bytes: FETCH_BYTES, topics, replica_state, ..Default::default() };
+            FetchRequest { replica_id, max_bytes: FETCH_BYTES, topics, replica_state, ..Default::default() };
         if let Some(bytes) = self.settings.fetch_bytes.filter(|_| door == Door::Broker) {
             // Far longer than the probe waits: a broker that holds the fetch back has not answered.
             (request.min_bytes, request.max_wait_ms) = (bytes, 30_000);
         }
-        let answer = self.knock(node, door, &request, i16::MAX, None).await.map_err(silent)?;
+        let highest = if topic_id == Uuid::ZERO { FETCH_BY_NAME } else { i16::MAX };
+        let answer = self.knock(node, door, &request, highest, None).await.map_err(Silence::fault)?;
         if answer.error_code != 0 {
             return Ok(Err(answer.error_code));
         }
@@ -334,12 +312,12 @@ impl Wire {
         &mut self,
         node: Member,
         door: Door,
-        topic_id: Uuid,
+        topic: (&str, Uuid),
         part: FetchPartition,
         replica: ReplicaState,
     ) -> Result<Answer, Fault> {
         let from = part.fetch_offset;
-        match self.fetch_once(node, door, topic_id, part, replica).await? {
+        match self.fetch_once(node, door, topic, part, replica).await? {
             Ok(found) => fetched(&found, from, door == Door::Broker),
             Err(code) => Ok(refused(code)),
         }
@@ -367,7 +345,7 @@ impl Wire {
             new_isr_with_epochs: members,
             ..Default::default()
         };
-        let broker_id = self.id(*from)?;
+        let broker_id = self.broker_id(*from)?;
         let request = AlterPartitionRequest {
             broker_id,
             broker_epoch: broker_epoch.unwrap_or_else(|| registered(broker_id)),
@@ -395,13 +373,16 @@ impl Wire {
         landmark: &Landmark,
     ) -> Result<Option<i64>, Fault> {
         if let Landmark::BrokerEpoch(member) = landmark {
-            let id = NodeId(self.id(*member)?);
+            let id = NodeId(self.broker_id(*member)?);
             return Ok(self.image(node).await?.broker(id).map(|broker| broker.epoch));
         }
         let Some(topic) = topic else { return self.landmark_of_quorum(node, landmark).await };
         let edge = match landmark {
             Landmark::Epoch => {
                 let view = self.partition(node, topic).await?;
+                if view.is_some() {
+                    self.offers_epochs()?;
+                }
                 return Ok(view.and_then(|view| i64::try_from(view.leader_epoch).ok()));
             }
             Landmark::PartitionEpoch => {
@@ -412,12 +393,12 @@ impl Wire {
             Landmark::OffsetOf(value) | Landmark::EpochOf(value) => {
                 let placed = self.find(node, topic, value).await?;
                 let is_epoch = matches!(landmark, Landmark::EpochOf(_));
-                return Ok(placed.map(|(offset, epoch, _)| if is_epoch { epoch.into() } else { offset }));
+                return Ok(placed.map(|record| if is_epoch { record.epoch.into() } else { record.offset }));
             }
             Landmark::Start => EARLIEST,
             Landmark::End | Landmark::BrokerEpoch(_) => LATEST,
         };
-        let said = self.list_offsets(node, topic, ANY_REPLICA, edge, -1).await.map_err(silent)?;
+        let said = self.list_offsets(node, topic, ANY_REPLICA, edge, -1).await.map_err(Silence::fault)?;
         Ok(said.filter(|said| said.error_code == 0).map(|said| said.offset))
     }
 
@@ -435,16 +416,16 @@ impl Wire {
     }
 
     /// A client's record, as far as consumers are given it.
-    async fn find(&mut self, node: Member, topic: &str, value: &str) -> Result<Option<Placed>, Fault> {
-        let said = self.list_offsets(node, topic, ANY_REPLICA, EARLIEST, -1).await.map_err(silent)?;
+    async fn find(&mut self, node: Member, topic: &str, value: &str) -> Result<Option<Stored>, Fault> {
+        let said = self.list_offsets(node, topic, ANY_REPLICA, EARLIEST, -1).await.map_err(Silence::fault)?;
         let Some(mut at) = said.filter(|said| said.error_code == 0).map(|said| said.offset) else {
             return Ok(None);
         };
         loop {
-            let part = self.fetch(node, topic, at, FETCH_BYTES, "suite").await.map_err(silent)?;
+            let part = self.fetch(node, topic, at, FETCH_BYTES, "suite").await.map_err(Silence::fault)?;
             let Some(part) = part.filter(|part| part.error_code == 0) else { return Ok(None) };
             let (found, end) = records(&part.records.unwrap_or_default())?;
-            if let Some(found) = found.into_iter().find(|(_, _, found)| found == value) {
+            if let Some(found) = found.into_iter().find(|found| found.value == value) {
                 return Ok(Some(found));
             }
             match end.filter(|end| *end > at) {
@@ -477,7 +458,10 @@ impl Wire {
                 ..Default::default()
             };
             let replica = ReplicaState { replica_id: OBSERVER, replica_epoch: -1 };
-            let found = match self.fetch_once(node, Door::Controller, METADATA_TOPIC, part, replica).await? {
+            let found = match self
+                .fetch_once(node, Door::Controller, (&METADATA_LOG, METADATA_TOPIC), part, replica)
+                .await?
+            {
                 Ok(found) if found.error_code == 0 => found,
                 Ok(Fetched { error_code: code, .. }) | Err(code) => {
                     return Err(Fault::InDoubt(format!("{node} says {}", name(ErrorCode(code)))));

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use std::rc::Rc;
 use std::time::{Duration, Instant};
 
-use highwater_conformance::scenario::{Member, Value};
+use highwater_conformance::scenario::{Member, Step, Value};
 use highwater_conformance::target::cluster::{
     Acks, Clients, Clock, Election, Links, PartitionView, Partitions, Pauses, ReplicaView, Topic,
 };
@@ -102,10 +102,12 @@ impl Cluster {
             if brokers != members.len() {
                 return Ok(Some(format!("{node} knows of {brokers} brokers")));
             }
-            let Some(controller) = wire.controller(node).await? else {
-                return Ok(Some(format!("{node} knows of no active controller")));
-            };
-            controllers.push(controller);
+            match wire.controller(node).await {
+                Ok(Some(controller)) => controllers.push(controller),
+                Ok(None) => return Ok(Some(format!("{node} knows of no active controller"))),
+                Err(Fault::Unsupported(_)) => {}
+                Err(fault) => return Err(fault),
+            }
         }
         let agree = controllers.windows(2).all(|pair| pair[0] == pair[1]);
         Ok((!agree).then(|| format!("controllers and epochs that the nodes know are {controllers:?}")))
@@ -259,6 +261,11 @@ impl Partitions for Cluster {
         // Before it is asked for: it is to be deleted even if nobody says that it is there. Who asks again means the same.
         let real = self.topics.entry(topic.name.clone()).or_insert_with(fresh).clone();
         self.with_awake(async |wire, awake| wire.create(awake, topic, &real).await)
+    }
+
+    fn offers(&mut self, step: &Step) -> Result<(), Fault> {
+        let topics = self.topics.clone();
+        self.with_awake(async |wire, awake| wire.offers(awake, &topics, step).await)
     }
 
     fn delete(&mut self, topic: &str) -> Result<(), Fault> {

@@ -153,7 +153,7 @@ impl Connection {
     /// [`ClientError::Unreachable`] if that did not work in time.
     pub async fn open(place: &str, config: &ConnectionConfig) -> Result<Self, ClientError> {
         let unreachable = |because: String| ClientError::Unreachable { place: place.to_owned(), because };
-        let opened = timeout(config.connect_timeout, Self::negotiate(place, config)).await;
+        let opened = timeout(config.connect_timeout, Self::connect(place, config)).await;
         match opened {
             Ok(Ok(connection)) => Ok(connection),
             Ok(Err(because)) => Err(unreachable(because)),
@@ -161,8 +161,21 @@ impl Connection {
         }
     }
 
-    async fn negotiate(place: &str, config: &ConnectionConfig) -> Result<Self, String> {
-        let stream = TcpStream::connect(place).await.map_err(|error| error.to_string())?;
+    /// Some brokers hang up on an ApiVersions that is too new for them, or answer it in a form of their own. All have version 0.
+    async fn connect(place: &str, config: &ConnectionConfig) -> Result<Self, String> {
+        let stream = async || TcpStream::connect(place).await.map_err(|error| error.to_string());
+        match Self::negotiate(place, config, stream().await?, *ApiVersionsRequest::VERSIONS.end()).await {
+            Err(first) => Self::negotiate(place, config, stream().await?, 0).await.map_err(|_| first),
+            opened => opened,
+        }
+    }
+
+    async fn negotiate(
+        place: &str,
+        config: &ConnectionConfig,
+        stream: TcpStream,
+        newest: i16,
+    ) -> Result<Self, String> {
         stream.set_nodelay(true).map_err(|error| error.to_string())?;
         let line = start(place, config, stream);
         let request = ApiVersionsRequest {
@@ -174,10 +187,9 @@ impl Connection {
                 line.submit(&request, version).await.map_err(|error| error.to_string())?;
             answer.frame().await.map_err(|error| error.to_string())
         };
-        let newest = *ApiVersionsRequest::VERSIONS.end();
         let frame = ask(newest).await?;
         let unsupported = ErrorCode::UNSUPPORTED_VERSION.0.to_be_bytes();
-        let understood = if frame.get(4..6) == Some(&unsupported) {
+        let understood = if newest > 0 && frame.get(4..6) == Some(&unsupported) {
             // Said in version 0, whatever was asked for, and with the versions that the other has (KIP-511).
             let offered = response(0, frame)?;
             let known = offered.api_keys.iter().find(|api| api.api_key == ApiVersionsRequest::KEY);
@@ -271,7 +283,8 @@ impl Connection {
 }
 
 fn response(version: i16, frame: Bytes) -> Result<ApiVersionsResponse, String> {
-    decode_response::<ApiVersionsRequest>(version, frame)
+    // Its header is the correlation alone, in every version (KIP-511).
+    ApiVersionsResponse::decode_lenient(version, frame.slice(4..))
         .map_err(|error| format!("the answer to ApiVersions cannot be read: it {error}"))
 }
 

@@ -75,15 +75,19 @@ pub(super) fn play(system: Box<dyn System>, scenario: &Scenario) -> Played {
     let mut player = Player::new(system, scenario);
     let mut scenes = Vec::new();
     let created = scenario.topics.iter().map(|topic| Line { line: 0, step: Step::Create(topic.clone()) });
-    for line in created.chain(scenario.steps.iter().cloned()) {
+    let lines: Vec<Line> = created.chain(scenario.steps.iter().cloned()).collect();
+    for (done, line) in lines.iter().enumerate() {
         let played = caught(|| {
-            let result = player.perform(&line.step);
-            player.close(&line, &mut scenes, result)
+            let mut result = player.perform(&line.step);
+            if matches!(line.step, Step::Create(_)) {
+                result = result.and_then(|()| player.check_offered(&lines[done + 1..]));
+            }
+            player.close(line, &mut scenes, result)
         });
         match played {
             Ok(None) => {}
             Ok(Some(verdict)) => return Played { verdict, scenes, events: Vec::new() },
-            Err(end) => return player.panicked(&line, end, scenes),
+            Err(end) => return player.panicked(line, end, scenes),
         }
     }
     let verdict = player.in_the_end(&mut scenes, false);
@@ -130,6 +134,11 @@ impl Player {
             history: History::new(&scenario.loses),
             acts: Vec::new(),
         }
+    }
+
+    /// Skips the scenario now if the target lacks something for these steps.
+    fn check_offered(&mut self, lines: &[Line]) -> Result<(), End> {
+        Ok(lines.iter().try_for_each(|line| self.partitions()?.offers(&line.step))?)
     }
 
     /// Nothing of a system that panicked is used any more.
@@ -198,7 +207,11 @@ impl Player {
         };
         let running = self.ground.running();
         for &node in &running {
-            let controller = self.partitions()?.controller(node)?;
+            let controller = match self.partitions()?.controller(node) {
+                // Only a step that names the controller needs one.
+                Err(Fault::Unsupported(_)) => None,
+                controller => controller?,
+            };
             view.controller.insert(node, controller);
         }
         for topic in self.topics.clone() {

@@ -6,7 +6,7 @@ use crate::play::ground::Grounded;
 use crate::play::post::Postal;
 use crate::play::steps::wrong;
 use crate::play::{Act, End};
-use crate::scenario::{Fate, Member, Produce, Sight, Step, Value};
+use crate::scenario::{Expectation, Fate, Member, OfTopic, Produce, Sight, Step, Value};
 use crate::target::Fault;
 use crate::target::cluster::Topic;
 
@@ -83,10 +83,15 @@ impl Player {
         let running = self.ground.in_touch();
         let in_sync: Vec<Member> =
             topic.replicas.iter().filter(|node| running.contains(node)).copied().collect();
-        for sight in [Sight::Led, Sight::Isr(in_sync)] {
-            self.wait(|player| player.look_at(&topic.name, &sight, None))?;
+        self.wait(|player| player.look_at(&topic.name, &Sight::Led, None))?;
+        let of =
+            OfTopic { topic: topic.name.clone(), sight: Sight::Isr(in_sync), at: None, for_seconds: None };
+        match self.partitions()?.offers(&Step::Expect(Expectation::Topic(of.clone()))) {
+            // The broker places replicas itself, which matters only to steps that name them.
+            Err(Fault::Unsupported(_)) => return Ok(()),
+            offered => offered?,
         }
-        Ok(())
+        self.wait(|player| player.look_at(&topic.name, &of.sight, None))
     }
 
     /// Something that is asked of the controller: until it is done, or is refused as it must be. It may be asked twice.
@@ -100,6 +105,9 @@ impl Player {
             (Ok(()), None) => Ok(Ok(())),
             (Ok(()), Some(name)) => Err(wrong(format!("{what} done"), name)),
             (Err(Fault::Refused(why)), Some(name)) if why.starts_with(name) => Ok(Ok(())),
+            (Err(Fault::Refused(why)), None) if why.starts_with("INVALID_CONFIG") && !player.is_simulated => {
+                Err(Fault::Unsupported(format!("the broker has no setting {what}: {why}")).into())
+            }
             (Err(Fault::Refused(why) | Fault::InDoubt(why)), _) => {
                 let expected = refused.map_or_else(|| format!("{what} to be done"), str::to_owned);
                 Ok(Err(NotYet { found: why, expected }))

@@ -4,7 +4,7 @@ crate::message! { request;
     CreateTopicsRequest: key 19, versions 2..=7, flexible 5.. {
         topics: Vec<CreatableTopic>, 0..;
         timeout_ms: i32 = 60000, 0..;
-        validate_only: bool, 0..;
+        validate_only: bool, 1..;
     }
 
     struct CreatableTopic {
@@ -28,7 +28,7 @@ crate::message! { request;
 
 crate::message! { response;
     CreateTopicsResponse: key 19, versions 2..=7, flexible 5.. {
-        throttle_time_ms: i32, 0..;
+        throttle_time_ms: i32, 2..;
         topics: Vec<CreatableTopicResult>, 0..;
     }
 
@@ -36,7 +36,7 @@ crate::message! { response;
         name: Str, 0..;
         topic_id: Uuid, 7..;
         error_code: i16, 0..;
-        error_message: Option<Str> = Some(Default::default()), 0.., null 0..;
+        error_message: Option<Str> = Some(Default::default()), 1.., null 1..;
         num_partitions: i32 = -1, 5..;
         replication_factor: i16 = -1, 5..;
         configs: Option<Vec<CreatableTopicConfigs>> = Some(Default::default()), 5.., null 5..;

@@ -15,7 +15,7 @@ crate::message! { request;
 
 crate::message! { response;
     DeleteTopicsResponse: key 20, versions 1..=6, flexible 4.. {
-        throttle_time_ms: i32, 0..;
+        throttle_time_ms: i32, 1..;
         responses: Vec<DeletableTopicResult>, 0..;
     }
 

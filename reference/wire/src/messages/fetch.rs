@@ -5,8 +5,8 @@ crate::message! { request;
         replica_id: i32 = -1, 0..=14;
         max_wait_ms: i32, 0..;
         min_bytes: i32, 0..;
-        max_bytes: i32 = i32::MAX, 0..;
-        isolation_level: i8, 0..;
+        max_bytes: i32 = i32::MAX, 3..;
+        isolation_level: i8, 4..;
         session_id: i32, 7..;
         session_epoch: i32 = -1, 7..;
         topics: Vec<FetchTopic>, 0..;
@@ -49,7 +49,7 @@ crate::message! { request;
 
 crate::message! { response;
     FetchResponse: key 1, versions 4..=18, flexible 12.. {
-        throttle_time_ms: i32, 0..;
+        throttle_time_ms: i32, 1..;
         error_code: i16, 7..;
         session_id: i32, 7..;
         responses: Vec<FetchableTopicResponse>, 0..;
@@ -67,9 +67,9 @@ crate::message! { response;
         partition_index: i32, 0..;
         error_code: i16, 0..;
         high_watermark: i64, 0..;
-        last_stable_offset: i64 = -1, 0..;
+        last_stable_offset: i64 = -1, 4..;
         log_start_offset: i64 = -1, 5..;
-        aborted_transactions: Option<Vec<AbortedTransaction>> = Some(Default::default()), 0.., null 0..;
+        aborted_transactions: Option<Vec<AbortedTransaction>> = Some(Default::default()), 4.., null 4..;
         preferred_read_replica: i32 = -1, 11..;
         records: Option<Bytes>, 0.., null 0..;
     } tagged {

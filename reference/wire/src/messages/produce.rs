@@ -2,7 +2,7 @@
 
 crate::message! { request;
     ProduceRequest: key 0, versions 3..=13, flexible 9.. {
-        transactional_id: Option<Str>, 0.., null 0..;
+        transactional_id: Option<Str>, 3.., null 3..;
         acks: i16, 0..;
         timeout_ms: i32, 0..;
         topic_data: Vec<TopicProduceData>, 0..;
@@ -23,7 +23,7 @@ crate::message! { request;
 crate::message! { response;
     ProduceResponse: key 0, versions 3..=13, flexible 9.. {
         responses: Vec<TopicProduceResponse>, 0..;
-        throttle_time_ms: i32, 0..;
+        throttle_time_ms: i32, 1..;
     } tagged {
         0: node_endpoints: Vec<NodeEndpoint>, 10..;
     }
@@ -38,7 +38,7 @@ crate::message! { response;
         index: i32, 0..;
         error_code: i16, 0..;
         base_offset: i64, 0..;
-        log_append_time_ms: i64 = -1, 0..;
+        log_append_time_ms: i64 = -1, 2..;
         log_start_offset: i64 = -1, 5..;
         record_errors: Vec<BatchIndexAndErrorMessage>, 8..;
         error_message: Option<Str>, 8.., null 8..;

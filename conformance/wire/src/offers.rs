@@ -1,0 +1,147 @@
+//! Whether a broker has what a step needs. If not, the case is skipped before its first fault, with the reason.
+
+use std::collections::BTreeMap;
+use std::time::{Duration, Instant};
+
+use highwater_conformance::scenario::{Ask, Base, Expectation, Member, OfTopic, Sight, Step, Term};
+use highwater_conformance::target::Fault;
+use highwater_conformance::target::cluster::Election;
+use highwater_conformance::target::probe::{Answer, Question};
+use highwater_wire::Api;
+
+use crate::client::LOOK;
+use crate::wire::Wire;
+
+/// How long the followers of a new topic may take to tell their offsets.
+const TELLING: Duration = Duration::from_secs(10);
+
+impl Wire {
+    /// # Errors
+    /// [`Fault::Unsupported`] if the brokers lack something that the step needs. `topics` has the real names of those that exist.
+    pub(crate) async fn offers(
+        &mut self,
+        awake: &[Member],
+        topics: &BTreeMap<String, String>,
+        step: &Step,
+    ) -> Result<(), Fault> {
+        self.offers_placement(step)?;
+        match step {
+            Step::Elect { election: Election::Preferred, .. } => self.needs(Api::ElectLeaders, 0),
+            Step::Elect { election: Election::Unclean, .. } => self.needs(Api::ElectLeaders, 1),
+            Step::Delete { .. } => self.needs(Api::DeleteTopics, 0),
+            Step::Configure { .. } if self.dialect.has(Api::AlterConfigs, 0) => Ok(()),
+            Step::Configure { .. } => self.needs(Api::IncrementalAlterConfigs, 0),
+            Step::Ask(ask) => self.offers_probe(ask),
+            Step::Expect(Expectation::Topic(of)) => match topics.get(&of.topic) {
+                Some(topic) => self.offers_offsets_of_followers(awake, topic, of).await,
+                None => Ok(()),
+            },
+            _ => Ok(()),
+        }
+    }
+
+    /// # Errors
+    /// [`Fault::Unsupported`] unless the brokers have an API in this version or a later one.
+    pub(crate) fn needs(&self, api: Api, version: i16) -> Result<(), Fault> {
+        let name = api.name();
+        Err(Fault::Unsupported(match self.dialect.given_up(api) {
+            _ if self.dialect.has(api, version) => return Ok(()),
+            Some(why) => format!("the broker advertises {name} and does not answer it: {why}"),
+            None if self.dialect.has(api, 0) => format!("the broker has no {name} v{version} or later"),
+            None => format!("the broker has no {name}"),
+        }))
+    }
+
+    pub(crate) fn offers_epochs(&self) -> Result<(), Fault> {
+        lacks(!self.dialect.has_epochs, "the broker has no leader epochs in its Metadata (KIP-320)")
+    }
+
+    /// A step that singles out nodes relies on which of them lead and follow.
+    fn offers_placement(&self, step: &Step) -> Result<(), Fault> {
+        let (mut named, all) = (step.members(), self.members());
+        named.sort();
+        named.dedup();
+        let is_of_replicas =
+            matches!(step, Step::Expect(Expectation::Topic(OfTopic { sight: Sight::Isr(_), .. })));
+        let depends = if named == all {
+            is_of_replicas && self.dialect.other_replicas
+        } else {
+            !named.is_empty() && (self.dialect.other_leader || self.dialect.other_replicas)
+        };
+        lacks(
+            depends,
+            &format!(
+                "the broker chooses leaders and replicas itself, and \"{step}\" relies on the case's choice"
+            ),
+        )
+    }
+
+    fn offers_probe(&self, ask: &Ask) -> Result<(), Fault> {
+        self.offers_question(&ask.question)?;
+        match &ask.answer {
+            Answer::Offset { .. } => self.needs(Api::ListOffsets, 4).and_then(|()| self.offers_epochs()),
+            Answer::Leader { epoch: Term { base, .. }, .. } if *base != Base::Zero => self.offers_epochs(),
+            _ => Ok(()),
+        }
+    }
+
+    /// A version that lacks a field of the question would leave it out, and so ask something else.
+    pub(crate) fn offers_question<N>(&self, question: &Question<N>) -> Result<(), Fault> {
+        let (api, version, has_epoch) = match question {
+            Question::Fetch { broker_epoch: Some(_), .. } => (Api::Fetch, 15, true),
+            Question::Fetch { last_epoch: Some(_), .. } => (Api::Fetch, 12, true),
+            Question::Fetch { epoch: Some(_), .. } => (Api::Fetch, 9, true),
+            Question::Fetch { .. } => (Api::Fetch, 0, false),
+            Question::EndOffset { .. } => (Api::OffsetForLeaderEpoch, 2, true),
+            Question::ListOffsets { epoch: Some(_), .. } => (Api::ListOffsets, 4, true),
+            Question::ListOffsets { .. } => (Api::ListOffsets, 1, false),
+            Question::Metadata { .. } => (Api::Metadata, 0, false),
+            Question::DeleteRecords { .. } => (Api::DeleteRecords, 0, false),
+            Question::AlterPartition { .. }
+            | Question::Vote { .. }
+            | Question::QuorumFetch { .. }
+            | Question::BeginEpoch { .. }
+            | Question::EndEpoch { .. } => {
+                return lacks(
+                    !self.has_controller_port(),
+                    "the cluster has no KRaft controller port that the suite knows",
+                );
+            }
+        };
+        self.needs(api, version)?;
+        if has_epoch { self.offers_epochs() } else { Ok(()) }
+    }
+
+    /// Only Kafka's own design tells the log end and the high watermark of a follower, so that is tried out.
+    async fn offers_offsets_of_followers(
+        &mut self,
+        awake: &[Member],
+        topic: &str,
+        of: &OfTopic,
+    ) -> Result<(), Fault> {
+        let (Some(node), Sight::HighWatermark(_) | Sight::LogEnd(_)) = (of.at, &of.sight) else {
+            return Ok(());
+        };
+        let is_end = matches!(of.sight, Sight::LogEnd(_));
+        if self.is_disturbed || self.newest(awake, topic).await?.is_none_or(|view| view.leader == Some(node))
+        {
+            return Ok(());
+        }
+        if !is_end {
+            self.needs(Api::Fetch, 11)?;
+        }
+        let deadline = Instant::now() + TELLING;
+        while Instant::now() < deadline {
+            let view = self.replica(node, topic).await?.unwrap_or_default();
+            if if is_end { view.log_end } else { view.high_watermark }.is_some() {
+                return Ok(());
+            }
+            tokio::time::sleep(LOOK).await;
+        }
+        lacks(true, &format!("the broker's followers do not answer for \"{of}\""))
+    }
+}
+
+fn lacks(is_lacking: bool, what: &str) -> Result<(), Fault> {
+    if is_lacking { Err(Fault::Unsupported(what.to_owned())) } else { Ok(()) }
+}
