@@ -1,7 +1,7 @@
 //! The cases: scenarios under ids that stay.
 //!
 //! Each is a file `cases/ID.scenario`. An id is that of the catalogue of requirements: KE elections, KH commits and high watermarks, DT divergence and
-//! truncation, FE fencing, IC and IU elections from the in-sync replicas, PA acknowledgements, CF controllers, ZE
+//! truncation, FE fencing, IC and IU elections from the in-sync replicas, PA acknowledgements, CF controllers, CL what clients rely on, ZE
 //! elections through a coordination service, ZB the ensemble of its servers, RQ and ZR requests of Kafka's and ZooKeeper's clients.
 
 use crate::scenario::{ParseError, Scenario, parse};
@@ -23,23 +23,24 @@ macro_rules! sources {
 
 /// All cases, in the order of their ids.
 pub static SOURCES: &[Source] = sources![
-    "CF-01", "CF-02", "CF-03", "CF-05", "CF-07", "CF-11", "DT-01", "DT-01b", "DT-01c", "DT-02", "DT-02b",
-    "DT-03", "DT-04", "DT-05", "DT-06", "DT-08", "DT-08b", "DT-10", "DT-11", "DT-11b", "DT-12", "DT-16",
-    "DT-16b", "DT-18", "DT-18b", "DT-18c", "DT-18d", "FE-01", "FE-01b", "FE-02", "FE-02b", "FE-04", "FE-04b",
-    "FE-04c", "FE-05", "FE-06", "FE-06b", "FE-07", "FE-07b", "FE-08", "FE-09", "FE-12", "FE-12b", "FE-13",
-    "FE-14", "IC-01", "IC-02", "IC-04", "IC-04b", "IC-05", "IC-06", "IC-06b", "IC-09", "IC-10", "IC-11",
-    "IC-12", "IC-14", "IC-15", "IC-16", "IC-18", "IC-20", "IC-21", "IC-21b", "IC-22", "IC-23", "IC-24",
-    "IU-01", "IU-02", "IU-03", "IU-05", "IU-05b", "IU-07", "IU-08", "IU-10", "KE-01", "KE-02", "KE-03",
-    "KE-04", "KE-05", "KE-06", "KE-07", "KE-07b", "KE-08", "KE-09", "KE-11", "KE-12", "KE-14", "KE-15",
-    "KE-15b", "KE-16", "KE-16b", "KE-18", "KE-20", "KE-21", "KE-24", "KE-25", "KE-26", "KE-27", "KH-01",
-    "KH-02", "KH-03", "KH-04", "KH-05", "KH-06", "KH-08", "KH-11", "KH-11b", "KH-11c", "KH-11d", "KH-11e",
-    "KH-12", "KH-13", "KH-14", "KH-15", "KH-17", "KH-17b", "KH-18", "KH-18b", "PA-01", "PA-02", "PA-03",
-    "PA-04", "PA-05", "PA-06", "PA-07", "PA-08", "PA-09", "PA-12", "PA-13", "PA-16", "PA-18", "PA-19",
-    "RQ-01", "RQ-02", "RQ-03", "RQ-04", "RQ-05", "RQ-06", "ZB-01", "ZB-01b", "ZB-02", "ZB-04", "ZB-05",
-    "ZB-06", "ZB-07", "ZB-09", "ZB-10", "ZB-11", "ZB-11b", "ZB-12", "ZB-13", "ZB-16", "ZB-17", "ZB-20",
-    "ZB-21", "ZB-23", "ZB-24", "ZB-25", "ZB-26", "ZB-31", "ZB-32", "ZB-33", "ZB-34", "ZB-35", "ZB-36",
-    "ZE-01", "ZE-02", "ZE-03", "ZE-03b", "ZE-04", "ZE-04b", "ZE-05", "ZE-06", "ZE-07", "ZE-08", "ZE-09",
-    "ZE-10", "ZE-11", "ZE-12", "ZE-13", "ZE-14", "ZE-15", "ZR-01", "ZR-02", "ZR-03", "ZR-04",
+    "CF-01", "CF-02", "CF-03", "CF-05", "CF-07", "CF-11", "CL-01", "CL-02", "CL-03", "CL-04", "CL-05",
+    "CL-06", "CL-07", "CL-08", "DT-01", "DT-01b", "DT-01c", "DT-02", "DT-02b", "DT-03", "DT-04", "DT-05",
+    "DT-06", "DT-08", "DT-08b", "DT-10", "DT-11", "DT-11b", "DT-12", "DT-16", "DT-16b", "DT-18", "DT-18b",
+    "DT-18c", "DT-18d", "FE-01", "FE-01b", "FE-02", "FE-02b", "FE-04", "FE-04b", "FE-04c", "FE-05", "FE-06",
+    "FE-06b", "FE-07", "FE-07b", "FE-08", "FE-09", "FE-12", "FE-12b", "FE-13", "FE-14", "IC-01", "IC-02",
+    "IC-04", "IC-04b", "IC-05", "IC-06", "IC-06b", "IC-09", "IC-10", "IC-11", "IC-12", "IC-14", "IC-15",
+    "IC-16", "IC-18", "IC-20", "IC-21", "IC-21b", "IC-22", "IC-23", "IC-24", "IU-01", "IU-02", "IU-03",
+    "IU-05", "IU-05b", "IU-07", "IU-08", "IU-10", "KE-01", "KE-02", "KE-03", "KE-04", "KE-05", "KE-06",
+    "KE-07", "KE-07b", "KE-08", "KE-09", "KE-11", "KE-12", "KE-14", "KE-15", "KE-15b", "KE-16", "KE-16b",
+    "KE-18", "KE-20", "KE-21", "KE-24", "KE-25", "KE-26", "KE-27", "KH-01", "KH-02", "KH-03", "KH-04",
+    "KH-05", "KH-06", "KH-08", "KH-11", "KH-11b", "KH-11c", "KH-11d", "KH-11e", "KH-12", "KH-13", "KH-14",
+    "KH-15", "KH-17", "KH-17b", "KH-18", "KH-18b", "PA-01", "PA-02", "PA-03", "PA-04", "PA-05", "PA-06",
+    "PA-07", "PA-08", "PA-09", "PA-12", "PA-13", "PA-16", "PA-18", "PA-19", "RQ-01", "RQ-02", "RQ-03",
+    "RQ-04", "RQ-05", "RQ-06", "ZB-01", "ZB-01b", "ZB-02", "ZB-04", "ZB-05", "ZB-06", "ZB-07", "ZB-09",
+    "ZB-10", "ZB-11", "ZB-11b", "ZB-12", "ZB-13", "ZB-16", "ZB-17", "ZB-20", "ZB-21", "ZB-23", "ZB-24",
+    "ZB-25", "ZB-26", "ZB-31", "ZB-32", "ZB-33", "ZB-34", "ZB-35", "ZB-36", "ZE-01", "ZE-02", "ZE-03",
+    "ZE-03b", "ZE-04", "ZE-04b", "ZE-05", "ZE-06", "ZE-07", "ZE-08", "ZE-09", "ZE-10", "ZE-11", "ZE-12",
+    "ZE-13", "ZE-14", "ZE-15", "ZR-01", "ZR-02", "ZR-03", "ZR-04",
 ];
 
 /// A case.

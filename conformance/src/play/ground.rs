@@ -120,8 +120,14 @@ pub(super) trait Grounded: Sized {
     fn resolve(&mut self, who: Who) -> Result<Member, End>;
 
     /// Looks again and again until it is so. Time passes meanwhile.
-    fn wait<T>(
+    fn wait<T>(&mut self, look: impl FnMut(&mut Self) -> Result<Result<T, NotYet>, End>) -> Result<T, End> {
+        self.wait_at(LOOK, look)
+    }
+
+    /// The same, with so much time between looks.
+    fn wait_at<T>(
         &mut self,
+        pace: Duration,
         mut look: impl FnMut(&mut Self) -> Result<Result<T, NotYet>, End>,
     ) -> Result<T, End> {
         let within = self.ground().within;
@@ -136,7 +142,7 @@ pub(super) trait Grounded: Sized {
                 let expected = format!("{expected}, within {} s", within.as_secs());
                 return Err(End::Wrong { found, expected });
             }
-            self.ground().clock()?.pass(LOOK)?;
+            self.ground().clock()?.pass(pace)?;
         }
     }
 

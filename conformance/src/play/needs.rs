@@ -65,6 +65,7 @@ pub fn needs(scenario: &Scenario) -> BTreeSet<Capability> {
             Step::Append { .. }
             | Step::Create(_)
             | Step::Produce(_)
+            | Step::Application(_)
             | Step::Elect { .. }
             | Step::Delete { .. }
             | Step::Configure { .. }

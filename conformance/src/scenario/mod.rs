@@ -56,6 +56,7 @@
 //! In a cluster time does move by itself. What is expected is waited for ([`Scenario::within_seconds`]), and what must not come is
 //! watched for as long as the scenario says (`for 5s`). Clients reach every node, whatever is cut between nodes.
 
+mod application;
 mod cluster;
 mod ensemble;
 mod member;
@@ -68,6 +69,7 @@ use std::collections::BTreeMap;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
+pub use application::{Action, Usage};
 pub use cluster::{Fate, OfTopic, Produce, Sight, Who};
 pub use ensemble::{Call, Change, Changes, Client, Deed, Letter, OfEnsemble, Prospect, Rumour, State};
 pub use member::Member;
@@ -365,6 +367,8 @@ pub enum Step {
     Create(Topic),
     /// A producer writes.
     Produce(Produce),
+    /// An application uses a topic: an idempotent producer, a consumer group, lookups of offsets.
+    Application(Usage),
     /// A leader is elected on request.
     Elect {
         /// Of which topic's partition.

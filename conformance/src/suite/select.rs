@@ -18,7 +18,7 @@ pub struct Item {
 }
 
 /// What begins the ids of cases that belong together, and what they are about.
-const GROUPS: [(&str, &str); 14] = [
+const GROUPS: [(&str, &str); 15] = [
     ("KE", "elections of the quorum"),
     ("KH", "commits and high watermarks of the quorum"),
     ("DT", "divergence and truncation"),
@@ -27,6 +27,7 @@ const GROUPS: [(&str, &str); 14] = [
     ("IU", "unclean elections"),
     ("PA", "acknowledgements"),
     ("CF", "controllers"),
+    ("CL", "what Kafka's clients rely on"),
     ("ZE", "elections through a coordination service"),
     ("ZB", "the ensemble of a coordination service"),
     ("RQ", "requests of Kafka's clients"),

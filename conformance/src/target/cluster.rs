@@ -3,6 +3,8 @@
 //! Nodes have both roles, controller and broker. Time moves by itself (real processes), or when the suite lets it
 //! pass (simulated): either way the suite asks again and again until a deadline, and never sleeps for a fixed time.
 
+pub mod application;
+
 use std::time::Duration;
 
 use schemars::JsonSchema;
@@ -190,6 +192,11 @@ pub trait Clients {
         _within: Duration,
     ) -> Result<Vec<(u64, Value)>, Fault> {
         Err(Fault::Unsupported(format!("reading from {node}, whoever leads")))
+    }
+
+    /// The single requests of idempotent producers, lookups and groups, if the system has them.
+    fn applications(&mut self) -> Option<&mut dyn application::Applications> {
+        None
     }
 }
 

@@ -331,6 +331,9 @@ impl Planner<'_> {
             Step::Configure { topic, refused: None, .. } if *topic == self.topic.name => {
                 return Err(format!("line {line}: {step}: the model's topic stays as it is"));
             }
+            Step::Application(_) => {
+                return Err(format!("line {line}: {step}: the model has no retries, groups or lookups"));
+            }
             Step::Delete { topic } if *topic == self.topic.name => {
                 return Err(format!("line {line}: {step}: the model's topic stays"));
             }

@@ -39,6 +39,7 @@
 //! - Windows and macOS: signals, namespaces and guards are those of Linux.
 
 mod admin;
+mod application;
 mod build;
 mod client;
 mod compat;

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
-use highwater_conformance::scenario::{Ask, Base, Expectation, Member, OfTopic, Sight, Step, Term};
+use highwater_conformance::scenario::{Action, Ask, Base, Expectation, Member, OfTopic, Sight, Step, Term};
 use highwater_conformance::target::Fault;
 use highwater_conformance::target::cluster::Election;
 use highwater_conformance::target::probe::{Answer, Question};
@@ -31,6 +31,17 @@ impl Wire {
             Step::Delete { .. } => self.needs(Api::DeleteTopics, 0),
             Step::Configure { .. } if self.dialect.has(Api::AlterConfigs, 0) => Ok(()),
             Step::Configure { .. } => self.needs(Api::IncrementalAlterConfigs, 0),
+            Step::Application(usage) => {
+                let apis: &[Api] = match usage.action {
+                    Action::Send { .. } => &[Api::InitProducerId],
+                    Action::Join(_) => {
+                        &[Api::FindCoordinator, Api::JoinGroup, Api::SyncGroup, Api::Heartbeat]
+                    }
+                    Action::Commit { .. } => &[Api::FindCoordinator, Api::OffsetCommit, Api::OffsetFetch],
+                    _ => &[],
+                };
+                apis.iter().try_for_each(|api| self.needs(*api, 0))
+            }
             Step::Ask(ask) => self.offers_probe(ask),
             Step::Expect(Expectation::Topic(of)) => match topics.get(&of.topic) {
                 Some(topic) => self.offers_offsets_of_followers(awake, topic, of).await,

@@ -6,6 +6,7 @@ use std::rc::Rc;
 use std::time::{Duration, Instant};
 
 use highwater_conformance::scenario::{Member, Step, Value};
+use highwater_conformance::target::cluster::application::Applications;
 use highwater_conformance::target::cluster::{
     Acks, Clients, Clock, Election, Links, PartitionView, Partitions, Pauses, ReplicaView, Topic,
 };
@@ -85,7 +86,7 @@ impl Cluster {
         self.runtime.block_on(self.wire.delete(&awake, topics))
     }
 
-    fn now<T>(&mut self, what: impl AsyncFnOnce(&mut Wire) -> T) -> T {
+    pub(crate) fn now<T>(&mut self, what: impl AsyncFnOnce(&mut Wire) -> T) -> T {
         self.runtime.block_on(what(&mut self.wire))
     }
 
@@ -143,7 +144,7 @@ impl Cluster {
     }
 
     /// What a topic is really called. One that the scenario did not make has its own name.
-    fn real(&self, topic: &str) -> String {
+    pub(crate) fn real(&self, topic: &str) -> String {
         self.topics.get(topic).cloned().unwrap_or_else(|| topic.to_owned())
     }
 
@@ -161,7 +162,7 @@ impl Cluster {
     }
 
     /// Asks something of all nodes that are awake.
-    fn with_awake<T>(
+    pub(crate) fn with_awake<T>(
         &mut self,
         what: impl AsyncFnOnce(&mut Wire, &[Member]) -> Result<T, Fault>,
     ) -> Result<T, Fault> {
@@ -171,7 +172,7 @@ impl Cluster {
     }
 
     /// Asks a node something, which says nothing if it is down or stands still.
-    fn of_node<T>(
+    pub(crate) fn of_node<T>(
         &mut self,
         node: Member,
         what: impl AsyncFnOnce(&mut Wire) -> Result<Option<T>, Fault>,
@@ -303,6 +304,10 @@ impl Partitions for Cluster {
 }
 
 impl Clients for Cluster {
+    fn applications(&mut self) -> Option<&mut dyn Applications> {
+        Some(self)
+    }
+
     fn produce(
         &mut self,
         topic: &str,

@@ -91,6 +91,8 @@ pub(crate) struct Wire {
     pub(crate) topic_settings: BTreeMap<String, BTreeMap<String, String>>,
     /// Whether any node was killed, paused or cut off.
     pub(crate) is_disturbed: bool,
+    /// What the names of the scenario's groups end in.
+    pub(crate) group_suffix: u32,
 }
 
 /// How a connection is made that waits so long.
@@ -124,6 +126,7 @@ impl Wire {
             leaders: BTreeMap::new(),
             topic_settings: BTreeMap::new(),
             is_disturbed: false,
+            group_suffix: fastrand::u32(..),
         }
     }
 
@@ -342,7 +345,9 @@ impl Wire {
         let leader_epoch = match u64::try_from(epoch) {
             Ok(epoch) => epoch,
             // The broker has epochs, and this partition has none yet.
-            Err(_) if self.dialect.has_epochs => return Ok(None),
+            Err(_) if self.dialect.has_epochs && leader.is_some() => return Ok(None),
+            // With ZooKeeper, Kafka leaves out the epoch of a partition without a leader.
+            Err(_) if self.dialect.has_epochs => 0,
             Err(_) => self.leaders.entry(topic.to_owned()).or_default().epoch(node, leader),
         };
         Ok(Some(PartitionView { leader, leader_epoch, isr, elr }))

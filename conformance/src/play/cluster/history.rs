@@ -144,6 +144,11 @@ impl History {
         self.loses.contains(topic)
     }
 
+    /// The offset after the last record that was acknowledged to acks=all.
+    pub(super) fn acknowledged_end(&self, topic: &str) -> u64 {
+        self.topics.get(topic).and_then(|topic| topic.last).map_or(0, |last| last + 1)
+    }
+
     /// The values that were last read of a topic.
     pub fn last_read(&self, topic: &str) -> Vec<Value> {
         let read = self.topics.get(topic).map(|topic| topic.read.iter().map(|(_, value)| value.clone()));

@@ -9,6 +9,7 @@
 //! # What is not here
 //! Several clients at once: a step that produces is over before the next begins. Partitions other than the first of a topic.
 
+mod application;
 mod audit;
 mod expect;
 pub mod history;
@@ -98,7 +99,7 @@ pub(super) fn play(system: Box<dyn System>, scenario: &Scenario) -> Played {
 struct Player {
     ground: Ground,
     topics: Vec<Topic>,
-    /// Whom `controller` meant last.
+    /// Whom `controller`, `leader` or `coordinator` meant last.
     former: Option<Member>,
     history: History,
     acts: Vec<Act>,
@@ -112,6 +113,7 @@ struct Player {
     /// The kinds of message that a step has asked to hold or copy.
     watched: Vec<Post>,
     audit: audit::Audit,
+    memory: application::Memory,
     /// Whether the target has reported a violation itself.
     target_objects: bool,
 }
@@ -127,6 +129,7 @@ impl Player {
             restarted: BTreeSet::new(),
             watched: Vec::new(),
             audit: audit::Audit::default(),
+            memory: application::Memory::default(),
             target_objects: false,
             ground: Ground::new(system, scenario),
             topics: Vec::new(),
@@ -138,7 +141,13 @@ impl Player {
 
     /// Skips the scenario now if the target lacks something for these steps.
     fn check_offered(&mut self, lines: &[Line]) -> Result<(), End> {
-        Ok(lines.iter().try_for_each(|line| self.partitions()?.offers(&line.step))?)
+        for line in lines {
+            if let Step::Application(usage) = &line.step {
+                self.can_apply(usage)?;
+            }
+            self.partitions()?.offers(&line.step)?;
+        }
+        Ok(())
     }
 
     /// Nothing of a system that panicked is used any more.
@@ -279,12 +288,22 @@ impl Grounded for Player {
                 self.former = Some(node);
                 Ok(node)
             }
+            Who::Leader => {
+                let topic = self.topics.first().map(|topic| topic.name.clone());
+                let topic = topic.ok_or_else(|| wrong("leader without a topic".to_owned(), "a topic"))?;
+                let node = self.wait(|player| player.agreed_leader(&topic))?;
+                Ok(*self.former.insert(node))
+            }
+            Who::Coordinator => {
+                let node = self.last_coordinator()?;
+                Ok(*self.former.insert(node))
+            }
             Who::Former => {
                 let none =
                     || wrong("former before controller was said".to_owned(), "controller before former");
                 self.former.ok_or_else(none)
             }
-            Who::Leader | Who::Client(_) => Err(wrong(who.to_string(), "a node of a cluster")),
+            Who::Client(_) => Err(wrong(who.to_string(), "a node of a cluster")),
         }
     }
 }

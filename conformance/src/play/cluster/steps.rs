@@ -24,6 +24,7 @@ impl Player {
         match step {
             Step::Create(topic) => self.create(topic),
             Step::Produce(produce) => self.produce(produce),
+            Step::Application(usage) => self.apply(usage),
             Step::Elect { topic, election, refused } => {
                 let asked = format!("the election of {topic}");
                 self.change(&asked, refused.as_deref(), |player| {

@@ -3,8 +3,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::super::{
-    About, Ask, Base, Deed, Expectation, Forged, Line, Member, OfEnsemble, Post, Prospect, Scenario, Sight,
-    Step, Who,
+    About, Action, Ask, Base, Deed, Expectation, Forged, Line, Member, OfEnsemble, Post, Produce, Prospect,
+    Scenario, Sight, Step, Usage, Who,
 };
 use crate::target::cluster::Topic;
 
@@ -42,7 +42,7 @@ pub(in super::super) fn check(scenario: &Scenario) -> Result<(), Wrong> {
     }
     match scenario.about() {
         About::Quorum => quorum(scenario),
-        About::Cluster => cluster(scenario),
+        About::Cluster => cluster(scenario).and_then(|()| super::application::check(scenario)),
         About::Ensemble => ensemble(scenario),
     }
 }
@@ -133,7 +133,7 @@ fn ensemble(scenario: &Scenario) -> Result<(), Wrong> {
             let fits = match who {
                 Who::Node(_) | Who::Leader | Who::Former => true,
                 Who::Client(_) => step.is_for_clients(),
-                Who::Controller => false,
+                Who::Controller | Who::Coordinator => false,
             };
             if !fits {
                 let because =
@@ -159,8 +159,10 @@ fn cluster(scenario: &Scenario) -> Result<(), Wrong> {
     let mut gone = BTreeSet::new();
     for Line { line, step } in &scenario.steps {
         let at = |because| (Some(*line), because);
-        if let Some(who) = step.who().into_iter().find(|who| matches!(who, Who::Leader | Who::Client(_))) {
-            return Err(at(format!("found {who}, expected a node: n1, n2, …, controller or former")));
+        if let Some(who) = step.who().into_iter().find(|who| matches!(who, Who::Client(_))) {
+            return Err(at(format!(
+                "found {who}, expected a node: n1, n2, …, controller, leader, coordinator or former"
+            )));
         }
         if step.is_of_quorums() && (*step != Step::Settle || scenario.judge.is_steps()) {
             return Err(at(format!(
@@ -199,12 +201,13 @@ fn cluster(scenario: &Scenario) -> Result<(), Wrong> {
             let sent = ask.question.topic().and_then(|topic| values.get(topic));
             of_known(ask, |value| sent.is_some_and(|sent| sent.contains(value))).map_err(at)?;
         }
-        if let Step::Produce(produce) = step {
-            let sent = values.entry(&produce.topic).or_default();
-            if let Some(twice) = produce.values.iter().find(|value| !sent.insert(value)) {
+        if let Step::Produce(Produce { topic, values: new, .. })
+        | Step::Application(Usage { topic, action: Action::Send { values: new, .. } }) = step
+        {
+            let sent = values.entry(topic).or_default();
+            if let Some(twice) = new.iter().find(|value| !sent.insert(value)) {
                 return Err(at(format!(
-                    "found {twice} a second time in {}; give each record a value of its own",
-                    produce.topic
+                    "found {twice} a second time in {topic}; give each record a value of its own"
                 )));
             }
         }
@@ -268,7 +271,7 @@ impl Step {
     }
 
     /// The nodes that it may name by what they are.
-    fn who(&self) -> Vec<Who> {
+    pub(super) fn who(&self) -> Vec<Who> {
         match self {
             Self::Kill { node }
             | Self::Crash { node }
@@ -281,6 +284,7 @@ impl Step {
             Self::Cut { from, to } => vec![*from, *to],
             Self::Heal { node } => node.iter().copied().collect(),
             Self::Produce(produce) => produce.to.iter().copied().collect(),
+            Self::Application(Usage { action: Action::Send { to, .. }, .. }) => to.iter().copied().collect(),
             Self::Ask(ask) => vec![ask.node],
             Self::Client(Deed::Connect { to: Some(to), .. }) => vec![*to],
             Self::Expect(Expectation::Ensemble(of)) => of.who(),
@@ -292,6 +296,7 @@ impl Step {
     fn topic(&self) -> Option<&str> {
         match self {
             Self::Produce(produce) => Some(&produce.topic),
+            Self::Application(usage) => Some(&usage.topic),
             Self::Elect { topic, .. } | Self::Configure { topic, .. } | Self::Delete { topic } => Some(topic),
             Self::Ask(ask) => ask.question.topic(),
             Self::Expect(Expectation::Topic(of)) => Some(&of.topic),

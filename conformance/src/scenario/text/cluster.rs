@@ -128,7 +128,7 @@ fn sight(words: &mut Words<'_>) -> Result<Sight, String> {
         "log-end" => Sight::LogEnd(words.number("an offset")?),
         other => {
             return Err(format!(
-                "found {other:?}, expected leader, no leader, led, isr, elr, reads, high-watermark or log-end"
+                "found {other:?}, expected leader, no leader, led, isr, elr, reads, high-watermark, log-end, served, offsets, committed or assigned"
             ));
         }
     })

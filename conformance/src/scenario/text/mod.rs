@@ -1,5 +1,6 @@
 //! Scenarios as text: one line a step, `#` begins a comment.
 
+mod application;
 mod check;
 mod cluster;
 mod ensemble;

@@ -2,15 +2,16 @@
 
 use super::super::{About, Expectation, Forged, Kind, Post, Role, Step, Who};
 use super::words::Words;
-use super::{cluster, ensemble, probe};
+use super::{application, cluster, ensemble, probe};
 
 /// The words that steps begin with, each with how it goes on.
-pub const VERBS: [(&str, &str); 36] = [
+pub const VERBS: [(&str, &str); 40] = [
     ("append", "append NODE VALUE [refused]"),
     ("ask", "ask NODE REQUEST KEY=VALUE… -> ANSWER"),
     ("beat", "beat NODE"),
     ("bring", "bring KIND NODE -> NODE"),
     ("campaign", "campaign NODE [loses]"),
+    ("commit", "commit GROUP TOPIC OFFSET"),
     ("configure", "configure TOPIC KEY=VALUE [refused NAME]"),
     ("connect", "connect CLIENT [to NODE]"),
     ("copy", "copy KIND NODE -> NODE"),
@@ -31,7 +32,8 @@ pub const VERBS: [(&str, &str); 36] = [
         "expect NODE [not] leader|follower|candidate|unattached|observer, NODE follows NODE, NODE epoch N, NODE voted NODE|nobody, \
          NODE log|committed is|has|lacks VALUE…, NODE log epochs N…, logs agree, or no leader; of a cluster: expect TOPIC SIGHT, which are \
          leader NODE, leader not NODE, no leader, led, isr NODE…, isr lacks NODE, elr [NODE…], reads is|has|lacks VALUE…, \
-         high-watermark N, log-end N, [at NODE] [for Ns], expect controller [[not] NODE], expect held KIND NODE -> NODE, or \
+         high-watermark N, log-end N, [at NODE] [for Ns], served, offsets hold, committed OFFSET by GROUP, assigned in GROUP, \
+         expect controller [[not] NODE], expect held KIND NODE -> NODE, or \
          expect not held KIND NODE -> NODE [for Ns]; of an ensemble: expect leader [[not] NODE], CLIENT leads|waits, one leads, \
          nobody leads, held KIND CLIENT, woken [CLIENT…], PATH is DATA, PATH missing, PATH children is|has|lacks NAME…, trees agree, \
          accepted-epoch N, current-epoch N, elected NODE, looking, [at NODE] [for Ns], [not] held KIND NODE -> NODE as of a cluster",
@@ -45,6 +47,7 @@ pub const VERBS: [(&str, &str); 36] = [
     ("heal", "heal [NODE]"),
     ("hold", "hold KIND NODE -> NODE; of an ensemble also: hold KIND CLIENT"),
     ("isolate", "isolate NODE"),
+    ("join", "join GROUP TOPIC"),
     ("kill", "kill NODE"),
     ("multi", "multi CLIENT create|set|delete|check PATH … [& …] [fails|refused [NAME]|anyhow]"),
     ("offer", "offer CLIENT"),
@@ -54,6 +57,8 @@ pub const VERBS: [(&str, &str); 36] = [
     ("resign", "resign NODE; of an ensemble: resign CLIENT"),
     ("restart", "restart NODE, which is kill and start"),
     ("resume", "resume NODE"),
+    ("retry", "retry TOPIC VALUE…"),
+    ("send", "send TOPIC [to NODE] VALUE… [fails|anyhow]"),
     ("set", "set CLIENT PATH DATA [version N] [fails|refused [NAME]|anyhow]"),
     ("settle", "settle"),
     ("start", "start NODE"),
@@ -90,7 +95,11 @@ fn steps_of(verb: &str, words: &mut Words<'_>, about: About) -> Result<Vec<Step>
         "start" => Step::Start { node: words.who()? },
         "restart" => {
             let node = words.who()?;
-            let back = if matches!(node, Who::Controller | Who::Leader) { Who::Former } else { node };
+            let back = if matches!(node, Who::Controller | Who::Leader | Who::Coordinator) {
+                Who::Former
+            } else {
+                node
+            };
             return Ok(vec![Step::Kill { node }, Step::Start { node: back }]);
         }
         "wipe" => Step::Wipe { node: words.who()? },
@@ -148,7 +157,11 @@ fn steps_of(verb: &str, words: &mut Words<'_>, about: About) -> Result<Vec<Step>
         "configure" => cluster::configure(words)?,
         "delete" => Step::Delete { topic: words.word("the name of a topic")?.to_owned() },
         "ask" => Step::Ask(Box::new(probe::ask(words)?)),
-        "expect" if about == About::Cluster => Step::Expect(cluster::expectation(words)?),
+        "send" | "retry" | "join" | "commit" => application::step(verb, words)?,
+        "expect" if about == About::Cluster => match application::expectation(words)? {
+            Some(step) => step,
+            None => Step::Expect(cluster::expectation(words)?),
+        },
         "expect" => Step::Expect(expectation(words)?),
         _ => {
             return Err(format!(

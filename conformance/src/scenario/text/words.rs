@@ -3,6 +3,7 @@
 use super::super::{Client, Content, Member, Who};
 
 /// The words of a step, one after another.
+#[derive(Clone)]
 pub(super) struct Words<'a> {
     words: Vec<&'a str>,
     next: usize,

@@ -96,6 +96,7 @@ impl fmt::Display for Step {
             Self::Resume { node } => write!(f, "resume {node}"),
             Self::Create(topic) => write!(f, "create {topic}"),
             Self::Produce(produce) => write!(f, "produce {produce}"),
+            Self::Application(usage) => write!(f, "{usage}"),
             Self::Elect { topic, election, refused } => {
                 let how = match election {
                     Election::Preferred => "preferred",

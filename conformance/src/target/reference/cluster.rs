@@ -4,9 +4,10 @@
 //! Requests of clients take virtual time, everything that is only looked at takes none.
 //!
 //! # What is not here
-//! Producers that retry, transactions, groups. Configuration of brokers other than `min.insync.replicas` and `unclean.leader.election.enable`. Brokers and
+//! Transactions, groups. Configuration of brokers other than `min.insync.replicas` and `unclean.leader.election.enable`. Brokers and
 //! controllers in processes of their own.
 
+mod applications;
 mod clients;
 pub(super) mod errors;
 mod post;

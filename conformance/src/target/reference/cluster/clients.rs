@@ -14,21 +14,22 @@ use highwater_simulation::stage::Reply;
 use super::{Cluster, errors, violated};
 use crate::scenario::{Member, Value};
 use crate::target::Fault;
+use crate::target::cluster::application::{Applications, Sequence};
 use crate::target::cluster::{Acks, Clients};
 
 /// How many bytes a consumer asks for at once.
 const FETCH_BYTES: u32 = 64 << 10;
 
 /// A leader, as the metadata say.
-struct Led {
-    node: Member,
-    partition: TopicPartition,
-    epoch: i32,
+pub(super) struct Led {
+    pub(super) node: Member,
+    pub(super) partition: TopicPartition,
+    pub(super) epoch: i32,
 }
 
 impl Cluster {
     /// Who leads, by the newest of what nodes say that run.
-    fn led(&self, topic: &str) -> Result<Led, Fault> {
+    pub(super) fn led(&self, topic: &str) -> Result<Led, Fault> {
         let mut newest: Option<(i32, Option<highwater_core::NodeId>, TopicPartition)> = None;
         for node in self.running() {
             let Some(partition) = self.partition_of(node, topic) else { continue };
@@ -47,17 +48,19 @@ impl Cluster {
         }
     }
 
-    fn produce_one(
+    pub(super) fn produce_one(
         &mut self,
         node: Member,
         partition: TopicPartition,
-        acks: Acks,
-        value: &Value,
+        (acks, sequence): (Acks, Option<Sequence>),
+        value: &str,
         within: Duration,
     ) -> Result<Option<u64>, Fault> {
         let milliseconds = i64::try_from(self.stage.now().as_millis()).unwrap_or(i64::MAX);
         let mut builder = BatchBuilder::new(0, NO_EPOCH);
-        if let Some(producer) = &mut self.next_producer {
+        if let Some(Sequence { producer, epoch, number }) = sequence {
+            builder = builder.producer(producer, epoch, number);
+        } else if let Some(producer) = &mut self.next_producer {
             builder = builder.producer(*producer, 0, 0);
             *producer += 1;
         }
@@ -150,6 +153,10 @@ fn is_open(error: PartitionError, acks: Acks) -> bool {
 }
 
 impl Clients for Cluster {
+    fn applications(&mut self) -> Option<&mut dyn Applications> {
+        Some(self)
+    }
+
     fn produce(
         &mut self,
         topic: &str,
@@ -175,7 +182,7 @@ impl Clients for Cluster {
             partition.ok_or_else(|| Fault::Refused(format!("UNKNOWN_TOPIC_OR_PARTITION: {topic}")))?;
         let mut offsets = Vec::new();
         for value in values {
-            offsets.extend(self.produce_one(node, partition, acks, value, within)?);
+            offsets.extend(self.produce_one(node, partition, (acks, None), value, within)?);
         }
         Ok(offsets)
     }

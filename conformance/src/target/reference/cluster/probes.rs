@@ -224,7 +224,7 @@ fn said(answer: &partition::PartitionFetched, bytes: &[u8], from: Offset) -> Res
 
 impl Cluster {
     /// The partition as the asked node knows it, or as anybody does.
-    fn known(&self, node: Member, topic: &str) -> Result<TopicPartition, Fault> {
+    pub(super) fn known(&self, node: Member, topic: &str) -> Result<TopicPartition, Fault> {
         let nodes = std::iter::once(node).chain(self.running());
         let found = nodes.filter_map(|node| self.partition_of(node, topic)).next();
         found.ok_or_else(|| Fault::InDoubt(format!("no node knows the topic {topic}")))
@@ -241,7 +241,7 @@ impl Cluster {
     }
 
     /// What a node answers a client.
-    fn client(&mut self, node: Member, request: ClientRequest) -> Result<ClientResponse, Fault> {
+    pub(super) fn client(&mut self, node: Member, request: ClientRequest) -> Result<ClientResponse, Fault> {
         match self.stage.ask(node.0.into(), request, PATIENCE).map_err(violated)? {
             Reply::Answer(answer) => Ok(*answer),
             Reply::NobodyListens => Err(Fault::InDoubt(format!("{node} does not run"))),
@@ -255,7 +255,7 @@ impl Cluster {
         answer.ok_or_else(|| Fault::InDoubt(format!("{node} does not answer")))
     }
 
-    fn fetch_for_client(
+    pub(super) fn fetch_for_client(
         &mut self,
         node: Member,
         partition: TopicPartition,

@@ -1,0 +1,125 @@
+//! Consumer groups: committed offsets, and the one member that the suite plays.
+
+use super::{Tried, answered, error_name, not_yet, tried, violation};
+use crate::play::End;
+use crate::play::cluster::Player;
+use crate::play::ground::Grounded;
+use crate::play::steps::wrong;
+use crate::scenario::Member;
+use crate::target::Fault;
+use crate::target::cluster::application::Groups;
+
+/// How a coordinator says that a member is not in the generation that it names.
+const EVICTED: [&str; 4] =
+    ["UNKNOWN_MEMBER_ID", "ILLEGAL_GENERATION", "REBALANCE_IN_PROGRESS", "GROUP_ID_NOT_FOUND"];
+
+/// As [`tried`], for a request of a member.
+fn tried_as_member<T>(node: Member, request: &str, answer: Result<T, Fault>) -> Tried<T> {
+    if let Some(name) = error_name(&answer).filter(|name| EVICTED.contains(name)) {
+        let found = format!("the coordinator {node}, which answers the member's {request} with {name}");
+        return violation("clients/group/2", found, "that the member is still in its generation".to_owned());
+    }
+    tried(node, request, answer)
+}
+
+impl Player {
+    pub(super) fn groups(&mut self) -> Result<&mut dyn Groups, Fault> {
+        let missing = || Fault::Unsupported("the target has no consumer groups".to_owned());
+        self.applications()?.groups().ok_or_else(missing)
+    }
+
+    /// A cluster that has no coordinator although nothing has failed is not set up for groups.
+    pub(super) fn await_first_coordinator(&mut self, group: &str) -> Result<(), End> {
+        if self.memory.has_coordinator {
+            return Ok(());
+        }
+        let is_whole = self.ground.cut.is_empty() && self.ground.running() == self.ground.members;
+        match self.wait(|player| player.coordinator(group)) {
+            Err(End::Wrong { found, .. }) if is_whole && found.contains("COORDINATOR_NOT_AVAILABLE") => {
+                let why = "the cluster has no group coordinator; is offsets.topic.replication.factor above its number of nodes?";
+                Err(Fault::Unsupported(why.to_owned()).into())
+            }
+            found => found.map(|_| self.memory.has_coordinator = true),
+        }
+    }
+
+    /// The coordinator of the group that was named last.
+    pub(in crate::play::cluster) fn last_coordinator(&mut self) -> Result<Member, End> {
+        let group = self.memory.group.clone();
+        let group =
+            group.ok_or_else(|| wrong("coordinator before any group".to_owned(), "a group before it"))?;
+        self.wait(|player| player.coordinator(&group))
+    }
+
+    fn coordinator(&mut self, group: &str) -> Tried<Member> {
+        let role = format!("the coordinator of {group}");
+        self.agreed(("FindCoordinator", &role), |player, node| player.groups()?.coordinator(node, group))
+    }
+
+    pub(super) fn join(&mut self, group: &str, topic: &str) -> Tried<()> {
+        let node = answered!(self.coordinator(group));
+        let before = self.memory.members.get(group).cloned();
+        let answer = self.groups()?.join(node, group, topic, before.as_ref());
+        if let Some(name) = error_name(&answer).filter(|name| EVICTED.contains(name)) {
+            // A client joins again, as a new member if it must.
+            if name == "UNKNOWN_MEMBER_ID" {
+                self.memory.members.remove(group);
+            }
+            return not_yet(
+                format!("the coordinator {node}, which answers JoinGroup with {name}"),
+                "its success",
+            );
+        }
+        let member = answered!(tried(node, "JoinGroup", answer));
+        if let Some(before) =
+            before.filter(|before| before.id == member.id && member.generation < before.generation)
+        {
+            let found = format!("the member of {group} in generation {}", member.generation);
+            return violation("clients/group/2", found, format!("at least {}, as before", before.generation));
+        }
+        self.memory.members.insert(group.to_owned(), member);
+        Ok(Ok(()))
+    }
+
+    pub(super) fn is_assigned(&mut self, group: &str, topic: &str) -> Tried<()> {
+        let node = answered!(self.coordinator(group));
+        let member = self.memory.members.get(group).cloned();
+        let member = member.ok_or_else(|| wrong(format!("no member of {group}"), "a join before it"))?;
+        let answer = self.groups()?.is_assigned(node, group, topic, &member);
+        if !answered!(tried_as_member(node, "Heartbeat or SyncGroup", answer)) {
+            let found =
+                format!("the coordinator {node}, which gives the member of {group} another assignment");
+            return violation("clients/group/2", found, format!("{topic}, as before"));
+        }
+        Ok(Ok(()))
+    }
+
+    pub(super) fn commit(&mut self, group: &str, topic: &str, offset: u64) -> Tried<()> {
+        let node = answered!(self.coordinator(group));
+        let member = self.memory.members.get(group).cloned();
+        let answer = self.groups()?.commit(node, group, topic, member.as_ref(), offset);
+        if member.is_some() {
+            tried_as_member(node, "OffsetCommit", answer)
+        } else {
+            tried(node, "OffsetCommit", answer)
+        }
+    }
+
+    pub(super) fn is_committed(&mut self, group: &str, topic: &str, offset: u64) -> Tried<()> {
+        let node = answered!(self.coordinator(group));
+        let committed = match self.groups()?.committed(node, group, topic) {
+            answer if error_name(&answer) == Some("GROUP_ID_NOT_FOUND") => None,
+            answer => answered!(tried(node, "OffsetFetch", answer)),
+        };
+        if committed != Some(offset) {
+            let told = committed.map_or_else(|| "no offset".to_owned(), |offset| format!("offset {offset}"));
+            let found = format!("the coordinator {node}, which has {told} of {group} for {topic}");
+            return violation("clients/group/1", found, format!("offset {offset}"));
+        }
+        // A client with an outdated coordinator must be sent on, not stopped.
+        for other in self.ground.in_touch().into_iter().filter(|other| *other != node) {
+            drop(tried(other, "OffsetFetch", self.groups()?.committed(other, group, topic))?);
+        }
+        Ok(Ok(()))
+    }
+}

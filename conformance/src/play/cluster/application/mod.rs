@@ -1,0 +1,190 @@
+//! Steps of applications. The suite acts as a client library does: it finds leaders and coordinators, and retries what Kafka marks as retriable.
+//!
+//! Any other error reaches the application, and breaks `clients/errors/1`. A wrong answer fails the step at once: a client would have used it.
+
+mod groups;
+mod offsets;
+mod producer;
+#[cfg(test)]
+mod tests;
+
+use std::collections::BTreeMap;
+
+use super::{NotYet, Player};
+use crate::play::End;
+use crate::play::ground::Grounded;
+use crate::play::invariant::Broken;
+use crate::scenario::{Action, Member, Usage};
+use crate::target::Fault;
+use crate::target::cluster::application::{Applications, Membership};
+
+/// The errors after which Kafka's clients try again.
+const RETRIABLE: [&str; 22] = [
+    "BROKER_NOT_AVAILABLE",
+    "COORDINATOR_LOAD_IN_PROGRESS",
+    "COORDINATOR_NOT_AVAILABLE",
+    "CORRUPT_MESSAGE",
+    "FENCED_LEADER_EPOCH",
+    "INCONSISTENT_TOPIC_ID",
+    "KAFKA_STORAGE_ERROR",
+    "LEADER_NOT_AVAILABLE",
+    "LISTENER_NOT_FOUND",
+    "NETWORK_EXCEPTION",
+    "NOT_COORDINATOR",
+    "NOT_ENOUGH_REPLICAS",
+    "NOT_ENOUGH_REPLICAS_AFTER_APPEND",
+    "NOT_LEADER_OR_FOLLOWER",
+    "OFFSET_NOT_AVAILABLE",
+    "REPLICA_NOT_AVAILABLE",
+    "REQUEST_TIMED_OUT",
+    "THROTTLING_QUOTA_EXCEEDED",
+    "UNKNOWN_LEADER_EPOCH",
+    "UNKNOWN_TOPIC_ID",
+    "UNKNOWN_TOPIC_OR_PARTITION",
+    "UNSTABLE_OFFSET_COMMIT",
+];
+
+/// An answer, or why there is none yet.
+type Tried<T> = Result<Result<T, NotYet>, End>;
+
+/// Takes the answer out of a [`Tried`], or returns that there is none yet.
+macro_rules! answered {
+    ($tried:expr) => {
+        match $tried? {
+            Ok(answer) => answer,
+            Err(not_yet) => return Ok(Err(not_yet)),
+        }
+    };
+}
+use answered;
+
+/// What the applications of a scenario remember.
+#[derive(Default)]
+pub(super) struct Memory {
+    /// By topic.
+    producers: BTreeMap<String, producer::Producer>,
+    /// By topic.
+    told: BTreeMap<String, offsets::Told>,
+    /// By group.
+    members: BTreeMap<String, Membership>,
+    /// The group that a step named last.
+    group: Option<String>,
+    has_coordinator: bool,
+}
+
+/// Kafka's name of the error that a fault begins with.
+fn error_name<T>(answer: &Result<T, Fault>) -> Option<&str> {
+    let Err(Fault::Refused(why) | Fault::InDoubt(why)) = answer else { return None };
+    let name = why.split(':').next()?;
+    // A code without a name is written as `error 200`.
+    let is_name =
+        name.starts_with("error ") || name.bytes().all(|byte| byte.is_ascii_uppercase() || byte == b'_');
+    (is_name && !name.is_empty()).then_some(name)
+}
+
+/// What a client makes of a node's answer to a request.
+fn tried<T>(node: Member, request: &str, answer: Result<T, Fault>) -> Tried<T> {
+    if let Some(name) = error_name(&answer).filter(|name| !RETRIABLE.contains(name)) {
+        let found = format!("{node}, which answers {request} with {name}");
+        return violation("clients/errors/1", found, "success, or an error that clients retry".to_owned());
+    }
+    match answer {
+        Ok(answer) => Ok(Ok(answer)),
+        Err(Fault::Refused(why) | Fault::InDoubt(why)) => {
+            not_yet(format!("{request} failing at {node}: {why}"), "its success")
+        }
+        Err(fault) => Err(fault.into()),
+    }
+}
+
+fn violation<T>(invariant: &'static str, found: String, expected: String) -> Result<T, End> {
+    Err(Broken { invariant, found, expected }.into())
+}
+
+#[expect(clippy::unnecessary_wraps, reason = "it is what a look returns")]
+fn not_yet<T>(found: String, expected: &str) -> Tried<T> {
+    Ok(Err(NotYet { found, expected: expected.to_owned() }))
+}
+
+impl Player {
+    pub(super) fn apply(&mut self, usage: &Usage) -> Result<(), End> {
+        let topic = &usage.topic;
+        if let Some(group) = usage.group() {
+            self.memory.group = Some(group.to_owned());
+            self.await_first_coordinator(group)?;
+        }
+        match &usage.action {
+            Action::Send { to, values, fate } => {
+                let to = to.map(|who| self.resolve(who)).transpose()?;
+                values.iter().try_for_each(|value| self.send_idempotent(topic, to, value, fate))
+            }
+            Action::Retry(values) => values.iter().try_for_each(|value| self.retry(topic, value)),
+            Action::Join(group) => self.wait(|player| player.join(group, topic)),
+            Action::Commit { group, offset } => self.wait(|player| player.commit(group, topic, *offset)),
+            Action::Committed { group, offset } => {
+                self.wait(|player| player.is_committed(group, topic, *offset))
+            }
+            Action::Assigned(group) => self.wait(|player| player.is_assigned(group, topic)),
+            Action::OffsetsHold => self.offsets_hold(topic),
+            Action::Served => self.wait(|player| player.is_served(topic)),
+        }
+    }
+
+    /// Skips the scenario now if the target has no such clients.
+    pub(super) fn can_apply(&mut self, usage: &Usage) -> Result<(), Fault> {
+        if usage.group().is_some() { self.groups().map(drop) } else { self.applications().map(drop) }
+    }
+
+    fn applications(&mut self) -> Result<&mut dyn Applications, Fault> {
+        let missing =
+            || Fault::Unsupported("the target has no idempotent producers, lookups or groups".to_owned());
+        self.clients()?.applications().ok_or_else(missing)
+    }
+
+    /// The node that all nodes in touch name as `role`. It must be in touch itself.
+    fn agreed(
+        &mut self,
+        (request, role): (&str, &str),
+        mut ask: impl FnMut(&mut Self, Member) -> Result<Member, Fault>,
+    ) -> Tried<Member> {
+        let nodes = self.ground.in_touch();
+        let mut agreed = None;
+        for &node in &nodes {
+            let named = answered!(tried(node, request, ask(self, node)));
+            if !nodes.contains(&named) || *agreed.get_or_insert(named) != named {
+                return not_yet(
+                    format!("{node}, which names {named} as {role}"),
+                    "one that runs, and that all name",
+                );
+            }
+        }
+        agreed.map_or_else(|| not_yet("no node that runs".to_owned(), role), |node| Ok(Ok(node)))
+    }
+
+    pub(super) fn agreed_leader(&mut self, topic: &str) -> Tried<Member> {
+        let role = format!("the leader of {topic}");
+        self.agreed(("Metadata", &role), |player, node| player.applications()?.leader(node, topic))
+    }
+
+    /// Whether every node names a leader that answers. The other nodes must not frighten off a client that asks them by mistake.
+    fn is_served(&mut self, topic: &str) -> Tried<()> {
+        let mut leaders = Vec::new();
+        for node in self.ground.in_touch() {
+            let leader = answered!(tried(node, "Metadata", self.applications()?.leader(node, topic)));
+            if !self.ground.running().contains(&leader) {
+                return not_yet(
+                    format!("{node}, which names {leader} as the leader of {topic}"),
+                    "one that runs",
+                );
+            }
+            leaders.push(leader);
+        }
+        for node in self.ground.running() {
+            let end = tried(node, "ListOffsets", self.applications()?.lookup(node, topic, None))?;
+            if let (Err(not_yet), true) = (end, leaders.contains(&node)) {
+                return Ok(Err(not_yet));
+            }
+        }
+        if leaders.is_empty() { not_yet("no node that runs".to_owned(), "a leader") } else { Ok(Ok(())) }
+    }
+}

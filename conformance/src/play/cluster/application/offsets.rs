@@ -1,0 +1,149 @@
+//! What consumers are told of offsets: the end of the log, lookups by time, and leader epochs.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use super::{Tried, answered, tried, violation};
+use crate::play::End;
+use crate::play::cluster::Player;
+use crate::play::ground::{Grounded, LOOK};
+use crate::scenario::Member;
+use crate::target::Fault;
+use crate::target::cluster::application::Position;
+use crate::target::probe::{Answer, Question};
+
+/// Between two questions for the end. A new leader's high watermark lags only until its followers have fetched.
+const PACE: Duration = Duration::from_millis(3);
+
+/// What was said of a topic before.
+#[derive(Default)]
+pub(super) struct Told {
+    end: i64,
+    /// By offset.
+    records: BTreeMap<i64, Position>,
+    /// By time, the leader epoch that its lookup gave.
+    epochs: BTreeMap<i64, i32>,
+}
+
+impl Told {
+    /// Judges an end offset. `acknowledged` is the end of all that producers were promised.
+    pub(super) fn end(&mut self, node: Member, end: i64, acknowledged: i64) -> Result<(), End> {
+        let least = self.end.max(acknowledged);
+        if end < least {
+            let before = if self.end == least { "consumers were told" } else { "was acknowledged" };
+            let found = format!("{node}, which leads and gives {end} as the end offset");
+            return violation("clients/offsets/1", found, format!("at least {least}, which {before} before"));
+        }
+        self.end = end;
+        Ok(())
+    }
+
+    /// Judges the timestamps and epochs of the records that a consumer is given.
+    pub(super) fn records(&mut self, records: &[Position]) -> Result<(), End> {
+        let mut floor = -1;
+        for record @ Position { offset, time, epoch } in records {
+            let first = *self.records.entry(*offset).or_insert(*record);
+            if first.time != *time {
+                let found = format!("the record at offset {offset} with the timestamp {time}");
+                return violation("clients/offsets/2", found, format!("{}, as before", first.time));
+            }
+            if first.epoch != *epoch || (0..floor).contains(epoch) {
+                let found = format!("the record at offset {offset} in leader epoch {epoch}");
+                let expected = if first.epoch == *epoch {
+                    format!("at least {floor}, as before it")
+                } else {
+                    format!("{}, as before", first.epoch)
+                };
+                return violation("clients/offsets/3", found, expected);
+            }
+            floor = floor.max(*epoch);
+        }
+        Ok(())
+    }
+
+    /// Judges the lookup of a record's time.
+    pub(super) fn lookup(
+        &mut self,
+        node: Member,
+        records: &[Position],
+        time: i64,
+        answer: Position,
+    ) -> Result<(), End> {
+        let first = records.iter().find(|record| record.time >= time).map_or(-1, |record| record.offset);
+        if answer.offset != first {
+            let found = format!("{node}, which gives offset {} for the time of a record", answer.offset);
+            return violation(
+                "clients/offsets/2",
+                found,
+                format!("{first}, the first record at or after that time"),
+            );
+        }
+        match self.epochs.insert(time, answer.epoch) {
+            Some(before) if answer.epoch < before => {
+                let found = format!("{node}, which gives leader epoch {} for offset {first}", answer.epoch);
+                violation("clients/offsets/3", found, format!("{before}, as before"))
+            }
+            _ => Ok(()),
+        }
+    }
+}
+
+impl Player {
+    pub(super) fn offsets_hold(&mut self, topic: &str) -> Result<(), End> {
+        let mut acknowledged = self.history.acknowledged_end(topic).cast_signed();
+        if self.history.may_lose(topic) {
+            self.memory.told.remove(topic);
+            acknowledged = 0;
+        }
+        let pace = if self.is_simulated { LOOK / 5 } else { PACE };
+        let (node, end) = self.wait_at(pace, |player| {
+            let node = answered!(player.route(topic));
+            let end = answered!(tried(node, "ListOffsets", player.applications()?.lookup(node, topic, None)));
+            Ok(Ok((node, end.offset)))
+        })?;
+        self.told(topic).end(node, end, acknowledged)?;
+        self.wait(|player| player.lookups_hold(topic))
+    }
+
+    fn told(&mut self, topic: &str) -> &mut Told {
+        self.memory.told.entry(topic.to_owned()).or_default()
+    }
+
+    fn lookups_hold(&mut self, topic: &str) -> Tried<()> {
+        let node = answered!(self.route(topic));
+        let records = answered!(tried(node, "Fetch", self.applications()?.positions(topic)));
+        self.told(topic).records(&records)?;
+        for time in records.iter().map(|record| record.time).filter(|time| *time >= 0) {
+            let answer =
+                answered!(tried(node, "ListOffsets", self.applications()?.lookup(node, topic, Some(time))));
+            self.told(topic).lookup(node, &records, time, answer)?;
+        }
+        let lasts: BTreeMap<i32, i64> = records.iter().map(|record| (record.epoch, record.offset)).collect();
+        for (epoch, last) in lasts.range(0..) {
+            answered!(self.epoch_holds(node, topic, *epoch, *last));
+        }
+        Ok(Ok(()))
+    }
+
+    /// A consumer that has read offset `last` asks where its epoch ends. An earlier end makes it think that the log was truncated (KIP-320).
+    fn epoch_holds(&mut self, node: Member, topic: &str, epoch: i32, last: i64) -> Tried<()> {
+        let question = Question::EndOffset { topic: topic.to_owned(), epoch: epoch.into(), current: None };
+        let answer = match self.ground.system.probes().map(|probes| probes.ask(node, &question)) {
+            // Consumers do without, too.
+            None | Some(Err(Fault::Unsupported(_))) => return Ok(Ok(())),
+            Some(Ok(Answer::Refused { error })) => Err(Fault::Refused(error)),
+            Some(answer) => answer,
+        };
+        match answered!(tried(node, "OffsetForLeaderEpoch", answer)) {
+            Answer::EpochEnd { end, .. } if end > last => Ok(Ok(())),
+            answer => {
+                let found = format!("{node}, which answers \"{question}\" with: {answer}");
+                violation(
+                    "clients/offsets/3",
+                    found,
+                    format!("an end after offset {last}, which is in that epoch"),
+                )
+            }
+        }
+    }
+}

@@ -1,0 +1,157 @@
+//! The idempotent producer of a topic.
+
+use std::time::Duration;
+
+use super::{Tried, answered, error_name, not_yet, tried, violation};
+use crate::play::cluster::{Outcome, Player, Produced, REQUEST};
+use crate::play::ground::Grounded;
+use crate::play::steps::wrong;
+use crate::play::{Act, End};
+use crate::scenario::{Fate, Member, Value};
+use crate::target::Fault;
+use crate::target::cluster::Acks;
+use crate::target::cluster::application::Sequence;
+
+/// How long a request may take that need not succeed.
+const ONE_TRY: Duration = Duration::from_secs(2);
+
+/// How a broker says that it has forgotten the producer, or its batches.
+const FORGOTTEN: [&str; 2] = ["OUT_OF_ORDER_SEQUENCE_NUMBER", "UNKNOWN_PRODUCER_ID"];
+
+pub(super) struct Producer {
+    first: Sequence,
+    /// By sequence number.
+    batches: Vec<Batch>,
+}
+
+struct Batch {
+    value: Value,
+    is_acknowledged: bool,
+    /// The offset in its first acknowledgement.
+    offset: Option<u64>,
+    /// The end of all that was acknowledged before it was first sent.
+    after: u64,
+}
+
+impl Player {
+    pub(super) fn send_idempotent(
+        &mut self,
+        topic: &str,
+        to: Option<Member>,
+        value: &Value,
+        fate: &Fate,
+    ) -> Result<(), End> {
+        if !self.memory.producers.contains_key(topic) {
+            let first = self.wait(|player| {
+                let node = answered!(player.route(topic));
+                tried(node, "InitProducerId", player.applications()?.producer(node))
+            })?;
+            self.memory.producers.insert(topic.to_owned(), Producer { first, batches: Vec::new() });
+        }
+        // A producer has one request in flight.
+        if let Some(last) = self.producer(topic)?.batches.last().filter(|last| !last.is_acknowledged) {
+            let last = last.value.clone();
+            self.retry(topic, &last)?;
+        }
+        self.history.sends(topic, value);
+        let after = self.history.acknowledged_end(topic);
+        self.producer(topic)?.batches.push(Batch {
+            value: value.clone(),
+            is_acknowledged: false,
+            offset: None,
+            after,
+        });
+        match fate {
+            Fate::Acknowledged => self.wait(|player| player.attempt(topic, to, value, REQUEST)),
+            Fate::Anyhow => self.attempt(topic, to, value, ONE_TRY).map(drop),
+            Fate::Fails | Fate::Refused(_) => match self.attempt(topic, to, value, ONE_TRY)? {
+                Ok(()) => Err(wrong(format!("{value} acknowledged"), "that it is not acknowledged")),
+                Err(_) => Ok(()),
+            },
+        }
+    }
+
+    pub(super) fn retry(&mut self, topic: &str, value: &Value) -> Result<(), End> {
+        self.wait(|player| player.attempt(topic, None, value, REQUEST))
+    }
+
+    fn producer(&mut self, topic: &str) -> Result<&mut Producer, End> {
+        let producer = self.memory.producers.get_mut(topic);
+        producer.ok_or_else(|| wrong(format!("no producer of {topic}"), "a send before it"))
+    }
+
+    /// A node in touch that names itself as the leader.
+    pub(super) fn route(&mut self, topic: &str) -> Tried<Member> {
+        let mut last = not_yet("no node that runs".to_owned(), "a leader");
+        for node in self.ground.in_touch() {
+            last = match tried(node, "Metadata", self.applications()?.leader(node, topic))? {
+                Ok(leader) if leader == node => return Ok(Ok(node)),
+                Ok(leader) => not_yet(
+                    format!("{node}, which names {leader} as the leader of {topic}"),
+                    "a leader that says so itself",
+                ),
+                Err(not_yet) => Ok(Err(not_yet)),
+            };
+        }
+        last
+    }
+
+    /// Sends a batch once.
+    fn attempt(&mut self, topic: &str, to: Option<Member>, value: &Value, within: Duration) -> Tried<()> {
+        let node = match to {
+            Some(node) => node,
+            None => answered!(self.route(topic)),
+        };
+        let producer = self.producer(topic)?;
+        let index = producer.batches.iter().position(|batch| batch.value == *value);
+        let index =
+            index.ok_or_else(|| wrong(format!("{value}, which was never sent"), "a send before it"))?;
+        let sequence = Sequence { number: i32::try_from(index).unwrap_or(i32::MAX), ..producer.first };
+        let answer = self.applications()?.send(node, topic, value, sequence, within);
+        let (outcome, told) = match &answer {
+            Ok(Some(offset)) => (Outcome::Acknowledged { offset: *offset }, String::new()),
+            Ok(None) => (Outcome::Sent, "DUPLICATE_SEQUENCE_NUMBER".to_owned()),
+            Err(Fault::Refused(why)) => (Outcome::Refused, why.clone()),
+            Err(Fault::InDoubt(why)) => (Outcome::InDoubt, why.clone()),
+            Err(fault) => return Err(fault.clone().into()),
+        };
+        let produced = Produced {
+            topic: topic.to_owned(),
+            to: Some(node),
+            acks: Acks::All,
+            value: value.clone(),
+            outcome,
+            told,
+        };
+        if !matches!(self.acts.last(), Some(Act::Produced(last)) if *last == produced) {
+            self.acts.push(Act::Produced(produced.clone()));
+        }
+        if let Some(name) = error_name(&answer).filter(|name| FORGOTTEN.contains(name)) {
+            let found = format!("{node}, which answers {value}, batch {index} of its producer, with {name}");
+            return violation(
+                "clients/producer/2",
+                found,
+                "a leader that remembers the producer's batches".to_owned(),
+            );
+        }
+        let offset = answered!(tried(node, "Produce", answer));
+        let end = self.history.acknowledged_end(topic);
+        let batch = &mut self.producer(topic)?.batches[index];
+        batch.is_acknowledged = true;
+        match (batch.offset, offset) {
+            (Some(first), Some(again)) if first != again => {
+                let found = format!("the retry of {value} acknowledged at offset {again}");
+                return violation("clients/producer/1", found, format!("offset {first}, as the first time"));
+            }
+            (None, Some(_)) => {
+                batch.offset = offset;
+                // If other producers have written meanwhile, its first attempt may lie before their records.
+                if batch.after == end {
+                    self.history.produced(&produced)?;
+                }
+            }
+            _ => {}
+        }
+        Ok(Ok(()))
+    }
+}
