@@ -34,6 +34,7 @@ pub(crate) fn registry() -> Registry {
         "coordination-tcp",
         "zookeeper-real:LIB",
         "zookeeper:HOST:PORT,…",
+        "launch:FILE",
     ] {
         registry.add(Kind::new(usage, "not in this build", |wish| {
             Err(crate::features::Feature::Full.lacks(&format!("--target {}", wish.name)))

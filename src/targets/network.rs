@@ -1,12 +1,15 @@
 //! Targets that the suite reaches over Kafka's or ZooKeeper's protocol.
 
 use std::path::PathBuf;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use highwater_conformance::suite::{Kind, Registry, Target, Wish};
 use highwater_conformance::target::{Builder, Fault};
-use highwater_conformance_wire::{Product, Reached, ReachedEnsemble, Started, StartedEnsemble};
+use highwater_conformance_wire::{Launch, Product, Reached, ReachedEnsemble, Started, StartedEnsemble};
 
 use super::{alone, argument};
+use crate::output;
 
 pub(super) fn add_to(registry: &mut Registry) {
     registry.add(Kind::new(
@@ -42,7 +45,7 @@ pub(super) fn add_to(registry: &mut Registry) {
             wish.no_argument()?;
             let program =
                 std::env::current_exe().map_err(|error| format!("where this program is: {error}"))?;
-            ensemble(wish, Product::Coordination { program })
+            started(wish, Product::Coordination { program })
         },
     ));
     registry.add(Kind::new(
@@ -52,7 +55,7 @@ pub(super) fn add_to(registry: &mut Registry) {
             let expected = "the directory of ZooKeeper's jars, such as zookeeper-real:target/zookeeper/lib, to which `bash -c 'source .ci/zookeeper-common'` fetches them";
             let lib = argument(wish, expected)?;
             wish.no_flaw()?;
-            ensemble(wish, Product::ZooKeeper { java: PathBuf::from("java"), lib: PathBuf::from(lib) })
+            started(wish, Product::ZooKeeper { java: PathBuf::from("java"), lib: PathBuf::from(lib) })
         },
     ));
     registry.add(Kind::new(
@@ -63,27 +66,58 @@ pub(super) fn add_to(registry: &mut Registry) {
             alone(wish, move || boxed(ReachedEnsemble::new(&places)))
         },
     ));
+    registry.add(Kind::new(
+        "launch:FILE",
+        "nodes of any broker or ZooKeeper server, started as a launch file says (specs/launch.md)",
+        |wish| {
+            let file = argument(wish, "a launch file, such as launch:my-broker.toml (specs/launch.md)")?;
+            wish.no_flaw()?;
+            launched(wish, Launch::read(file.as_ref())?)
+        },
+    ));
 }
 
 fn started(wish: &Wish<'_>, product: Product) -> Result<Target, String> {
-    alone(wish, move || boxed(Started::new(product.clone())))
+    launched(wish, product.launch().map_err(told)?)
 }
 
-/// Three servers, and candidates that may have a flaw.
-fn ensemble(wish: &Wish<'_>, product: Product) -> Result<Target, String> {
-    let flaw = wish.flaw.map(str::to_owned);
-    let make = move || {
-        let started = StartedEnsemble::new(product.clone()).map_err(|fault| fault.to_string())?;
-        Ok(match &flaw {
-            None => Box::new(started) as Box<dyn Builder>,
-            Some(flaw) => Box::new(started.with_flaw(flaw)?),
-        })
-    };
-    if wish.flaw.is_some() {
+/// Nodes that the suite starts. The candidates of an ensemble may have a flaw.
+fn launched(wish: &Wish<'_>, launch: Launch) -> Result<Target, String> {
+    let (launch, flaw) = (Arc::new(launch), wish.flaw.map(str::to_owned));
+    match &flaw {
         // Whoever asks for a flaw that there is not hears of it before anything is played.
-        make()?;
+        Some(flaw) if launch.is_ensemble() => drop(ensemble(&launch, Some(flaw))?),
+        _ => wish.no_flaw()?,
     }
+    let is_tried = AtomicBool::new(false);
+    let make = move || {
+        let is_first = !is_tried.swap(true, Ordering::Relaxed);
+        let builder: Box<dyn Builder> = if launch.is_ensemble() {
+            let started = ensemble(&launch, flaw.as_deref())?;
+            Box::new(if is_first { started.tried().map_err(told)? } else { started })
+        } else {
+            let started = Started::launched(launch.clone()).map_err(told)?;
+            Box::new(if is_first { started.tried().map_err(told)? } else { started })
+        };
+        if let Some(obstacle) = launch.obstacle_to_cuts().filter(|_| is_first) {
+            output::complain(&format!("cases that cut links will be skipped: {obstacle}"));
+        }
+        Ok(builder)
+    };
     Ok(Target::new(wish.name, 1, make).flawed(wish.flaw))
+}
+
+fn ensemble(launch: &Arc<Launch>, flaw: Option<&str>) -> Result<StartedEnsemble, String> {
+    let started = StartedEnsemble::launched(launch.clone()).map_err(told)?;
+    flaw.into_iter().try_fold(started, StartedEnsemble::with_flaw)
+}
+
+/// These messages say themselves what is broken.
+fn told(fault: Fault) -> String {
+    match fault {
+        Fault::Broken(why) => why,
+        other => other.to_string(),
+    }
 }
 
 fn boxed<B: Builder + 'static>(built: Result<B, Fault>) -> Result<Box<dyn Builder>, String> {

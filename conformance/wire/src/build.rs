@@ -1,6 +1,7 @@
 //! The builders: clusters that are started for the suite, and clusters that are there.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
 use highwater_client::{ClientError, ClusterConfig, Connection};
 use highwater_conformance::scenario::Member;
@@ -10,16 +11,12 @@ use highwater_wire::Str;
 use highwater_wire::messages::describe_quorum::response::Node;
 use highwater_wire::messages::{ApiVersionsRequest, MetadataRequest};
 
-use crate::Place;
-use crate::network::Network;
 use crate::nodes::Nodes;
-use crate::product::{Blank, Product};
 use crate::settings::ClientSettings;
+use crate::starter::Starter;
 use crate::system::{Cluster, Kept};
 use crate::wire::{Wire, connection_config, describe_quorum};
-
-/// How often a cluster is started until it serves: a port may be taken by another between drawing it and listening.
-const ATTEMPTS: usize = 2;
+use crate::{Launch, Place, Product};
 
 /// How long a record may take while classes are recorded.
 const WARMING: std::time::Duration = std::time::Duration::from_secs(20);
@@ -27,13 +24,11 @@ const WARMING: std::time::Duration = std::time::Duration::from_secs(20);
 /// How long a cluster of others may take to answer.
 const PATIENCE: std::time::Duration = std::time::Duration::from_secs(5);
 
-/// Starts clusters of a product on this machine: `reference-tcp` and `kafka-real`.
+/// Starts clusters of a product on this machine: `launch:FILE`, `reference-tcp` and `kafka-real`.
 pub struct Started {
-    product: Product,
-    blank: Option<Blank>,
+    starter: Starter,
     kept: Kept,
     reuses: bool,
-    unlinked: Option<String>,
 }
 
 impl Started {
@@ -42,9 +37,27 @@ impl Started {
     /// # Errors
     /// If the product is not where it is said to be.
     pub fn new(product: Product) -> Result<Self, Fault> {
-        product.check()?;
-        let reuses = matches!(product, Product::Kafka { .. });
-        Ok(Self { product, blank: None, kept: Kept::default(), reuses, unlinked: Network::obstacle() })
+        Self::launched(Arc::new(product.launch()?))
+    }
+
+    /// Of the product of a launch file.
+    ///
+    /// # Errors
+    /// If that does not speak Kafka's protocol.
+    pub fn launched(launch: Arc<Launch>) -> Result<Self, Fault> {
+        if launch.is_ensemble() {
+            return Err(Fault::Unsupported(format!("{} as a cluster of brokers", launch.name())));
+        }
+        Ok(Self { reuses: launch.file.reuse, starter: Starter::new(launch)?, kept: Kept::default() })
+    }
+
+    /// Starts a first cluster now, for the first scenario. So a product that does not start is one error, and not one for each scenario.
+    ///
+    /// # Errors
+    /// The cause, the node's last lines, and the cure.
+    pub fn tried(self) -> Result<Self, Fault> {
+        drop(self.afresh(&self.starter.launch.usual_ids(), &BTreeMap::new())?);
+        Ok(self)
     }
 
     /// Starts each cluster afresh, or uses one again where that is clean.
@@ -55,88 +68,54 @@ impl Started {
 
     /// Why links cannot be cut here; nothing if they can.
     pub fn unlinked(&self) -> Option<&str> {
-        self.unlinked.as_deref()
+        self.starter.unlinked()
     }
 
     /// The nodes of the scenario before, all up again; nothing if there are none, or they are not fit.
     fn again(&mut self, ids: &[i32], config: &BTreeMap<String, String>) -> Option<Cluster> {
         let (mut nodes, left) = self.kept.borrow_mut().take()?;
-        if !self.reuses || !nodes.are(ids, config) {
+        if !nodes.are(ids, config) || (nodes.is_used && !self.reuses) {
             return None;
         }
         // What goes wrong here is no fault of the scenario to come: it gets nodes of its own.
         nodes.mend().ok()?;
-        let mut cluster = Cluster::new(Wire::new(nodes.places()), Some(nodes), self.kept.clone()).ok()?;
-        let ready = cluster.serve().and_then(|()| cluster.sweep(&left));
-        if ready.is_err() {
+        let mut cluster = serving(nodes, self.kept.clone()).ok()?;
+        if cluster.sweep(&left).is_err() {
             cluster.give_up();
             return None;
         }
         Some(cluster)
     }
 
-    /// Has Java record the product's classes as it maps them, once for a directory of jars: a node that finds them there starts in half the time, and
-    /// there are three in each cluster. Where they cannot be kept, it goes without.
-    fn record(&self, blank: &Blank) -> Result<(), Fault> {
-        let Some(classes) = self.product.classes().filter(|classes| !classes.exists()) else { return Ok(()) };
-        let Some(home) = classes.parent() else { return Ok(()) };
-        let Ok(scratch) = tempfile::Builder::new().prefix("classes-").tempdir_in(home) else { return Ok(()) };
-        let recorded = scratch.path().join("classes.jsa");
-        let mut nodes =
-            Nodes::new(&self.product, blank, &[1], &BTreeMap::new(), false)?.recording(recorded.clone());
-        nodes.mend()?;
-        let mut cluster = Cluster::new(Wire::new(nodes.places()), Some(nodes), Kept::default())?;
-        cluster.give_up();
-        cluster.serve()?;
-        // What every scenario does.
-        let node = Member(1);
-        let topic = Topic { name: "t".to_owned(), replicas: vec![node], min_isr: 1, unclean: None };
-        cluster.create(&topic)?;
-        cluster.produce(&topic.name, Acks::All, &["a".to_owned()], WARMING)?;
-        cluster.consume(&topic.name, WARMING)?;
-        cluster.stop(node)?;
-        // Another may have been faster, with the same.
-        let kept = std::fs::rename(&recorded, &classes);
-        kept.map_err(|error| {
-            Fault::Broken(format!("{}: no classes were recorded: {error}", classes.display()))
-        })
+    fn afresh(&self, ids: &[i32], config: &BTreeMap<String, String>) -> Result<Cluster, Fault> {
+        self.starter.record_classes(|nodes| {
+            let mut cluster = serving(nodes, Kept::default())?;
+            // What every scenario does.
+            let node = Member(1);
+            let topic = Topic { name: "t".to_owned(), replicas: vec![node], min_isr: 1, unclean: None };
+            cluster.create(&topic)?;
+            cluster.produce(&topic.name, Acks::All, &["a".to_owned()], WARMING)?;
+            cluster.consume(&topic.name, WARMING)?;
+            cluster.stop(node)
+        })?;
+        self.starter.start(ids, config, |nodes| serving(nodes, self.kept.clone()))
     }
+}
 
-    fn afresh(&mut self, ids: &[i32], config: &BTreeMap<String, String>) -> Result<Cluster, Fault> {
-        let blank = match &self.blank {
-            Some(blank) => blank.clone(),
-            None => {
-                let blank = self.blank.insert(Blank::new(&self.product)?).clone();
-                self.record(&blank)?;
-                blank
-            }
-        };
-        let mut nodes = Nodes::new(&self.product, &blank, ids, config, self.unlinked.is_none())?;
-        nodes.mend()?;
-        let mut cluster = Cluster::new(Wire::new(nodes.places()), Some(nodes), self.kept.clone())?;
-        cluster.serve()?;
-        Ok(cluster)
-    }
+fn serving(nodes: Nodes, kept: Kept) -> Result<Cluster, Fault> {
+    let mut cluster = Cluster::new(Wire::new(&nodes.places()), Some(nodes), kept)?;
+    cluster.serve()?;
+    Ok(cluster)
 }
 
 impl Builder for Started {
     fn name(&self) -> String {
-        self.product.name().to_owned()
+        self.starter.launch.name().to_owned()
     }
 
     fn capabilities(&self) -> BTreeSet<Capability> {
-        let mut all = BTreeSet::from([
-            Capability::Cluster,
-            Capability::Processes,
-            Capability::GracefulStop,
-            Capability::LostDisks,
-            Capability::Pauses,
-            Capability::Probes,
-        ]);
-        all.extend(self.product.capabilities());
-        if self.unlinked.is_none() {
-            all.insert(Capability::Links);
-        }
+        let mut all = self.starter.capabilities();
+        all.extend([Capability::Cluster, Capability::Probes]);
         all
     }
 
@@ -150,16 +129,12 @@ impl Builder for Started {
             )));
         }
         let (clients, config) = ClientSettings::split(setup)?;
-        if let Some(cluster) = self.again(&ids, &config) {
-            return Ok(Box::new(cluster.with_clients(clients)));
-        }
-        let mut last = self.afresh(&ids, &config);
-        for _ in 1..ATTEMPTS {
-            if matches!(last, Err(Fault::Broken(_))) {
-                last = self.afresh(&ids, &config);
-            }
-        }
-        Ok(Box::new(last?.with_clients(clients)))
+        let config = self.starter.launch.admit(ids.len(), config)?;
+        let cluster = match self.again(&ids, &config) {
+            Some(cluster) => cluster,
+            None => self.afresh(&ids, &config)?,
+        };
+        Ok(Box::new(cluster.with_clients(clients)))
     }
 }
 

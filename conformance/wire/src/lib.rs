@@ -2,6 +2,7 @@
 //!
 //! | target | is |
 //! |---|---|
+//! | `launch:FILE`: [`Started`] or [`StartedEnsemble`] with a [`Launch`] | nodes of any product on this machine |
 //! | `reference-tcp`: [`Started`] with [`Product::Reference`] | nodes of `highwater broker` on this machine |
 //! | `kafka-real`: [`Started`] with [`Product::Kafka`] | the same of Apache Kafka, from a directory of jars |
 //! | `kafka:HOST:PORT,…`: [`Reached`] | any cluster that is there already: a black box, without faults |
@@ -10,7 +11,7 @@
 //! | `zookeeper:HOST:PORT,…`: [`ReachedEnsemble`] | any service that is there already and speaks ZooKeeper's protocol |
 //!
 //! ```text
-//! suite ── traits ──► system ──► nodes ──► process: kill -9, SIGSTOP, SIGTERM; disks; network: links
+//! suite ── traits ──► system ──► nodes ──► highwater-supervisor: signals, proxies, namespaces
 //!                        └─────► wire, client ── Kafka's protocol ──► broker and controller doors of each node
 //! ```
 //!
@@ -18,18 +19,17 @@
 //! whoever tests a system of their own, or the cores alone, has no use for tokio and a client of Kafka's protocol.
 //!
 //! # Invariants
-//! - No process outlives the suite, whatever way that ends, nor do its files (`process`). Where the guards are killed as well, as all is at
+//! - No process outlives the suite, whatever way that ends, nor do its files. Where the guards are killed as well, as all is at
 //!   the end of a PID namespace, files stay in the directory of temporary ones.
 //! - A record leaves at most once; an error says whether it may have been written (`client`).
 //! - Nothing sleeps for a fixed time but [`Clock::pass`](highwater_conformance::target::cluster::Clock::pass), which is asked to. All else looks
 //!   again and again until a deadline.
 //! - A topic has a name of its own in each scenario, so that a cluster can serve several, one after the other. A cluster is used again only
-//!   if all its nodes come up again and answer, with all disks; `kafka-real` does so, since three Java machines take seconds to start. Java maps
-//!   Kafka's classes from a file beside the directory of jars, `classes.jsa`, which the first run records.
+//!   if all its nodes come up again and answer, with all disks; and only if its launch file says `reuse`.
 //!
 //! # What differs from a simulated target
 //! - Time is real: a session that ends, ends when the brokers' clocks say so (`reference-tcp` 1.5 s, `kafka-real` 3 s).
-//! - Links can be cut for root within namespaces only ([`network`]); elsewhere that capability is absent.
+//! - Links are cut by proxies, or for root between namespaces ([`network`]).
 //! - A killed process loses nothing that it wrote: [`Lifecycle::crash`](highwater_conformance::target::Lifecycle::crash) is unsupported.
 //! - A node that was started is not waited for. It may be long in coming, as where it finds no quorum.
 //!
@@ -41,18 +41,21 @@
 mod build;
 mod client;
 mod ensemble;
-pub mod network;
+mod launch;
 mod nodes;
 mod probe;
-mod process;
 mod product;
+mod ready;
 mod settings;
+mod starter;
 mod system;
 mod trailing;
 mod wire;
 
 pub use build::{Reached, Started};
 pub use ensemble::{ReachedEnsemble, StartedEnsemble};
+pub use highwater_supervisor::network;
+pub use launch::Launch;
 pub use product::Product;
 
 /// Where a node is reached.

@@ -14,11 +14,9 @@ use highwater_conformance::target::{Fault, Lifecycle, System};
 use tokio::runtime::Runtime;
 
 use crate::nodes::Nodes;
+use crate::ready::unready;
 use crate::settings::ClientSettings;
-use crate::wire::{Silence, Wire};
-
-/// How long all nodes may take until they serve.
-const SERVING: Duration = Duration::from_secs(120);
+use crate::wire::Wire;
 
 /// Between two looks.
 const LOOK: Duration = Duration::from_millis(30);
@@ -51,27 +49,23 @@ impl Cluster {
         // These leave topics that a later scenario could meet.
         self.is_clean &= !settings.exact_names && !settings.auto_create;
         self.wire.settings = settings;
+        self.nodes.iter_mut().for_each(|nodes| nodes.is_used = true);
         self
     }
 
     /// Waits until all nodes answer, know of each other and agree on the active controller.
     pub(crate) fn serve(&mut self) -> Result<(), Fault> {
-        let deadline = Instant::now() + SERVING;
-        loop {
-            let missing = match self.check().and_then(|()| self.now(Self::unready)) {
-                Ok(None) => return Ok(()),
-                Ok(Some(missing)) => missing,
-                Err(fault) => return Err(self.spoiled(fault)),
-            };
-            if Instant::now() >= deadline {
-                let said = self.nodes.as_ref().map(Nodes::said).unwrap_or_default();
-                let seconds = SERVING.as_secs();
-                let why =
-                    format!("the cluster does not serve within {seconds} s: {missing}; at last\n{said}");
-                return Err(self.spoiled(Fault::Broken(why)));
+        let Some(nodes) = &mut self.nodes else { return Ok(()) };
+        let served = loop {
+            let looked = nodes.check().and_then(|()| self.runtime.block_on(unready(&mut self.wire, nodes)));
+            match looked {
+                Ok(Some(_)) if Instant::now() < nodes.deadline => std::thread::sleep(LOOK),
+                Ok(Some((node, why))) => break Err(nodes.never_ready(node.0.into(), &why)),
+                done => break done.map(drop),
             }
-            std::thread::sleep(LOOK);
-        }
+        };
+        self.is_clean &= served.is_ok();
+        served
     }
 
     /// The nodes are not used again.
@@ -87,28 +81,6 @@ impl Cluster {
 
     fn now<T>(&mut self, what: impl AsyncFnOnce(&mut Wire) -> T) -> T {
         self.runtime.block_on(what(&mut self.wire))
-    }
-
-    /// What is missing until the cluster serves.
-    async fn unready(wire: &mut Wire) -> Result<Option<String>, Fault> {
-        let members = wire.members();
-        let mut controllers = Vec::new();
-        for &node in &members {
-            let brokers = match wire.metadata(node, None).await {
-                Ok(answer) => answer.brokers.len(),
-                Err(Silence::Fault(fault)) => return Err(fault),
-                Err(silence) => return Ok(Some(silence.to_string())),
-            };
-            if brokers != members.len() {
-                return Ok(Some(format!("{node} knows of {brokers} brokers")));
-            }
-            let Some(controller) = wire.controller(node).await? else {
-                return Ok(Some(format!("{node} knows of no active controller")));
-            };
-            controllers.push(controller);
-        }
-        let agree = controllers.windows(2).all(|pair| pair[0] == pair[1]);
-        Ok((!agree).then(|| format!("controllers and epochs that the nodes know are {controllers:?}")))
     }
 
     /// A fault after which the nodes are not used again.
@@ -127,8 +99,8 @@ impl Cluster {
     }
 
     fn is_awake(&self, node: Member) -> Result<bool, Fault> {
-        let id = self.wire.id(node)?;
-        Ok(self.nodes.as_ref().is_none_or(|nodes| nodes.is_awake(id)))
+        self.wire.id(node)?;
+        Ok(self.nodes.as_ref().is_none_or(|nodes| nodes.is_awake(node.0.into())))
     }
 
     /// The nodes that are up and do not stand still.
@@ -151,9 +123,9 @@ impl Cluster {
         act: impl FnOnce(&mut Nodes, i32) -> Result<(), Fault>,
     ) -> Result<(), Fault> {
         self.check()?;
-        let id = self.wire.id(node)?;
+        self.wire.id(node)?;
         let nodes = self.nodes.as_mut().ok_or_else(|| Fault::Unsupported("processes".to_owned()))?;
-        let done = act(nodes, id);
+        let done = act(nodes, node.0.into());
         self.wire.forget(node);
         done.map_err(|fault| self.spoiled(fault))
     }
@@ -354,13 +326,13 @@ impl Clock for Cluster {
 
 impl Links for Cluster {
     fn cut(&mut self, from: Member, to: Member) -> Result<(), Fault> {
-        let to = self.wire.id(to)?;
-        self.act(from, |nodes, from| nodes.cut(from, to))
+        self.wire.id(to)?;
+        self.act(from, |nodes, from| nodes.cut(from, to.0.into()))
     }
 
     fn heal(&mut self, from: Member, to: Member) -> Result<(), Fault> {
-        let to = self.wire.id(to)?;
-        self.act(from, |nodes, from| nodes.heal(from, to))
+        self.wire.id(to)?;
+        self.act(from, |nodes, from| nodes.heal(from, to.0.into()))
     }
 }
 

@@ -124,6 +124,12 @@ impl Wire {
         seat.map(|seat| seat.id).ok_or_else(|| Fault::Unsupported(format!("{node}: there are {known} nodes")))
     }
 
+    /// Sets the id of a node, for products that choose their own.
+    pub(crate) fn set_id(&mut self, node: Member, id: i32) -> Result<(), Fault> {
+        self.seat(node)?.id = id;
+        Ok(())
+    }
+
     /// Who has an id; nobody if it is none, as -1.
     pub(crate) fn member(&self, id: i32) -> Result<Option<Member>, Fault> {
         if id < 0 {

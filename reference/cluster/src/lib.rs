@@ -15,8 +15,8 @@
 //! | part | does |
 //! |---|---|
 //! | [`layout`] | which nodes there are, at which ports; their property files and data directories |
-//! | process | starts, signals and awaits one |
-//! | [`links`], door | what goes between nodes, and how it is cut |
+//! | process | reports what becomes of a node's process, which `highwater-supervisor` runs |
+//! | [`links`] | what goes between nodes, and what is cut; a door is a proxy of `highwater-supervisor` |
 //! | supervisor | does what is ordered, and knows what became of each node |
 //! | [`control`] | orders over a socket, one line of JSON each |
 //! | watch | asks the nodes how they are |
@@ -29,7 +29,7 @@
 //! temporary one, removed at the end. Property files are written anew at each start, from the layout and `--property`.
 //!
 //! # Invariants
-//! - No node outlives the process that started it: its standard input ends then, and it with that.
+//! - No node outlives the process that started it, even if that is killed.
 //! - A directory has one cluster process at most, which holds its lock.
 //! - Neither the view nor an order ever waits for a node; only `stop` does, and no longer than 20 s.
 //! - Without a quorum each broker hosts a coordination server, or `--ensemble M` others are nothing else. Either is a node like all: killed, paused and cut with its process.
@@ -51,10 +51,8 @@
 mod arguments;
 pub mod compare;
 pub mod control;
-mod door;
 mod error;
 pub mod layout;
-pub mod links;
 mod ports;
 mod process;
 mod run;
@@ -66,4 +64,5 @@ mod watch;
 
 pub use arguments::ClusterArguments;
 pub use error::ClusterError;
+pub use highwater_supervisor::links;
 pub use run::run;

@@ -1,17 +1,18 @@
-//! A node as a process: started, told, waited for.
+//! A node's process as a task, which reports what becomes of it.
 
-use std::fs::{File, OpenOptions};
-use std::io::{self, Read, Seek, SeekFrom};
+use std::fs::OpenOptions;
+use std::io;
 use std::path::Path;
-use std::process::{ExitStatus, Stdio};
+use std::process::{Command, ExitStatus, Stdio};
+use std::time::Duration;
 
-use rustix::process::{Pid, Signal, kill_process};
-use tokio::io::{AsyncBufReadExt, BufReader};
-use tokio::process::{Child, ChildStdin, ChildStdout, Command};
+use highwater_supervisor::Signal;
+use tokio::io::{AsyncBufReadExt, BufReader, Lines};
+use tokio::process::ChildStdout;
 use tokio::sync::mpsc;
 
-/// So much of a log is told of a node that ended by itself.
-const TAIL_MAX: u64 = 2_000;
+/// Between two looks at a process whose output has ended.
+const LOOK: Duration = Duration::from_millis(2);
 
 /// What became of a process.
 #[derive(Debug)]
@@ -42,8 +43,6 @@ pub(crate) struct Process {
 
 impl Process {
     /// Starts `program COMMAND FILE`, which writes its standard error to `log`.
-    ///
-    /// The process is in a group of its own, so that Ctrl-C is not its; and it ends when this one is gone, since its standard input ends then.
     pub(crate) fn start(
         (program, command): (&Path, &str),
         file: &Path,
@@ -52,20 +51,13 @@ impl Process {
         news: mpsc::UnboundedSender<News>,
     ) -> io::Result<Self> {
         let log = OpenOptions::new().create(true).append(true).open(log)?;
-        let mut child = Command::new(program)
-            .args([command, "--until-end-of-input"])
-            .arg(file)
-            .stdin(Stdio::piped())
-            .stdout(Stdio::piped())
-            .stderr(log)
-            .process_group(0)
-            .kill_on_drop(true)
-            .spawn()?;
-        let input = child.stdin.take();
-        let output = child.stdout.take();
-        let pid = child.id().unwrap_or(0);
+        let mut child = highwater_supervisor::Process::start(
+            Command::new(program).arg(command).arg(file).stdout(Stdio::piped()).stderr(log),
+        )?;
+        let output = child.take_output().map(ChildStdout::from_std).transpose()?;
+        let pid = child.id();
         let (signals, told) = mpsc::unbounded_channel();
-        tokio::spawn(attend(child, input, output, told, (node, generation), news));
+        tokio::spawn(attend(child, output, told, (node, generation), news));
         Ok(Self { pid, signals })
     }
 
@@ -76,10 +68,9 @@ impl Process {
     }
 }
 
-/// Waits for a process, and tells what becomes of it. Signals go from here: as long as nobody has waited for it, its id is no other's.
+/// Passes signals to a process and reports on it, until it ends or its [`Process`] is dropped.
 async fn attend(
-    mut child: Child,
-    _input: Option<ChildStdin>,
+    child: highwater_supervisor::Process,
     output: Option<ChildStdout>,
     mut signals: mpsc::UnboundedReceiver<Signal>,
     (node, generation): (i32, u64),
@@ -88,11 +79,12 @@ async fn attend(
     let mut lines = output.map(|output| BufReader::new(output).lines());
     // Nobody listens any more once the cluster has stopped.
     let tell = |what| drop(news.send(News { node, generation, what }));
-    loop {
+    let ended = loop {
         tokio::select! {
             biased;
-            signal = signals.recv() => match signal {
-                Some(signal) => send(&child, signal),
+            signal = signals.recv() => match signal.map(|signal| child.signal(signal)) {
+                Some(Ok(())) => {}
+                Some(Err(error)) => break Err(error),
                 None => return,
             },
             line = next(&mut lines), if lines.is_some() => match line {
@@ -100,37 +92,17 @@ async fn attend(
                 Some(_) => {}
                 None => lines = None,
             },
-            ended = child.wait() => {
-                tell(What::Ended(ended));
-                return;
+            () = tokio::time::sleep(LOOK), if lines.is_none() => {
+                if let Some(ended) = child.exited().transpose() {
+                    break ended;
+                }
             }
         }
-    }
+    };
+    drop(child);
+    tell(What::Ended(ended));
 }
 
-async fn next(lines: &mut Option<tokio::io::Lines<BufReader<ChildStdout>>>) -> Option<String> {
-    match lines {
-        Some(lines) => lines.next_line().await.ok().flatten(),
-        None => None,
-    }
-}
-
-fn send(child: &Child, signal: Signal) {
-    let pid = child.id().and_then(|id| i32::try_from(id).ok()).and_then(Pid::from_raw);
-    if let Some(pid) = pid {
-        // It may have ended in this moment.
-        let _ = kill_process(pid, signal);
-    }
-}
-
-/// The last lines of a log.
-pub(crate) fn tail(log: &Path) -> io::Result<String> {
-    let mut file = File::open(log)?;
-    let length = file.metadata()?.len();
-    file.seek(SeekFrom::Start(length.saturating_sub(TAIL_MAX)))?;
-    let mut bytes = Vec::new();
-    file.take(TAIL_MAX).read_to_end(&mut bytes)?;
-    let text = String::from_utf8_lossy(&bytes);
-    let whole = if length > TAIL_MAX { text.split_once('\n').map_or("", |(_, rest)| rest) } else { &text };
-    Ok(whole.trim_end().to_owned())
+async fn next(lines: &mut Option<Lines<BufReader<ChildStdout>>>) -> Option<String> {
+    lines.as_mut()?.next_line().await.ok().flatten()
 }

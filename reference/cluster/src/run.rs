@@ -6,6 +6,7 @@ use std::io::{self, IsTerminal, Write};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use highwater_supervisor::proxy::{self, Route, Sender};
 use tokio::net::TcpListener;
 use tokio::signal::unix::{Signal, SignalKind, signal};
 use tokio::sync::{mpsc, watch};
@@ -14,7 +15,6 @@ use tokio::time::{Instant, sleep_until};
 
 use crate::arguments::{ClusterArguments, OrderArguments, RunArguments};
 use crate::control::{self, Command, Order};
-use crate::door::{self, Way};
 use crate::layout::{self, Electorate, EnsembleDoor, Layout, Shape, loopback};
 use crate::links::{Links, Talk};
 use crate::ports::Ports;
@@ -201,7 +201,10 @@ pub(crate) async fn open_doors(
     for door in &layout.quorum_doors {
         if let Some(port) = layout.node(door.to).and_then(|node| node.controller) {
             let target = loopback(port);
-            ways.push((door.port, Way { from: Some(door.from), to: door.to, target, talk: Talk::Quorum }));
+            ways.push((
+                door.port,
+                Route { from: Sender::Node(door.from), to: door.to, target, talk: Talk::Quorum },
+            ));
         }
     }
     for EnsembleDoor { from, to, ports } in layout.ensemble_doors.iter().copied() {
@@ -211,13 +214,16 @@ pub(crate) async fn open_doors(
             (ports.learners, behind.learners, Talk::Ensemble),
             (ports.election, behind.election, Talk::Ensemble),
         ] {
-            ways.push((port, Way { from: Some(from), to, target: loopback(behind), talk }));
+            ways.push((port, Route { from: Sender::Node(from), to, target: loopback(behind), talk }));
         }
     }
     for node in &layout.nodes {
         if let Some(ports) = node.broker.filter(|ports| ports.told != ports.internal) {
             let target = loopback(ports.internal);
-            ways.push((ports.told, Way { from: None, to: node.id, target, talk: Talk::Brokers }));
+            ways.push((
+                ports.told,
+                Route { from: Sender::ClientId, to: node.id, target, talk: Talk::Brokers },
+            ));
         }
     }
     let mut doors = JoinSet::new();
@@ -229,7 +235,7 @@ pub(crate) async fn open_doors(
             ))
         })?;
         ports.release(port);
-        doors.spawn(door::keep(listener, way, links.clone()));
+        doors.spawn(proxy::serve(listener, way, links.clone()));
     }
     Ok(doors)
 }

@@ -4,14 +4,14 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
-use rustix::process::Signal;
+use highwater_supervisor::{Signal, tail};
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::sleep;
 
 use crate::control::{Command, Done, Order};
 use crate::layout::{self, Layout, NodePlan};
 use crate::links::{Link, Links};
-use crate::process::{News, Process, What, tail};
+use crate::process::{News, Process, What};
 use crate::state::{ClusterState, Event, Observation, ProcessState};
 
 /// A node that does not stop in good order within this is killed.

@@ -14,6 +14,7 @@ mod server;
 mod system;
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use highwater_conformance::scenario::{Member, Role};
@@ -21,26 +22,22 @@ use highwater_conformance::target::{Builder, Capability, Fault, Setup, System};
 use highwater_election::Rules;
 use tokio::runtime::Runtime;
 
-use crate::network::Network;
 use crate::nodes::Nodes;
-use crate::product::{Blank, Product};
 use crate::settings::ClientSettings;
+use crate::starter::Starter;
+use crate::{Launch, Product};
 use server::Server;
 use system::{Ensemble, Kept};
 
-/// How long all servers may take until they serve.
-const SERVING: Duration = Duration::from_secs(60);
 /// Between two looks.
 const LOOK: Duration = Duration::from_millis(30);
 /// How often the server that leads is made to step down until the last one leads.
 const ATTEMPTS: usize = 9;
 
-/// Starts ensembles of a product on this machine: `coordination-tcp` and `zookeeper-real`.
+/// Starts ensembles of a product on this machine: `launch:FILE`, `coordination-tcp` and `zookeeper-real`.
 pub struct StartedEnsemble {
-    product: Product,
-    blank: Blank,
+    starter: Starter,
     kept: Kept,
-    unlinked: Option<String>,
     /// Of candidates.
     rules: Rules,
 }
@@ -51,17 +48,28 @@ impl StartedEnsemble {
     /// # Errors
     /// If the product is not where it is said to be, or is no coordination service.
     pub fn new(product: Product) -> Result<Self, Fault> {
-        if !product.is_ensemble() {
-            return Err(Fault::Unsupported(format!("{} as a coordination service", product.name())));
+        Self::launched(Arc::new(product.launch()?))
+    }
+
+    /// Of the product of a launch file.
+    ///
+    /// # Errors
+    /// If that does not speak ZooKeeper's protocol.
+    pub fn launched(launch: Arc<Launch>) -> Result<Self, Fault> {
+        if !launch.is_ensemble() {
+            return Err(Fault::Unsupported(format!("{} as a coordination service", launch.name())));
         }
-        let blank = Blank::new(&product)?;
-        Ok(Self {
-            product,
-            blank,
-            kept: Kept::default(),
-            unlinked: Network::obstacle(),
-            rules: Rules::default(),
-        })
+        Ok(Self { starter: Starter::new(launch)?, kept: Kept::default(), rules: Rules::default() })
+    }
+
+    /// Starts a first ensemble now, for the first scenario. So a product that does not start is one error, and not one for each scenario.
+    ///
+    /// # Errors
+    /// The cause, the server's last lines, and the cure.
+    pub fn tried(self) -> Result<Self, Fault> {
+        let nodes = self.servers(&runtime()?, &self.starter.launch.usual_ids(), &BTreeMap::new())?;
+        *self.kept.borrow_mut() = Some(nodes);
+        Ok(self)
     }
 
     /// The same, with candidates that have a flaw.
@@ -90,66 +98,36 @@ impl StartedEnsemble {
 
     /// Why links cannot be cut here; nothing if they can.
     pub fn unlinked(&self) -> Option<&str> {
-        self.unlinked.as_deref()
+        self.starter.unlinked()
     }
 
     /// The servers of the scenario before, all up again; fresh ones if there are none, or they are not fit.
     fn servers(
-        &mut self,
+        &self,
         runtime: &Runtime,
         ids: &[i32],
         config: &BTreeMap<String, String>,
     ) -> Result<Nodes, Fault> {
+        let reuses = self.starter.launch.file.reuse;
         let former = self.kept.borrow_mut().take();
-        if let Some(mut nodes) = former.filter(|nodes| nodes.are(ids, config)) {
+        if let Some(mut nodes) = former.filter(|nodes| nodes.are(ids, config) && (reuses || !nodes.is_used)) {
             // What goes wrong here is no fault of the scenario to come: it gets servers of its own.
             if nodes.mend().and_then(|()| serve(runtime, &mut nodes)).is_ok() {
                 return Ok(nodes);
             }
         }
-        self.record(runtime)?;
-        let mut nodes = Nodes::new(&self.product, &self.blank, ids, config, self.unlinked.is_none())?;
-        nodes.mend()?;
-        serve(runtime, &mut nodes)?;
-        Ok(nodes)
-    }
-
-    /// Has Java record the product's classes as it maps them, once for a directory of jars: three servers start in half the time then. Where they cannot be kept,
-    /// it goes without.
-    fn record(&self, runtime: &Runtime) -> Result<(), Fault> {
-        let Some(classes) = self.product.classes().filter(|classes| !classes.exists()) else { return Ok(()) };
-        let Some(home) = classes.parent() else { return Ok(()) };
-        let Ok(scratch) = tempfile::Builder::new().prefix("classes-").tempdir_in(home) else { return Ok(()) };
-        let recorded = scratch.path().join("classes.jsa");
-        let nodes = Nodes::new(&self.product, &self.blank, &[1], &BTreeMap::new(), false)?;
-        let mut nodes = nodes.recording(recorded.clone());
-        nodes.mend()?;
-        serve(runtime, &mut nodes)?;
-        nodes.stop(1)?;
-        // Another may have been faster, with the same.
-        std::fs::rename(&recorded, &classes).map_err(|error| {
-            Fault::Broken(format!("{}: no classes were recorded: {error}", classes.display()))
-        })
+        self.starter.record_classes(|mut nodes| serve(runtime, &mut nodes).and_then(|()| nodes.stop(1)))?;
+        self.starter.start(ids, config, |mut nodes| serve(runtime, &mut nodes).map(|()| nodes))
     }
 }
 
 impl Builder for StartedEnsemble {
     fn name(&self) -> String {
-        self.product.name().to_owned()
+        self.starter.launch.name().to_owned()
     }
 
     fn capabilities(&self) -> BTreeSet<Capability> {
-        let mut all = of_services();
-        all.extend([
-            Capability::Processes,
-            Capability::GracefulStop,
-            Capability::LostDisks,
-            Capability::Pauses,
-        ]);
-        if self.unlinked.is_none() {
-            all.insert(Capability::Links);
-        }
-        all
+        &of_services() | &self.starter.capabilities()
     }
 
     fn build(&mut self, setup: &Setup) -> Result<Box<dyn System>, Fault> {
@@ -158,7 +136,9 @@ impl Builder for StartedEnsemble {
         ids.sort_unstable();
         let runtime = runtime()?;
         let (clients, config) = ClientSettings::split(setup)?;
-        let nodes = self.servers(&runtime, &ids, &config)?;
+        let config = self.starter.launch.admit(ids.len(), config)?;
+        let mut nodes = self.servers(&runtime, &ids, &config)?;
+        nodes.is_used = true;
         let addresses = addresses(&nodes);
         Ok(Box::new(Ensemble::new(runtime, addresses, Some(nodes), self.kept.clone(), self.rules, clients)?))
     }
@@ -260,7 +240,7 @@ fn serve(runtime: &Runtime, nodes: &mut Nodes) -> Result<(), Fault> {
 
 /// Who leads, once all that run serve.
 fn wait_for_leader(runtime: &Runtime, nodes: &mut Nodes) -> Result<i32, Fault> {
-    let deadline = Instant::now() + SERVING;
+    let deadline = Instant::now() + nodes.patience();
     loop {
         nodes.check()?;
         let (mut leader, mut missing) = (None, Vec::new());
@@ -272,17 +252,20 @@ fn wait_for_leader(runtime: &Runtime, nodes: &mut Nodes) -> Result<i32, Fault> {
             match runtime.block_on(Server::new(address).view())?.map(|view| view.role) {
                 Some(Role::Leader) => leader = Some(id),
                 Some(Role::Follower) => {}
-                _ => missing.push(node.to_string()),
+                _ => missing.push(id),
             }
         }
         if let (Some(leader), true) = (leader, missing.is_empty()) {
             return Ok(leader);
         }
         if Instant::now() >= deadline {
-            let (seconds, missing, said) = (SERVING.as_secs(), missing.join(" "), nodes.said());
-            return Err(Fault::Broken(format!(
-                "the ensemble does not serve within {seconds} s: no leader, or not these: {missing}; at last\n{said}"
-            )));
+            let why = match missing.first() {
+                Some(node) => (*node, "its answer to srvr shows neither `Mode: leader` nor `Mode: follower`"),
+                None => {
+                    (nodes.places().into_keys().next().unwrap_or(1), "no answer to srvr shows `Mode: leader`")
+                }
+            };
+            return Err(nodes.never_ready(why.0, why.1));
         }
         std::thread::sleep(LOOK);
     }

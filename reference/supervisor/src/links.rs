@@ -93,31 +93,27 @@ impl Links {
         self.bytes[talk as usize].fetch_add(bytes as u64, Relaxed);
     }
 
-    /// To look at one of them, again and again.
-    pub(crate) fn watch(&self, link: Option<Link>) -> Watched {
-        Watched { link, cut: self.cut.subscribe() }
+    /// Whether a link to or from this node is cut.
+    pub(crate) fn has_cut_at(&self, node: i32) -> bool {
+        touches(&self.cut.borrow(), node)
+    }
+
+    /// Waits until one is.
+    pub(crate) async fn until_cut_at(&self, node: i32) {
+        self.until(|cut| touches(cut, node)).await;
+    }
+
+    /// Waits until none of these is cut.
+    pub(crate) async fn until_whole(&self, links: [Link; 2]) {
+        self.until(|cut| !links.iter().any(|link| cut.contains(link))).await;
+    }
+
+    async fn until(&self, is_so: impl FnMut(&BTreeSet<Link>) -> bool) {
+        // It fails only without a sender, and `self` is one.
+        let _ = self.cut.subscribe().wait_for(is_so).await;
     }
 }
 
-/// Looks at a link.
-#[derive(Debug, Clone)]
-pub(crate) struct Watched {
-    /// None cannot be cut.
-    link: Option<Link>,
-    cut: watch::Receiver<BTreeSet<Link>>,
-}
-
-impl Watched {
-    pub(crate) fn is_cut(&self) -> bool {
-        self.link.is_some_and(|link| self.cut.borrow().contains(&link))
-    }
-
-    /// Waits until it is not cut.
-    pub(crate) async fn open(&mut self) {
-        let Some(link) = self.link else { return };
-        if self.cut.wait_for(|cut| !cut.contains(&link)).await.is_err() {
-            // The network is gone, and so is all that could be said over it.
-            std::future::pending::<()>().await;
-        }
-    }
+fn touches(cut: &BTreeSet<Link>, node: i32) -> bool {
+    cut.iter().any(|&(from, to)| from == node || to == node)
 }

@@ -20,6 +20,9 @@ use std::time::{Duration, Instant};
 
 const BRIDGE: &str = "hwbridge";
 
+/// The address at which nodes reach processes outside their namespaces.
+pub const OUTSIDE: &str = "10.77.0.254";
+
 /// Nowhere.
 const NO_ADDRESS: &str = "02:00:00:00:00:fe";
 
@@ -76,7 +79,7 @@ impl Network {
         run("ip", &format!("link add {BRIDGE} type bridge"))?;
         // Only now, for its end removes the bridge, which must not be that of another.
         let mut network = Self { holders: Vec::new() };
-        run("ip", &format!("address add 10.77.0.254/24 dev {BRIDGE}"))?;
+        run("ip", &format!("address add {OUTSIDE}/24 dev {BRIDGE}"))?;
         run("ip", &format!("link set {BRIDGE} up"))?;
         for &id in ids {
             let mut holder = Command::new("unshare");

@@ -1,0 +1,230 @@
+//! Launch files, as specs/launch.md describes them: read, checked, and filled in for a cluster.
+
+mod check;
+pub(crate) mod file;
+pub(crate) mod scope;
+pub(crate) mod template;
+#[cfg(test)]
+mod tests;
+mod vars;
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::{Path, PathBuf, absolute};
+
+use highwater_conformance::target::{Capability, Fault};
+use highwater_supervisor::network::Network;
+
+use file::{Feature, File, Injected, Method, Program, Protocol, Sizes};
+use scope::Who;
+
+/// The port that the suite talks to.
+pub(crate) const CLIENT: &str = "client";
+
+/// Scenarios name nodes n1 to n9.
+const NODES_MAX: usize = 9;
+
+const FILE_BYTES_MAX: u64 = 1 << 20;
+
+/// A launch file without mistakes: how to start the nodes of a product.
+#[derive(Debug)]
+pub struct Launch {
+    name: String,
+    /// What messages call the file.
+    pub(crate) origin: String,
+    here: PathBuf,
+    pub(crate) file: File,
+    pub(crate) node: Program,
+    vars: BTreeMap<String, String>,
+    /// The placeholders that its nodes use.
+    used: BTreeSet<String>,
+    /// Where Java keeps the product's classes.
+    pub(crate) class_archive: Option<PathBuf>,
+}
+
+impl Launch {
+    /// Reads a launch file, and the environment variables that it names.
+    ///
+    /// # Errors
+    /// The first mistake, with the file, the line or key, and the cure.
+    pub fn read(path: &Path) -> Result<Self, String> {
+        let origin = path.display().to_string();
+        let unreadable = |error| format!("{origin}: {error}; expected a launch file (specs/launch.md)");
+        let text = highwater_text::read(path, FILE_BYTES_MAX).map_err(unreadable)?;
+        let whole = absolute(path).map_err(unreadable)?;
+        Self::parse(&text, &origin, whole.parent().unwrap_or(&whole), &[])
+    }
+
+    /// The same of a text, with values for some of its variables.
+    pub(crate) fn parse(
+        text: &str,
+        origin: &str,
+        here: &Path,
+        given: &[(&str, &Path)],
+    ) -> Result<Self, String> {
+        let parsed = || {
+            let mut file: File = toml::from_str(text).map_err(|error| syntax(text, &error))?;
+            let node =
+                file.node.take().ok_or("found no [node]; add it, with command = \"…\" (specs/launch.md)")?;
+            let stem = Path::new(origin).file_stem().unwrap_or_default().to_string_lossy();
+            let vars = vars::resolve(&file, here, given)?;
+            let archive = file.java_class_archive.as_ref().map(|template| vars::filled(template, &vars));
+            let archive = archive.transpose().map_err(|why| format!("java_class_archive: {why}"))?;
+            let mut launch = Self {
+                name: file.name.clone().unwrap_or_else(|| stem.into_owned()),
+                origin: origin.to_owned(),
+                here: here.to_owned(),
+                class_archive: archive.map(|path| here.join(path)),
+                used: BTreeSet::new(),
+                file,
+                node,
+                vars,
+            };
+            launch.used = check::check(&launch, text)?;
+            Ok(launch)
+        };
+        parsed().map_err(|why: String| format!("{origin}: {why}"))
+    }
+
+    /// The product's name in reports.
+    pub fn name(&self) -> &str {
+        &self.name
+    }
+
+    /// Whether it speaks ZooKeeper's protocol, and not Kafka's.
+    pub fn is_ensemble(&self) -> bool {
+        self.file.protocol == Protocol::ZooKeeper
+    }
+
+    /// Why links cannot be cut here, if the file does not rule out cuts itself.
+    pub fn obstacle_to_cuts(&self) -> Option<String> {
+        self.method().err().filter(|_| self.survives(Injected::Cut) && self.sizes() != [1])
+    }
+
+    pub(crate) fn services(&self) -> impl Iterator<Item = Who> + use<> {
+        (0..self.file.services.len()).map(Who::Service)
+    }
+
+    pub(crate) fn program(&self, who: Who) -> &Program {
+        match who {
+            Who::Node(_) => &self.node,
+            Who::Service(position) => &self.file.services[position],
+        }
+    }
+
+    /// The table that describes it, for messages.
+    pub(crate) fn table(&self, who: Who) -> String {
+        self.program(who).name.as_ref().map_or_else(|| "node".to_owned(), |name| format!("services.{name}"))
+    }
+
+    pub(crate) fn uses(&self, placeholder: &str) -> bool {
+        self.used.contains(placeholder)
+    }
+
+    fn each_setting(&self) -> &str {
+        self.file.settings.each.as_deref().unwrap_or("{{key}}={{value}}")
+    }
+
+    fn sizes(&self) -> Vec<usize> {
+        match &self.file.nodes {
+            None => (1..=NODES_MAX).collect(),
+            Some(Sizes::One(size)) => vec![*size],
+            Some(Sizes::Several(sizes)) => sizes.clone(),
+        }
+    }
+
+    /// The nodes of the cluster that most cases need.
+    pub(crate) fn usual_ids(&self) -> Vec<i32> {
+        (1..).take(self.sizes().into_iter().min_by_key(|size| size.abs_diff(3)).unwrap_or(1)).collect()
+    }
+
+    /// The nodes of its smallest cluster.
+    pub(crate) fn fewest_ids(&self) -> Vec<i32> {
+        (1..).take(self.sizes().into_iter().min().unwrap_or(1)).collect()
+    }
+
+    fn survives(&self, fault: Injected) -> bool {
+        !self.file.single_process && self.file.faults.as_ref().is_none_or(|faults| faults.contains(&fault))
+    }
+
+    /// The faults that can be played, cuts aside, and the features.
+    pub(crate) fn capabilities(&self) -> BTreeSet<Capability> {
+        let faults = [
+            (Injected::Kill, Capability::Processes),
+            (Injected::Stop, Capability::GracefulStop),
+            (Injected::Wipe, Capability::LostDisks),
+            (Injected::Pause, Capability::Pauses),
+        ];
+        let faults = faults.into_iter().filter(|(fault, _)| self.survives(*fault)).map(|(_, can)| can);
+        let features =
+            self.file.capabilities.iter().map(|Feature::EligibleLeaders| Capability::EligibleLeaders);
+        faults.chain(features).collect()
+    }
+
+    /// How links are cut here, or why they are not.
+    pub(crate) fn method(&self) -> Result<Method, String> {
+        if !self.survives(Injected::Cut) || self.sizes() == [1] {
+            return Err(format!("{} rules out cuts", self.origin));
+        }
+        let mut obstacles = Vec::new();
+        for &method in self.file.cuts.as_deref().unwrap_or(&[Method::Proxies, Method::Namespaces]) {
+            let advertises =
+                self.used.iter().any(|name| name.starts_with("advertised.") || name == "proxy_host");
+            obstacles.push(match method {
+                Method::Proxies if advertises => return Ok(method),
+                Method::Proxies => {
+                    "for proxies, let nodes reach each other at {{advertised.PORT}}".to_owned()
+                }
+                Method::Namespaces if !self.uses("host") => {
+                    "for namespaces, let nodes listen on {{host}}".to_owned()
+                }
+                Method::Namespaces => match Network::obstacle() {
+                    None => return Ok(method),
+                    Some(obstacle) => format!("for namespaces, {obstacle}"),
+                },
+            });
+        }
+        Err(if obstacles.is_empty() { "`cuts` is empty".to_owned() } else { obstacles.join("; ") })
+    }
+
+    /// A case's settings by the product's names.
+    ///
+    /// # Errors
+    /// [`Fault::Unsupported`] if the product cannot have that many nodes, or those settings.
+    pub(crate) fn admit(
+        &self,
+        nodes: usize,
+        settings: BTreeMap<String, String>,
+    ) -> Result<BTreeMap<String, String>, Fault> {
+        let (origin, rules) = (&self.origin, &self.file.settings);
+        if !self.sizes().contains(&nodes) {
+            return Err(Fault::Unsupported(format!(
+                "{nodes} nodes: {origin} has nodes = {:?}",
+                self.sizes()
+            )));
+        }
+        let renamed = |(key, value): (String, String)| {
+            let name = rules.rename.get(&key);
+            let cure = if !self.uses("settings") && rules.env_prefix.is_none() {
+                format!(
+                    "add the line {{{{settings}}}} to the node's configuration file in {origin}, or to its command"
+                )
+            } else if name.is_none() && rules.only.as_ref().is_some_and(|only| !only.contains(&key)) {
+                format!("add {key:?} to settings.only in {origin}")
+            } else {
+                return Ok((name.cloned().unwrap_or(key), value));
+            };
+            Err(Fault::Unsupported(format!("the setting {key}={value}: if the product has it, {cure}")))
+        };
+        settings.into_iter().map(renamed).collect()
+    }
+}
+
+fn syntax(text: &str, error: &toml::de::Error) -> String {
+    let message =
+        error.message().replace("unknown field", "unknown key").replace("missing field", "missing key");
+    let message = message.replace("unknown variant", "found");
+    let Some(before) = error.span().and_then(|span| text.get(..span.start)) else { return message };
+    let number = before.matches('\n').count();
+    let line = text.lines().nth(number).unwrap_or_default().chars().filter(|c| !c.is_control());
+    format!("line {}: {}\n  {}", number + 1, message.trim_end(), line.take(200).collect::<String>())
+}

@@ -1,0 +1,106 @@
+//! The links between a cluster's nodes: proxies on loopback, or network namespaces.
+
+use std::collections::BTreeSet;
+use std::io;
+use std::net::{IpAddr, SocketAddr};
+
+use highwater_supervisor::links::{Link, Links, Talk};
+use highwater_supervisor::network::Network;
+use highwater_supervisor::proxy::{Owners, Route, Sender, serve};
+use tokio::net::TcpListener;
+use tokio::runtime::Runtime;
+
+use crate::launch::file::Method;
+use crate::launch::scope::Layout;
+
+/// All services, as one end of a link.
+const SERVICES: i32 = 0;
+
+#[derive(Debug)]
+pub(super) struct Cuts {
+    ids: Vec<i32>,
+    links: Links,
+    pub(super) owners: Owners,
+    // Dropped before the network.
+    _proxies: Runtime,
+    pub(super) network: Option<Network>,
+}
+
+impl Cuts {
+    /// Makes the namespaces, if any, and starts the layout's proxies.
+    pub(super) fn new(method: Method, layout: &Layout) -> io::Result<Self> {
+        let ids: Vec<i32> = layout.nodes().map(|(id, _)| id).collect();
+        let network = (method == Method::Namespaces).then(|| Network::new(&ids)).transpose()?;
+        let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(1).enable_all().build()?;
+        let (links, owners) = (Links::default(), Owners::default());
+        let open = |listen: (&str, u16),
+                    from: Sender,
+                    to: i32,
+                    (host, port): (&str, u16)|
+         -> io::Result<()> {
+            let target = SocketAddr::new(host.parse::<IpAddr>().map_err(io::Error::other)?, port);
+            let listener = runtime.block_on(TcpListener::bind(listen)).map_err(|error| {
+                io::Error::new(error.kind(), format!("a proxy at {}:{}: {error}", listen.0, listen.1))
+            })?;
+            runtime.spawn(serve(listener, Route { from, to, target, talk: Talk::Brokers }, links.clone()));
+            Ok(())
+        };
+        for (id, site) in layout.nodes() {
+            for (name, &port) in &site.ports {
+                let by_port = site.proxies.get(name).map(|proxy| (site.host.as_str(), *proxy));
+                let by_host = site.proxy_host.as_deref().map(|host| (host, port));
+                for listen in by_port.into_iter().chain(by_host) {
+                    open(listen, Sender::Owner(owners.clone()), id, (&site.host, port))?;
+                }
+            }
+        }
+        for site in layout.sites.values() {
+            for ((id, name), &proxy) in &site.proxies_for {
+                open((&site.host, proxy), Sender::Node(*id), SERVICES, (&site.host, site.ports[name]))?;
+            }
+        }
+        Ok(Self { ids, links, owners, _proxies: runtime, network })
+    }
+
+    /// The links between nodes that are cut.
+    pub(super) fn all(&self) -> BTreeSet<Link> {
+        self.links.all_cut().into_iter().filter(|(from, to)| *from != SERVICES && *to != SERVICES).collect()
+    }
+
+    pub(super) fn cut(&self, from: i32, to: i32) -> io::Result<()> {
+        self.network.iter().try_for_each(|network| network.cut(from, to))?;
+        self.links.cut([(from, to)]);
+        self.links.cut(of_services(&self.ids, &self.all()));
+        Ok(())
+    }
+
+    pub(super) fn heal(&self, from: i32, to: i32) -> io::Result<()> {
+        self.network.iter().try_for_each(|network| network.heal(from, to))?;
+        let mut left = self.all();
+        left.remove(&(from, to));
+        left.extend(of_services(&self.ids, &left));
+        self.links.heal(|link| !left.contains(&link));
+        Ok(())
+    }
+}
+
+/// The links to and from services that are cut with these: a node that has lost most others has lost the services too.
+fn of_services(ids: &[i32], cut: &BTreeSet<Link>) -> Vec<Link> {
+    let is_most = |lost: usize| 2 * lost > ids.len() - 1;
+    let mute = ids.iter().filter(|id| is_most(cut.iter().filter(|(from, _)| from == *id).count()));
+    let deaf = ids.iter().filter(|id| is_most(cut.iter().filter(|(_, to)| to == *id).count()));
+    mute.map(|id| (*id, SERVICES)).chain(deaf.map(|id| (SERVICES, *id))).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn services_are_on_the_side_of_the_majority() {
+        let of_three = |cut: &[Link]| of_services(&[1, 2, 3], &cut.iter().copied().collect());
+        assert_eq!(of_three(&[(1, 2), (2, 1)]), []);
+        assert_eq!(of_three(&[(1, 2), (1, 3)]), [(1, SERVICES)]);
+        assert_eq!(of_three(&[(1, 2), (1, 3), (2, 1), (3, 1)]), [(1, SERVICES), (SERVICES, 1)]);
+    }
+}

@@ -1,0 +1,262 @@
+//! One node or service: its files, its commands, whether it is ready, and what to say when it fails.
+
+use std::fmt::Display;
+use std::fs::{self, File, OpenOptions};
+use std::io::{self, ErrorKind, Read, Seek, SeekFrom};
+use std::net::{SocketAddr, TcpStream};
+use std::path::{Path, PathBuf};
+use std::process::{Command, ExitStatus};
+use std::time::Duration;
+
+use highwater_conformance::target::Fault;
+use highwater_supervisor::network::Network;
+use highwater_supervisor::{Process, tail};
+
+use super::layout::label;
+use crate::Launch;
+use crate::launch::CLIENT;
+use crate::launch::file::{Ready, Script};
+use crate::launch::scope::{Layout, Scope, Who};
+use crate::launch::template::Mistake;
+
+const CONNECTING: Duration = Duration::from_secs(1);
+
+/// So much of a log is searched at one look.
+const SEARCHED_MAX: u64 = 4 << 20;
+
+/// So many of a log's last lines are shown.
+const LINES_MAX: usize = 20;
+
+pub(super) struct Instance<'a> {
+    pub(super) launch: &'a Launch,
+    pub(super) layout: &'a Layout,
+    pub(super) who: Who,
+    pub(super) logs: &'a Path,
+    pub(super) network: Option<&'a Network>,
+}
+
+impl From<Mistake> for io::Error {
+    fn from(Mistake { written, why }: Mistake) -> Self {
+        Self::other(format!("{written} {why}"))
+    }
+}
+
+/// Whether a message or log says that a port was in use.
+pub(crate) fn tells_of_taken_port(text: &str) -> bool {
+    let text = text.to_lowercase();
+    text.contains("already in use") || text.contains("address in use") || text.contains("eaddrinuse")
+}
+
+impl Instance<'_> {
+    fn scope(&self) -> Scope<'_> {
+        Scope::new(self.launch, self.layout, self.who)
+    }
+
+    /// Where its commands' output goes.
+    fn output(&self) -> PathBuf {
+        self.logs.join(format!("{}.log", label(self.launch, self.who)))
+    }
+
+    /// That, and its own log file.
+    fn all_logs(&self) -> Vec<PathBuf> {
+        let own = self.scope().program().log.as_ref().and_then(|path| self.scope().word(path).ok());
+        [self.output()].into_iter().chain(own.map(|path| self.scope().site().dir.join(path))).collect()
+    }
+
+    /// Empties its directory, writes its files and runs `setup`.
+    pub(super) fn prepare(&self) -> Result<(), Fault> {
+        let scope = self.scope();
+        let dir = &scope.site().dir;
+        let write = || -> io::Result<()> {
+            if dir.exists() {
+                fs::remove_dir_all(dir)?;
+            }
+            fs::create_dir_all(dir.join("data"))?;
+            for (name, template) in &scope.program().files {
+                let path = dir.join(name);
+                fs::create_dir_all(path.parent().unwrap_or(dir))?;
+                let written = fs::write(path, scope.file(&template.0)?);
+                written.map_err(|error| io::Error::other(format!("{name}: {error}")))?;
+            }
+            Ok(())
+        };
+        write().map_err(|error| self.broken(format!("has no files in {}: {error}", dir.display())))?;
+        self.run("setup", scope.program().setup.as_ref())
+    }
+
+    pub(super) fn start(&self) -> Result<Process, Fault> {
+        self.spawn("command", &self.scope().program().command)
+    }
+
+    fn spawn(&self, key: &str, script: &Script) -> Result<Process, Fault> {
+        let mut command =
+            self.scope().command(script).map_err(|mistake| self.broken(io::Error::from(mistake)))?;
+        let directory = command.get_current_dir().unwrap_or(Path::new(".")).to_owned();
+        let program = command.get_program().display().to_string();
+        let mut spawn = || -> io::Result<Process> {
+            if let (Some(network), Who::Node(id)) = (self.network, self.who) {
+                command = wrapped(&network.launcher(id)?, &command, &directory);
+            }
+            let log = OpenOptions::new().create(true).append(true).open(self.output())?;
+            Process::start(command.stdout(log.try_clone()?).stderr(log))
+        };
+        spawn().map_err(|error| {
+            let key = if directory.is_dir() { key } else { "directory" };
+            let cure = self.check(key);
+            self.broken(format!("cannot run {program} in {}: {error}. {cure}", directory.display()))
+        })
+    }
+
+    /// Runs a command to its end. Nothing if it takes too long.
+    fn status(&self, key: &str, script: &Script, within: Duration) -> Result<Option<ExitStatus>, Fault> {
+        self.spawn(key, script)?.wait(within).map_err(|error| self.broken(format!("lost its {key}: {error}")))
+    }
+
+    /// Runs the command of this key, if there is one. It must succeed.
+    pub(super) fn run(&self, key: &str, script: Option<&Script>) -> Result<(), Fault> {
+        let Some(script) = script else { return Ok(()) };
+        let within = self.scope().program().ready_timeout.0;
+        match self.status(key, script, within)? {
+            Some(status) if status.success() => Ok(()),
+            Some(status) => {
+                Err(self.failure(&format!("failed in `{key}` ({status})"), &self.cure(key, status)))
+            }
+            None => {
+                let what = format!("did not finish `{key}` within {within:?}");
+                Err(self.failure(&what, &format!("{} {}", self.check(key), self.raise("ready_timeout"))))
+            }
+        }
+    }
+
+    /// Why `ready` does not hold yet. `searched` remembers how far its logs were read; a command has `left` to run.
+    pub(super) fn unready(&self, searched: &mut [u64; 2], left: Duration) -> Result<Option<String>, Fault> {
+        let scope = self.scope();
+        let program = scope.program();
+        let port = match (&program.ready, self.who) {
+            (Some(Ready::Port(port)), _) => port,
+            (Some(Ready::Log(text)), _) => {
+                let text = scope.word(text).map_err(|mistake| self.broken(io::Error::from(mistake)))?;
+                for (log, from) in self.all_logs().iter().zip(searched) {
+                    if search(log, from, &text)
+                        .map_err(|error| self.broken(format!("has no log: {error}")))?
+                    {
+                        return Ok(None);
+                    }
+                }
+                return Ok(Some(format!("its log does not contain {text:?}")));
+            }
+            (Some(Ready::Command(script)), _) => {
+                return Ok(match self.status("ready", script, left.max(CONNECTING))? {
+                    Some(status) if status.success() => None,
+                    Some(status) => Some(format!("the command of `ready` fails ({status})")),
+                    None => Some("the command of `ready` does not end".to_owned()),
+                });
+            }
+            (None, Who::Node(_)) => CLIENT,
+            (None, Who::Service(_)) => &program.ports[0],
+        };
+        let address = format!("{}:{}", scope.site().host, scope.site().ports[port]);
+        let parsed: SocketAddr =
+            address.parse().map_err(|error| self.broken(format!("{address}: {error}")))?;
+        let refusal = TcpStream::connect_timeout(&parsed, CONNECTING).err();
+        Ok(refusal
+            .map(|_| format!("nothing listens on {address}, which is {{{{host}}}}:{{{{port.{port}}}}}")))
+    }
+
+    /// It is not ready in time.
+    pub(super) fn never_ready(&self, why: &str, process: Option<&Process>) -> Fault {
+        let mut ports = process.map(|process| process.tree().listening()).unwrap_or_default();
+        ports.retain(|port| {
+            !self.layout.sites.values().any(|site| site.ports.values().any(|one| one == port))
+        });
+        let others = match ports.is_empty() {
+            true => String::new(),
+            false => format!(". It listens on ports that it was not given: {:?}", Vec::from_iter(ports)),
+        };
+        let what = format!("is not ready after {:?}: {why}{others}", self.scope().program().ready_timeout.0);
+        self.failure(&what, &format!("{} {}", self.check("command"), self.raise("ready_timeout")))
+    }
+
+    /// It ended, and nobody had asked it to.
+    pub(super) fn died(&self, status: ExitStatus, is_starting: bool) -> Fault {
+        let cure = if is_starting { self.cure("command", status) } else { String::new() };
+        self.failure(&format!("ended by itself ({status})"), &cure)
+    }
+
+    /// It did not end when it was asked to.
+    pub(super) fn never_stopped(&self) -> Fault {
+        let what = format!("did not stop within {:?}, and was killed", self.scope().program().stop_timeout.0);
+        self.failure(&what, &format!("{} {}", self.check("stop_signal"), self.raise("stop_timeout")))
+    }
+
+    fn cure(&self, key: &str, status: ExitStatus) -> String {
+        let hint = match status.code() {
+            Some(127) => "A program was not found. Relative paths start at the launch file's directory. ",
+            Some(126) => "A program is not executable: try chmod +x. ",
+            _ if tells_of_taken_port(&self.last_lines()) => {
+                "A port is in use. Name each port that it opens in `ports`, and pass it as {{port.NAME}}. "
+            }
+            Some(0) => "The command must keep running, or leave a daemon running. ",
+            _ => "",
+        };
+        format!("{hint}{}", self.check(key))
+    }
+
+    fn check(&self, key: &str) -> String {
+        format!("Check {}.{key} in {}.", self.launch.table(self.who), self.launch.origin)
+    }
+
+    fn raise(&self, key: &str) -> String {
+        format!("If it only needs longer, raise {}.{key}.", self.launch.table(self.who))
+    }
+
+    fn last_lines(&self) -> String {
+        let of = |log: &PathBuf| match tail(log) {
+            Ok(text) => text,
+            Err(error) if error.kind() == ErrorKind::NotFound => String::new(),
+            Err(error) => format!("{} cannot be read: {error}", log.display()),
+        };
+        let mut shown = String::new();
+        for text in self.all_logs().iter().map(of) {
+            let lines = text.lines().skip(text.lines().count().saturating_sub(LINES_MAX));
+            shown.extend(lines.map(|line| format!("\n  | {line}")));
+        }
+        shown
+    }
+
+    /// The cause, its last lines, and the cure.
+    fn failure(&self, what: &str, cure: &str) -> Fault {
+        let lines = self.last_lines();
+        let said = if lines.is_empty() { "It printed nothing." } else { "Its last lines:" };
+        self.broken(format!("{what}. {said}{lines}\n{cure}").trim_end())
+    }
+
+    pub(super) fn broken(&self, what: impl Display) -> Fault {
+        Fault::Broken(match (self.who, &self.launch.program(self.who).name) {
+            (Who::Node(id), _) => format!("n{id} {what}"),
+            (Who::Service(_), name) => format!("the service {} {what}", name.as_deref().unwrap_or_default()),
+        })
+    }
+}
+
+/// The same command, run by a launcher such as `nsenter`.
+fn wrapped(launcher: &[String], command: &Command, directory: &Path) -> Command {
+    let mut whole = Command::new(&launcher[0]);
+    whole.args(&launcher[1..]).arg(command.get_program()).args(command.get_args()).current_dir(directory);
+    whole.envs(command.get_envs().filter_map(|(name, value)| Some((name, value?))));
+    whole
+}
+
+/// Whether a log has the text, from a position on. Moves that position.
+fn search(log: &Path, from: &mut u64, text: &str) -> io::Result<bool> {
+    let mut file = match File::open(log) {
+        Err(error) if error.kind() == ErrorKind::NotFound => return Ok(false),
+        opened => opened?,
+    };
+    file.seek(SeekFrom::Start(*from))?;
+    let mut bytes = Vec::new();
+    file.take(SEARCHED_MAX).read_to_end(&mut bytes)?;
+    // The text may be half written.
+    *from += bytes.len().saturating_sub(text.len()) as u64;
+    Ok(String::from_utf8_lossy(&bytes).contains(text))
+}

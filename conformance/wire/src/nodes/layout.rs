@@ -1,0 +1,103 @@
+//! Picks the addresses, ports and directories of a cluster.
+
+use std::collections::BTreeMap;
+use std::io;
+use std::path::Path;
+
+use highwater_ports::Reservations;
+use highwater_supervisor::network::{OUTSIDE, address};
+
+use super::Plan;
+use crate::Launch;
+use crate::launch::file::Method;
+use crate::launch::scope::{Site, Who};
+
+const LOOPBACK: &str = "127.0.0.1";
+
+/// `{{proxy_host}}`.
+const PROXY_HOST: &str = "127.0.0.2";
+
+/// The sites of all services and nodes, with directories in `home`.
+pub(super) fn sites(
+    launch: &Launch,
+    plan: &Plan<'_>,
+    home: &Path,
+    reserved: &mut Reservations,
+) -> io::Result<BTreeMap<Who, Site>> {
+    let mut sites = BTreeMap::new();
+    for who in launch.services().chain(plan.ids.iter().copied().map(Who::Node)) {
+        let program = launch.program(who);
+        let host = match (plan.method, who) {
+            (Some(Method::Namespaces), Who::Node(id)) => address(id),
+            (Some(Method::Namespaces), Who::Service(_)) => OUTSIDE.to_owned(),
+            _ => LOOPBACK.to_owned(),
+        };
+        let mut site = Site { host, dir: home.join(label(launch, who)), ..Site::default() };
+        for name in &program.ports {
+            let port = match program.fixed_ports.get(name) {
+                Some(first) => fixed(launch, who, name, *first, reserved)?,
+                None => reserved.any()?,
+            };
+            site.ports.insert(name.clone(), port);
+        }
+        add_proxies(launch, plan, who, &mut site, reserved)?;
+        sites.insert(who, site);
+    }
+    // A reservation holds the UDP port.
+    for (who, site) in &sites {
+        launch.program(*who).udp_ports.iter().for_each(|name| reserved.release(site.ports[name]));
+    }
+    Ok(sites)
+}
+
+/// What directories and logs are named after.
+pub(super) fn label(launch: &Launch, who: Who) -> String {
+    match who {
+        Who::Node(id) => format!("n{id}"),
+        Who::Service(_) => format!("service-{}", launch.program(who).name.as_deref().unwrap_or_default()),
+    }
+}
+
+fn fixed(launch: &Launch, who: Who, name: &str, first: u16, reserved: &mut Reservations) -> io::Result<u16> {
+    let port = match who {
+        Who::Node(id) => first + u16::try_from(id - 1).map_err(io::Error::other)?,
+        Who::Service(_) => first,
+    };
+    if reserved.try_reserve(port)? {
+        return Ok(port);
+    }
+    Err(io::Error::other(format!(
+        "port {port} of {} is in use. Stop what listens there, or change {}.fixed_ports.{name}",
+        label(launch, who),
+        launch.table(who)
+    )))
+}
+
+/// Only ports that the nodes ask for get a proxy.
+fn add_proxies(
+    launch: &Launch,
+    plan: &Plan<'_>,
+    who: Who,
+    site: &mut Site,
+    reserved: &mut Reservations,
+) -> io::Result<()> {
+    let program = launch.program(who);
+    match (&program.name, plan.method) {
+        (None, Some(Method::Proxies)) => {
+            site.proxy_host = launch.uses("proxy_host").then(|| PROXY_HOST.to_owned());
+            for name in program.ports.iter().filter(|name| launch.uses(&format!("advertised.{name}"))) {
+                site.proxies.insert(name.clone(), reserved.any()?);
+            }
+        }
+        (Some(service), Some(_)) => {
+            let is_used = |name: &&String| launch.uses(&format!("service.{service}.advertised.{name}"));
+            for name in program.ports.iter().filter(is_used) {
+                for &id in plan.ids {
+                    site.proxies_for.insert((id, name.clone()), reserved.any()?);
+                }
+            }
+        }
+        _ => {}
+    }
+    Ok(())
+}

@@ -1,0 +1,331 @@
+//! The nodes and services of one cluster that the suite started from a launch file, and the faults that it injects.
+
+mod cuts;
+mod instance;
+mod layout;
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::fs;
+use std::io::{self, ErrorKind};
+use std::path::{Path, PathBuf};
+use std::rc::Rc;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use highwater_conformance::target::Fault;
+use highwater_ports::Reservations;
+use highwater_supervisor::{Process, Scratch, Signal};
+
+use crate::launch::CLIENT;
+use crate::launch::file::Method;
+use crate::launch::scope::{Layout, Who, identity};
+use crate::{Launch, Place};
+use cuts::Cuts;
+use instance::Instance;
+pub(crate) use instance::tells_of_taken_port;
+
+/// Names a directory that keeps the logs.
+const LOGS: &str = "HIGHWATER_LAUNCH_LOGS";
+
+/// Between two looks at whether a process is ready.
+const LOOK: Duration = Duration::from_millis(30);
+
+/// Which cluster of a product is wanted.
+pub(crate) struct Plan<'a> {
+    pub(crate) ids: &'a [i32],
+    pub(crate) settings: &'a BTreeMap<String, String>,
+    pub(crate) method: Option<Method>,
+    pub(crate) java_class_option: String,
+}
+
+/// All nodes, up or down, by their numbers. Their processes end with it.
+#[derive(Debug)]
+pub(crate) struct Nodes {
+    launch: Arc<Launch>,
+    layout: Layout,
+    logs: PathBuf,
+    paused: BTreeSet<i32>,
+    /// Until when the nodes that were started last may take to get ready.
+    pub(crate) deadline: Instant,
+    /// Whether a scenario has had them.
+    pub(crate) is_used: bool,
+    // Fields are dropped in this order: processes before their network and their files.
+    processes: BTreeMap<Who, Process>,
+    cuts: Option<Cuts>,
+    _directories: (Scratch, Rc<Scratch>),
+    _ports: Reservations,
+}
+
+impl Nodes {
+    /// Starts the services and then the nodes, and waits until `ready` holds for each.
+    pub(crate) fn launch(launch: &Arc<Launch>, cache: &Rc<Scratch>, plan: &Plan<'_>) -> Result<Self, Fault> {
+        let nodes = Self::new(launch, cache, plan);
+        let mut nodes = nodes.map_err(|error| Fault::Broken(format!("{}: {error}", launch.origin)))?;
+        for service in launch.services() {
+            nodes.boot(&[service])?;
+        }
+        nodes.boot(&nodes.with_processes().into_iter().map(Who::Node).collect::<Vec<_>>())?;
+        Ok(nodes)
+    }
+
+    fn new(launch: &Arc<Launch>, cache: &Rc<Scratch>, plan: &Plan<'_>) -> io::Result<Self> {
+        let scratch = Scratch::new("hw-nodes-")?;
+        let mut ports = Reservations::default();
+        let mut layout = Layout::default();
+        layout.sites = layout::sites(launch, plan, scratch.path(), &mut ports)?;
+        layout.cluster_id = identity();
+        layout.cache = cache.path().to_owned();
+        layout.settings = plan.settings.clone();
+        layout.java_class_option = plan.java_class_option.clone();
+        Ok(Self {
+            launch: launch.clone(),
+            logs: match std::env::var_os(LOGS).filter(|path| !path.is_empty()) {
+                Some(path) => next_directory(path.as_ref())
+                    .map_err(|error| io::Error::other(format!("{LOGS}={}: {error}", path.display())))?,
+                None => scratch.path().to_owned(),
+            },
+            paused: BTreeSet::new(),
+            deadline: Instant::now(),
+            is_used: false,
+            processes: BTreeMap::new(),
+            cuts: plan.method.map(|method| Cuts::new(method, &layout)).transpose()?,
+            layout,
+            _directories: (scratch, cache.clone()),
+            _ports: ports,
+        })
+    }
+
+    /// Sets these up, starts them together, and waits for them.
+    fn boot(&mut self, group: &[Who]) -> Result<(), Fault> {
+        group.iter().try_for_each(|who| self.instance(*who).prepare())?;
+        group.iter().try_for_each(|who| self.spawn(*who))?;
+        for &who in group {
+            let mut searched = [0; 2];
+            loop {
+                self.check()?;
+                let (instance, left) =
+                    (self.instance(who), self.deadline.saturating_duration_since(Instant::now()));
+                match instance.unready(&mut searched, left)? {
+                    None => break,
+                    Some(why) if left.is_zero() => {
+                        return Err(instance.never_ready(&why, self.processes.get(&who)));
+                    }
+                    Some(_) => std::thread::sleep(LOOK),
+                }
+            }
+        }
+        let began = Instant::now();
+        for &who in group {
+            self.instance(who).run("after_ready", self.launch.program(who).after_ready.as_ref())?;
+        }
+        self.deadline += began.elapsed();
+        Ok(())
+    }
+
+    fn instance(&self, who: Who) -> Instance<'_> {
+        let network = self.cuts.as_ref().and_then(|cuts| cuts.network.as_ref());
+        Instance { launch: &self.launch, layout: &self.layout, who, logs: &self.logs, network }
+    }
+
+    /// The nodes that have processes of their own.
+    fn with_processes(&self) -> Vec<i32> {
+        let count = if self.launch.file.single_process { 1 } else { usize::MAX };
+        self.layout.nodes().map(|(id, _)| id).take(count).collect()
+    }
+
+    /// The node whose process serves this one.
+    fn server_of(&self, id: i32) -> Who {
+        Who::Node(if self.launch.file.single_process { self.with_processes()[0] } else { id })
+    }
+
+    /// Where the suite reaches each: directly, past any proxy.
+    pub(crate) fn places(&self) -> BTreeMap<i32, Place> {
+        let places = self.layout.nodes().map(|(id, site)| {
+            let (broker, controller) = (site.ports[CLIENT], site.ports.get("controller").copied());
+            (id, Place { host: site.host.clone(), broker, controller, election: None })
+        });
+        places.collect()
+    }
+
+    /// The ports that a node can advertise to clients: that of its proxy first.
+    pub(crate) fn client_ports(&self, id: i32) -> Vec<u16> {
+        let site = &self.layout.sites[&Who::Node(id)];
+        site.proxies.get(CLIENT).into_iter().copied().chain([site.ports[CLIENT]]).collect()
+    }
+
+    /// Whether they have these numbers, and these settings.
+    pub(crate) fn are(&self, ids: &[i32], settings: &BTreeMap<String, String>) -> bool {
+        self.layout.nodes().map(|(id, _)| id).eq(ids.iter().copied()) && self.layout.settings == *settings
+    }
+
+    /// How long a node may take to get ready.
+    pub(crate) fn patience(&self) -> Duration {
+        self.launch.node.ready_timeout.0
+    }
+
+    /// Whether it runs, and is not paused.
+    pub(crate) fn is_awake(&self, id: i32) -> bool {
+        self.processes.contains_key(&self.server_of(id)) && !self.paused.contains(&id)
+    }
+
+    /// Whether links can be cut.
+    pub(crate) fn is_linked(&self) -> bool {
+        self.cuts.is_some()
+    }
+
+    /// # Errors
+    /// If a node or service ended by itself.
+    pub(crate) fn check(&mut self) -> Result<(), Fault> {
+        let mut all = self.processes.iter_mut();
+        let Some((who, ended)) = all.find_map(|(who, process)| Some((*who, process.ended().transpose()?)))
+        else {
+            return Ok(());
+        };
+        self.processes.remove(&who);
+        let instance = self.instance(who);
+        Err(match ended {
+            Ok(status) => instance.died(status, !self.is_used),
+            Err(error) => instance.broken(format!("is in an unknown state: {error}")),
+        })
+    }
+
+    /// The error for a node that does not get ready by its protocol.
+    pub(crate) fn never_ready(&self, id: i32, why: &str) -> Fault {
+        let who = self.server_of(id);
+        self.instance(who).never_ready(why, self.processes.get(&who))
+    }
+
+    fn spawn(&mut self, who: Who) -> Result<(), Fault> {
+        if self.processes.contains_key(&who) {
+            return Err(self.instance(who).broken("runs already"));
+        }
+        let process = self.instance(who).start()?;
+        if let (Some(cuts), Who::Node(id)) = (&self.cuts, who) {
+            cuts.owners.set(id, Some(process.tree().clone()));
+        }
+        self.processes.insert(who, process);
+        self.deadline = Instant::now() + self.launch.program(who).ready_timeout.0;
+        Ok(())
+    }
+
+    pub(crate) fn start(&mut self, id: i32) -> Result<(), Fault> {
+        self.spawn(Who::Node(id))
+    }
+
+    /// Ends a node's process in some way, and forgets it.
+    fn end<T>(&mut self, id: i32, how: impl FnOnce(&mut Process) -> io::Result<T>) -> Result<T, Fault> {
+        self.paused.remove(&id);
+        let mut process = self.processes.remove(&Who::Node(id)).ok_or_else(|| is_down(id))?;
+        let ended = how(&mut process);
+        self.cuts.iter().for_each(|cuts| cuts.owners.set(id, None));
+        ended.map_err(|error| Fault::Broken(format!("n{id} cannot be ended: {error}")))
+    }
+
+    pub(crate) fn kill(&mut self, id: i32) -> Result<(), Fault> {
+        self.end(id, Process::kill)
+    }
+
+    pub(crate) fn stop(&mut self, id: i32) -> Result<(), Fault> {
+        let (signal, within) = (self.launch.node.stop_signal.into(), self.launch.node.stop_timeout.0);
+        match self.end(id, |process| process.stop(signal, within))? {
+            true => Ok(()),
+            false => Err(self.instance(Who::Node(id)).never_stopped()),
+        }
+    }
+
+    pub(crate) fn wipe(&mut self, id: i32) -> Result<(), Fault> {
+        if self.processes.contains_key(&Who::Node(id)) {
+            self.kill(id)?;
+        }
+        let instance = self.instance(Who::Node(id));
+        instance.run("wipe", self.launch.node.wipe.as_ref())?;
+        instance.prepare()?;
+        self.start(id)
+    }
+
+    pub(crate) fn pause(&mut self, id: i32) -> Result<(), Fault> {
+        self.signal(id, Signal::STOP)?;
+        self.paused.insert(id);
+        Ok(())
+    }
+
+    pub(crate) fn resume(&mut self, id: i32) -> Result<(), Fault> {
+        self.signal(id, Signal::CONT)?;
+        self.paused.remove(&id);
+        Ok(())
+    }
+
+    fn signal(&self, id: i32, signal: Signal) -> Result<(), Fault> {
+        let process = self.processes.get(&Who::Node(id)).ok_or_else(|| is_down(id))?;
+        process.signal(signal).map_err(|error| Fault::Broken(format!("n{id} takes no signal: {error}")))
+    }
+
+    pub(crate) fn cut(&mut self, from: i32, to: i32) -> Result<(), Fault> {
+        let cuts = self.cuts()?;
+        cuts.cut(from, to).map_err(|error| Fault::Broken(format!("cutting n{from} from n{to}: {error}")))?;
+        if cuts.network.is_none() {
+            self.refuse_bypass(from, to)?;
+            self.refuse_bypass(to, from)?;
+        }
+        Ok(())
+    }
+
+    /// A cut that leaks would look like a defect of the product.
+    fn refuse_bypass(&self, from: i32, to: i32) -> Result<(), Fault> {
+        let Some(process) = self.processes.get(&Who::Node(from)) else { return Ok(()) };
+        let site = &self.layout.sites[&Who::Node(to)];
+        let mut peers = process.tree().peers();
+        peers.retain(|peer| Some(peer.ip().to_string()) != site.proxy_host);
+        match site.ports.iter().find(|(_, port)| peers.iter().any(|peer| peer.port() == **port)) {
+            None => Ok(()),
+            Some((name, _)) => Err(Fault::Unsupported(format!(
+                "a cut: n{from} reaches n{to} at {{{{port.{name}}}}}, past the proxies; in {}, give other nodes {{{{advertised.{name}}}}}",
+                self.launch.origin
+            ))),
+        }
+    }
+
+    pub(crate) fn heal(&mut self, from: i32, to: i32) -> Result<(), Fault> {
+        let healed = self.cuts()?.heal(from, to);
+        healed.map_err(|error| Fault::Broken(format!("healing the link from n{from} to n{to}: {error}")))
+    }
+
+    fn cuts(&self) -> Result<&Cuts, Fault> {
+        self.cuts.as_ref().ok_or_else(|| Fault::Unsupported("links that can be cut".to_owned()))
+    }
+
+    /// Undoes all faults: all nodes run, and hear each other.
+    pub(crate) fn mend(&mut self) -> Result<(), Fault> {
+        for (from, to) in self.cuts.as_ref().map(Cuts::all).unwrap_or_default() {
+            self.heal(from, to)?;
+        }
+        for id in self.paused.clone() {
+            self.resume(id)?;
+        }
+        for id in self.with_processes() {
+            if !self.is_awake(id) {
+                self.start(id)?;
+            }
+        }
+        self.deadline = Instant::now() + self.patience();
+        Ok(())
+    }
+}
+
+fn is_down(id: i32) -> Fault {
+    Fault::Broken(format!("n{id} does not run"))
+}
+
+/// Makes the first of `cluster-1`, `cluster-2`, … that is not in `parent` yet.
+fn next_directory(parent: &Path) -> io::Result<PathBuf> {
+    fs::create_dir_all(parent)?;
+    let mut number = 0;
+    loop {
+        number += 1;
+        let path = parent.join(format!("cluster-{number}"));
+        match fs::create_dir(&path) {
+            Err(error) if error.kind() == ErrorKind::AlreadyExists => {}
+            made => return made.map(|()| path),
+        }
+    }
+}

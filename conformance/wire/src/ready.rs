@@ -1,0 +1,65 @@
+//! Whether brokers that were started form a cluster, by what they say over Kafka's protocol.
+
+use highwater_conformance::scenario::Member;
+use highwater_conformance::target::Fault;
+
+use crate::nodes::Nodes;
+use crate::wire::{Silence, Wire};
+
+/// A node that is not ready, and why; nothing if all are. On the way, `wire` learns the brokers' ids.
+pub(crate) async fn unready(wire: &mut Wire, nodes: &Nodes) -> Result<Option<(Member, String)>, Fault> {
+    let members = wire.members();
+    for &node in &members {
+        let brokers = match wire.metadata(node, None).await {
+            Ok(answer) => answer.brokers,
+            Err(Silence::Fault(fault)) => return Err(fault),
+            Err(silence) => {
+                return Ok(Some((node, format!("it does not answer Kafka's Metadata: {silence}"))));
+            }
+        };
+        let listed: Vec<String> = brokers.iter().map(|one| format!("{}:{}", one.host, one.port)).collect();
+        if brokers.len() != members.len() {
+            let why = format!(
+                "its Metadata lists the brokers {listed:?}, expected {}. A product without clusters needs `nodes = 1`",
+                members.len()
+            );
+            return Ok(Some((node, why)));
+        }
+        for &other in &members {
+            let ports = nodes.client_ports(other.0.into());
+            let Some(broker) =
+                brokers.iter().find(|one| ports.iter().any(|port| one.port == i32::from(*port)))
+            else {
+                let why = format!(
+                    "its Metadata lists the brokers {listed:?}, and none has the port of {other}, {}. \
+                     Let each node advertise {{{{host}}}}:{{{{advertised.client}}}}",
+                    ports[0]
+                );
+                return Ok(Some((node, why)));
+            };
+            wire.set_id(other, broker.node_id)?;
+        }
+    }
+    let has_quorum = nodes.places().values().any(|place| place.controller.is_some());
+    let mut first = None;
+    for &node in &members {
+        let known = match wire.controller(node).await {
+            Ok(Some(known)) => known,
+            Ok(None) if has_quorum => {
+                let why = "it names no active controller at {{port.controller}}. If that is not a KRaft listener, rename the port";
+                return Ok(Some((node, why.to_owned())));
+            }
+            Ok(None) | Err(Fault::Unsupported(_)) => continue,
+            Err(fault) => return Err(fault),
+        };
+        let (other, its) = *first.get_or_insert((node, known));
+        if its != known {
+            let why = format!(
+                "it names the controller {} in epoch {}, and {other} names {} in epoch {}",
+                known.0, known.1, its.0, its.1
+            );
+            return Ok(Some((node, why)));
+        }
+    }
+    Ok(None)
+}

@@ -1,0 +1,89 @@
+//! What the builders of clusters and of ensembles share: starting the nodes of a launch file.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::rc::Rc;
+use std::sync::Arc;
+
+use highwater_conformance::target::{Capability, Fault};
+use highwater_supervisor::Scratch;
+
+use crate::Launch;
+use crate::launch::file::Method;
+use crate::nodes::{Nodes, Plan, tells_of_taken_port};
+
+pub(crate) struct Starter {
+    pub(crate) launch: Arc<Launch>,
+    /// `{{cache}}`.
+    cache: Rc<Scratch>,
+    /// How links are cut, or why they are not.
+    method: Result<Method, String>,
+}
+
+impl Starter {
+    pub(crate) fn new(launch: Arc<Launch>) -> Result<Self, Fault> {
+        let cache = Scratch::new("hw-cache-")
+            .map_err(|error| Fault::Broken(format!("no temporary directory: {error}; set TMPDIR")))?;
+        Ok(Self { method: launch.method(), cache: Rc::new(cache), launch })
+    }
+
+    pub(crate) fn unlinked(&self) -> Option<&str> {
+        self.method.as_ref().err().map(String::as_str)
+    }
+
+    /// Those that come from the launch file.
+    pub(crate) fn capabilities(&self) -> BTreeSet<Capability> {
+        let mut all = self.launch.capabilities();
+        all.extend(self.method.is_ok().then_some(Capability::Links));
+        all
+    }
+
+    /// Starts nodes, and lets `serve` wait for them.
+    pub(crate) fn start<T>(
+        &self,
+        ids: &[i32],
+        settings: &BTreeMap<String, String>,
+        serve: impl Fn(Nodes) -> Result<T, Fault>,
+    ) -> Result<T, Fault> {
+        let java_class_option = match self.launch.class_archive.as_ref().filter(|archive| archive.is_file()) {
+            // Java ignores an archive of other jars, or of another Java.
+            Some(archive) => format!("-XX:SharedArchiveFile={}", archive.display()),
+            None => "-Xshare:auto".to_owned(),
+        };
+        let plan = Plan { ids, settings, method: self.method.clone().ok(), java_class_option };
+        let attempt = || Nodes::launch(&self.launch, &self.cache, &plan).and_then(&serve);
+        match attempt() {
+            // Another program can take a port after it was picked.
+            Err(Fault::Broken(why)) if tells_of_taken_port(&why) => attempt(),
+            done => done,
+        }
+    }
+
+    /// Has Java record the product's classes, unless it has before. `exercise` uses the nodes, and stops n1.
+    pub(crate) fn record_classes(
+        &self,
+        exercise: impl FnOnce(Nodes) -> Result<(), Fault>,
+    ) -> Result<(), Fault> {
+        let Some(archive) = self.launch.class_archive.as_ref().filter(|archive| !archive.exists()) else {
+            return Ok(());
+        };
+        // Where they cannot be kept, Java goes without.
+        let Some(Ok(scratch)) = archive.parent().map(|home| Scratch::within(home, "classes-")) else {
+            return Ok(());
+        };
+        let recorded = scratch.path().join("classes.jsa");
+        let plan = Plan {
+            ids: &self.launch.fewest_ids(),
+            settings: &BTreeMap::new(),
+            method: None,
+            java_class_option: format!("-XX:ArchiveClassesAtExit={}", recorded.display()),
+        };
+        exercise(Nodes::launch(&self.launch, &self.cache, &plan)?)?;
+        // Another run may have been faster, with the same.
+        std::fs::rename(&recorded, archive).map_err(|error| {
+            Fault::Broken(format!(
+                "{}: Java recorded no classes ({error}); pass {{{{java_class_option}}}} to java, or remove java_class_archive",
+                self.launch.origin
+            ))
+        })
+    }
+}

@@ -1,0 +1,306 @@
+//! A command as a process, with all that it forks.
+
+use std::fs::File;
+use std::io::{self, Read, Seek, SeekFrom};
+use std::os::unix::process::{CommandExt, ExitStatusExt};
+use std::path::Path;
+use std::process::{Child, ChildStdout, Command, ExitStatus, Stdio};
+use std::time::{Duration, Instant};
+
+use rustix::io::Errno;
+use rustix::process::{Pid, Signal, WaitId, WaitIdOptions, kill_process, kill_process_group, waitid};
+
+use crate::guard::Guard;
+use crate::tree::{MARKER, Member, Tree, has_proc};
+
+/// So many bytes of a log are shown.
+const TAIL_MAX: u64 = 3_000;
+
+/// Between two looks at whether a process has ended.
+const LOOK: Duration = Duration::from_millis(5);
+
+/// How long killed processes may take to end.
+const DYING: Duration = Duration::from_secs(30);
+
+/// A command that was started. Dropping it kills its whole [`Tree`].
+///
+/// The first process is reaped only then, so its id and that of its group stay ours for as long as signals are sent to them.
+#[derive(Debug)]
+pub struct Process {
+    child: Child,
+    pid: Pid,
+    tree: Tree,
+    /// What the first process left running, when last looked.
+    daemons: Vec<Member>,
+    is_killed: bool,
+    guard: Guard,
+}
+
+impl Process {
+    /// Starts `command` without input, in a process group of its own, so that Ctrl-C does not reach it.
+    ///
+    /// # Errors
+    /// If it cannot be started.
+    pub fn start(command: &mut Command) -> io::Result<Self> {
+        let marker = format!("{:032x}", fastrand::u128(..));
+        let guard = Guard::of_processes(if has_proc() { &marker } else { "" })?;
+        let markers = std::env::var(MARKER).unwrap_or_default() + &marker;
+        let child = command.env(MARKER, markers).stdin(Stdio::null()).process_group(0).spawn()?;
+        let pid = Pid::from_child(&child);
+        let tree = Tree::new(child.id().cast_signed(), marker);
+        let mut process = Self { child, pid, tree, daemons: Vec::new(), is_killed: false, guard };
+        process.guard.watch_group(process.id())?;
+        Ok(process)
+    }
+
+    /// The id of the first process.
+    pub fn id(&self) -> u32 {
+        self.child.id()
+    }
+
+    /// Its standard output, if that is a pipe.
+    pub fn take_output(&mut self) -> Option<ChildStdout> {
+        self.child.stdout.take()
+    }
+
+    /// All its processes.
+    pub fn tree(&self) -> &Tree {
+        &self.tree
+    }
+
+    /// How the first process ended, if it has.
+    ///
+    /// # Errors
+    /// Those of `waitid`.
+    pub fn exited(&self) -> io::Result<Option<ExitStatus>> {
+        let options = WaitIdOptions::EXITED | WaitIdOptions::NOHANG | WaitIdOptions::NOWAIT;
+        Ok(waitid(WaitId::Pid(self.pid), options)?.map(|status| {
+            let code = status.exit_status().map(|code| code << 8);
+            ExitStatus::from_raw(code.or(status.terminating_signal()).unwrap_or(0))
+        }))
+    }
+
+    /// The same, but a command that exited with 0 has not ended while a daemon that it started runs.
+    ///
+    /// # Errors
+    /// Those of `waitid`.
+    pub fn ended(&mut self) -> io::Result<Option<ExitStatus>> {
+        Ok(self.exited()?.filter(|status| !status.success() || !self.has_daemons()))
+    }
+
+    fn has_daemons(&mut self) -> bool {
+        // A process that forks and exits during a scan hides its child from that scan.
+        for _ in 0..2 {
+            if self.daemons.iter().any(Member::still_runs) {
+                return true;
+            }
+            self.daemons = self.tree.members();
+        }
+        !self.daemons.is_empty()
+    }
+
+    /// Sends each of its processes a signal, once.
+    ///
+    /// # Errors
+    /// If one belongs to another user.
+    pub fn signal(&self, signal: Signal) -> io::Result<()> {
+        self.send(&self.tree.members(), signal)
+    }
+
+    fn send(&self, members: &[Member], signal: Signal) -> io::Result<()> {
+        let outside = members.iter().filter(|member| member.group != self.id().cast_signed());
+        let outside = outside.filter_map(|member| Pid::from_raw(member.pid));
+        let mut sent = vec![kill_process_group(self.pid, signal)];
+        sent.extend(outside.map(|pid| kill_process(pid, signal)));
+        // A process may have ended since it was found.
+        let error = sent.into_iter().filter_map(Result::err).find(|error| *error != Errno::SRCH);
+        error.map_or(Ok(()), |error| Err(error.into()))
+    }
+
+    /// `kill -9`. All its processes have ended when this returns.
+    ///
+    /// # Errors
+    /// If one cannot be killed.
+    pub fn kill(&mut self) -> io::Result<()> {
+        let deadline = Instant::now() + DYING;
+        let mut members = self.tree.members();
+        loop {
+            self.send(&members, Signal::KILL)?;
+            while self.exited()?.is_none() || members.iter().any(Member::still_runs) {
+                if Instant::now() >= deadline {
+                    return Err(io::Error::other(format!("it still runs {DYING:?} after SIGKILL")));
+                }
+                std::thread::sleep(LOOK);
+            }
+            members = self.tree.members();
+            if members.is_empty() {
+                self.is_killed = true;
+                return Ok(());
+            }
+        }
+    }
+
+    /// Sends `signal`, also to a paused process, and waits until all have ended. False if they have not within the time.
+    ///
+    /// # Errors
+    /// If one belongs to another user.
+    pub fn stop(&mut self, signal: Signal, within: Duration) -> io::Result<bool> {
+        self.daemons = self.tree.members();
+        self.send(&self.daemons, signal)?;
+        self.send(&self.daemons, Signal::CONT)?;
+        let deadline = Instant::now() + within;
+        while self.exited()?.is_none() || self.has_daemons() {
+            if Instant::now() >= deadline {
+                return Ok(false);
+            }
+            std::thread::sleep(LOOK);
+        }
+        Ok(true)
+    }
+
+    /// Waits for the first process. Nothing if it has not exited within the time.
+    ///
+    /// # Errors
+    /// Those of `waitid`.
+    pub fn wait(&self, within: Duration) -> io::Result<Option<ExitStatus>> {
+        let deadline = Instant::now() + within;
+        while self.exited()?.is_none() && Instant::now() < deadline {
+            std::thread::sleep(LOOK);
+        }
+        self.exited()
+    }
+}
+
+impl Drop for Process {
+    fn drop(&mut self) {
+        // Nobody is left to tell. Who wants to know calls `kill` first.
+        if !self.is_killed {
+            let _ = self.kill();
+        }
+        let _ = self.child.try_wait();
+    }
+}
+
+/// The last lines of a log, without control characters.
+///
+/// # Errors
+/// If it cannot be read.
+pub fn tail(log: &Path) -> io::Result<String> {
+    let mut file = File::open(log)?;
+    let length = file.metadata()?.len();
+    file.seek(SeekFrom::Start(length.saturating_sub(TAIL_MAX)))?;
+    let mut bytes = Vec::new();
+    file.take(TAIL_MAX).read_to_end(&mut bytes)?;
+    let text = String::from_utf8_lossy(&bytes);
+    let text = text.trim_end();
+    let whole = text.split_once('\n').filter(|_| length > TAIL_MAX).map_or(text, |(_, rest)| rest);
+    Ok(whole.chars().filter(|c| !c.is_control() || matches!(c, '\n' | '\t')).collect())
+}
+
+#[cfg(test)]
+pub(crate) mod tests {
+    use super::*;
+
+    const PATIENCE: Duration = Duration::from_secs(30);
+
+    /// Scripts that each leave one `sleep` running.
+    const WRAPPERS: [&str; 5] = [
+        "exec sleep 600",
+        "sleep 600; echo ended",
+        "sleep 600 &",
+        "setsid sleep 600 &",
+        "env -i sleep 600 &",
+    ];
+
+    pub(crate) fn until(what: &str, mut is_so: impl FnMut() -> bool) {
+        let deadline = Instant::now() + PATIENCE;
+        while !is_so() {
+            assert!(Instant::now() < deadline, "in vain waited until {what}");
+            std::thread::sleep(LOOK);
+        }
+    }
+
+    fn shell(script: &str) -> Process {
+        Process::start(Command::new("sh").args(["-c", script]).stdout(Stdio::null())).unwrap()
+    }
+
+    fn status(member: &Member) -> String {
+        std::fs::read_to_string(format!("/proc/{}/status", member.pid)).unwrap_or_default()
+    }
+
+    /// The script, and its `sleep`.
+    fn sleeper(script: &str) -> (Process, Member) {
+        let process = shell(script);
+        let mut found = None;
+        until(script, || {
+            found = process.tree.members().into_iter().find(|one| status(one).starts_with("Name:\tsleep"));
+            found.is_some()
+        });
+        (process, found.unwrap())
+    }
+
+    #[test]
+    fn pause_and_kill_reach_what_a_wrapper_forked() {
+        for script in WRAPPERS.into_iter().chain(["setsid env -i sleep 600; echo ended"]) {
+            let (mut process, sleep) = sleeper(script);
+            assert_eq!(process.ended().unwrap(), None, "{script}");
+            process.signal(Signal::STOP).unwrap();
+            until("it is paused", || status(&sleep).contains("(stopped)"));
+            process.signal(Signal::CONT).unwrap();
+            until("it is resumed", || status(&sleep).contains("(sleeping)"));
+            process.kill().unwrap();
+            assert!(!sleep.still_runs(), "{script}");
+        }
+    }
+
+    #[test]
+    fn nothing_is_left_when_the_supervisor_is_killed() {
+        let (_other, bystander) = sleeper(WRAPPERS[0]);
+        for script in WRAPPERS {
+            let (mut process, sleep) = sleeper(script);
+            process.signal(Signal::STOP).unwrap();
+            process.guard.abandon();
+            until(script, || !sleep.still_runs());
+        }
+        assert!(bystander.still_runs());
+    }
+
+    #[test]
+    fn nothing_is_left_when_it_is_dropped() {
+        for script in WRAPPERS {
+            let (process, sleep) = sleeper(script);
+            drop(process);
+            assert!(!sleep.still_runs(), "{script}");
+        }
+    }
+
+    #[test]
+    fn stop_waits_for_the_daemon_and_tells_if_it_stays() {
+        let (mut process, sleep) = sleeper("setsid sleep 600 &");
+        process.signal(Signal::STOP).unwrap();
+        assert!(process.stop(Signal::TERM, PATIENCE).unwrap());
+        assert!(!sleep.still_runs());
+        let (mut deaf, sleep) = sleeper("trap '' TERM; sleep 600 &");
+        assert!(!deaf.stop(Signal::TERM, Duration::from_millis(50)).unwrap());
+        assert!(sleep.still_runs());
+    }
+
+    #[test]
+    fn end_is_told_with_its_status() {
+        for (script, told) in
+            [("sleep 600 & exit 3", "exit status: 3"), ("kill -9 $$", "signal: 9 (SIGKILL)")]
+        {
+            let mut process = shell(script);
+            until(script, || process.ended().unwrap().is_some());
+            assert_eq!(process.ended().unwrap().unwrap().to_string(), told);
+        }
+    }
+
+    #[test]
+    fn tail_is_whole_lines_that_a_terminal_does_not_obey() {
+        let log = tempfile::NamedTempFile::new().unwrap();
+        std::fs::write(&log, "a line\n".repeat(1_000) + "\x1bthe end\n").unwrap();
+        let tail = tail(log.path()).unwrap();
+        assert!(tail.starts_with("a line\n") && tail.ends_with("\nthe end") && tail.len() <= 3_000, "{tail}");
+    }
+}

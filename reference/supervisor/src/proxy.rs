@@ -1,0 +1,433 @@
+//! TCP proxies between nodes, which hold back what goes over a cut link, and count the bytes.
+//!
+//! # Invariants
+//! - While a link is cut, nothing goes over it: no byte, no end of a connection, no new connection. What waits goes on when it is healed,
+//!   as what TCP sends again.
+//! - A connection that was held for 30 s ends, as TCP gives up; so what a cut holds is bounded.
+//! - A connection holds up no other: each has its own task and buffers.
+
+use std::collections::BTreeMap;
+use std::io;
+use std::net::SocketAddr;
+use std::sync::{Arc, Mutex, PoisonError};
+use std::time::Duration;
+
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use tokio::net::tcp::{OwnedReadHalf, OwnedWriteHalf};
+use tokio::net::{TcpListener, TcpStream};
+use tokio::sync::OnceCell;
+use tokio::time::{sleep, timeout};
+
+use crate::links::{Link, Links, Talk};
+use crate::tree::{Tree, sockets};
+
+/// A connection over a link that stays cut is held for so long.
+const GIVE_UP: Duration = Duration::from_secs(30);
+
+/// How long who connects may take to say who it is.
+const INTRODUCTION_MAX: Duration = Duration::from_secs(10);
+
+/// What is passed on at a time.
+const BUFFER: usize = 64 << 10;
+
+/// After an error of the listener.
+const PAUSE: Duration = Duration::from_millis(50);
+
+/// Where a proxy leads.
+#[derive(Debug, Clone)]
+pub struct Route {
+    /// Who connects to it.
+    pub from: Sender,
+    /// To which node.
+    pub to: i32,
+    /// Where that listens.
+    pub target: SocketAddr,
+    /// What its bytes count as.
+    pub talk: Talk,
+}
+
+/// How a proxy knows which node a connection is from. Connections of others are never cut.
+#[derive(Debug, Clone)]
+pub enum Sender {
+    /// Only this node was given the proxy's address.
+    Node(i32),
+    /// By the client id of the first Kafka request: `node-1`, or `controller-1`.
+    ClientId,
+    /// By the process that owns the socket. This works for any protocol, on Linux.
+    Owner(Owners),
+}
+
+/// The processes of each node. Clones share them.
+#[derive(Debug, Clone, Default)]
+pub struct Owners(Arc<Mutex<BTreeMap<i32, Tree>>>);
+
+impl Owners {
+    /// Sets the processes of a node; none while it is down.
+    pub fn set(&self, node: i32, tree: Option<Tree>) {
+        let mut trees = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        trees.remove(&node);
+        trees.extend(tree.map(|tree| (node, tree)));
+    }
+
+    /// The node that has the socket with these two ends.
+    fn of(&self, local: SocketAddr, remote: SocketAddr) -> Option<i32> {
+        let find = |_| sockets("self").into_iter().find(|one| (one.local, one.remote) == (local, remote));
+        // The kernel's table can skip a socket while others come and go.
+        let inode = (0..3).find_map(find)?.inode;
+        let trees = self.0.lock().unwrap_or_else(PoisonError::into_inner).clone();
+        trees.into_iter().find(|(_, tree)| tree.sockets().contains(&inode)).map(|(node, _)| node)
+    }
+}
+
+/// Serves connections until its task ends.
+pub async fn serve(listener: TcpListener, route: Route, links: Links) {
+    loop {
+        match listener.accept().await {
+            Ok((stream, _)) => {
+                let (route, links) = (route.clone(), links.clone());
+                tokio::spawn(async move {
+                    // The two nodes learn of an error by the end of their connection.
+                    let _ = pass(stream, route, links).await;
+                });
+            }
+            // The one that came is gone, or there are too many.
+            Err(_) => sleep(PAUSE).await,
+        }
+    }
+}
+
+/// One connection through a proxy.
+struct Passage {
+    route: Route,
+    links: Links,
+    /// The sender's address, and ours.
+    ends: (SocketAddr, SocketAddr),
+    from: OnceCell<Option<i32>>,
+}
+
+impl Passage {
+    /// The sending node. Looking for a socket's owner takes milliseconds, so it is put off until a cut could matter.
+    async fn sender(&self) -> Option<i32> {
+        let owner = async || {
+            let (Sender::Owner(owners), (local, remote)) = (self.route.from.clone(), self.ends) else {
+                return None;
+            };
+            tokio::task::spawn_blocking(move || owners.of(local, remote)).await.ok().flatten()
+        };
+        *self.from.get_or_init(owner).await
+    }
+
+    /// Waits until none of the links is cut that `needed` makes of sender and receiver.
+    async fn open(&self, needed: fn(i32, i32) -> [Link; 2]) -> io::Result<()> {
+        let to = self.route.to;
+        if self.links.has_cut_at(to)
+            && let Some(from) = self.sender().await
+        {
+            timeout(GIVE_UP, self.links.until_whole(needed(from, to))).await?;
+        }
+        Ok(())
+    }
+
+    /// Passes on what comes, as long as the link is whole.
+    async fn pump(
+        &self,
+        mut from: OwnedReadHalf,
+        mut to: OwnedWriteHalf,
+        needed: fn(i32, i32) -> [Link; 2],
+    ) -> io::Result<()> {
+        let mut buffer = vec![0; BUFFER];
+        loop {
+            let count = from.read(&mut buffer).await;
+            self.open(needed).await?;
+            match count? {
+                0 => return to.shutdown().await,
+                count => {
+                    to.write_all(&buffer[..count]).await?;
+                    self.links.count(self.route.talk, count);
+                }
+            }
+        }
+    }
+
+    /// Finds the sender at the first cut: once it is killed, its socket has no owner. Never ends.
+    async fn find_sender_in_time(&self) -> io::Result<()> {
+        if !self.from.initialized() {
+            self.links.until_cut_at(self.route.to).await;
+            self.sender().await;
+        }
+        std::future::pending().await
+    }
+}
+
+async fn pass(mut client: TcpStream, route: Route, links: Links) -> io::Result<()> {
+    client.set_nodelay(true)?;
+    let (from, said) = match route.from {
+        Sender::Node(from) => (Some(Some(from)), Vec::new()),
+        Sender::ClientId => {
+            let (from, said) = timeout(INTRODUCTION_MAX, introduction(&mut client)).await??;
+            (Some(from), said)
+        }
+        Sender::Owner(_) => (None, Vec::new()),
+    };
+    let ends = (client.peer_addr()?, client.local_addr()?);
+    let passage = Passage { route, links, ends, from: OnceCell::new_with(from) };
+    // To connect takes both ways.
+    passage.open(|from, to| [(from, to), (to, from)]).await?;
+    let mut server = TcpStream::connect(passage.route.target).await?;
+    server.set_nodelay(true)?;
+    server.write_all(&said).await?;
+    passage.links.count(passage.route.talk, said.len());
+    let (client_reader, client_writer) = client.into_split();
+    let (server_reader, server_writer) = server.into_split();
+    let there = passage.pump(client_reader, server_writer, |from, to| [(from, to); 2]);
+    let back = passage.pump(server_reader, client_writer, |from, to| [(to, from); 2]);
+    tokio::select! {
+        ended = async { tokio::try_join!(there, back) } => ended.map(drop),
+        never = passage.find_sender_in_time() => never,
+    }
+}
+
+/// Who connects, by the header of its first request, and the bytes that said so. None if it is no node of a cluster.
+async fn introduction(client: &mut TcpStream) -> io::Result<(Option<i32>, Vec<u8>)> {
+    // Length, API, version, correlation, and the length of the client's name.
+    let mut said = vec![0; 14];
+    client.read_exact(&mut said).await?;
+    let length = i16::from_be_bytes([said[12], said[13]]);
+    // No node has a longer name.
+    let Some(length) = usize::try_from(length).ok().filter(|length| *length <= 16) else {
+        return Ok((None, said));
+    };
+    said.resize(14 + length, 0);
+    client.read_exact(&mut said[14..]).await?;
+    let name = std::str::from_utf8(&said[14..]).ok();
+    let id = name.and_then(|name| name.strip_prefix("node-").or_else(|| name.strip_prefix("controller-")));
+    let from = id.and_then(|id| id.parse().ok());
+    Ok((from, said))
+}
+
+#[cfg(test)]
+mod tests {
+    use std::future::Future;
+
+    use super::*;
+    use crate::Process;
+
+    fn loopback(port: u16) -> SocketAddr {
+        ([127, 0, 0, 1], port).into()
+    }
+
+    /// Nothing here takes longer.
+    const PATIENCE: Duration = Duration::from_secs(10);
+
+    /// Long enough that what can come has come.
+    const SILENCE: Duration = Duration::from_millis(100);
+
+    fn run(test: impl Future<Output = io::Result<()>>) {
+        let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().expect("a runtime");
+        let done = runtime.block_on(async { timeout(PATIENCE, test).await });
+        done.expect("the test takes too long").expect("no error");
+    }
+
+    /// An echo at node 2, behind a proxy. Where the proxy is.
+    async fn echo(from: Sender, links: &Links) -> io::Result<SocketAddr> {
+        let node = TcpListener::bind(loopback(0)).await?;
+        let proxy = TcpListener::bind(loopback(0)).await?;
+        let (target, address) = (node.local_addr()?, proxy.local_addr()?);
+        tokio::spawn(serve(proxy, Route { from, to: 2, target, talk: Talk::Brokers }, links.clone()));
+        tokio::spawn(async move {
+            while let Ok((mut stream, _)) = node.accept().await {
+                tokio::spawn(async move {
+                    let (mut reader, mut writer) = stream.split();
+                    tokio::io::copy(&mut reader, &mut writer).await
+                });
+            }
+        });
+        Ok(address)
+    }
+
+    async fn say(stream: &mut TcpStream, what: &[u8]) -> io::Result<()> {
+        stream.write_all(what).await
+    }
+
+    async fn hears(stream: &mut TcpStream, what: &[u8]) -> io::Result<()> {
+        let mut heard = vec![0; what.len()];
+        stream.read_exact(&mut heard).await?;
+        assert_eq!(heard, what);
+        Ok(())
+    }
+
+    async fn hears_nothing(stream: &mut TcpStream) {
+        let heard = timeout(SILENCE, stream.read_u8()).await;
+        assert!(heard.is_err(), "heard {heard:?}");
+    }
+
+    /// The beginning of a request of `node-1`.
+    fn introduced() -> Vec<u8> {
+        let mut bytes = vec![0; 12];
+        bytes.extend_from_slice(&6_i16.to_be_bytes());
+        bytes.extend_from_slice(b"node-1");
+        bytes
+    }
+
+    #[test]
+    fn cut_holds_what_is_said_and_healing_lets_it_go_on() {
+        run(async {
+            let links = Links::default();
+            let mut stream = TcpStream::connect(echo(Sender::Node(1), &links).await?).await?;
+            say(&mut stream, b"one").await?;
+            hears(&mut stream, b"one").await?;
+            links.cut([(1, 2)]);
+            say(&mut stream, b"two").await?;
+            hears_nothing(&mut stream).await;
+            links.heal(|link| link == (1, 2));
+            hears(&mut stream, b"two").await
+        });
+    }
+
+    #[test]
+    fn cut_of_the_way_back_holds_the_answer() {
+        run(async {
+            let links = Links::default();
+            let mut stream = TcpStream::connect(echo(Sender::Node(1), &links).await?).await?;
+            say(&mut stream, b"one").await?;
+            hears(&mut stream, b"one").await?;
+            links.cut([(2, 1)]);
+            say(&mut stream, b"two").await?;
+            hears_nothing(&mut stream).await;
+            links.heal(|_| true);
+            hears(&mut stream, b"two").await
+        });
+    }
+
+    #[test]
+    fn cut_of_other_nodes_holds_nothing() {
+        run(async {
+            let links = Links::default();
+            links.cut([(3, 2), (2, 3), (1, 3)]);
+            let mut stream = TcpStream::connect(echo(Sender::Node(1), &links).await?).await?;
+            say(&mut stream, b"one").await?;
+            hears(&mut stream, b"one").await
+        });
+    }
+
+    #[test]
+    fn new_connection_waits_until_the_link_is_healed() {
+        run(async {
+            let links = Links::default();
+            links.cut([(2, 1)]);
+            let mut stream = TcpStream::connect(echo(Sender::Node(1), &links).await?).await?;
+            say(&mut stream, b"one").await?;
+            hears_nothing(&mut stream).await;
+            links.heal(|_| true);
+            hears(&mut stream, b"one").await
+        });
+    }
+
+    #[test]
+    fn node_is_known_by_the_name_in_its_first_request() {
+        run(async {
+            let links = Links::default();
+            let address = echo(Sender::ClientId, &links).await?;
+            links.cut([(1, 2)]);
+            let mut cut = TcpStream::connect(address).await?;
+            say(&mut cut, &introduced()).await?;
+            hears_nothing(&mut cut).await;
+            let mut other = TcpStream::connect(address).await?;
+            let mut client = introduced();
+            client[19] = b'3';
+            say(&mut other, &client).await?;
+            hears(&mut other, &client).await
+        });
+    }
+
+    #[test]
+    fn controller_that_zookeeper_elected_is_known_by_its_name() {
+        run(async {
+            let links = Links::default();
+            let address = echo(Sender::ClientId, &links).await?;
+            links.cut([(1, 2)]);
+            let mut cut = TcpStream::connect(address).await?;
+            let mut bytes = vec![0; 12];
+            bytes.extend_from_slice(&12_i16.to_be_bytes());
+            bytes.extend_from_slice(b"controller-1");
+            say(&mut cut, &bytes).await?;
+            hears_nothing(&mut cut).await;
+            Ok(())
+        });
+    }
+
+    #[test]
+    fn what_goes_through_a_proxy_is_counted_both_ways() {
+        run(async {
+            let links = Links::default();
+            let mut stream = TcpStream::connect(echo(Sender::Node(1), &links).await?).await?;
+            say(&mut stream, b"seven b").await?;
+            hears(&mut stream, b"seven b").await?;
+            // The second count may come after its bytes.
+            while links.traffic().brokers < 14 {
+                tokio::task::yield_now().await;
+            }
+            assert_eq!((links.traffic().brokers, links.traffic().total()), (14, 14));
+            Ok(())
+        });
+    }
+
+    #[test]
+    fn node_is_known_by_the_process_that_owns_its_socket() {
+        run(async {
+            let (links, owners) = (Links::default(), Owners::default());
+            let address = echo(Sender::Owner(owners.clone()), &links).await?;
+            // A child of node 1 says a line and waits for its echo, again and again.
+            let script =
+                "exec 3<>/dev/tcp/127.0.0.1/$0; while echo x >&3 && read -r _ <&3; do sleep 0.01; done";
+            let mut wrapper = std::process::Command::new("sh");
+            wrapper.args(["-c", r#"bash -c "$0" "$1"; :"#, script, &address.port().to_string()]);
+            let node = Process::start(&mut wrapper)?;
+            owners.set(1, Some(node.tree().clone()));
+            let talks = async || {
+                let before = links.traffic().total();
+                while links.traffic().total() < before + 12 {
+                    sleep(Duration::from_millis(5)).await;
+                }
+            };
+            talks().await;
+            assert!(node.tree().peers().contains(&address));
+            links.cut([(1, 2)]);
+            assert!(timeout(3 * SILENCE, talks()).await.is_err(), "node 1 is heard over a cut link");
+            let mut client = TcpStream::connect(address).await?;
+            say(&mut client, b"one").await?;
+            hears(&mut client, b"one").await?;
+            links.heal(|_| true);
+            talks().await;
+            Ok(())
+        });
+    }
+
+    #[test]
+    fn answer_follows_a_request_whose_sender_has_closed_its_half() {
+        run(async {
+            let mut stream = TcpStream::connect(echo(Sender::Node(1), &Links::default()).await?).await?;
+            say(&mut stream, b"one").await?;
+            stream.shutdown().await?;
+            hears(&mut stream, b"one").await
+        });
+    }
+
+    #[test]
+    fn node_that_is_gone_ends_the_connection() {
+        run(async {
+            let node = TcpListener::bind(loopback(0)).await?;
+            let proxy = TcpListener::bind(loopback(0)).await?;
+            let (target, address) = (node.local_addr()?, proxy.local_addr()?);
+            drop(node);
+            tokio::spawn(serve(
+                proxy,
+                Route { from: Sender::Node(1), to: 2, target, talk: Talk::Brokers },
+                Links::default(),
+            ));
+            let mut stream = TcpStream::connect(address).await?;
+            assert!(stream.read_u8().await.is_err());
+            Ok(())
+        });
+    }
+}

@@ -1,0 +1,144 @@
+//! The processes that came from one command, and their sockets, as `/proc` shows them.
+
+use std::collections::BTreeSet;
+use std::fs;
+use std::net::{Ipv4Addr, SocketAddr};
+
+/// The variable that marks them. It holds one marker for each supervisor above the process.
+pub(crate) const MARKER: &str = "HIGHWATER_PROCESS";
+
+/// A command's process group, its descendants, and the processes that inherited its marker.
+#[derive(Debug, Clone)]
+pub struct Tree {
+    leader: i32,
+    /// When the leader started, in clock ticks. Older processes are not looked at.
+    started: u64,
+    marker: String,
+}
+
+/// What `/proc/PID/stat` says.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) struct Member {
+    pub(crate) pid: i32,
+    parent: i32,
+    pub(crate) group: i32,
+    started: u64,
+    /// Not a zombie, or one whose other threads still hold its files.
+    is_alive: bool,
+}
+
+impl Member {
+    fn read(pid: i32) -> Option<Self> {
+        let stat = fs::read(format!("/proc/{pid}/stat")).ok()?;
+        let stat = String::from_utf8_lossy(&stat);
+        // The program's name comes before, and can contain anything.
+        let fields: Vec<&str> = stat.rsplit_once(") ")?.1.splitn(21, ' ').collect();
+        Some(Self {
+            pid,
+            parent: fields.get(1)?.parse().ok()?,
+            group: fields.get(2)?.parse().ok()?,
+            started: fields.get(19)?.parse().ok()?,
+            is_alive: !matches!(fields[0], "Z" | "X") || !matches!(fields[17], "0" | "1"),
+        })
+    }
+
+    /// Whether this very process still runs.
+    pub(crate) fn still_runs(&self) -> bool {
+        Self::read(self.pid).is_some_and(|now| now.is_alive && now.started == self.started)
+    }
+}
+
+/// Whether `/proc` is there, and has the process ids of our PID namespace.
+pub(crate) fn has_proc() -> bool {
+    fs::read_link("/proc/self").is_ok_and(|own| own.as_os_str() == std::process::id().to_string().as_str())
+}
+
+impl Tree {
+    pub(crate) fn new(leader: i32, marker: String) -> Self {
+        let started = Member::read(leader).filter(|_| has_proc()).map_or(u64::MAX, |leader| leader.started);
+        Self { leader, started, marker }
+    }
+
+    /// Those that run now.
+    pub(crate) fn members(&self) -> Vec<Member> {
+        let entries = fs::read_dir("/proc").into_iter().flatten().flatten();
+        let all = entries.filter_map(|entry| Member::read(entry.file_name().to_str()?.parse().ok()?));
+        let (mut members, mut others): (Vec<Member>, Vec<Member>) = all
+            .filter(|one| one.is_alive && one.started >= self.started)
+            .partition(|one| one.pid == self.leader || one.group == self.leader || self.marks(one.pid));
+        let mut next = 0;
+        while let Some(&parent) = members.get(next) {
+            members.extend(others.extract_if(.., |other| other.parent == parent.pid));
+            next += 1;
+        }
+        members
+    }
+
+    fn marks(&self, pid: i32) -> bool {
+        let environment = fs::read(format!("/proc/{pid}/environ")).unwrap_or_default();
+        let mut variables = environment.split(|byte| *byte == 0);
+        let markers = variables.find(|variable| variable.starts_with(MARKER.as_bytes()));
+        markers.is_some_and(|markers| String::from_utf8_lossy(markers).contains(&self.marker))
+    }
+
+    /// The inodes of their sockets.
+    pub(crate) fn sockets(&self) -> BTreeSet<u64> {
+        let of = |member: Member| fs::read_dir(format!("/proc/{}/fd", member.pid)).into_iter().flatten();
+        let inode = |file: fs::DirEntry| {
+            let target = fs::read_link(file.path()).ok()?;
+            target.to_str()?.strip_prefix("socket:[")?.strip_suffix(']')?.parse().ok()
+        };
+        self.members().into_iter().flat_map(of).flatten().filter_map(inode).collect()
+    }
+
+    /// The far ends of their TCP connections.
+    pub fn peers(&self) -> BTreeSet<SocketAddr> {
+        self.own_sockets().filter(|socket| !socket.listens).map(|socket| socket.remote).collect()
+    }
+
+    /// The TCP ports that they listen on.
+    pub fn listening(&self) -> BTreeSet<u16> {
+        self.own_sockets().filter(|socket| socket.listens).map(|socket| socket.local.port()).collect()
+    }
+
+    fn own_sockets(&self) -> impl Iterator<Item = Socket> {
+        let own = self.sockets();
+        // They may have a network namespace of their own.
+        let all = self.members().first().map(|member| sockets(&member.pid.to_string())).unwrap_or_default();
+        all.into_iter().filter(move |socket| own.contains(&socket.inode))
+    }
+}
+
+/// A line of `/proc/net/tcp`.
+#[derive(Debug, PartialEq, Eq)]
+pub(crate) struct Socket {
+    pub(crate) local: SocketAddr,
+    pub(crate) remote: SocketAddr,
+    listens: bool,
+    pub(crate) inode: u64,
+}
+
+/// The TCP sockets in the network namespace of a process (`self`, or its id).
+pub(crate) fn sockets(process: &str) -> Vec<Socket> {
+    // Java reaches IPv4 addresses through IPv6 sockets. A kernel without IPv6 has no such table.
+    let tables = ["tcp", "tcp6"].map(|table| fs::read_to_string(format!("/proc/{process}/net/{table}")));
+    tables.iter().flatten().flat_map(|table| table.lines().filter_map(socket)).collect()
+}
+
+fn socket(line: &str) -> Option<Socket> {
+    let mut fields = line.split_ascii_whitespace().skip(1);
+    let (local, remote, state) = (fields.next()?, fields.next()?, fields.next()?);
+    // Those in TIME_WAIT are many, and belong to nobody.
+    if state == "06" {
+        return None;
+    }
+    let inode = fields.nth(5)?.parse().ok()?;
+    Some(Socket { local: address(local)?, remote: address(remote)?, listens: state == "0A", inode })
+}
+
+/// `0100007F:2384`. Of an IPv6 address, the last four bytes count.
+fn address(text: &str) -> Option<SocketAddr> {
+    let (host, port) = text.split_once(':')?;
+    let host = u32::from_str_radix(host.get(host.len().checked_sub(8)?..)?, 16).ok()?;
+    Some((Ipv4Addr::from(host.to_ne_bytes()), u16::from_str_radix(port, 16).ok()?).into())
+}
