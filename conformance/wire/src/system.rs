@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use std::rc::Rc;
 use std::time::{Duration, Instant};
 
-use highwater_conformance::scenario::{Member, Value};
+use highwater_conformance::scenario::{Member, Step, Value};
 use highwater_conformance::target::cluster::{
     Acks, Clients, Clock, Election, Links, PartitionView, Partitions, Pauses, ReplicaView, Topic,
 };
@@ -231,6 +231,11 @@ impl Partitions for Cluster {
         // Before it is asked for: it is to be deleted even if nobody says that it is there. Who asks again means the same.
         let real = self.topics.entry(topic.name.clone()).or_insert_with(fresh).clone();
         self.with_awake(async |wire, awake| wire.create(awake, topic, &real).await)
+    }
+
+    fn offers(&mut self, step: &Step) -> Result<(), Fault> {
+        let topics = self.topics.clone();
+        self.with_awake(async |wire, awake| wire.offers(awake, &topics, step).await)
     }
 
     fn delete(&mut self, topic: &str) -> Result<(), Fault> {
