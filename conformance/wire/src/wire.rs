@@ -149,6 +149,12 @@ impl Wire {
         seat.map(|seat| seat.id).ok_or_else(|| Fault::Unsupported(format!("{node}: there are {known} nodes")))
     }
 
+    /// Sets the id of a node in the protocol.
+    pub(crate) fn set_id(&mut self, node: Member, id: i32) -> Result<(), Fault> {
+        self.seat(node)?.broker_id = id;
+        Ok(())
+    }
+
     /// The id that a node has in the protocol.
     pub(crate) fn broker_id(&self, node: Member) -> Result<i32, Fault> {
         self.seats.get(&node).map_or_else(|| self.id(node), |seat| Ok(seat.broker_id))
