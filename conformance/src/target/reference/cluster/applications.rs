@@ -16,7 +16,7 @@ use crate::target::cluster::application::{Applications, Position, Sequence};
 use crate::target::cluster::{Acks, Partitions};
 
 /// Far above the ids that `Cluster::next_producer` counts through. Each topic has one producer, so they can share it.
-const PRODUCER: i64 = 1 << 40;
+pub(super) const PRODUCER: i64 = 1 << 40;
 
 impl Applications for Cluster {
     fn leader(&mut self, node: Member, topic: &str) -> Result<Member, Fault> {

@@ -3,6 +3,7 @@
 use std::cmp::Ordering;
 use std::time::Duration;
 
+use highwater_core::batch::RecordBatch;
 use highwater_core::controller::{ControllerRequest, ElectionKind};
 use highwater_core::partition::{Acks, PartitionError, PartitionFetch, PartitionFetched, Role};
 use highwater_core::{Epoch, EpochEnd, NO_EPOCH, NodeId, Offset, Token};
@@ -12,6 +13,7 @@ use highwater_node::message::{
 };
 use highwater_simulation::stage::{Moment, Snapshot};
 
+use super::super::applications::PRODUCER;
 use super::replica::{Replica, noted};
 use super::words::Words;
 use super::{Check, Watch, answered, broker_epoch};
@@ -35,6 +37,8 @@ pub(super) enum Query {
 /// A producer's record, and how the replica stood when it arrived.
 pub(super) struct Write {
     acks: Acks,
+    /// Whether its producer retries, so that the log may have it already.
+    may_repeat: bool,
     refusal: Option<PartitionError>,
     offset: Offset,
     epoch: Epoch,
@@ -217,6 +221,7 @@ fn acknowledges(
     }
     let (committed, enough) = (own.high_watermark > *offset, own.state.isr.len() >= replica.min_isr);
     let justified = match found {
+        Ok(base) if write.may_repeat && base < *offset => own.high_watermark > base,
         Ok(base) => {
             base == *offset
                 && own.log.epochs().epoch_at(base) == Some(write.epoch)
@@ -339,8 +344,10 @@ impl Watch {
                 let replica = self.replica(at, produce.partitions.first()?.0)?;
                 let (own, acks) = (&*replica.now, produce.acks);
                 let too_few = acks == Acks::All && own.state.isr.len() < replica.min_isr;
+                let batch = RecordBatch::parse(&produce.partitions.first()?.1);
                 let write = Write {
                     acks,
+                    may_repeat: batch.is_ok_and(|batch| batch.header().producer_id == PRODUCER),
                     refusal: fence(own, NO_EPOCH, true)
                         .or(too_few.then_some(PartitionError::NotEnoughReplicas)),
                     offset: own.log.end(),
