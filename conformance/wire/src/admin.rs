@@ -42,7 +42,8 @@ const TOPIC_RESOURCE: i8 = 2;
 const SET: i8 = 0;
 
 /// How brokers refuse a topic for what it asks of them.
-const NOT_OFFERED: [ErrorCode; 7] = [
+const NOT_OFFERED: [ErrorCode; 8] = [
+    ErrorCode::INVALID_TOPIC_EXCEPTION,
     ErrorCode::INVALID_REPLICA_ASSIGNMENT,
     ErrorCode::INVALID_REPLICATION_FACTOR,
     ErrorCode::INVALID_PARTITIONS,
@@ -104,6 +105,10 @@ impl Wire {
                 Ok(()) => {
                     self.topic_settings.insert(real.to_owned(), settings.clone());
                     return if is_whole { self.check_placement(awake, topic, real).await } else { Ok(()) };
+                }
+                Err(Fault::Refused(why)) if is_whole && why.starts_with("TOPIC_ALREADY_EXISTS") => {
+                    self.check_placement(awake, topic, real).await?;
+                    return Err(Fault::Refused(why));
                 }
                 // While brokers are missing, Kafka refuses with the same codes.
                 Err(Fault::Refused(why) | Fault::InDoubt(why))
@@ -331,8 +336,8 @@ impl Wire {
                     Ok(Some(Err(refusal))) if refusal.passes() => last = refusal.fault().to_string(),
                     Ok(Some(Err(refusal))) => return Err(refusal.fault()),
                     Ok(None) => {
-                        let why = format!("found an empty answer of {node} to {}", R::API.name());
-                        return Err(Fault::Broken(why));
+                        let why = format!("the broker's answer to {} is empty", R::API.name());
+                        return Err(Fault::Unsupported(why));
                     }
                     Err(silence @ Silence::Asking(ClientError::Unsupported { .. })) => {
                         return Err(silence.fault());

@@ -43,7 +43,7 @@ const CONNECT: Duration = Duration::from_secs(2);
 pub(crate) const FETCH_BYTES: i32 = 1 << 20;
 
 /// How long a broker may wait for records that it has, and did not send at once.
-const FETCH_WAIT_MS: i32 = 500;
+pub(crate) const FETCH_WAIT_MS: i32 = 500;
 
 /// Kafka's name of an error.
 pub(crate) fn name(code: ErrorCode) -> String {

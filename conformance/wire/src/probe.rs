@@ -33,7 +33,7 @@ use highwater_wire::messages::{
 };
 use highwater_wire::{ErrorCode, Request, Str};
 
-use crate::client::{FETCH_BYTES, milliseconds, name};
+use crate::client::{FETCH_BYTES, FETCH_WAIT_MS, milliseconds, name};
 use crate::records::Stored;
 use crate::wire::{
     ANY_REPLICA, CONSUMER, Door, EARLIEST, FETCH_BY_NAME, LATEST, METADATA_TOPIC, Silence, Wire,
@@ -422,7 +422,10 @@ impl Wire {
             return Ok(None);
         };
         loop {
-            let part = self.fetch(node, topic, at, FETCH_BYTES, "suite").await.map_err(Silence::fault)?;
+            let part = self
+                .fetch_within(node, topic, at, FETCH_BYTES, "suite", FETCH_WAIT_MS)
+                .await
+                .map_err(Silence::fault)?;
             let Some(part) = part.filter(|part| part.error_code == 0) else { return Ok(None) };
             let (found, end) = records(&part.records.unwrap_or_default())?;
             if let Some(found) = found.into_iter().find(|found| found.value == value) {

@@ -33,7 +33,7 @@ use highwater_wire::messages::{
     DescribeQuorumRequest, DescribeTopicPartitionsRequest, FetchRequest, ListOffsetsRequest, MetadataRequest,
     MetadataResponse,
 };
-use highwater_wire::{Api, Request, Str};
+use highwater_wire::{Api, ErrorCode, Request, Str};
 
 use crate::Place;
 use crate::compat::{Broad, Dialect, LeaderCount};
@@ -409,13 +409,21 @@ impl Wire {
         current_leader_epoch: i32,
     ) -> Result<Option<ListOffsetsPartitionResponse>, Silence> {
         let partitions = vec![ListOffsetsPartition { partition_index: 0, current_leader_epoch, timestamp }];
-        let request = ListOffsetsRequest {
+        let mut request = ListOffsetsRequest {
             replica_id,
             topics: vec![ListOffsetsTopic { name: topic.into(), partitions }],
             ..Default::default()
         };
-        let answer = self.ask(node, &request).await?;
-        Ok(answer.topics.into_iter().flat_map(|topic| topic.partitions).next())
+        loop {
+            let answer = self.ask(node, &request).await?;
+            let found = answer.topics.into_iter().flat_map(|topic| topic.partitions).next();
+            let code = ErrorCode(found.as_ref().map_or(0, |found| found.error_code));
+            if request.replica_id == CONSUMER || !code.is_error() || code.is_retriable() {
+                return Ok(found);
+            }
+            // A broker without replicas may know only consumers.
+            request.replica_id = CONSUMER;
+        }
     }
 
     /// Records of partition 0 as a consumer reads them, without waiting. Followers answer too.
