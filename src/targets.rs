@@ -5,7 +5,7 @@ mod network;
 
 use highwater_conformance::suite::{Kind, Registry, Target, Wish};
 use highwater_conformance::target::exec::{Adapter, Limits};
-use highwater_conformance::target::{Builder, Fault};
+use highwater_conformance::target::{Builder, Capability, Fault};
 
 use crate::arguments::TargetArguments;
 use crate::output::Failure;
@@ -19,6 +19,9 @@ pub(crate) fn registry() -> Registry {
         |wish| {
             let command = argument(wish, "the command that starts the adapter, such as exec:./adapter")?;
             alone(wish, move || match Adapter::start(&command, Limits::default()) {
+                Ok(adapter) if adapter.capabilities().contains(&Capability::KafkaProtocol) => {
+                    over_kafka(adapter)
+                }
                 Ok(adapter) => Ok(Box::new(adapter)),
                 Err(misbehaviour) => Err(Fault::from(misbehaviour).to_string()),
             })
@@ -41,6 +44,20 @@ pub(crate) fn registry() -> Registry {
         }));
     }
     registry
+}
+
+/// An adapter that leaves producing and consuming to the suite's Kafka client.
+#[cfg(feature = "full")]
+fn over_kafka(adapter: Adapter) -> Result<Box<dyn Builder>, String> {
+    match highwater_conformance_wire::Adapted::new(adapter) {
+        Ok(adapted) => Ok(Box::new(adapted)),
+        Err(fault) => Err(fault.to_string()),
+    }
+}
+
+#[cfg(not(feature = "full"))]
+fn over_kafka(_: Adapter) -> Result<Box<dyn Builder>, String> {
+    Err(crate::features::Feature::Full.lacks("an adapter with the capability kafka-protocol"))
 }
 
 /// What stands behind the colon.

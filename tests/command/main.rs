@@ -10,6 +10,7 @@ mod coordination;
 mod files;
 mod flags;
 mod formats;
+mod launch;
 mod search;
 mod sharing;
 mod shipped;

@@ -84,6 +84,8 @@ pub enum Capability {
     GracefulStop,
     /// [`cluster::Partitions`], [`cluster::Clients`] and [`cluster::Clock`]: a cluster of brokers.
     Cluster,
+    /// With [`Cluster`](Self::Cluster), of an adapter: the brokers speak Kafka's protocol, so the suite's own clients use them, and the adapter only injects faults.
+    KafkaProtocol,
     /// [`cluster::Links`].
     Links,
     /// [`cluster::Pauses`].
@@ -118,7 +120,7 @@ pub enum Capability {
 
 impl Capability {
     /// All.
-    pub const ALL: [Self; 36] = [
+    pub const ALL: [Self; 37] = [
         Self::Processes,
         Self::LostTails,
         Self::LostDisks,
@@ -140,6 +142,7 @@ impl Capability {
         Self::DirectoryIds,
         Self::GracefulStop,
         Self::Cluster,
+        Self::KafkaProtocol,
         Self::Links,
         Self::Pauses,
         Self::EligibleLeaders,
@@ -181,6 +184,7 @@ impl Capability {
             Self::DirectoryIds => "directory-ids",
             Self::GracefulStop => "graceful-stop",
             Self::Cluster => "cluster",
+            Self::KafkaProtocol => "kafka-protocol",
             Self::Links => "links",
             Self::Pauses => "pauses",
             Self::EligibleLeaders => "eligible-leaders",

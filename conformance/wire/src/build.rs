@@ -226,7 +226,7 @@ impl Builder for Reached {
     }
 }
 
-fn is_cluster(setup: &Setup) -> Result<(), Fault> {
+pub(crate) fn is_cluster(setup: &Setup) -> Result<(), Fault> {
     if setup.cluster.is_empty() {
         return Err(Fault::Unsupported("a quorum: there are clusters of brokers only".to_owned()));
     }

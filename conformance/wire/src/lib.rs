@@ -6,6 +6,7 @@
 //! | `reference-tcp`: [`Started`] with [`Product::Reference`] | nodes of `highwater broker` on this machine |
 //! | `kafka-real`: [`Started`] with [`Product::Kafka`] | the same of Apache Kafka, from a directory of jars |
 //! | `kafka:HOST:PORT,…`: [`Reached`] | any cluster that is there already: a black box, without faults |
+//! | `exec:COMMAND` with `kafka-protocol`: [`Adapted`] | brokers that an adapter starts and injects faults into |
 //! | `coordination-tcp`: [`StartedEnsemble`] with [`Product::Coordination`] | servers of `highwater coordination` on this machine |
 //! | `zookeeper-real`: [`StartedEnsemble`] with [`Product::ZooKeeper`] | the same of Apache ZooKeeper, from a directory of jars |
 //! | `zookeeper:HOST:PORT,…`: [`ReachedEnsemble`] | any service that is there already and speaks ZooKeeper's protocol |
@@ -38,6 +39,7 @@
 //! - Nodes that are only broker or only controller; TLS and SASL; IPv6 within namespaces.
 //! - Windows and macOS: signals, namespaces and guards are those of Linux.
 
+mod adapted;
 mod admin;
 mod build;
 mod client;
@@ -56,6 +58,7 @@ mod system;
 mod trailing;
 mod wire;
 
+pub use adapted::Adapted;
 pub use build::{Reached, Started};
 pub use ensemble::{ReachedEnsemble, StartedEnsemble};
 pub use highwater_supervisor::network;

@@ -6,8 +6,11 @@ use highwater_conformance::target::Fault;
 use crate::nodes::Nodes;
 use crate::wire::{Silence, Wire};
 
-/// A node that is not ready, and why; nothing if all are. On the way, `wire` learns the brokers' ids.
-pub(crate) async fn unready(wire: &mut Wire, nodes: &Nodes) -> Result<Option<(Member, String)>, Fault> {
+/// A node that is not ready, and why; nothing if all are. On the way, `wire` learns the ids of `nodes`, which may advertise proxies.
+pub(crate) async fn unready(
+    wire: &mut Wire,
+    nodes: Option<&Nodes>,
+) -> Result<Option<(Member, String)>, Fault> {
     let members = wire.members();
     for &node in &members {
         let brokers = match wire.metadata(node, None).await {
@@ -25,6 +28,7 @@ pub(crate) async fn unready(wire: &mut Wire, nodes: &Nodes) -> Result<Option<(Me
             );
             return Ok(Some((node, why)));
         }
+        let Some(nodes) = nodes else { continue };
         for &other in &members {
             let ports = nodes.client_ports(other.0.into());
             let Some(broker) =
@@ -40,7 +44,7 @@ pub(crate) async fn unready(wire: &mut Wire, nodes: &Nodes) -> Result<Option<(Me
             wire.set_id(other, broker.node_id)?;
         }
     }
-    let has_quorum = nodes.places().values().any(|place| place.controller.is_some());
+    let has_quorum = wire.has_controller_port();
     let mut first = None;
     for &node in &members {
         let known = match wire.controller(node).await {

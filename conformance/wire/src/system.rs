@@ -13,10 +13,14 @@ use highwater_conformance::target::probe::{Answer, Landmark, Probes, Question};
 use highwater_conformance::target::{Fault, Lifecycle, System};
 use tokio::runtime::Runtime;
 
-use crate::nodes::Nodes;
+use crate::adapted::Injector;
+use crate::nodes::{Injection, Nodes};
 use crate::ready::unready;
 use crate::settings::ClientSettings;
 use crate::wire::Wire;
+
+/// How long the nodes of an adapter may take until they serve.
+const SERVING: Duration = Duration::from_secs(60);
 
 /// Between two looks.
 const LOOK: Duration = Duration::from_millis(30);
@@ -30,6 +34,8 @@ pub(crate) struct Cluster {
     wire: Wire,
     runtime: Runtime,
     nodes: Option<Nodes>,
+    /// Injects the faults where an adapter started the nodes.
+    adapter: Option<Injector>,
     /// What topics of the scenario are really called.
     topics: BTreeMap<String, String>,
     /// Whether the nodes are fit for another scenario.
@@ -42,7 +48,7 @@ impl Cluster {
     pub(crate) fn new(wire: Wire, nodes: Option<Nodes>, kept: Kept) -> Result<Self, Fault> {
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
         let runtime = runtime.map_err(|error| Fault::Broken(format!("no runtime: {error}")))?;
-        Ok(Self { wire, runtime, nodes, topics: BTreeMap::new(), is_clean: true, kept })
+        Ok(Self { wire, runtime, nodes, adapter: None, topics: BTreeMap::new(), is_clean: true, kept })
     }
 
     pub(crate) fn with_clients(mut self, settings: ClientSettings) -> Self {
@@ -57,7 +63,8 @@ impl Cluster {
     pub(crate) fn serve(&mut self) -> Result<(), Fault> {
         let Some(nodes) = &mut self.nodes else { return Ok(()) };
         let served = loop {
-            let looked = nodes.check().and_then(|()| self.runtime.block_on(unready(&mut self.wire, nodes)));
+            let looked =
+                nodes.check().and_then(|()| self.runtime.block_on(unready(&mut self.wire, Some(nodes))));
             match looked {
                 Ok(Some(_)) if Instant::now() < nodes.deadline => std::thread::sleep(LOOK),
                 Ok(Some((node, why))) => break Err(nodes.never_ready(node.0.into(), &why)),
@@ -66,6 +73,23 @@ impl Cluster {
         };
         self.is_clean &= served.is_ok();
         served
+    }
+
+    /// Waits for nodes that an adapter started, and leaves the faults to it.
+    pub(crate) fn behind(mut self, adapter: Injector) -> Result<Self, Fault> {
+        self.adapter = Some(adapter);
+        let deadline = Instant::now() + SERVING;
+        while let Some((node, why)) = self.now(async |wire| unready(wire, None).await)? {
+            if Instant::now() >= deadline {
+                return Err(Fault::Broken(format!("{node} is not ready {SERVING:?} after `build`: {why}")));
+            }
+            std::thread::sleep(LOOK);
+        }
+        Ok(self)
+    }
+
+    fn has_faults(&self) -> bool {
+        self.nodes.is_some() || self.adapter.is_some()
     }
 
     /// The nodes are not used again.
@@ -100,7 +124,8 @@ impl Cluster {
 
     fn is_awake(&self, node: Member) -> Result<bool, Fault> {
         self.wire.id(node)?;
-        Ok(self.nodes.as_ref().is_none_or(|nodes| nodes.is_awake(node.0.into())))
+        Ok(self.nodes.as_ref().is_none_or(|nodes| nodes.is_awake(node.0.into()))
+            && self.adapter.as_ref().is_none_or(|adapter| adapter.is_awake(node)))
     }
 
     /// The nodes that are up and do not stand still.
@@ -117,15 +142,14 @@ impl Cluster {
         self.topics.get(topic).cloned().unwrap_or_else(|| topic.to_owned())
     }
 
-    fn act(
-        &mut self,
-        node: Member,
-        act: impl FnOnce(&mut Nodes, i32) -> Result<(), Fault>,
-    ) -> Result<(), Fault> {
+    fn act(&mut self, node: Member, injection: Injection) -> Result<(), Fault> {
         self.check()?;
         self.wire.id(node)?;
-        let nodes = self.nodes.as_mut().ok_or_else(|| Fault::Unsupported("processes".to_owned()))?;
-        let done = act(nodes, node.0.into());
+        let done = match (&mut self.nodes, &mut self.adapter) {
+            (Some(nodes), _) => nodes.inject(node, injection),
+            (None, Some(adapter)) => adapter.inject(node, injection),
+            (None, None) => Err(Fault::Unsupported("processes".to_owned())),
+        };
         self.wire.forget(node);
         done.map_err(|fault| self.spoiled(fault))
     }
@@ -161,6 +185,7 @@ impl Drop for Cluster {
         match self.nodes.take() {
             Some(nodes) if self.is_clean => *self.kept.borrow_mut() = Some((nodes, left)),
             Some(_) => {}
+            None if self.adapter.is_some() => {}
             // A cluster of others is left as it was found, as far as it still answers.
             None => drop(self.sweep(&left)),
         }
@@ -169,7 +194,7 @@ impl Drop for Cluster {
 
 impl System for Cluster {
     fn lifecycle(&mut self) -> Option<&mut dyn Lifecycle> {
-        if self.nodes.is_some() { Some(self) } else { None }
+        if self.has_faults() { Some(self) } else { None }
     }
 
     fn partitions(&mut self) -> Option<&mut dyn Partitions> {
@@ -185,11 +210,15 @@ impl System for Cluster {
     }
 
     fn links(&mut self) -> Option<&mut dyn Links> {
-        if self.nodes.as_ref().is_some_and(Nodes::is_linked) { Some(self) } else { None }
+        if self.adapter.is_some() || self.nodes.as_ref().is_some_and(Nodes::is_linked) {
+            Some(self)
+        } else {
+            None
+        }
     }
 
     fn pauses(&mut self) -> Option<&mut dyn Pauses> {
-        if self.nodes.is_some() { Some(self) } else { None }
+        if self.has_faults() { Some(self) } else { None }
     }
 
     fn probes(&mut self) -> Option<&mut dyn Probes> {
@@ -199,26 +228,24 @@ impl System for Cluster {
 
 impl Lifecycle for Cluster {
     fn kill(&mut self, node: Member) -> Result<(), Fault> {
-        self.act(node, Nodes::kill)
+        self.act(node, Injection::Kill)
     }
 
     fn stop(&mut self, node: Member) -> Result<(), Fault> {
-        self.act(node, Nodes::stop)
+        self.act(node, Injection::Stop)
     }
 
     fn crash(&mut self, node: Member) -> Result<(), Fault> {
-        Err(Fault::Unsupported(format!(
-            "a crash of {node}'s machine: what a process wrote survives its end, flushed or not"
-        )))
+        self.act(node, Injection::Crash)
     }
 
     fn start(&mut self, node: Member) -> Result<(), Fault> {
-        self.act(node, Nodes::start)
+        self.act(node, Injection::Start)
     }
 
     fn wipe(&mut self, node: Member) -> Result<(), Fault> {
         self.is_clean = false;
-        self.act(node, Nodes::wipe)
+        self.act(node, Injection::Wipe)
     }
 }
 
@@ -332,21 +359,21 @@ impl Clock for Cluster {
 impl Links for Cluster {
     fn cut(&mut self, from: Member, to: Member) -> Result<(), Fault> {
         self.wire.id(to)?;
-        self.act(from, |nodes, from| nodes.cut(from, to.0.into()))
+        self.act(from, Injection::Cut(to))
     }
 
     fn heal(&mut self, from: Member, to: Member) -> Result<(), Fault> {
         self.wire.id(to)?;
-        self.act(from, |nodes, from| nodes.heal(from, to.0.into()))
+        self.act(from, Injection::Heal(to))
     }
 }
 
 impl Pauses for Cluster {
     fn pause(&mut self, node: Member) -> Result<(), Fault> {
-        self.act(node, Nodes::pause)
+        self.act(node, Injection::Pause)
     }
 
     fn resume(&mut self, node: Member) -> Result<(), Fault> {
-        self.act(node, Nodes::resume)
+        self.act(node, Injection::Resume)
     }
 }

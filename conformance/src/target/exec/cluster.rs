@@ -6,8 +6,9 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_json::Value as Json;
 
-use super::Remote;
+use super::process::lock;
 use super::protocol::{Act, missing, told};
+use super::{Adapter, Remote, typed};
 use crate::scenario::{Member, Value};
 use crate::target::cluster::{Acks, Clients, Election, PartitionView, Partitions, ReplicaView, Topic};
 use crate::target::probe::{Answer, Landmark, Probes, Question};
@@ -17,6 +18,8 @@ use crate::target::{Capability, Fault, System};
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(tag = "do", rename_all = "kebab-case", rename_all_fields = "kebab-case")]
 pub enum ClusterAct {
+    /// Where the brokers listen: the answer is a list of `HOST:PORT`, in the order of the nodes in `build`.
+    Brokers,
     /// A topic of one partition comes into being.
     Create(Topic),
     /// A topic ends.
@@ -107,11 +110,40 @@ pub enum ClusterAct {
     },
 }
 
+impl Adapter {
+    /// The hosts and ports of the `count` brokers that were built last, of an adapter with [`Capability::KafkaProtocol`].
+    ///
+    /// # Errors
+    /// If it does not name that many.
+    pub fn brokers(&self, count: usize) -> Result<Vec<(String, u16)>, Fault> {
+        let mut session = lock(&self.session);
+        let process = session.process.as_mut().ok_or_else(|| Fault::Broken("no adapter runs".to_owned()))?;
+        let exchange = process.ask(ClusterAct::Brokers.into())?;
+        let listed = exchange.answer.as_ref().ok().and_then(|ok| typed::<Vec<String>>(ok).ok());
+        addresses(&listed.unwrap_or_default(), count)
+            .map_err(|expected| process.misbehaves(&exchange.sent, exchange.came(), &expected).into())
+    }
+}
+
+/// Reads the answer to `brokers`, or says what was expected instead.
+pub(super) fn addresses(listed: &[String], count: usize) -> Result<Vec<(String, u16)>, String> {
+    let address = |text: &String| {
+        let (host, port) =
+            text.rsplit_once(':').filter(|(host, _)| !host.is_empty() && !host.contains('/'))?;
+        Some((host.to_owned(), port.parse().ok()?))
+    };
+    let all: Option<Vec<_>> = listed.iter().map(address).collect();
+    let expected =
+        || format!("a list of {count} addresses such as \"127.0.0.1:9092\", one for each node of build");
+    all.filter(|all| all.len() == count).ok_or_else(expected)
+}
+
 impl ClusterAct {
     /// The act's word in `do`, and the capabilities each of which promises it.
     pub(super) fn promise(&self) -> (&'static str, &'static [Capability]) {
         use Capability as C;
         match self {
+            Self::Brokers => ("brokers", &[C::KafkaProtocol]),
             Self::Create(_) => ("create", &[C::Cluster]),
             Self::Delete { .. } => ("delete", &[C::Cluster]),
             Self::Configure { .. } => ("configure", &[C::Cluster]),
@@ -144,6 +176,7 @@ impl ClusterAct {
         let missing = || missing(word);
         let within = self.takes();
         match self {
+            Self::Brokers => Err(missing()),
             Self::Create(topic) => told(system.partitions().ok_or_else(missing)?.create(&topic)),
             Self::Delete { topic } => told(system.partitions().ok_or_else(missing)?.delete(&topic)),
             Self::Configure { topic, key, value } => {

@@ -261,6 +261,8 @@ pub enum Outcome {
     Consumed(Vec<(u64, Value)>),
     /// Of `produce`.
     Produced(Vec<u64>),
+    /// Of `brokers`.
+    Brokers(Vec<String>),
     /// Of `controller`.
     Controller(Member),
     /// Of `lost-by-right`.

@@ -17,7 +17,7 @@ use tokio::runtime::Runtime;
 
 use super::client::{Beliefs, Client};
 use super::server::{Server, expire};
-use crate::nodes::Nodes;
+use crate::nodes::{Injection, Nodes};
 use crate::settings::ClientSettings;
 
 /// Servers that a scenario is done with, for the next one.
@@ -130,15 +130,11 @@ impl Ensemble {
         self.servers.get_mut(&node).ok_or_else(|| Fault::Broken(format!("there is no server {node}")))
     }
 
-    fn act(
-        &mut self,
-        node: Member,
-        act: impl FnOnce(&mut Nodes, i32) -> Result<(), Fault>,
-    ) -> Result<(), Fault> {
+    fn act(&mut self, node: Member, injection: Injection) -> Result<(), Fault> {
         self.check()?;
         let nodes = self.nodes.as_mut().ok_or_else(|| Fault::Unsupported("processes".to_owned()))?;
-        let done = act(nodes, i32::from(node.0));
-        self.is_clean &= done.is_ok();
+        let done = nodes.inject(node, injection);
+        self.is_clean &= !matches!(done, Err(Fault::Broken(_)));
         done
     }
 
@@ -210,27 +206,25 @@ impl System for Ensemble {
 impl Lifecycle for Ensemble {
     fn kill(&mut self, node: Member) -> Result<(), Fault> {
         self.server_of(node)?.forget();
-        self.act(node, Nodes::kill)
+        self.act(node, Injection::Kill)
     }
 
     fn stop(&mut self, node: Member) -> Result<(), Fault> {
         self.server_of(node)?.forget();
-        self.act(node, Nodes::stop)
+        self.act(node, Injection::Stop)
     }
 
     fn crash(&mut self, node: Member) -> Result<(), Fault> {
-        Err(Fault::Unsupported(format!(
-            "a crash of {node}'s machine: what a process wrote survives its end, flushed or not"
-        )))
+        self.act(node, Injection::Crash)
     }
 
     fn start(&mut self, node: Member) -> Result<(), Fault> {
-        self.act(node, Nodes::start)
+        self.act(node, Injection::Start)
     }
 
     fn wipe(&mut self, node: Member) -> Result<(), Fault> {
         self.server_of(node)?.forget();
-        self.act(node, Nodes::wipe)
+        self.act(node, Injection::Wipe)
     }
 }
 
@@ -243,21 +237,21 @@ impl Clock for Ensemble {
 
 impl Links for Ensemble {
     fn cut(&mut self, from: Member, to: Member) -> Result<(), Fault> {
-        self.act(from, |nodes, from| nodes.cut(from, i32::from(to.0)))
+        self.act(from, Injection::Cut(to))
     }
 
     fn heal(&mut self, from: Member, to: Member) -> Result<(), Fault> {
-        self.act(from, |nodes, from| nodes.heal(from, i32::from(to.0)))
+        self.act(from, Injection::Heal(to))
     }
 }
 
 impl Pauses for Ensemble {
     fn pause(&mut self, node: Member) -> Result<(), Fault> {
-        self.act(node, Nodes::pause)
+        self.act(node, Injection::Pause)
     }
 
     fn resume(&mut self, node: Member) -> Result<(), Fault> {
-        self.act(node, Nodes::resume)
+        self.act(node, Injection::Resume)
     }
 }
 

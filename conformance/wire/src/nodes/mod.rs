@@ -12,6 +12,7 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use highwater_conformance::scenario::Member;
 use highwater_conformance::target::Fault;
 use highwater_ports::Reservations;
 use highwater_supervisor::{Process, Scratch, Signal};
@@ -36,6 +37,20 @@ pub(crate) struct Plan<'a> {
     pub(crate) settings: &'a BTreeMap<String, String>,
     pub(crate) method: Option<Method>,
     pub(crate) java_class_option: String,
+}
+
+/// A fault of a node, or its end. Links lead from that node to the one named here.
+#[derive(Debug, Clone, Copy)]
+pub(crate) enum Injection {
+    Kill,
+    Stop,
+    Crash,
+    Start,
+    Wipe,
+    Pause,
+    Resume,
+    Cut(Member),
+    Heal(Member),
 }
 
 /// All nodes, up or down, by their numbers. Their processes end with it.
@@ -208,6 +223,23 @@ impl Nodes {
         Ok(())
     }
 
+    pub(crate) fn inject(&mut self, node: Member, injection: Injection) -> Result<(), Fault> {
+        let id = node.0.into();
+        match injection {
+            Injection::Kill => self.kill(id),
+            Injection::Stop => self.stop(id),
+            Injection::Crash => Err(Fault::Unsupported(format!(
+                "a crash of {node}'s machine: what a process wrote survives its end, flushed or not"
+            ))),
+            Injection::Start => self.start(id),
+            Injection::Wipe => self.wipe(id),
+            Injection::Pause => self.pause(id),
+            Injection::Resume => self.resume(id),
+            Injection::Cut(to) => self.cut(id, to.0.into()),
+            Injection::Heal(to) => self.heal(id, to.0.into()),
+        }
+    }
+
     pub(crate) fn start(&mut self, id: i32) -> Result<(), Fault> {
         self.spawn(Who::Node(id))
     }
@@ -233,7 +265,7 @@ impl Nodes {
         }
     }
 
-    pub(crate) fn wipe(&mut self, id: i32) -> Result<(), Fault> {
+    fn wipe(&mut self, id: i32) -> Result<(), Fault> {
         if self.processes.contains_key(&Who::Node(id)) {
             self.kill(id)?;
         }
@@ -243,13 +275,13 @@ impl Nodes {
         self.start(id)
     }
 
-    pub(crate) fn pause(&mut self, id: i32) -> Result<(), Fault> {
+    fn pause(&mut self, id: i32) -> Result<(), Fault> {
         self.signal(id, Signal::STOP)?;
         self.paused.insert(id);
         Ok(())
     }
 
-    pub(crate) fn resume(&mut self, id: i32) -> Result<(), Fault> {
+    fn resume(&mut self, id: i32) -> Result<(), Fault> {
         self.signal(id, Signal::CONT)?;
         self.paused.remove(&id);
         Ok(())
@@ -260,7 +292,7 @@ impl Nodes {
         process.signal(signal).map_err(|error| Fault::Broken(format!("n{id} takes no signal: {error}")))
     }
 
-    pub(crate) fn cut(&mut self, from: i32, to: i32) -> Result<(), Fault> {
+    fn cut(&mut self, from: i32, to: i32) -> Result<(), Fault> {
         let cuts = self.cuts()?;
         cuts.cut(from, to).map_err(|error| Fault::Broken(format!("cutting n{from} from n{to}: {error}")))?;
         if cuts.network.is_none() {
@@ -285,7 +317,7 @@ impl Nodes {
         }
     }
 
-    pub(crate) fn heal(&mut self, from: i32, to: i32) -> Result<(), Fault> {
+    fn heal(&mut self, from: i32, to: i32) -> Result<(), Fault> {
         let healed = self.cuts()?.heal(from, to);
         healed.map_err(|error| Fault::Broken(format!("healing the link from n{from} to n{to}: {error}")))
     }

@@ -8,6 +8,7 @@ use crate::target::cluster::{Acks, PartitionView, ReplicaView, Topic};
 use crate::target::probe::{Answer, Landmark, Question};
 use crate::target::{Capability, Setup};
 
+use super::super::cluster::addresses;
 use super::super::protocol::Act;
 use super::super::{ClusterAct, GroundAct};
 
@@ -24,6 +25,30 @@ fn consume(node: Option<Member>) -> Act {
 }
 
 impl Inspector {
+    /// Of an adapter whose brokers the suite reaches itself.
+    fn try_faults_alone(&mut self, promised: &BTreeSet<Capability>) -> Tried<()> {
+        self.part = "kafka-protocol: addresses and faults";
+        if let Some(listed) = self.get::<Vec<String>>(ClusterAct::Brokers.into())?
+            && let Err(expected) = addresses(&listed, ALL.len())
+        {
+            self.judge(false, expected);
+        }
+        let (node, from, to) = (ONE, ONE, ALL[1]);
+        let faults: [(Capability, Vec<Act>); 6] = [
+            (Capability::Pauses, vec![GroundAct::Pause { node }.into(), GroundAct::Resume { node }.into()]),
+            (
+                Capability::Links,
+                vec![GroundAct::Cut { from, to }.into(), GroundAct::Heal { from, to }.into()],
+            ),
+            (Capability::GracefulStop, vec![Act::Stop { node }, Act::Start { node }]),
+            (Capability::Processes, vec![Act::Kill { node }, Act::Start { node }]),
+            (Capability::LostTails, vec![Act::Crash { node }, Act::Start { node }]),
+            (Capability::LostDisks, vec![Act::Wipe { node }]),
+        ];
+        let acts = faults.into_iter().filter(|(can, _)| promised.contains(can)).flat_map(|(_, acts)| acts);
+        acts.into_iter().try_for_each(|act| self.done(act).map(drop))
+    }
+
     pub(super) fn try_cluster(&mut self, promised: &BTreeSet<Capability>) -> Tried<()> {
         use Capability as C;
         let has = |one: C| promised.contains(&one);
@@ -31,6 +56,9 @@ impl Inspector {
         let setup = Setup { cluster: ALL.to_vec(), seed: 1, ..Setup::default() };
         if !self.build_of(&setup)? {
             return Ok(());
+        }
+        if has(C::KafkaProtocol) {
+            return self.try_faults_alone(promised);
         }
         let knows = |controller: &Option<Member>| controller.is_some();
         self.wait(ClusterAct::Controller { node: ONE }.into(), "an active controller", knows)?;

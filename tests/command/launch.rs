@@ -1,0 +1,141 @@
+//! `--target launch:FILE`, and adapters that only inject faults.
+
+use std::fs;
+use std::net::TcpListener;
+use std::path::{Path, PathBuf};
+use std::process::Stdio;
+use std::time::{Duration, Instant};
+
+use crate::support::{command, contains, ends, scratch, text, utf8};
+
+const REFERENCE: &str = include_str!("../../conformance/launch/reference.toml");
+
+fn write(text: impl AsRef<[u8]>) -> (PathBuf, String) {
+    let home = scratch("it's here");
+    fs::write(home.join("mine.toml"), text).expect("a launch file");
+    let target = format!("launch:{}/mine.toml", utf8(&home));
+    (home, target)
+}
+
+/// The one message that a launch file ends in.
+fn refusal(text: &str) -> String {
+    let told = ends(2, &["conformance", "--target", &write(text).1]);
+    assert_eq!(told.matches("highwater: ").count(), 1, "{told}");
+    told
+}
+
+fn until(what: &str, mut is_so: impl FnMut() -> bool) {
+    let deadline = Instant::now() + Duration::from_secs(60);
+    while !is_so() {
+        assert!(Instant::now() < deadline, "in vain waited until {what}");
+        std::thread::sleep(Duration::from_millis(10));
+    }
+}
+
+/// The ids of the processes that wrote them to the file `pids`.
+fn pids(home: &Path) -> Vec<String> {
+    fs::read_to_string(home.join("pids")).unwrap_or_default().lines().map(str::to_owned).collect()
+}
+
+fn runs(pid: &str) -> bool {
+    fs::read_to_string(format!("/proc/{pid}/stat")).is_ok_and(|stat| !stat.contains(") Z "))
+}
+
+#[test]
+fn product_that_does_not_start_is_one_message_with_cause_last_lines_and_cure() {
+    let taken = TcpListener::bind("127.0.0.1:0").expect("a port");
+    let port = taken.local_addr().expect("its address").port();
+    let fixed = format!("command = 'sleep 600'\nfixed_ports = {{ client = {port} }}");
+    let cases: [(&str, &[&str]); 9] = [
+        ("command = './brokre'", &["(exit status: 127)", "| /bin/sh", "not found", "Check node.command in"]),
+        ("command = ['./brokre']", &["n1 cannot run ./brokre in", "No such file", "Check node.command"]),
+        (
+            "command = 'echo no such flag >&2; exit 3'",
+            &["n1 ended by itself (exit status: 3)", "| no such flag"],
+        ),
+        ("command = 'echo Address already in use; exit 1'", &["A port is in use", "{{port.NAME}}"]),
+        ("command = 'true'", &["must keep running"]),
+        (
+            "command = 'true'\nsetup = 'echo no disk; false'",
+            &["n1 failed in `setup`", "| no disk", "node.setup"],
+        ),
+        (
+            "command = 'true'\nsetup = 'sleep 600'\nready_timeout = '50ms'",
+            &["did not finish `setup` within 50ms"],
+        ),
+        (
+            "command = 'true'\n[[services]]\nname = 'store'\ncommand = 'echo full; exit 1'",
+            &["the service store ended by itself", "| full", "services.store.command"],
+        ),
+        (&fixed, &[&format!("port {port} of n1 is in use"), "node.fixed_ports.client"]),
+    ];
+    for (node, told) in cases {
+        contains(&refusal(&format!("nodes = 1\n[node]\n{node}")), told);
+    }
+    contains(
+        &ends(2, &["conformance", "--target", "launch:/nowhere.toml"]),
+        &["/nowhere.toml", "No such file"],
+    );
+}
+
+#[test]
+fn node_that_never_gets_ready_is_told_and_ended() {
+    let (home, target) =
+        write("[node]\ncommand = 'sleep 600 & echo $! >> pids; wait'\nready_timeout = '500ms'");
+    let told = ends(2, &["conformance", "--target", &target]);
+    contains(
+        &told,
+        &["n1 is not ready after 500ms: nothing listens on", "{{port.client}}", "raise node.ready_timeout"],
+    );
+    assert!(!pids(&home).iter().any(|pid| runs(pid)));
+}
+
+#[test]
+fn nothing_is_left_when_the_suite_is_killed() {
+    let daemon = "command = 'setsid sleep 600 & echo $! >> pids'";
+    let service =
+        "name = 'store'\ncommand = 'sleep 600 & echo $! >> pids; echo up; wait'\nready = { log = 'up' }";
+    let (home, target) = write(format!("[node]\n{daemon}\n[[services]]\n{service}"));
+    let temporary = scratch("tmp");
+    let mut suite = command(&["conformance", "--target", &target]);
+    let mut suite = suite.env("TMPDIR", &temporary).stdout(Stdio::null()).spawn().expect("it starts");
+    until("the service and three nodes run", || pids(&home).len() == 4);
+    assert!(pids(&home).iter().all(|pid| runs(pid)));
+    suite.kill().expect("it is killed");
+    suite.wait().expect("its end");
+    until("they have ended", || !pids(&home).iter().any(|pid| runs(pid)));
+    until("their files are gone", || fs::read_dir(&temporary).expect("a directory").next().is_none());
+}
+
+#[test]
+fn file_saved_as_utf16_with_a_daemon_passes_a_case() {
+    let plain = r#"command = ["{{program}}", "broker", "{{dir}}/server.properties"]"#;
+    assert!(REFERENCE.contains(plain));
+    let daemon = "command = 'setsid {{program}} broker {{dir}}/server.properties & echo $! >> pids'";
+    let text = format!("\u{feff}nodes = 1\n{}", REFERENCE.replace(plain, daemon)).replace('\n', "\r\n");
+    let (home, target) = write(text.encode_utf16().flat_map(u16::to_le_bytes).collect::<Vec<u8>>());
+    let told = ends(0, &["conformance", "--target", &target, "RQ-05", "IC-01"]);
+    contains(&told, &["1 pass", "1 skip", "has nodes = [1]"]);
+    assert!(!pids(&home).is_empty() && !pids(&home).iter().any(|pid| runs(pid)));
+}
+
+#[test]
+#[ignore = "slow: .ci/slow-tests"]
+fn slow_cut_that_would_leak_is_skipped_with_the_port() {
+    let leaking = REFERENCE.replace("{{advertised.controller}}", "{{port.controller}}");
+    let (_, target) = write(leaking.replace("\"namespaces\", ", ""));
+    let told = text(&command(&["conformance", "--target", &target, "IC-04"]).output().expect("it runs"));
+    contains(&told, &["1 skip", "past the proxies", "{{advertised.controller}}"]);
+}
+
+#[test]
+#[ignore = "slow: .ci/slow-tests"]
+fn slow_adapter_that_only_injects_faults_passes_a_case_of_failover() {
+    let (root, highwater) = (env!("CARGO_MANIFEST_DIR"), env!("CARGO_BIN_EXE_highwater"));
+    let adapter = format!("'{root}/conformance/launch/faults_only.py' '{highwater}'");
+    contains(
+        &ends(0, &["adapter", "check", &adapter]),
+        &["\"do\":\"brokers\"", "\"do\":\"kill\"", " 0 do not"],
+    );
+    contains(&ends(0, &["conformance", "--target", &format!("exec:{adapter}"), "IC-01"]), &["1 pass"]);
+}
