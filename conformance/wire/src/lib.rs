@@ -41,6 +41,7 @@
 
 mod adapted;
 mod admin;
+mod application;
 mod build;
 mod client;
 mod compat;

@@ -33,7 +33,7 @@ use highwater_wire::messages::{
     DescribeQuorumRequest, DescribeTopicPartitionsRequest, FetchRequest, ListOffsetsRequest, MetadataRequest,
     MetadataResponse,
 };
-use highwater_wire::{Api, Request, Str};
+use highwater_wire::{Api, ErrorCode, Request, Str};
 
 use crate::Place;
 use crate::compat::{Broad, Dialect, LeaderCount};
@@ -91,6 +91,8 @@ pub(crate) struct Wire {
     pub(crate) topic_settings: BTreeMap<String, BTreeMap<String, String>>,
     /// Whether any node was killed, paused or cut off.
     pub(crate) is_disturbed: bool,
+    /// What the names of the scenario's groups end in.
+    pub(crate) group_suffix: u32,
 }
 
 /// How a connection is made that waits so long.
@@ -124,6 +126,7 @@ impl Wire {
             leaders: BTreeMap::new(),
             topic_settings: BTreeMap::new(),
             is_disturbed: false,
+            group_suffix: fastrand::u32(..),
         }
     }
 
@@ -348,7 +351,9 @@ impl Wire {
         let leader_epoch = match u64::try_from(epoch) {
             Ok(epoch) => epoch,
             // The broker has epochs, and this partition has none yet.
-            Err(_) if self.dialect.has_epochs => return Ok(None),
+            Err(_) if self.dialect.has_epochs && leader.is_some() => return Ok(None),
+            // With ZooKeeper, Kafka leaves out the epoch of a partition without a leader.
+            Err(_) if self.dialect.has_epochs => 0,
             Err(_) => self.leaders.entry(topic.to_owned()).or_default().epoch(node, leader),
         };
         Ok(Some(PartitionView { leader, leader_epoch, isr, elr }))
@@ -404,13 +409,21 @@ impl Wire {
         current_leader_epoch: i32,
     ) -> Result<Option<ListOffsetsPartitionResponse>, Silence> {
         let partitions = vec![ListOffsetsPartition { partition_index: 0, current_leader_epoch, timestamp }];
-        let request = ListOffsetsRequest {
+        let mut request = ListOffsetsRequest {
             replica_id,
             topics: vec![ListOffsetsTopic { name: topic.into(), partitions }],
             ..Default::default()
         };
-        let answer = self.ask(node, &request).await?;
-        Ok(answer.topics.into_iter().flat_map(|topic| topic.partitions).next())
+        loop {
+            let answer = self.ask(node, &request).await?;
+            let found = answer.topics.into_iter().flat_map(|topic| topic.partitions).next();
+            let code = ErrorCode(found.as_ref().map_or(0, |found| found.error_code));
+            if request.replica_id == CONSUMER || !code.is_error() || code.is_retriable() {
+                return Ok(found);
+            }
+            // A broker without replicas may know only consumers.
+            request.replica_id = CONSUMER;
+        }
     }
 
     /// Records of partition 0 as a consumer reads them, without waiting. Followers answer too.
