@@ -3,7 +3,9 @@
 use std::time::Duration;
 
 use highwater_conformance::target::Fault;
-use highwater_election::zookeeper_client::{Acls, Client as Session, CreateMode, Error as Cause};
+use highwater_election::zookeeper_client::{Acls, CreateMode, Error as Cause};
+
+use super::edition::Edition;
 
 const PATIENCE: Duration = Duration::from_secs(60);
 const NODE_BYTES: usize = 1_000_000;
@@ -12,8 +14,8 @@ const NODE_BYTES: usize = 1_000_000;
 const SMALL_REQUESTS: usize = 1000;
 
 /// Reads a large node `count` times at once, in a session of its own. Every read must be answered in full.
-pub(super) async fn read(servers: &str, count: u16) -> Result<(), Fault> {
-    let found = match tokio::time::timeout(PATIENCE, answered(servers, count)).await {
+pub(super) async fn read(edition: Edition, servers: &str, count: u16) -> Result<(), Fault> {
+    let found = match tokio::time::timeout(PATIENCE, answered(edition, servers, count)).await {
         Ok(Ok(answered)) if answered == count => return Ok(()),
         Ok(Ok(answered)) => format!("{answered} answers"),
         Ok(Err(cause)) => cause.to_string(),
@@ -22,8 +24,8 @@ pub(super) async fn read(servers: &str, count: u16) -> Result<(), Fault> {
     Err(Fault::Misbehaved { found, expected: format!("answers to {count} reads of {NODE_BYTES} bytes") })
 }
 
-async fn answered(servers: &str, count: u16) -> Result<u16, Cause> {
-    let session = Session::connector().with_session_timeout(PATIENCE).connect(servers).await?;
+async fn answered(edition: Edition, servers: &str, count: u16) -> Result<u16, Cause> {
+    let session = edition.connector().with_session_timeout(PATIENCE).connect(servers).await?;
     let data = vec![7; NODE_BYTES];
     let options = CreateMode::EphemeralSequential.with_acls(Acls::anyone_all());
     let (_, number) = session.create("/burst-", &data, &options).await?;

@@ -13,6 +13,7 @@ use highwater_election::{Election, Offer, Rules};
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
 
+use super::edition::Edition;
 use super::line::Line;
 use crate::settings::ClientSettings;
 
@@ -42,6 +43,7 @@ struct Actor {
     beliefs: Beliefs,
     began: Instant,
     rules: Rules,
+    edition: Edition,
 }
 
 impl Client {
@@ -53,6 +55,7 @@ impl Client {
         beliefs: &Beliefs,
         began: Instant,
         rules: Rules,
+        edition: Edition,
     ) -> Result<Self, Fault> {
         let line = Line::open(servers).await;
         let line = line.map_err(|error| Fault::Broken(format!("no line for {name}: {error}")))?;
@@ -65,6 +68,7 @@ impl Client {
             beliefs: beliefs.clone(),
             began,
             rules,
+            edition,
         };
         Ok(Self { line, actor: Arc::new(actor), campaign: None })
     }
@@ -165,7 +169,7 @@ impl Actor {
         if let Some(session) = session.as_ref().filter(|session| !is_over(session.state())) {
             return Ok(session.clone());
         }
-        let fresh = Session::connector().with_session_timeout(SESSION).connect(&self.servers).await?;
+        let fresh = self.edition.connector().with_session_timeout(SESSION).connect(&self.servers).await?;
         Ok(session.insert(fresh).clone())
     }
 

@@ -9,6 +9,7 @@
 
 mod burst;
 mod client;
+mod edition;
 mod line;
 mod server;
 mod system;

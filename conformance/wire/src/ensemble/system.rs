@@ -16,6 +16,7 @@ use highwater_election::zookeeper_client::{Acls, Client as Session, CreateMode, 
 use tokio::runtime::Runtime;
 
 use super::client::{Beliefs, Client};
+use super::edition::Edition;
 use super::server::{Server, expire};
 use crate::nodes::{Injection, Nodes};
 use crate::settings::ClientSettings;
@@ -45,6 +46,7 @@ pub(crate) struct Ensemble {
     /// Of candidates.
     rules: Rules,
     settings: ClientSettings,
+    edition: Edition,
 }
 
 impl Ensemble {
@@ -71,6 +73,7 @@ impl Ensemble {
             kept,
             rules,
             settings,
+            edition: Edition::Current,
         };
         ensemble.plant()?;
         Ok(ensemble)
@@ -83,10 +86,15 @@ impl Ensemble {
 
     fn plant(&mut self) -> Result<(), Fault> {
         let (all, root) = (self.all(), self.root.clone());
-        let planted = self.runtime.block_on(async {
-            let session = Session::connect(&all).await?;
+        let plant = async |edition: Edition| {
+            let session = edition.connector().connect(&all).await?;
             session.create(&root, &[], &CreateMode::Persistent.with_acls(Acls::anyone_all())).await.map(drop)
-        });
+        };
+        let mut planted = self.runtime.block_on(plant(Edition::Current));
+        if planted == Err(Cause::Unimplemented) {
+            self.edition = Edition::Old;
+            planted = self.runtime.block_on(plant(Edition::Old));
+        }
         planted.map_err(|cause: Cause| Fault::Broken(format!("{all}: {root} cannot be created: {cause}")))
     }
 
@@ -148,7 +156,8 @@ impl Ensemble {
     }
 
     fn introduce(&mut self, name: Name, addresses: &[String]) -> Result<(), Fault> {
-        let client = Client::new(name, addresses, &self.root, &self.beliefs, self.began, self.rules);
+        let client =
+            Client::new(name, addresses, &self.root, &self.beliefs, self.began, self.rules, self.edition);
         let client = self.runtime.block_on(client)?;
         self.clients.insert(name, client);
         Ok(())
@@ -269,6 +278,7 @@ impl Servers for Ensemble {
     }
 
     fn change(&mut self, client: Name, changes: &[Change], within: Duration) -> Result<u64, Fault> {
+        self.edition.offers(changes, &self.settings)?;
         self.client(client)?;
         let Some(client) = self.clients.get(&client) else {
             return Err(Fault::Refused("no client".to_owned()));
@@ -287,7 +297,11 @@ impl Sessions for Ensemble {
                 Some(to) => self.server_of(to)?.address.clone(),
                 None => self.all(),
             };
-            self.runtime.block_on(super::burst::read(&(servers + &self.root), self.settings.read_burst))?;
+            self.runtime.block_on(super::burst::read(
+                self.edition,
+                &(servers + &self.root),
+                self.settings.read_burst,
+            ))?;
         }
         if let Some(to) = to {
             let address = self.server_of(to)?.address.clone();
