@@ -252,9 +252,10 @@ impl Lifecycle for Cluster {
 
 impl Partitions for Cluster {
     fn create(&mut self, topic: &Topic) -> Result<(), Fault> {
+        let prefix = self.nodes.as_ref().map_or("", Nodes::topic_prefix);
         let fresh = || match self.wire.settings.exact_names {
             true => topic.name.clone(),
-            false => format!("{}-{:08x}", topic.name, fastrand::u32(..)),
+            false => format!("{prefix}{}-{:08x}", topic.name, fastrand::u32(..)),
         };
         // Before it is asked for: it is to be deleted even if nobody says that it is there. Who asks again means the same.
         let real = self.topics.entry(topic.name.clone()).or_insert_with(fresh).clone();

@@ -244,29 +244,30 @@ fn wait_for_leader(runtime: &Runtime, nodes: &mut Nodes) -> Result<i32, Fault> {
     let deadline = Instant::now() + nodes.patience();
     loop {
         nodes.check()?;
-        let (mut leader, mut missing) = (None, Vec::new());
+        let (mut leaders, mut missing) = (Vec::new(), Vec::new());
         for (node, address) in addresses(nodes) {
             let id = i32::from(node.0);
             if !nodes.is_awake(id) {
                 continue;
             }
             match runtime.block_on(Server::new(address).view())?.map(|view| view.role) {
-                Some(Role::Leader) => leader = Some(id),
+                Some(Role::Leader) => leaders.push(id),
                 Some(Role::Follower) => {}
                 _ => missing.push(id),
             }
         }
-        if let (Some(leader), true) = (leader, missing.is_empty()) {
-            return Ok(leader);
-        }
+        let (id, why) = match (leaders.as_slice(), missing.first()) {
+            ([leader], None) => return Ok(*leader),
+            (_, Some(id)) => (*id, "its answer to srvr shows neither `Mode: leader` nor `Mode: follower`"),
+            ([.., id], None) => {
+                (*id, "it leads, and so does another server. Give each the list of all servers")
+            }
+            ([], None) => {
+                (nodes.places().into_keys().next().unwrap_or(1), "no answer to srvr shows `Mode: leader`")
+            }
+        };
         if Instant::now() >= deadline {
-            let why = match missing.first() {
-                Some(node) => (*node, "its answer to srvr shows neither `Mode: leader` nor `Mode: follower`"),
-                None => {
-                    (nodes.places().into_keys().next().unwrap_or(1), "no answer to srvr shows `Mode: leader`")
-                }
-            };
-            return Err(nodes.never_ready(why.0, why.1));
+            return Err(nodes.never_ready(id, why));
         }
         std::thread::sleep(LOOK);
     }

@@ -47,6 +47,12 @@ fn cluster(launch: &Launch) -> Result<(), String> {
     {
         return Err("faults: \"stop\" and \"wipe\" need \"kill\"; add it".to_owned());
     }
+    if !file.topic_prefix.chars().all(|c| c.is_ascii_alphanumeric() || "._-".contains(c)) {
+        return Err(format!(
+            "topic_prefix: found {:?}, expected letters, digits, ., _ and -",
+            file.topic_prefix
+        ));
+    }
     if launch.node.name.is_some() {
         return Err(
             "node.name: only services have names; the product's `name` stands above [node]".to_owned()

@@ -28,6 +28,8 @@ pub(crate) struct File {
     pub(crate) cuts: Option<Vec<Method>>,
     #[serde(default)]
     pub(crate) reuse: bool,
+    #[serde(default)]
+    pub(crate) topic_prefix: String,
     pub(crate) java_class_archive: Option<String>,
     #[serde(default)]
     pub(crate) vars: BTreeMap<String, TextOr<Variable>>,

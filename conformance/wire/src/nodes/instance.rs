@@ -24,6 +24,9 @@ const CONNECTING: Duration = Duration::from_secs(1);
 /// So much of a log is searched at one look.
 const SEARCHED_MAX: u64 = 4 << 20;
 
+/// Output beyond this is dropped, so that a node that floods it does not fill the disk.
+const OUTPUT_MAX: u64 = 256 << 20;
+
 /// So many of a log's last lines are shown.
 const LINES_MAX: usize = 20;
 
@@ -61,6 +64,17 @@ impl Instance<'_> {
     fn all_logs(&self) -> Vec<PathBuf> {
         let own = self.scope().program().log.as_ref().and_then(|path| self.scope().word(path).ok());
         [self.output()].into_iter().chain(own.map(|path| self.scope().site().dir.join(path))).collect()
+    }
+
+    /// Starts its output afresh if that is too long, with its last lines.
+    pub(super) fn limit_output(&self) -> Result<(), Fault> {
+        let log = self.output();
+        if !fs::metadata(&log).is_ok_and(|file| file.len() > OUTPUT_MAX) {
+            return Ok(());
+        }
+        let kept =
+            tail(&log).and_then(|tail| fs::write(&log, format!("(earlier output was dropped)\n{tail}\n")));
+        kept.map_err(|error| self.broken(format!("floods {}: {error}", log.display())))
     }
 
     /// Empties its directory, writes its files and runs `setup`.
@@ -253,6 +267,9 @@ fn search(log: &Path, from: &mut u64, text: &str) -> io::Result<bool> {
         Err(error) if error.kind() == ErrorKind::NotFound => return Ok(false),
         opened => opened?,
     };
+    if *from > file.metadata()?.len() {
+        *from = 0;
+    }
     file.seek(SeekFrom::Start(*from))?;
     let mut bytes = Vec::new();
     file.take(SEARCHED_MAX).read_to_end(&mut bytes)?;

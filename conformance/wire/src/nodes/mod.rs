@@ -173,6 +173,11 @@ impl Nodes {
         self.layout.nodes().map(|(id, _)| id).eq(ids.iter().copied()) && self.layout.settings == *settings
     }
 
+    /// What the names of the suite's topics start with.
+    pub(crate) fn topic_prefix(&self) -> &str {
+        &self.launch.file.topic_prefix
+    }
+
     /// How long a node may take to get ready.
     pub(crate) fn patience(&self) -> Duration {
         self.launch.node.ready_timeout.0
@@ -191,6 +196,7 @@ impl Nodes {
     /// # Errors
     /// If a node or service ended by itself.
     pub(crate) fn check(&mut self) -> Result<(), Fault> {
+        self.processes.keys().try_for_each(|who| self.instance(*who).limit_output())?;
         let mut all = self.processes.iter_mut();
         let Some((who, ended)) = all.find_map(|(who, process)| Some((*who, process.ended().transpose()?)))
         else {
