@@ -205,7 +205,15 @@ impl Groups for Cluster {
         let request = FindCoordinatorRequest { key: self.group(group), ..Default::default() };
         let answer = self.request(node, &request, FIND_ONE_COORDINATOR)?;
         check(answer.error_code)?;
-        let found = self.now(async |wire| wire.member(answer.node_id))?;
+        let found = self.now(async |wire| match wire.member(answer.node_id) {
+            // Clients connect to the address, so an id that Metadata does not list is harmless.
+            Err(unknown) => {
+                let brokers = wire.metadata(node, None).await.map_err(Silence::fault)?.brokers;
+                let broker = brokers.iter().find(|one| one.host == answer.host && one.port == answer.port);
+                wire.member(broker.ok_or(unknown)?.node_id)
+            }
+            found => found,
+        })?;
         found.ok_or_else(|| Fault::Refused(name(ErrorCode::COORDINATOR_NOT_AVAILABLE)))
     }
 

@@ -248,6 +248,14 @@ impl Wire {
                 Ok(said) => return Ok(Err(refuses(leader, said.map(|said| said.error_code)))),
                 Err(silence) => return passing(silence).map(Err),
             };
+            // Some brokers answer a fetch that does not wait before they know their high watermark.
+            if wait == 0 && end.is_none() && fetched.high_watermark <= at {
+                let latest = self.list_offsets(leader, topic, CONSUMER, LATEST, epoch).await;
+                if matches!(latest, Ok(Some(said)) if said.error_code == 0 && said.offset > at) {
+                    wait = FETCH_WAIT_MS;
+                    continue;
+                }
+            }
             let end = *end.get_or_insert(fetched.high_watermark);
             let (stored, next) = records::read(&fetched.records.unwrap_or_default()).map_err(|why| {
                 Fault::Broken(format!("{leader} sent for offset {at} what is no record: {why}"))

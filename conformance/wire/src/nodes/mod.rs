@@ -31,6 +31,9 @@ const LOGS: &str = "HIGHWATER_LAUNCH_LOGS";
 /// Between two looks at whether a process is ready.
 const LOOK: Duration = Duration::from_millis(30);
 
+/// Between two looks for connections past the proxies, while links are cut.
+const AUDIT: Duration = Duration::from_secs(1);
+
 /// Which cluster of a product is wanted.
 pub(crate) struct Plan<'a> {
     pub(crate) ids: &'a [i32],
@@ -62,6 +65,8 @@ pub(crate) struct Nodes {
     paused: BTreeSet<i32>,
     /// Until when the nodes that were started last may take to get ready.
     pub(crate) deadline: Instant,
+    /// When connections past the proxies were last looked for.
+    audited: Instant,
     /// Whether a scenario has had them.
     pub(crate) is_used: bool,
     // Fields are dropped in this order: processes before their network and their files.
@@ -101,6 +106,7 @@ impl Nodes {
             },
             paused: BTreeSet::new(),
             deadline: Instant::now(),
+            audited: Instant::now(),
             is_used: false,
             processes: BTreeMap::new(),
             cuts: plan.method.map(|method| Cuts::new(method, &layout)).transpose()?,
@@ -194,13 +200,13 @@ impl Nodes {
     }
 
     /// # Errors
-    /// If a node or service ended by itself.
+    /// If a node or service ended by itself, or a cut leaks.
     pub(crate) fn check(&mut self) -> Result<(), Fault> {
         self.processes.keys().try_for_each(|who| self.instance(*who).limit_output())?;
         let mut all = self.processes.iter_mut();
         let Some((who, ended)) = all.find_map(|(who, process)| Some((*who, process.ended().transpose()?)))
         else {
-            return Ok(());
+            return if self.audited.elapsed() < AUDIT { Ok(()) } else { self.audit() };
         };
         self.processes.remove(&who);
         let instance = self.instance(who);
@@ -301,14 +307,17 @@ impl Nodes {
     fn cut(&mut self, from: i32, to: i32) -> Result<(), Fault> {
         let cuts = self.cuts()?;
         cuts.cut(from, to).map_err(|error| Fault::Broken(format!("cutting n{from} from n{to}: {error}")))?;
-        if cuts.network.is_none() {
-            self.refuse_bypass(from, to)?;
-            self.refuse_bypass(to, from)?;
-        }
-        Ok(())
+        self.audit()
     }
 
-    /// A cut that leaks would look like a defect of the product.
+    /// Refuses cuts that nodes get around: they would look like a defect of the product.
+    fn audit(&mut self) -> Result<(), Fault> {
+        self.audited = Instant::now();
+        let cut = self.cuts.iter().filter(|cuts| cuts.network.is_none()).flat_map(Cuts::all);
+        let both_ways: BTreeSet<(i32, i32)> = cut.flat_map(|(from, to)| [(from, to), (to, from)]).collect();
+        both_ways.into_iter().try_for_each(|(from, to)| self.refuse_bypass(from, to))
+    }
+
     fn refuse_bypass(&self, from: i32, to: i32) -> Result<(), Fault> {
         let Some(process) = self.processes.get(&Who::Node(from)) else { return Ok(()) };
         let site = &self.layout.sites[&Who::Node(to)];
@@ -317,7 +326,7 @@ impl Nodes {
         match site.ports.iter().find(|(_, port)| peers.iter().any(|peer| peer.port() == **port)) {
             None => Ok(()),
             Some((name, _)) => Err(Fault::Unsupported(format!(
-                "a cut: n{from} reaches n{to} at {{{{port.{name}}}}}, past the proxies; in {}, give other nodes {{{{advertised.{name}}}}}",
+                "a cut: n{from} reaches n{to} at {{{{port.{name}}}}}, past the proxies; in {}, give other nodes {{{{advertised.{name}}}}}, or cut with namespaces",
                 self.launch.origin
             ))),
         }
