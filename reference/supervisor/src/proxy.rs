@@ -16,7 +16,7 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::tcp::{OwnedReadHalf, OwnedWriteHalf};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::OnceCell;
-use tokio::time::{sleep, timeout};
+use tokio::time::{Instant, sleep, timeout};
 
 use crate::links::{Link, Links, Talk};
 use crate::tree::{Tree, sockets};
@@ -30,8 +30,11 @@ const INTRODUCTION_MAX: Duration = Duration::from_secs(10);
 /// What is passed on at a time.
 const BUFFER: usize = 64 << 10;
 
-/// After an error of the listener.
+/// After an error of the listener, and between two attempts to connect.
 const PAUSE: Duration = Duration::from_millis(50);
+
+/// How long a connection waits for a node that runs to open its port.
+const OPENING: Duration = Duration::from_secs(2);
 
 /// Where a proxy leads.
 #[derive(Debug, Clone)]
@@ -67,6 +70,10 @@ impl Owners {
         let mut trees = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         trees.remove(&node);
         trees.extend(tree.map(|tree| (node, tree)));
+    }
+
+    fn runs(&self, node: i32) -> bool {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner).contains_key(&node)
     }
 
     /// The node that has the socket with these two ends.
@@ -128,6 +135,19 @@ impl Passage {
         Ok(())
     }
 
+    /// A proxy cannot pass on a refusal, only an end, which senders do not retry in the same way: a ZooKeeper follower that comes before its new
+    /// leader listens would give that leader up. So the proxy retries for them.
+    async fn connect(&self) -> io::Result<TcpStream> {
+        let deadline = Instant::now() + OPENING;
+        let may_open = || matches!(&self.route.from, Sender::Owner(owners) if owners.runs(self.route.to));
+        loop {
+            match TcpStream::connect(self.route.target).await {
+                Err(_) if may_open() && Instant::now() < deadline => sleep(PAUSE).await,
+                connected => return connected,
+            }
+        }
+    }
+
     /// Passes on what comes, as long as the link is whole.
     async fn pump(
         &self,
@@ -173,7 +193,7 @@ async fn pass(mut client: TcpStream, route: Route, links: Links) -> io::Result<(
     let passage = Passage { route, links, ends, from: OnceCell::new_with(from) };
     // To connect takes both ways.
     passage.open(|from, to| [(from, to), (to, from)]).await?;
-    let mut server = TcpStream::connect(passage.route.target).await?;
+    let mut server = passage.connect().await?;
     server.set_nodelay(true)?;
     server.write_all(&said).await?;
     passage.links.count(passage.route.talk, said.len());
@@ -400,6 +420,22 @@ mod tests {
             links.heal(|_| true);
             talks().await;
             Ok(())
+        });
+    }
+
+    #[test]
+    fn connection_waits_for_a_node_that_is_about_to_listen() {
+        run(async {
+            let (node, proxy) = (tokio::net::TcpSocket::new_v4()?, TcpListener::bind(loopback(0)).await?);
+            node.bind(loopback(0))?;
+            let (target, address, owners) = (node.local_addr()?, proxy.local_addr()?, Owners::default());
+            owners.set(2, Some(Tree::new(i32::MAX, String::new())));
+            let route = Route { from: Sender::Owner(owners), to: 2, target, talk: Talk::Brokers };
+            tokio::spawn(serve(proxy, route, Links::default()));
+            let mut stream = TcpStream::connect(address).await?;
+            say(&mut stream, b"one").await?;
+            hears_nothing(&mut stream).await;
+            hears(&mut node.listen(1)?.accept().await?.0, b"one").await
         });
     }
 
