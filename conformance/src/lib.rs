@@ -12,6 +12,7 @@
 //! | [`random`] | unguided random schedules |
 //! | [`counterexample`] | what a model found, as a scenario |
 //! | [`report`] | what a run came to, for people and for programs |
+//! | [`starter`] | the launch files and adapters that `highwater conformance init` writes |
 //! | [`witness`] | of the cases about partitions, that the model can go where they go |
 //!
 //! Two more are crates of their own: `cores`, the reference's cores under the checker, and `wire`, targets that are real processes.
@@ -24,6 +25,7 @@ pub mod play;
 pub mod random;
 pub mod report;
 pub mod scenario;
+pub mod starter;
 pub mod suite;
 pub mod target;
 pub mod witness;

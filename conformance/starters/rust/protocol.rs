@@ -1,0 +1,46 @@
+//! Highwater's adapter protocol: one JSON request a line on standard input, one answer a line on standard output.
+//! Nothing else may be printed there, so send your library's log to standard error.
+
+use std::io::{self, Write};
+
+use serde_json::{Value, json};
+
+/// An error answer: its kind ("refused", "in-doubt" or "unsupported") and a message.
+pub struct Fault(pub &'static str, pub String);
+
+pub fn refused(message: impl Into<String>) -> Fault {
+    Fault("refused", message.into())
+}
+
+/// A field that the protocol says is a string.
+pub fn text(field: &Value) -> String {
+    field.as_str().expect("a string").to_owned()
+}
+
+/// Answers requests until the suite says goodbye.
+pub fn serve(
+    name: &str,
+    capabilities: &[&str],
+    mut handle: impl FnMut(&str, &Value) -> Result<Value, Fault>,
+) -> io::Result<()> {
+    for line in io::stdin().lines() {
+        let request: Value = serde_json::from_str(&line?)?;
+        let act = text(&request["do"]);
+        let result = match act.as_str() {
+            "hello" => Ok(json!({"version": 1, "name": name, "capabilities": capabilities})),
+            "bye" => Ok(Value::Null),
+            act => handle(act, &request),
+        };
+        let answer = match result {
+            Ok(result) => json!({"id": request["id"], "ok": result}),
+            Err(Fault(kind, message)) => {
+                json!({"id": request["id"], "error": {"kind": kind, "message": message}})
+            }
+        };
+        writeln!(io::stdout(), "{answer}")?;
+        if act == "bye" {
+            break;
+        }
+    }
+    Ok(())
+}
