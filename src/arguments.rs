@@ -59,7 +59,7 @@ pub(crate) enum Subcommand {
     /// Run the conformance suite against a target
     #[cfg(feature = "suite")]
     #[command(after_help = CONFORMANCE_EXAMPLES)]
-    Conformance(ConformanceArguments),
+    Conformance(Box<ConformanceArguments>),
     /// Play a scenario file on a target
     #[cfg(feature = "suite")]
     #[command(after_help = REPLAY_EXAMPLES)]

@@ -1,6 +1,8 @@
 //! `highwater conformance`: the suite's cases on a target.
 
 mod explore;
+mod init;
+mod interrupt;
 
 use std::io::IsTerminal;
 use std::path::Path;
@@ -8,7 +10,7 @@ use std::sync::Mutex;
 use std::time::{Duration, Instant};
 
 use comfy_table::{ContentArrangement, Table, presets};
-use highwater_conformance::explore::{Explored, Part};
+use highwater_conformance::explore::{Explored, Part, unfinished};
 use highwater_conformance::play;
 use highwater_conformance::random::{self, Of, Plan};
 use highwater_conformance::report::{CaseReport, Outcome, Report, html, junit, terminal};
@@ -16,11 +18,18 @@ use highwater_conformance::scenario::Demand;
 use highwater_conformance::suite::{self, Item, Observer, Options, kill};
 use indicatif::{ProgressBar, ProgressStyle};
 
-use crate::arguments::{ConformanceArguments, RandomOf};
+use self::interrupt::Collector;
+use crate::arguments::{ConformanceArguments, ConformanceSubcommand, RandomOf};
 use crate::output::{self, Exit, Failure, Sink};
 use crate::{input, searching, targets, witness};
 
+/// Why a case has no verdict if a second interrupt ends the process.
+const INTERRUPTED: &str = "not finished: the run was interrupted twice";
+
 pub(crate) fn run(arguments: &ConformanceArguments) -> Result<Exit, Failure> {
+    if let Some(ConformanceSubcommand::Init(arguments)) = &arguments.subcommand {
+        return init::run(arguments);
+    }
     if let Some(schedules) = arguments.random {
         return random(arguments, schedules);
     }
@@ -59,28 +68,35 @@ pub(crate) fn run(arguments: &ConformanceArguments) -> Result<Exit, Failure> {
     let mut plan = explore::plan(arguments, parts)?;
     let sinks = Sinks::open(arguments)?;
     prepare()?;
-    let watch = Watch::new(target.name.clone());
-    let ran = suite::run(&target, &chosen, &options, &watch).and_then(|written| {
+    let cases = chosen.iter().map(|item| suite::unfinished(&target, item, &options, INTERRUPTED));
+    let parts = plan.parts.iter().map(|part| unfinished(&target, &plan, &options, part, INTERRUPTED));
+    let flaw = target.flaw.as_deref();
+    let so_far = Report::of(&target.name, flaw, options.seed, options.strict, cases.chain(parts).collect());
+    let collector = Collector::new(&target, so_far, others, sinks);
+    let ran = suite::run(&target, &chosen, &options, &collector).and_then(|written| {
         if options.fail_fast && written.outcome == Outcome::Violated {
             plan.parts.clear();
         }
-        let explored = highwater_conformance::explore::run(&target, &plan, &options, &watch)?;
+        let explored = highwater_conformance::explore::run(&target, &plan, &options, &collector)?;
         Ok((explored.added_to(written), explored))
     });
-    watch.finish();
-    let (report, explored) =
-        ran.map_err(|error| Failure::usage(format!("--target {}: cannot be reached: {error}", target.name)))?;
-    if !sinks.take_stdout() {
-        output::print(&terminal::render(&report))?;
-    }
-    let exit = exit(report.outcome);
-    sinks.files.write(explore::shortest_failure(&report), explored)?;
-    sinks.write(report, others)?;
-    Ok(exit)
+    collector.finish(|sinks, others| {
+        let (report, explored) = ran.map_err(|error| {
+            Failure::usage(format!("--target {}: cannot be reached: {error}", target.name))
+        })?;
+        if !sinks.take_stdout() {
+            output::print(&terminal::render(&report))?;
+        }
+        let exit = exit(report.outcome);
+        sinks.files.write(explore::shortest_failure(&report), explored)?;
+        sinks.write(report, others)?;
+        Ok(exit)
+    })
 }
 
 /// Random schedules instead of cases.
 fn random(arguments: &ConformanceArguments, schedules: u32) -> Result<Exit, Failure> {
+    let known = explore::known(arguments)?;
     let target = targets::open(&arguments.on)?;
     let sinks = Sinks::open(arguments)?;
     prepare()?;
@@ -94,15 +110,30 @@ fn random(arguments: &ConformanceArguments, schedules: u32) -> Result<Exit, Fail
         threads: arguments.threads.map_or(Options::default().threads, usize::from),
         shrink_max: arguments.shrink_runs,
     };
+    let case = random::unfinished(&target, &plan, &known, INTERRUPTED);
+    let so_far = Report::of(&target.name, target.flaw.as_deref(), plan.seed, true, vec![case]);
+    let collector = Collector::new(&target, so_far, Vec::new(), sinks);
     let began = Instant::now();
-    let outcome = random::run(&target, &plan, &|| !searching::interrupted())
-        .map_err(|error| Failure::usage(format!("--target {}: {error}", target.name)))?;
+    let ran = random::run_except(&target, &plan, &known, &|| !searching::interrupted());
     let seconds = began.elapsed().as_secs_f64();
+    collector.finish(|sinks, _| {
+        let (outcome, hits) =
+            ran.map_err(|error| Failure::usage(format!("--target {}: {error}", target.name)))?;
+        let report = random::report_except(&target, &plan, &known, &outcome, &hits, seconds);
+        write_random(&sinks, &outcome, report, seconds)
+    })
+}
+
+fn write_random(
+    sinks: &Sinks,
+    outcome: &random::Outcome,
+    report: Report,
+    seconds: f64,
+) -> Result<Exit, Failure> {
     output::say(&format!(
         "{seconds:.1} s, {:.0} schedules a second",
         outcome.counts.schedules as f64 / seconds.max(1e-9)
     ));
-    let report = random::report(&target, &plan, &outcome, seconds);
     if !sinks.take_stdout() {
         let mut told = terminal::render(&report);
         if let (Some(found), None) = (&outcome.found, &sinks.files.scenario) {

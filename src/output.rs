@@ -55,7 +55,7 @@ impl Failure {
         Self { message: message.into(), exit: Exit::Usage }
     }
 
-    fn output(target: &Path, error: &io::Error) -> Self {
+    pub(crate) fn output(target: &Path, error: &io::Error) -> Self {
         Self::usage(format!("{}: cannot be written: {error}", target.display()))
     }
 }

@@ -2,6 +2,7 @@
 
 use std::fs;
 use std::path::Path;
+use std::sync::OnceLock;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread;
 
@@ -19,10 +20,22 @@ const MEMORY_MIN: ByteSize = ByteSize::mib(16);
 /// Set by Ctrl-C. The first ends the search as incomplete, the second ends the process.
 static INTERRUPTED: AtomicBool = AtomicBool::new(false);
 
+/// Runs when the second Ctrl-C is about to end the process.
+static BEFORE_EXIT: OnceLock<Box<dyn Fn() + Send + Sync>> = OnceLock::new();
+
+/// Has `save` run before a second Ctrl-C ends the process. Only the first call counts.
+#[cfg(feature = "suite")]
+pub(crate) fn before_forced_exit(save: impl Fn() + Send + Sync + 'static) {
+    BEFORE_EXIT.get_or_init(|| Box::new(save));
+}
+
 /// Listens for Ctrl-C from now on.
 pub(crate) fn catch_interrupts() -> Result<(), Failure> {
     ctrlc::set_handler(|| {
         if INTERRUPTED.swap(true, Ordering::Relaxed) {
+            if let Some(save) = BEFORE_EXIT.get() {
+                save();
+            }
             // Adapters are in process groups of their own, which this does not reach otherwise.
             #[cfg(feature = "suite")]
             highwater_conformance::target::exec::end_all();

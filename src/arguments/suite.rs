@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use clap::builder::{PossibleValue, PossibleValuesParser, TypedValueParser};
 use clap::{Args, ValueEnum, value_parser};
+use highwater_conformance::suite;
 use highwater_simulation::Profile;
 
 pub(super) const SIMULATE_EXAMPLES: &str = "\
@@ -78,6 +79,7 @@ pub(crate) struct SimulateArguments {
 
 pub(super) const CONFORMANCE_EXAMPLES: &str = "\
 Examples:
+  highwater conformance init                         write a launch file or an adapter for your system
   highwater conformance --list                       the cases
   highwater conformance --target reference           written cases, generated tests and a short search
   highwater conformance --target reference written   the written cases alone
@@ -87,6 +89,7 @@ Examples:
   highwater conformance --target reference --html matrix.html --with m.json   one page, two targets
   highwater conformance --random 2000 --target reference   unguided random schedules
   highwater conformance --random 9000 --target model --flaw A01 --scenario found.scenario
+  highwater conformance --random 2000 --target exec:./adapter --except kraft/commit/1   go on past a known bug
   highwater conformance --kill-matrix                (a build with --features flaws)
 
 Exit code 1: a MUST does not hold, a SHOULD under --strict, or a case passes that was expected to fail; 2: the target cannot be
@@ -94,15 +97,24 @@ reached; 3: something could not be told, or nothing was played.";
 
 /// What of the suite is run, and what becomes of it.
 #[derive(Debug, Args)]
+#[command(args_conflicts_with_subcommands = true, disable_help_subcommand = true)]
 pub(crate) struct ConformanceArguments {
+    #[command(subcommand)]
+    pub(crate) subcommand: Option<ConformanceSubcommand>,
     /// Cases by id (KH-01), by what ids begin with (KH), or by clause (kraft/commit); or `written`, `generated`, `search`. Everything if none is named
     #[arg(value_name = "CASE")]
     pub(crate) cases: Vec<String>,
     /// The same; may be repeated
     #[arg(long, value_name = "CASE")]
     pub(crate) only: Vec<String>,
+    /// Play only what applies to this kind of system
+    #[arg(long, value_parser = case_profiles(), conflicts_with = "random")]
+    pub(crate) profile: Option<suite::Profile>,
     #[command(flatten)]
     pub(crate) on: TargetArguments,
+    /// Let random schedules and the search go on past a known failure: its clause, or words from its `found` line. May be repeated
+    #[arg(long, value_name = "FAILURE", requires = "target")]
+    pub(crate) except: Vec<String>,
     /// Run N random schedules instead of cases; stop at the first failure and shrink it
     #[arg(long, value_name = "N", value_parser = value_parser!(u32).range(1..), requires = "target",
         conflicts_with_all = ["cases", "only", "list", "expected_failures", "kill_matrix", "with"])]
@@ -170,6 +182,58 @@ pub(crate) struct ConformanceArguments {
     /// Fail unless this file contains the table (specs/conformance.md)
     #[arg(long = "expect-table", alias = "check", value_name = "FILE", requires = "kill_matrix")]
     pub(crate) check: Option<PathBuf>,
+}
+
+#[derive(Debug, clap::Subcommand)]
+pub(crate) enum ConformanceSubcommand {
+    /// Write a working launch file or adapter to start from. Asks for what is not given
+    #[command(after_help = INIT_EXAMPLES)]
+    Init(InitArguments),
+}
+
+const INIT_EXAMPLES: &str = "\
+Examples:
+  highwater conformance init --kind kafka-broker
+  highwater conformance init --kind raft-core --language go my-adapter
+  highwater conformance init --kind raft-library --language java";
+
+#[derive(Debug, Args)]
+pub(crate) struct InitArguments {
+    /// Where the files go; created if needed. No file is overwritten
+    #[arg(default_value = ".")]
+    pub(crate) directory: PathBuf,
+    /// The kind of system to test
+    #[arg(long, value_enum, ignore_case = true)]
+    pub(crate) kind: Option<SystemKind>,
+    /// The adapter's language, for a Raft core or library
+    #[arg(long, alias = "lang", value_enum, ignore_case = true)]
+    pub(crate) language: Option<Language>,
+}
+
+/// What `conformance init` writes a start for.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
+pub(crate) enum SystemKind {
+    /// Servers that speak Kafka's protocol
+    #[value(alias = "broker", alias = "kafka")]
+    KafkaBroker,
+    /// Servers that speak ZooKeeper's protocol
+    #[value(alias = "zookeeper")]
+    ZookeeperService,
+    /// A synchronous Raft core: you hand it each message and timeout
+    #[value(alias = "core", alias = "sync")]
+    RaftCore,
+    /// An asynchronous Raft library, with its own threads and timers
+    #[value(alias = "library", alias = "async")]
+    RaftLibrary,
+}
+
+/// The language of an adapter.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
+pub(crate) enum Language {
+    Rust,
+    Go,
+    Java,
+    Python,
 }
 
 /// What random schedules are of.
@@ -287,6 +351,12 @@ pub(crate) struct AdapterCheckArguments {
     /// Write the report as JSON; to standard output without FILE or with `-`
     #[arg(long, value_name = "FILE", num_args = 0..=1, default_missing_value = "-")]
     pub(crate) json: Option<PathBuf>,
+}
+
+fn case_profiles() -> impl TypedValueParser<Value = suite::Profile> {
+    let all = || suite::Profile::ALL.iter().copied();
+    PossibleValuesParser::new(all().map(|profile| PossibleValue::new(profile.name()).help(profile.systems())))
+        .try_map(move |name| all().find(|profile| profile.name() == name).ok_or("no such profile"))
 }
 
 fn profiles() -> impl TypedValueParser<Value = Profile> {

@@ -6,7 +6,7 @@ use highwater_conformance::explore::set::Set;
 use highwater_conformance::explore::{Explored, PARTS, Part, Plan};
 use highwater_conformance::report::{CaseReport, Report};
 use highwater_conformance::scenario::Scenario;
-use highwater_conformance::suite::{self, Item};
+use highwater_conformance::suite::{self, Item, Known};
 use highwater_model::trace::layout::Frame;
 use highwater_model::trace::svg;
 
@@ -17,11 +17,27 @@ use crate::output::{Failure, Sink};
 /// The word that selects all written cases.
 const WRITTEN: &str = "written";
 
-/// The written cases and the parts that the command line names; all of both if it names nothing.
+/// The written cases and the parts that the command line names, as far as they are in its profile.
 pub(super) fn select(
     arguments: &ConformanceArguments,
     items: &[Item],
 ) -> Result<(Vec<Item>, Vec<Part>), Failure> {
+    let (mut items, mut parts) = named(arguments, items)?;
+    if let Some(profile) = arguments.profile {
+        items.retain(|item| profile.includes(&item.scenario));
+        parts.retain(|part| profile.includes_part(part));
+        if items.is_empty() && parts.is_empty() {
+            let name = profile.name();
+            return Err(Failure::usage(format!(
+                "--profile {name}: none of the named cases is in it; `highwater conformance --list --profile {name}` lists its cases"
+            )));
+        }
+    }
+    Ok((items, parts))
+}
+
+/// The written cases and the parts that the command line names; all of both if it names nothing.
+fn named(arguments: &ConformanceArguments, items: &[Item]) -> Result<(Vec<Item>, Vec<Part>), Failure> {
     let mut words: Vec<String> = arguments.cases.iter().chain(&arguments.only).cloned().collect();
     if words.is_empty() {
         return Ok((items.to_vec(), PARTS.to_vec()));
@@ -41,6 +57,7 @@ pub(super) fn plan(arguments: &ConformanceArguments, parts: Vec<Part>) -> Result
     let searches = parts.iter().any(|part| part.model().is_none());
     for (flag, unused) in [
         ("--search-time", arguments.search_time.is_some() && parts.is_empty()),
+        ("--except", !arguments.except.is_empty() && parts.is_empty()),
         ("--schedules", arguments.schedules.is_some() && !searches),
         ("--corpus", arguments.corpus.is_some() && !searches),
     ] {
@@ -53,10 +70,15 @@ pub(super) fn plan(arguments: &ConformanceArguments, parts: Vec<Part>) -> Result
     plan.time = arguments.search_time;
     plan.schedules = arguments.schedules.map(|count| count as usize);
     plan.shrink_runs = arguments.shrink_runs;
+    plan.known = known(arguments)?;
     if let Some(path) = &arguments.corpus {
         plan.corpus = read_corpus(path)?;
     }
     Ok(plan)
+}
+
+pub(super) fn known(arguments: &ConformanceArguments) -> Result<Known, Failure> {
+    Known::new(arguments.except.clone()).map_err(|error| Failure::usage(format!("--except: {error}")))
 }
 
 /// A corpus that does not exist yet, or is an empty file, has no schedules.
@@ -104,6 +126,15 @@ impl Files {
         if let Some(sink) = &self.coverage {
             sink.write(&format!("{:#}\n", serde_json::json!(explored.coverage)))?;
         }
+        self.write_failure(shortest)
+    }
+
+    /// Leaves the corpus and the coverage file as they were.
+    pub(super) fn leave_search_results(&self, reason: &str) -> Result<(), Failure> {
+        [&self.corpus, &self.coverage].into_iter().flatten().try_for_each(|sink| sink.leave(reason))
+    }
+
+    pub(super) fn write_failure(&self, shortest: Option<&CaseReport>) -> Result<(), Failure> {
         match (&self.scenario, shortest) {
             (Some(sink), Some(case)) => sink.write(&case.scenario)?,
             (Some(sink), None) => sink.leave("no schedule fails, so there is no scenario")?,

@@ -10,6 +10,8 @@ mod coordination;
 mod files;
 mod flags;
 mod formats;
+mod init;
+mod reports;
 mod search;
 mod sharing;
 mod shipped;

@@ -23,11 +23,12 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 pub use part::{PARTS, Part, domain_of};
+pub use report::unfinished;
 pub use runner::run;
 
 use crate::report::{CaseReport, Outcome, Report, terminal};
 use crate::scenario::Scenario;
-use crate::suite::{self, Options, Silent, Target};
+use crate::suite::{self, Known, Options, Silent, Target};
 
 /// What to play, and for how long.
 #[derive(Debug, Clone)]
@@ -43,6 +44,8 @@ pub struct Plan {
     pub corpus: Vec<Scenario>,
     /// How many plays shrinking a failure may take.
     pub shrink_runs: u32,
+    /// Failures that end only their own schedule.
+    pub known: Known,
 }
 
 impl Plan {
@@ -52,7 +55,14 @@ impl Plan {
 
 impl Default for Plan {
     fn default() -> Self {
-        Self { parts: PARTS.to_vec(), time: None, schedules: None, corpus: Vec::new(), shrink_runs: 2000 }
+        Self {
+            parts: PARTS.to_vec(),
+            time: None,
+            schedules: None,
+            corpus: Vec::new(),
+            shrink_runs: 2000,
+            known: Known::default(),
+        }
     }
 }
 

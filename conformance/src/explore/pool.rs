@@ -7,8 +7,8 @@ use std::sync::{Mutex, PoisonError};
 use std::time::Instant;
 
 use super::domain::{Domain, Job, Run};
-use crate::play::{Verdict, panic_message};
-use crate::suite::{Observer, Options, Target};
+use crate::play::{Failure, Verdict, panic_message};
+use crate::suite::{Known, Observer, Options, Target};
 use crate::target::Builder;
 
 /// The threads of one search.
@@ -17,6 +17,7 @@ pub(super) struct Pool<'a> {
     runs: Receiver<(usize, Job, Option<Run>)>,
     /// The place of the first job in this batch that failed.
     failed: &'a AtomicUsize,
+    pub(super) known: &'a Known,
 }
 
 /// Starts the threads, lends them to `search`, and ends them.
@@ -24,6 +25,7 @@ pub(super) fn with<T>(
     domain: &dyn Domain,
     target: &Target,
     options: &Options,
+    known: &Known,
     observer: &dyn Observer,
     search: impl FnOnce(&Pool<'_>) -> T,
 ) -> T {
@@ -41,7 +43,7 @@ pub(super) fn with<T>(
                         && Instant::now() < deadline
                         && observer.goes_on();
                     let run = wanted.then(|| play(domain, target, &job, &mut builder, options.seed));
-                    if matches!(run, Some(Run { verdict: Verdict::Fail(_), .. })) {
+                    if run.as_ref().and_then(|run| new_failure(run, known)).is_some() {
                         failed.fetch_min(place, Ordering::Relaxed);
                     }
                     if done.send((place, job, run)).is_err() {
@@ -51,8 +53,16 @@ pub(super) fn with<T>(
             });
         }
         drop(done);
-        search(&Pool { jobs, runs, failed })
+        search(&Pool { jobs, runs, failed, known })
     })
+}
+
+/// The failure of a run, unless it is a known one.
+pub(super) fn new_failure<'a>(run: &'a Run, known: &Known) -> Option<&'a Failure> {
+    match &run.verdict {
+        Verdict::Fail(failure) if known.matching(failure).is_none() => Some(failure),
+        _ => None,
+    }
 }
 
 /// A builder that broke or panicked is not used again.

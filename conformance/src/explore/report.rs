@@ -5,11 +5,11 @@ use std::time::Duration;
 use super::domain::scenario;
 use super::runner::Runner;
 use super::search::Tally;
-use super::{Coverage, Part};
+use super::{Coverage, Part, Plan};
 use crate::play::{self, Played};
 use crate::report::{CaseReport, Verdict, quoted, story};
-use crate::scenario::{Demand, Scenario, parse};
-use crate::suite::play_caught;
+use crate::scenario::{Scenario, parse};
+use crate::suite::{Known, Options, Target, play_caught};
 
 /// How many missed classes a case names. The coverage file has all.
 const MISSED_SHOWN: usize = 3;
@@ -54,30 +54,35 @@ pub(super) fn add_coverage(case: &mut CaseReport, Coverage { reached, missed, ..
     }
 }
 
-impl Runner<'_> {
-    pub(super) fn not_begun(&self, part: &Part) -> CaseReport {
-        CaseReport {
-            id: part.id.to_owned(),
-            title: "not begun".to_owned(),
-            clauses: Vec::new(),
-            source: None,
-            demand: Demand::Must,
-            verdict: Verdict::Inconclusive,
-            violates: false,
-            because: Some("not begun: another had failed".to_owned()),
-            failure: None,
-            repeat: self.repeat(part),
-            seconds: 0.0,
-            scenario: String::new(),
-            story: None,
-            events: Vec::new(),
-        }
-    }
+/// The report of a part that has not ended.
+pub fn unfinished(target: &Target, plan: &Plan, options: &Options, part: &Part, because: &str) -> CaseReport {
+    CaseReport::inconclusive(part.id, "not finished", because, repeat(target, plan, options, part))
+}
 
+/// A search starts from the generated tests of its kind, so its command names them too.
+fn repeat(target: &Target, plan: &Plan, options: &Options, part: &Part) -> String {
+    let mut words = vec![format!("highwater conformance --target {}", quoted(&target.name))];
+    words.extend(target.flaw.iter().map(|flaw| format!("--flaw {}", quoted(flaw))));
+    words.push(format!("--seed {}", options.seed));
+    words.extend(plan.time.map(|time| format!("--search-time {}s", time.as_secs().max(1))));
+    let schedules = plan.schedules.filter(|_| part.model().is_none());
+    words.extend(schedules.map(|count| format!("--schedules {count}")));
+    let needed = |other: &&Part| other.id == part.id || part.model().is_none() && other.about == part.about;
+    words.extend(plan.parts.iter().filter(needed).map(|part| part.id.to_owned()));
+    words.join(" ") + &plan.known.flags()
+}
+
+impl Runner<'_> {
     pub(super) fn report(&self, part: &Part, done: &Done, took: Duration) -> CaseReport {
-        let (verdict, because) = verdict(part, done);
+        let (verdict, because) = verdict(part, done, &self.plan.known);
         let (title, seconds) = (done.title.clone(), took.as_secs_f64());
-        let mut case = CaseReport { title, verdict, because, seconds, ..self.not_begun(part) };
+        let mut case = CaseReport {
+            title,
+            verdict,
+            because,
+            seconds,
+            ..unfinished(self.target, self.plan, self.options, part, "")
+        };
         if let (Some(shrunk), Some((job, run))) = (&done.shrunk, &done.tally.failed) {
             let (long, short) = (run.steps.len(), shrunk.steps.len());
             case.because =
@@ -125,24 +130,10 @@ impl Runner<'_> {
             _ => Err("not when it was replayed: the target does not do the same twice".to_owned()),
         }
     }
-
-    /// A search starts from the generated tests of its kind, so its command names them too.
-    fn repeat(&self, part: &Part) -> String {
-        let mut words = vec![format!("highwater conformance --target {}", quoted(&self.target.name))];
-        words.extend(self.target.flaw.iter().map(|flaw| format!("--flaw {}", quoted(flaw))));
-        words.push(format!("--seed {}", self.options.seed));
-        words.extend(self.plan.time.map(|time| format!("--search-time {}s", time.as_secs().max(1))));
-        let schedules = self.plan.schedules.filter(|_| part.model().is_none());
-        words.extend(schedules.map(|count| format!("--schedules {count}")));
-        let needed =
-            |other: &&Part| other.id == part.id || part.model().is_none() && other.about == part.about;
-        words.extend(self.plan.parts.iter().filter(needed).map(|part| part.id.to_owned()));
-        words.join(" ")
-    }
 }
 
 /// The verdict of a part in which nothing failed, and the reason.
-fn verdict(part: &Part, done: &Done) -> (Verdict, Option<String>) {
+fn verdict(part: &Part, done: &Done, known: &Known) -> (Verdict, Option<String>) {
     let Tally { played, unplayed, lacks, committed, broke, .. } = &done.tally;
     let (verdict, because) = match (broke.as_ref().map(|(_, run)| &run.verdict), lacks) {
         (Some(play::Verdict::Inconclusive { because }), _) => (Verdict::Inconclusive, because.clone()),
@@ -160,14 +151,18 @@ fn verdict(part: &Part, done: &Done) -> (Verdict, Option<String>) {
         _ if part.model().is_none() && !committed => {
             (Verdict::Inconclusive, "no schedule committed a write, so little was tested".to_owned())
         }
-        _ => return (Verdict::Pass, left_out(&done.tally)),
+        _ if done.tally.hits.is_empty() => return (Verdict::Pass, left_out(&done.tally, known)),
+        _ => return (Verdict::Xfail, left_out(&done.tally, known)),
     };
     (verdict, Some(because))
 }
 
 /// What a part that passes has not tested, one line for each reason.
-fn left_out(Tally { skipped, lacks, unsampled, unchecked, .. }: &Tally) -> Option<String> {
-    let mut lines = Vec::new();
+fn left_out(
+    Tally { skipped, lacks, unsampled, unchecked, hits, .. }: &Tally,
+    known: &Known,
+) -> Option<String> {
+    let mut lines = known.notes(hits);
     if let Some(lacks) = lacks {
         lines.push(format!("{skipped} skipped, the first because: {lacks}"));
     }

@@ -83,20 +83,29 @@ impl Runner<'_> {
         let (mut seen, mut models) = (BTreeSet::new(), Vec::new());
         for (place, part) in parts.iter().enumerate() {
             if self.options.fail_fast && explored.cases.iter().any(|case| case.violates) {
-                explored.cases.push(self.not_begun(part));
+                let because = "not begun: another had failed";
+                explored.cases.push(report::unfinished(self.target, self.plan, self.options, part, because));
                 continue;
             }
             let (began, set) = (Instant::now(), part.set()?);
             let deadline = if place + 1 == parts.len() { end } else { share(end, 1, 2) };
-            let mut done = pool::with(domain_of(about), self.target, self.options, self.observer, |pool| {
-                let (id, observer, archive) = (part.id, self.observer, &mut archive);
-                let mut search = Search { id, pool, observer, archive, deadline, tally: Tally::default() };
-                let title = match part.model() {
-                    Some(_) => self.generated(&mut search, about, &set.scenarios),
-                    None => self.search(&mut search, about, &mut explored.corpus),
-                };
-                self.conclude(pool, part, title, search.tally)
-            });
+            let mut done = pool::with(
+                domain_of(about),
+                self.target,
+                self.options,
+                &self.plan.known,
+                self.observer,
+                |pool| {
+                    let (id, observer, archive) = (part.id, self.observer, &mut archive);
+                    let mut search =
+                        Search { id, pool, observer, archive, deadline, tally: Tally::default() };
+                    let title = match part.model() {
+                        Some(_) => self.generated(&mut search, about, &set.scenarios),
+                        None => self.search(&mut search, about, &mut explored.corpus),
+                    };
+                    self.conclude(pool, part, title, search.tally)
+                },
+            );
             seen.append(&mut done.tally.classes);
             if let Some(model) = part.model().filter(|_| done.tally.played > 0) {
                 models.push((explored.cases.len(), model, set.classes));
@@ -106,7 +115,9 @@ impl Runner<'_> {
                 explored.corpus.retain(|kept| kept.to_string() != text);
                 explored.corpus.insert(0, failing.clone());
             }
-            explored.cases.push(self.report(part, &done, began.elapsed()));
+            let case = self.report(part, &done, began.elapsed());
+            self.observer.explored(&case);
+            explored.cases.push(case);
         }
         for (place, model, classes) in models {
             let (reached, missed) = classes.into_iter().partition(|class| seen.contains(class));

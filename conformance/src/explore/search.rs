@@ -9,7 +9,7 @@ use super::archive::Archive;
 use super::domain::{Extend, Job, Run, UNCHECKED};
 use super::pool::Pool;
 use crate::play::Verdict;
-use crate::suite::Observer;
+use crate::suite::{Hits, Observer};
 
 /// Schedules are chosen this many at a time, so that results do not depend on the number of threads, up to this number.
 const BATCH: usize = 32;
@@ -32,6 +32,7 @@ pub(super) struct Tally {
     pub(super) lacks: Option<String>,
     pub(super) committed: bool,
     pub(super) classes: BTreeSet<String>,
+    pub(super) hits: Hits,
     pub(super) failed: Option<(Job, Run)>,
     /// The first run in which the target itself broke.
     pub(super) broke: Option<(Job, Run)>,
@@ -52,7 +53,7 @@ impl Search<'_> {
         self.tally.failed.is_none() && Instant::now() < self.deadline && self.observer.goes_on()
     }
 
-    /// Plays jobs while there is time and none fails, and shows `passed` those that pass.
+    /// Plays jobs while there is time and none fails, and shows `passed` those that pass or end in a known failure.
     pub(super) fn play(&mut self, jobs: &[Job], passed: &mut dyn FnMut(Job, Run)) {
         for batch in jobs.chunks(BATCH) {
             if !self.goes_on() {
@@ -85,12 +86,18 @@ impl Search<'_> {
             false
         });
         tally.classes.extend(run.classes.keys().cloned());
-        match run.verdict {
+        match &run.verdict {
             Verdict::Pass => {
                 self.archive.add(&job.head, &run);
                 passed(job, run);
             }
-            Verdict::Fail(_) => tally.failed = Some((job, run)),
+            Verdict::Fail(failure) => match self.pool.known.matching(failure) {
+                Some(pattern) => {
+                    *tally.hits.entry(pattern.to_owned()).or_default() += 1;
+                    passed(job, run);
+                }
+                None => tally.failed = Some((job, run)),
+            },
             _ => drop(tally.broke.get_or_insert((job, run))),
         }
     }

@@ -3,22 +3,15 @@
 use std::time::{Duration, Instant};
 
 use super::domain::{Job, Run};
-use super::pool::Pool;
-use crate::play::Verdict;
+use super::pool::{Pool, new_failure};
 use crate::scenario::Step;
 
 /// Shrinking stops after this long, with the shortest schedule so far.
 const TIME_MAX: Duration = Duration::from_secs(20);
 
-fn clause(run: &Run) -> Option<Option<&str>> {
-    match &run.verdict {
-        Verdict::Fail(failure) => Some(failure.invariant.as_deref()),
-        _ => None,
-    }
-}
-
 /// The steps that are left after at most `plays` attempts.
 pub(super) fn shrink(pool: &Pool<'_>, job: &Job, failed: &Run, mut plays: u32) -> Vec<Step> {
+    let clause = |run: &Run| new_failure(run, pool.known).map(|failure| failure.invariant.clone());
     let deadline = Instant::now() + TIME_MAX;
     let mut best = failed.steps.clone();
     let mut size = best.len().div_ceil(2);

@@ -24,7 +24,7 @@ mod shrink;
 #[cfg(test)]
 mod tests;
 
-pub use report::report;
+pub use report::{report, report_except, unfinished};
 
 use std::collections::BTreeSet;
 use std::fmt;
@@ -37,7 +37,7 @@ use proptest::test_runner::{Config, RngAlgorithm, TestRng, TestRunner};
 
 use crate::play::{Act, Improvised, Played, Situation, Verdict, improvise, panic_message, play};
 use crate::scenario::{self, Judge, Line, Member, Role, Scenario, Step};
-use crate::suite::Target;
+use crate::suite::{Hits, Known, Target};
 use crate::target::{Builder, Capability};
 
 /// What schedules are of.
@@ -122,6 +122,19 @@ pub struct Outcome {
 /// # Errors
 /// If the target cannot be reached, or offers nothing that could be played.
 pub fn run(target: &Target, plan: &Plan, goes_on: &(dyn Fn() -> bool + Sync)) -> Result<Outcome, String> {
+    run_except(target, plan, &Known::default(), goes_on).map(|(outcome, _)| outcome)
+}
+
+/// Like [`run`], but a known failure ends only its own schedule, and is counted.
+///
+/// # Errors
+/// As [`run`].
+pub fn run_except(
+    target: &Target,
+    plan: &Plan,
+    known: &Known,
+    goes_on: &(dyn Fn() -> bool + Sync),
+) -> Result<(Outcome, Hits), String> {
     let first = target.builder()?;
     let can = first.capabilities();
     let needed: &[Capability] = match plan.of {
@@ -131,8 +144,15 @@ pub fn run(target: &Target, plan: &Plan, goes_on: &(dyn Fn() -> bool + Sync)) ->
     if let Some(missing) = needed.iter().find(|one| !can.contains(one)) {
         return Err(format!("{} has no {missing}, which random schedules need", target.name));
     }
-    let shared =
-        Shared { target, plan, can, next: AtomicU32::new(1), least: AtomicU32::new(u32::MAX), goes_on };
+    let shared = Shared {
+        target,
+        plan,
+        known,
+        can,
+        next: AtomicU32::new(1),
+        least: AtomicU32::new(u32::MAX),
+        goes_on,
+    };
     let results = Results::default();
     let threads = plan.threads.min(target.at_once).max(1);
     std::thread::scope(|scope| {
@@ -141,7 +161,7 @@ pub fn run(target: &Target, plan: &Plan, goes_on: &(dyn Fn() -> bool + Sync)) ->
         }
         shared.work(Some(first), &results);
     });
-    let Tally { counts, failed, mut incomplete } =
+    let Tally { counts, failed, hits, mut incomplete } =
         results.into_inner().unwrap_or_else(PoisonError::into_inner);
     if !goes_on() {
         incomplete.get_or_insert_with(|| "interrupted".to_owned());
@@ -153,7 +173,7 @@ pub fn run(target: &Target, plan: &Plan, goes_on: &(dyn Fn() -> bool + Sync)) ->
     if found.is_none() && (counts.leaders == 0 || counts.records == 0) {
         incomplete.get_or_insert_with(|| format!("nothing happened in them: {counts}"));
     }
-    Ok(Outcome { counts, found, incomplete })
+    Ok((Outcome { counts, found, incomplete }, hits))
 }
 
 /// What a schedule begins with.
@@ -222,6 +242,7 @@ fn improvised(
 struct Shared<'a> {
     target: &'a Target,
     plan: &'a Plan,
+    known: &'a Known,
     can: BTreeSet<Capability>,
     next: AtomicU32,
     /// The least number of a schedule that failed.
@@ -235,6 +256,7 @@ struct Tally {
     counts: Counts,
     /// The failure with the least number.
     failed: Option<(u32, Failed)>,
+    hits: Hits,
     incomplete: Option<String>,
 }
 
@@ -263,11 +285,15 @@ impl Shared<'_> {
                 head.quorum.truncate(3);
                 improvised = tree.current().play(&head, builder.as_mut(), self.plan.seed);
             }
-            self.keep(results, |Tally { counts, failed, incomplete }| {
+            self.keep(results, |Tally { counts, failed, hits, incomplete }| {
                 counts.add(&improvised);
                 match &improvised.played.verdict {
                     Verdict::Pass => {}
-                    Verdict::Fail(_) => {
+                    Verdict::Fail(failure) => {
+                        if let Some(pattern) = self.known.matching(failure) {
+                            *hits.entry(pattern.to_owned()).or_default() += 1;
+                            return;
+                        }
                         self.least.fetch_min(number, Ordering::Relaxed);
                         if failed.as_ref().is_none_or(|(other, _)| number < *other) {
                             *failed = Some((number, Failed { head, improvised }));
@@ -312,6 +338,7 @@ impl Shared<'_> {
             builder: self.target.builder()?,
             seed: self.plan.seed,
             left: self.plan.shrink_max,
+            known: self.known,
             goes_on: self.goes_on,
         };
         let (head, taken) = shrinker.shrink(head, self.draw(number), improvised)?;

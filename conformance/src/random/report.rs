@@ -3,48 +3,43 @@
 use super::{Found, Of, Outcome, Plan};
 use crate::play;
 use crate::report::{CaseReport, Report, Verdict, quoted, story};
-use crate::scenario::{Demand, Scenario};
-use crate::suite::Target;
+use crate::scenario::Scenario;
+use crate::suite::{Hits, Known, Target};
 
 /// Its report: one case, all schedules together. One that failed is its scenario.
 pub fn report(target: &Target, plan: &Plan, outcome: &Outcome, seconds: f64) -> Report {
-    let flaw = target.flaw.as_deref();
-    let case = case(target, plan, outcome, seconds);
-    Report::of(&target.name, flaw, plan.seed, true, vec![case])
+    report_except(target, plan, &Known::default(), outcome, &Hits::new(), seconds)
 }
 
-fn case(target: &Target, plan: &Plan, outcome: &Outcome, seconds: f64) -> CaseReport {
-    let Outcome { counts, found, incomplete } = outcome;
-    let repeat = repeat(target, plan);
+/// The report of [`run_except`](super::run_except). A run with only known failures is an expected failure, not a pass.
+pub fn report_except(
+    target: &Target,
+    plan: &Plan,
+    known: &Known,
+    outcome: &Outcome,
+    hits: &Hits,
+    seconds: f64,
+) -> Report {
+    let mut case = CaseReport { seconds, ..unfinished(target, plan, known, "") };
+    case.title = format!("{}, of {}", outcome.counts, case.title);
+    match (&outcome.found, &outcome.incomplete) {
+        (Some(found), _) => failed(&mut case, target, found),
+        (None, Some(because)) => case.because = Some(because.clone()),
+        (None, None) => {
+            case.verdict = if hits.is_empty() { Verdict::Pass } else { Verdict::Xfail };
+            case.because = Some(known.notes(hits).join("\n")).filter(|notes| !notes.is_empty());
+        }
+    }
+    Report::of(&target.name, target.flaw.as_deref(), plan.seed, true, vec![case])
+}
+
+/// The one case of a run that has not ended.
+pub fn unfinished(target: &Target, plan: &Plan, known: &Known, because: &str) -> CaseReport {
     let (id, of) = match plan.of {
         Of::Quorums => ("random-quorums", "quorums of three and five voters"),
         Of::Clusters => ("random-clusters", "clusters of three brokers"),
     };
-    let mut case = CaseReport {
-        id: id.to_owned(),
-        title: format!("{counts}, of {of}"),
-        clauses: Vec::new(),
-        source: None,
-        demand: Demand::Must,
-        verdict: Verdict::Pass,
-        violates: false,
-        because: None,
-        failure: None,
-        repeat,
-        seconds,
-        scenario: String::new(),
-        story: None,
-        events: Vec::new(),
-    };
-    match (found, incomplete) {
-        (Some(found), _) => failed(&mut case, target, found),
-        (None, Some(because)) => {
-            case.verdict = Verdict::Inconclusive;
-            case.because = Some(because.clone());
-        }
-        (None, None) => {}
-    }
-    case
+    CaseReport::inconclusive(id, of, because, repeat(target, plan) + &known.flags())
 }
 
 fn failed(case: &mut CaseReport, target: &Target, found: &Found) {

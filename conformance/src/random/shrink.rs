@@ -5,6 +5,7 @@ use proptest::strategy::ValueTree;
 use super::{Drawn, Improvised, Scenario, Target, improvised};
 use crate::play::Verdict;
 use crate::scenario::{Member, Step};
+use crate::suite::Known;
 use crate::target::Builder;
 
 /// Plays ever shorter schedules.
@@ -14,18 +15,21 @@ pub(super) struct Shrinker<'a> {
     pub(super) seed: u64,
     /// How many plays are left.
     pub(super) left: u32,
+    pub(super) known: &'a Known,
     pub(super) goes_on: &'a (dyn Fn() -> bool + Sync),
 }
 
-/// What makes two failures the same: the invariant, or that it is none.
-fn cause(played: &Verdict) -> Option<Option<String>> {
-    match played {
-        Verdict::Fail(failure) => Some(failure.invariant.clone()),
-        _ => None,
-    }
-}
-
 impl Shrinker<'_> {
+    /// What makes two failures the same: the invariant, or that there is none. A new failure must not shrink into a known one.
+    fn cause(&self, played: &Verdict) -> Option<Option<String>> {
+        match played {
+            Verdict::Fail(failure) if self.known.matching(failure).is_none() => {
+                Some(failure.invariant.clone())
+            }
+            _ => None,
+        }
+    }
+
     /// The head and the steps that are left.
     pub(super) fn shrink(
         &mut self,
@@ -33,7 +37,7 @@ impl Shrinker<'_> {
         mut tree: Box<dyn ValueTree<Value = Drawn>>,
         first: Improvised,
     ) -> Result<(Scenario, Vec<Step>), String> {
-        let wanted = cause(&first.played.verdict);
+        let wanted = self.cause(&first.played.verdict);
         let mut best = first.taken;
         // First of draws: half of the plays at most, since the steps are what is printed.
         let reserve = self.left / 2;
@@ -42,7 +46,7 @@ impl Shrinker<'_> {
             let drawn = tree.current();
             let improvised = self.play(|builder, seed| drawn.play(&head, builder, seed))?;
             may_go_on = match improvised {
-                Some(improvised) if cause(&improvised.played.verdict) == wanted => {
+                Some(improvised) if self.cause(&improvised.played.verdict) == wanted => {
                     best = improvised.taken;
                     tree.simplify()
                 }
@@ -104,7 +108,7 @@ impl Shrinker<'_> {
         let mut steps = steps.iter().cloned();
         let improvised = self.play(|builder, seed| improvised(head, builder, seed, &mut |_| steps.next()))?;
         Ok(improvised
-            .filter(|improvised| cause(&improvised.played.verdict) == *wanted)
+            .filter(|improvised| self.cause(&improvised.played.verdict) == *wanted)
             .map(|improvised| improvised.taken))
     }
 

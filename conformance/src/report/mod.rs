@@ -9,6 +9,7 @@
 //!
 //! A failure is told as a [`Story`] ([`story`]), in the form in which counterexamples of the models are, so the same renderers draw it.
 
+mod closing;
 pub mod html;
 pub mod junit;
 pub mod story;
@@ -16,6 +17,8 @@ pub mod terminal;
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
+
+pub use closing::worst_first;
 
 use crate::play;
 use crate::scenario::Demand;
@@ -226,6 +229,31 @@ impl Report {
 }
 
 impl CaseReport {
+    /// Generated tests, a search or random schedules that have given no verdict.
+    pub fn inconclusive(id: &str, title: &str, because: &str, repeat: String) -> Self {
+        Self {
+            id: id.to_owned(),
+            title: title.to_owned(),
+            clauses: Vec::new(),
+            source: None,
+            demand: Demand::Must,
+            verdict: Verdict::Inconclusive,
+            violates: false,
+            because: Some(because.to_owned()),
+            failure: None,
+            repeat,
+            seconds: 0.0,
+            scenario: String::new(),
+            story: None,
+            events: Vec::new(),
+        }
+    }
+
+    /// Whether it stands for generated tests, a search or random schedules, and not for a written case.
+    fn is_explored(&self) -> bool {
+        matches!(crate::suite::group(&self.id), "generated" | "search" | "random")
+    }
+
     /// What stands beside its verdict: nothing, or how little is at stake.
     pub fn stake(&self) -> &'static str {
         match self.demand {

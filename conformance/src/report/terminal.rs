@@ -5,16 +5,16 @@
 //!   pass  KH-01  A record of an older epoch on a majority is not yet committed
 //! ```
 //!
-//! Failures stand once more at the end, in full: what was found, what was expected, in which line, and the command that repeats it. Text is in
-//! colours, by escapes that a stream takes out where nobody sees them.
+//! Failures follow in full, the worst first: what was found, what was expected, in which line, and the command that repeats it. The last lines
+//! sum up. The text has colour escapes, which the output stream removes unless it is a terminal.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write as _;
 
 use anstyle::{AnsiColor, Style};
 use highwater_model::trace::words::clean;
 
-use super::{CaseReport, Outcome, Report, Verdict};
+use super::{CaseReport, Outcome, Report, Verdict, closing};
 use crate::suite::{about, group};
 
 const BOLD: Style = Style::new().bold();
@@ -39,29 +39,31 @@ pub fn render(report: &Report) -> String {
         }
         last = Some(of);
         text.push_str(&row(case, widths[usize::from(is_part(case))]));
-        if is_part(case) && case.verdict == Verdict::Pass {
+        if case.is_explored() && matches!(case.verdict, Verdict::Pass | Verdict::Xfail) {
             for note in case.because.iter().flat_map(|because| because.lines()) {
                 let _ = writeln!(text, "{:18}{FAINT}{}{FAINT:#}", "", clean(note));
             }
         }
     }
-    text.push_str(&skipped(report));
-    for case in report.cases.iter().filter(|case| is_told(case)) {
-        text.push('\n');
-        text.push_str(&failure(case));
+    text.push_str(&by_reason(report.cases.iter().filter(|case| case.verdict == Verdict::Skip), "skipped"));
+    // One cause, such as an interrupt, can leave hundreds of cases without a verdict. Only the first is shown in full.
+    let (mut causes, mut repeated) = (BTreeSet::new(), Vec::new());
+    for case in closing::worst_first(report) {
+        if case.verdict == Verdict::Inconclusive && !causes.insert(&case.because) {
+            repeated.push(case);
+        } else {
+            text.push('\n');
+            text.push_str(&failure(case));
+        }
     }
-    let _ = writeln!(text, "\n{}", summary(report));
+    text.push_str(&by_reason(repeated.into_iter(), "more inconclusive"));
+    let _ = writeln!(text, "\n{}{}{}", closing::profiles(report), closing::failures(report), summary(report));
     text
 }
 
 /// Whether a case stands for generated tests or a search, and has no file of its own.
 fn is_part(case: &CaseReport) -> bool {
     crate::explore::PARTS.iter().any(|part| part.id == case.id)
-}
-
-/// Whether a case is told once more at the end.
-fn is_told(case: &CaseReport) -> bool {
-    matches!(case.verdict, Verdict::Fail | Verdict::Xpass | Verdict::Inconclusive)
 }
 
 fn row(case: &CaseReport, width: usize) -> String {
@@ -85,16 +87,16 @@ fn style(case: &CaseReport) -> Style {
     }
 }
 
-/// Why cases were skipped, each reason once.
-fn skipped(report: &Report) -> String {
+/// Each reason once, with the cases that it was given for.
+fn by_reason<'a>(cases: impl Iterator<Item = &'a CaseReport>, what: &str) -> String {
     let mut reasons: BTreeMap<&str, Vec<&str>> = BTreeMap::new();
-    for case in report.cases.iter().filter(|case| case.verdict == Verdict::Skip) {
+    for case in cases {
         reasons.entry(case.because.as_deref().unwrap_or("")).or_default().push(&case.id);
     }
     let mut text = String::new();
     for (place, (reason, ids)) in reasons.iter().enumerate() {
         let gap = if place == 0 { "\n" } else { "" };
-        let _ = writeln!(text, "{gap}{} skipped: {}: {}", ids.len(), clean(reason), ids.join(" "));
+        let _ = writeln!(text, "{gap}{} {what}: {}: {}", ids.len(), clean(reason), ids.join(" "));
     }
     text
 }
@@ -231,6 +233,9 @@ FAIL  KH-03  The title of <KH-03>
   at stake  a SHOULD: a violation under --strict only
   repeat    highwater conformance --target t --seed 1 KH-03
 
+passed 1 of 3 that Raft libraries can play; skipped 1 more, which need what this target does not offer
+worst failure  KH-01  The title of <KH-01> (breaks kraft/safety/5)
+also failed    KH-03  The title of <KH-03> (breaks kraft/safety/5)
 target t, seed 1: 4 cases: 1 pass, 2 fail (1 tolerated), 1 skip: violated
 "
         );

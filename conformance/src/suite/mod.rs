@@ -28,6 +28,8 @@
 //! Randomised schedules: see [`random`](crate::random).
 
 pub mod kill;
+mod known;
+mod profile;
 pub mod registry;
 mod select;
 
@@ -36,6 +38,8 @@ use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::sync::{Mutex, PoisonError};
 use std::time::Instant;
 
+pub use known::{Hits, Known};
+pub use profile::Profile;
 pub use registry::{Kind, Registry, Target, Wish, not_built};
 pub use select::{Expected, Item, about, all, expected_failures, group, select};
 
@@ -82,6 +86,9 @@ impl Default for Options {
 pub trait Observer: Sync {
     /// A case was played; `done` of `total` are.
     fn played(&self, _case: &CaseReport, _done: usize, _total: usize) {}
+
+    /// The generated tests of a model, or a search, have ended.
+    fn explored(&self, _part: &CaseReport) {}
 
     /// A line that says how far a search has got.
     fn progress(&self, _line: &str) {}
@@ -137,12 +144,17 @@ pub fn run(
                 true => "not begun: another had failed",
                 false => "not begun: the run was interrupted",
             };
-            let verdict = play::Verdict::Inconclusive { because: because.to_owned() };
-            shared.told(item, &Played { verdict, scenes: Vec::new(), events: Vec::new() }, 0.0)
+            unfinished(target, item, options, because)
         })
     });
     let flaw = target.flaw.as_deref();
     Ok(Report::of(&target.name, flaw, options.seed, options.strict, cases.collect()))
+}
+
+/// The report of a case that was not played to its end.
+pub fn unfinished(target: &Target, item: &Item, options: &Options, because: &str) -> CaseReport {
+    let verdict = play::Verdict::Inconclusive { because: because.to_owned() };
+    Reporter { target, options }.told(item, &Played { verdict, scenes: Vec::new(), events: Vec::new() }, 0.0)
 }
 
 /// Holds a target to all cases: for a test.
@@ -187,14 +199,23 @@ impl Shared<'_> {
                     events: Vec::new(),
                 },
             };
-            let case = self.told(item, &played, began.elapsed().as_secs_f64());
+            let reporter = Reporter { target: self.target, options: self.options };
+            let case = reporter.told(item, &played, began.elapsed().as_secs_f64());
             self.violated.fetch_or(case.violates, Ordering::Relaxed);
             let done = self.done.fetch_add(1, Ordering::Relaxed) + 1;
             self.observer.played(&case, done, self.items.len());
             keep(place, case);
         }
     }
+}
 
+/// Makes the report of a case from what was played.
+struct Reporter<'a> {
+    target: &'a Target,
+    options: &'a Options,
+}
+
+impl Reporter<'_> {
     fn told(&self, item: &Item, played: &Played, seconds: f64) -> CaseReport {
         let Item { id, scenario, text } = item;
         let reason = self.options.expected.get(id);

@@ -80,16 +80,18 @@ pub fn select(items: Vec<Item>, words: &[String]) -> Result<Vec<Item>, String> {
 }
 
 fn is_named(item: &Item, word: &str) -> bool {
-    let clause = |clause: &String| {
-        clause.strip_prefix(word).is_some_and(|rest| rest.is_empty() || rest.starts_with('/'))
-    };
     let id = item.id.to_ascii_lowercase();
     let word_lower = word.to_ascii_lowercase();
     let (own_group, is_group) = (group(&item.id).to_ascii_lowercase(), !word.contains('-'));
     id == word_lower
         || word.ends_with('-') && id.starts_with(&word_lower)
         || is_group && own_group.starts_with(&word_lower)
-        || item.scenario.clauses.iter().any(clause)
+        || item.scenario.clauses.iter().any(|clause| is_within(clause, word))
+}
+
+/// Whether `clause` is `name`, or lies below it: `kraft/commit/1` is within `kraft/commit`.
+pub(super) fn is_within(clause: &str, name: &str) -> bool {
+    clause.strip_prefix(name).is_some_and(|rest| rest.is_empty() || rest.starts_with('/'))
 }
 
 fn nearest(items: &[Item], word: &str) -> String {

@@ -1,0 +1,73 @@
+//! Failures that the user already knows, so that random schedules and the search go on past them.
+
+use std::collections::BTreeMap;
+
+use super::select::is_within;
+use crate::play::Failure;
+use crate::report::quoted;
+
+/// The patterns of `--except`. One matches a failure if it is its clause (`kraft/commit/1`), a prefix of that clause (`kraft/commit`), or
+/// part of what was found.
+#[derive(Debug, Clone, PartialEq, Eq, Default)]
+pub struct Known(Vec<String>);
+
+/// How many schedules ended in a known failure, by pattern.
+pub type Hits = BTreeMap<String, usize>;
+
+impl Known {
+    /// Failures that match one of `patterns` are known.
+    ///
+    /// # Errors
+    /// If a pattern is blank, since it would hide every failure.
+    pub fn new(patterns: Vec<String>) -> Result<Self, String> {
+        if patterns.iter().any(|pattern| pattern.trim().is_empty()) {
+            return Err(
+                "a blank pattern would hide every failure; give a clause, such as kraft/commit/1".into()
+            );
+        }
+        Ok(Self(patterns))
+    }
+
+    /// The first pattern that matches `failure`.
+    pub fn matching(&self, failure: &Failure) -> Option<&str> {
+        let matches = |pattern: &&str| {
+            failure.invariant.as_deref().is_some_and(|clause| is_within(clause, pattern))
+                || failure.found.contains(pattern)
+        };
+        self.0.iter().map(String::as_str).find(matches)
+    }
+
+    /// The flags that give a command these patterns, each after a space.
+    pub(crate) fn flags(&self) -> String {
+        self.0.iter().map(|pattern| format!(" --except {}", quoted(pattern))).collect()
+    }
+
+    /// What a report says about the patterns, a line each.
+    pub(crate) fn notes(&self, hits: &Hits) -> Vec<String> {
+        let note = |pattern: &String| match hits.get(pattern) {
+            Some(count) => format!("--except {}: {count} schedules ended in this failure", quoted(pattern)),
+            None => format!("--except {}: no schedule ended in this failure", quoted(pattern)),
+        };
+        self.0.iter().map(note).collect()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn pattern_matches_a_clause_its_prefix_or_what_was_found() {
+        let failure = Failure {
+            line: 1,
+            step: "deliver".to_owned(),
+            found: "a panic: index out of range".to_owned(),
+            expected: "none".to_owned(),
+            invariant: Some("kraft/commit/12".to_owned()),
+        };
+        let matches = |pattern: &str| Known(vec![pattern.to_owned()]).matching(&failure).is_some();
+        assert!(matches("kraft/commit/12") && matches("kraft/commit") && matches("out of range"));
+        assert!(!matches("kraft/commit/1") && !matches("kraft/vote") && !matches("deliver"));
+        assert!(Known::new(vec![" ".to_owned()]).is_err());
+    }
+}

@@ -1,0 +1,82 @@
+//! `highwater conformance init`: what it writes works by the commands that it prints.
+
+use std::fs;
+use std::io::Write;
+use std::path::Path;
+use std::process::{Command, Stdio};
+
+use crate::support::{command, contains, ends, scratch, text, utf8};
+
+/// Writes a starter, runs the printed commands with `selection` added to the last, and returns what they print.
+fn try_as_printed(directory: &Path, flags: &[&str], selection: &str) -> String {
+    let printed = ends(0, &[&["conformance", "init", utf8(directory)], flags].concat());
+    let commands: Vec<&str> = printed.lines().filter_map(|line| line.strip_prefix("  ")).collect();
+    let binaries = Path::new(env!("CARGO_BIN_EXE_highwater")).parent().unwrap();
+    let output = Command::new("sh")
+        .args(["-ec", &format!("{} {selection}", commands.join("\n"))])
+        .env("PATH", format!("{}:{}", binaries.display(), std::env::var("PATH").unwrap()))
+        .output()
+        .unwrap();
+    assert!(output.status.success(), "{commands:?}\n{}", text(&output));
+    text(&output)
+}
+
+#[test]
+#[ignore = "needs Go, Java, Maven and Python: .ci/adapters"]
+fn adapters_in_every_language_pass_as_they_are_written() {
+    for language in ["python", "go", "java", "rust"] {
+        let directory = scratch(&format!("my {language} raft"));
+        let flags = |kind| ["--kind", kind, "--language", language];
+        let core = try_as_printed(&directory, &flags("raft-core"), "written");
+        contains(&core, &["pass          KH-01", ": holds"]);
+        // The second build reuses the first one's dependencies.
+        for entry in fs::read_dir(&directory).unwrap().map(|entry| entry.unwrap().path()) {
+            match entry.file_name().and_then(|name| name.to_str()) {
+                Some("target" | "Cargo.lock") => {}
+                _ if entry.is_dir() => fs::remove_dir_all(entry).unwrap(),
+                _ => fs::remove_file(entry).unwrap(),
+            }
+        }
+        contains(&try_as_printed(&directory, &flags("raft-library"), "written"), &[": holds"]);
+    }
+}
+
+#[test]
+#[ignore = "slow: .ci/slow-tests"]
+fn slow_launch_files_pass_as_they_are_written() {
+    for (kind, case) in [("kafka-broker", "IC-01"), ("zookeeper-service", "ZE-01")] {
+        contains(&try_as_printed(&scratch(kind), &["--kind", kind], case), &["1 pass: holds"]);
+    }
+}
+
+#[test]
+fn asks_for_what_is_not_given() {
+    let directory = scratch("asked");
+    let mut init = command(&["conformance", "init"]);
+    let mut child = init
+        .current_dir(&directory)
+        .stdin(Stdio::piped())
+        .stdout(Stdio::piped())
+        .stderr(Stdio::piped())
+        .spawn()
+        .unwrap();
+    child.stdin.take().unwrap().write_all(b"4\r\nGo\r\n").unwrap();
+    let output = child.wait_with_output().unwrap();
+    contains(
+        &text(&output),
+        &["What do you want to test?", "In which language?", "Wrote adapter.go, toy_library.go"],
+    );
+    assert!(directory.join("go.mod").is_file());
+    contains(&ends(2, &["conformance", "init", utf8(&directory)]), &["no answer", "--kind kafka-broker|"]);
+}
+
+#[test]
+fn writes_nothing_if_a_file_exists() {
+    let directory = scratch("taken");
+    fs::write(directory.join("Cargo.toml"), "mine").unwrap();
+    let refusal =
+        ends(2, &["conformance", "init", "--kind", "raft-core", "--language", "rust", utf8(&directory)]);
+    contains(&refusal, &["Cargo.toml exists, so nothing was written"]);
+    assert_eq!(fs::read_dir(&directory).unwrap().count(), 1);
+    assert_eq!(fs::read_to_string(directory.join("Cargo.toml")).unwrap(), "mine");
+}
