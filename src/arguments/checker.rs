@@ -19,8 +19,8 @@ Examples:
   highwater check kraft --flaw A01 --scenario f.scenario   for `replay`, on any system
   highwater check isr --without partition-epoch   one rule off
   highwater check kraft --epochs 3 --json -       other bounds, as JSON
-  highwater check kraft --claim truncation-ahead  how a claim's witness is reached
-  highwater check kraft --deep --checkpoint DIR   later the same with --resume, if it was interrupted
+  highwater check kraft --claim truncation-ahead  show how a state can be reached
+  highwater check kraft --deep --checkpoint DIR   after an interrupt, add --resume
   highwater check kraft --hosts FILE --process 0  on each machine, with its own number (specs/dataflow.md)";
 
 #[derive(Debug, Args)]
@@ -30,18 +30,18 @@ pub(crate) struct CheckArguments {
     pub(crate) model: Option<String>,
     #[command(flatten)]
     pub(crate) shape: Shape,
-    /// Decide this claim and tell its story: a counterexample, or the way to a witness
+    /// Check only this property, and show its counterexample or witness
     #[arg(long, value_name = "NAME", requires = "model")]
     pub(crate) claim: Option<String>,
-    /// Safety, liveness, or both; bounds by name go to safety unless `liveness` is asked for
+    /// Check safety, liveness, or both. Bounds apply to safety unless you choose `liveness`
     #[arg(long, value_enum, default_value_t = SearchChoice::Both)]
     pub(crate) search: SearchChoice,
-    /// The large bounds: minutes and gigabytes
+    /// Use large bounds; takes minutes and gigabytes
     #[arg(long)]
     pub(crate) deep: bool,
     #[command(flatten)]
     pub(crate) resources: Resources,
-    /// Count states, not orbits of node names
+    /// Switch symmetry reduction off
     #[arg(long)]
     pub(crate) no_symmetry: bool,
     /// Write the report as JSON; to standard output without FILE or with `-`
@@ -80,7 +80,7 @@ pub(crate) struct Shape {
     /// Switch a rule of the protocol off; may be repeated
     #[arg(long, value_name = "RULE", requires = "model", conflicts_with = "control")]
     pub(crate) without: Vec<String>,
-    /// Switch a change on that looks like a bug and is none
+    /// Switch on a harmless change that looks like a bug
     #[arg(long, value_name = "NAME", requires = "model")]
     pub(crate) control: Option<String>,
     /// Start from the state in this file, in the form of a counterexample's `state`; `-` is standard input
@@ -104,17 +104,17 @@ pub(crate) struct Resources {
     /// Memory for states, such as 4GB; four fifths of what is free by default
     #[arg(long, value_name = "SIZE")]
     pub(crate) memory: Option<ByteSize>,
-    /// Wall time a search, such as 90s or 10m
+    /// Time limit for each search, such as 90s or 10m
     #[arg(long, value_name = "LIMIT", value_parser = humantime::parse_duration)]
     pub(crate) time: Option<Duration>,
 }
 
 #[derive(Debug, Args)]
 pub(crate) struct FlawsArguments {
-    /// Of this model; of all if none is named
+    /// The model; all if none is named
     #[arg(value_parser = model_names())]
     pub(crate) model: Option<String>,
-    /// Run the matrix: every flaw must break what it says, every control must break nothing
+    /// Check that each flaw violates its properties, and that each harmless change violates none
     #[arg(long, visible_alias = "kill-matrix")]
     pub(crate) check: bool,
     /// Write the report as JSON; to standard output without FILE or with `-`
@@ -131,7 +131,7 @@ pub(crate) struct ExploreArguments {
     pub(crate) model: String,
     #[command(flatten)]
     pub(crate) shape: Shape,
-    /// Where to serve; loopback unless you say otherwise
+    /// The address to listen on
     #[arg(long, default_value = "127.0.0.1:3000")]
     pub(crate) address: SocketAddr,
 }
@@ -140,18 +140,18 @@ pub(crate) struct ExploreArguments {
 #[derive(Debug, Args)]
 #[command(next_help_heading = "Several processes")]
 pub(crate) struct Sharing {
-    /// Share the search out among so many processes on this machine
+    /// Split the search among N processes on this machine
     #[arg(long, value_name = "N", value_parser = value_parser!(u16).range(1..=64), requires = "model",
         conflicts_with_all = ["hosts", "scenario"])]
     pub(crate) processes: Option<u16>,
-    /// Share it out among machines: HOST:PORT of each, a line each; the same file and arguments everywhere. The links are plain TCP,
-    /// for networks that you trust
+    /// Split the search among machines, listed in FILE as one HOST:PORT per line. Use the same file and arguments on each.
+    /// Connections are not encrypted or authenticated
     #[arg(long, value_name = "FILE", requires_all = ["model", "process"], conflicts_with = "scenario")]
     pub(crate) hosts: Option<PathBuf>,
-    /// Which line of the file is this process, from 0; it listens at that address
+    /// This process's line in the --hosts file, from 0; it listens at that address
     #[arg(long, value_name = "I", requires = "hosts")]
     pub(crate) process: Option<usize>,
-    /// How long to wait for processes that are missing
+    /// How long to wait for the other processes
     #[arg(long, value_name = "TIME", default_value = "5m", value_parser = humantime::parse_duration)]
     pub(crate) wait: Duration,
     /// Started by `--processes`: a number and all addresses; the socket to listen at is standard input
@@ -163,13 +163,13 @@ pub(crate) struct Sharing {
 #[derive(Debug, Args)]
 #[command(next_help_heading = "Checkpoints")]
 pub(crate) struct Saving {
-    /// Write checkpoints of the search for safety into this directory; they go once it has ended by itself
+    /// Write checkpoints of the safety search to this directory. They are deleted when the search completes
     #[arg(long, value_name = "DIR", requires = "model")]
     pub(crate) checkpoint: Option<PathBuf>,
-    /// The time between two; they are written at the end of a level
+    /// The time between checkpoints, which are written at the end of a level
     #[arg(long, value_name = "TIME", default_value = "10m", value_parser = humantime::parse_duration)]
     pub(crate) checkpoint_every: Duration,
-    /// Go on from the last checkpoint, in any number of processes
+    /// Continue from the last checkpoint, with any number of processes
     #[arg(long, requires = "checkpoint")]
     pub(crate) resume: bool,
 }

@@ -27,16 +27,16 @@ Exit code 1: it had to stop, or did not stop in good order.";
 /// What a broker is started with.
 #[derive(Debug, Args)]
 pub(crate) struct BrokerArguments {
-    /// The property file, in Kafka's names
+    /// The server.properties file
     #[arg(value_name = "server.properties")]
     pub(crate) file: PathBuf,
-    /// Sets a property over the file; may be repeated
+    /// Override a property of the file; may be repeated
     #[arg(long = "override", value_name = "KEY=VALUE", value_parser = pair)]
     pub(crate) overrides: Vec<(String, String)>,
-    /// End at once when standard input ends: with whoever started it
+    /// Exit when standard input closes, so that the server ends with its parent
     #[arg(long, hide = true)]
     pub(crate) until_end_of_input: bool,
-    /// What is logged to standard error
+    /// The level of the log on standard error
     #[arg(long, value_enum, default_value_t = LogLevel::Info)]
     pub(crate) log_level: LogLevel,
 }
@@ -52,16 +52,16 @@ Exit code 1: it had to stop, or did not stop in good order.";
 /// What a server of the coordination service is started with.
 #[derive(Debug, Args)]
 pub(crate) struct CoordinationArguments {
-    /// The configuration, in ZooKeeper's names
+    /// The zoo.cfg file
     #[arg(value_name = "zoo.cfg")]
     pub(crate) file: PathBuf,
-    /// Sets a key over the file; may be repeated
+    /// Override a key of the file; may be repeated
     #[arg(long = "override", value_name = "KEY=VALUE", value_parser = pair)]
     pub(crate) overrides: Vec<(String, String)>,
-    /// End at once when standard input ends: with whoever started it
+    /// Exit when standard input closes, so that the server ends with its parent
     #[arg(long, hide = true)]
     pub(crate) until_end_of_input: bool,
-    /// What is logged to standard error
+    /// The level of the log on standard error
     #[arg(long, value_enum, default_value_t = LogLevel::Info)]
     pub(crate) log_level: LogLevel,
 }
@@ -96,9 +96,9 @@ Examples:
   highwater cluster                               three nodes, each broker and controller
   highwater cluster --nodes 3 --controllers 3     three brokers, three controllers
   highwater cluster --zookeeper                   as before Kafka 4: without a quorum, each node broker and ZooKeeper
-  highwater cluster --zookeeper --ensemble 3      three brokers, three servers of ZooKeeper's kind
+  highwater cluster --zookeeper --ensemble 3      three brokers, three coordination servers
   highwater cluster --port 9092                   brokers at 9092, 9093 and 9094
-  highwater cluster --dir /tmp/demo               kept, and found again at the next start
+  highwater cluster --dir /tmp/demo               keep the data for the next start
   highwater cluster kill 1 --dir /tmp/demo        in another terminal
   highwater cluster cut 1 2 --dir /tmp/demo       1 and 2 do not reach each other
   highwater cluster cut 1 --sender 2 --dir /tmp/demo   1 does not hear 2
@@ -121,10 +121,10 @@ Exit code 1: a cluster did not do what was waited for.";
 pub(crate) struct ComparisonArguments {
     #[command(flatten)]
     pub(crate) of: highwater_cluster::compare::CompareArguments,
-    /// Write the report as JSON, every round in it; to standard output without FILE or with `-`
+    /// Write the report as JSON, with every round; to standard output without FILE or with `-`
     #[arg(long, value_name = "FILE", num_args = 0..=1, default_missing_value = "-")]
     pub(crate) json: Option<PathBuf>,
-    /// Write the controller's death as an SVG plot; `-` is standard output
+    /// Plot the controller failover as SVG; `-` is standard output
     #[arg(long, value_name = "FILE")]
     pub(crate) svg: Option<PathBuf>,
 }

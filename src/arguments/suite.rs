@@ -18,7 +18,7 @@ Examples:
 
 #[derive(Debug, Args)]
 pub(crate) struct SimulateArguments {
-    /// This seed alone
+    /// Run only this seed
     #[arg(long, value_name = "N", conflicts_with_all = ["seeds", "from", "scenario"])]
     pub(crate) seed: Option<u64>,
     /// Run COUNT seeds; stop at the first failure
@@ -36,16 +36,16 @@ pub(crate) struct SimulateArguments {
     /// Replay the scenario in this file
     #[arg(long = "replay", alias = "scenario", value_name = "FILE", conflicts_with_all = ["steps", "time", "nodes", "profile", "flaw"])]
     pub(crate) scenario: Option<PathBuf>,
-    /// Steps under faults; 2000 if nothing is said
+    /// Steps under faults; 2000 by default
     #[arg(long, value_name = "N")]
     pub(crate) steps: Option<u64>,
     /// Virtual time under faults, such as 10s
     #[arg(long = "for", id = "time", value_name = "TIME", value_parser = humantime::parse_duration)]
     pub(crate) time: Option<Duration>,
-    /// The number of nodes; drawn from the seed if nothing is said
+    /// The number of nodes; by default the seed decides
     #[arg(long, value_name = "N", value_parser = value_parser!(u8).range(1..=8))]
     pub(crate) nodes: Option<u8>,
-    /// The kind of world; drawn from the seed if nothing is said
+    /// The mix of faults; by default the seed decides
     #[arg(long, value_parser = profiles())]
     pub(crate) profile: Option<Profile>,
     /// Switch a historic bug on; only in a build with the feature `flaws`
@@ -54,19 +54,19 @@ pub(crate) struct SimulateArguments {
     /// Write the report as JSON; to standard output without FILE or with `-`
     #[arg(long, value_name = "FILE", num_args = 0..=1, default_missing_value = "-")]
     pub(crate) json: Option<PathBuf>,
-    /// Tell every event of a seed or scenario
+    /// Print every event of a seed or scenario
     #[arg(long, conflicts_with_all = ["seeds", "json"])]
     pub(crate) trace: bool,
-    /// Worker threads; all cores by default. They change nothing but the time it takes
+    /// Worker threads; all cores by default. The result does not depend on them
     #[arg(long, value_name = "N", value_parser = value_parser!(u16).range(1..=256))]
     pub(crate) threads: Option<u16>,
-    /// Where the shrunk scenario of a failure goes; highwater-seed-N.scenario.json if nothing is said
+    /// Write a failure's shrunk scenario here; highwater-seed-N.scenario.json by default
     #[arg(long, value_name = "FILE", conflicts_with = "scenario")]
     pub(crate) write: Option<PathBuf>,
-    /// Look for every flaw of the reference, and print the table of how each falls
+    /// Search for each flaw of the reference, and print a table of how it is found
     #[arg(long, visible_alias = "kill-matrix", conflicts_with_all = ["seed", "seeds", "from", "scenario", "steps", "time", "nodes", "profile", "flaw", "trace", "json"], group = "table")]
     pub(crate) kill_table: bool,
-    /// Let one thing after another go wrong in a cluster with Kafka's timeouts, and print the table of what its clients notice
+    /// Inject one fault at a time in a cluster with Kafka's timeouts, and print a table of what clients notice
     #[arg(long, conflicts_with_all = ["seed", "seeds", "from", "scenario", "steps", "time", "nodes", "profile", "flaw", "trace", "json"], group = "table")]
     pub(crate) pace: bool,
     /// Fail unless this file contains the table (specs/simulation.md)
@@ -84,7 +84,7 @@ Examples:
   highwater conformance --target reference           written cases, generated tests and a short search
   highwater conformance --target reference written   the written cases alone
   highwater conformance --target exec:./adapter --search-time 20m --corpus raft.scenarios --svg failure.svg
-  highwater conformance --target reference KH        those of a group; KH-01 is one, kraft/commit those of clauses
+  highwater conformance --target reference KH        a group; also one case (KH-01) or a clause (kraft/commit)
   highwater conformance --target model --json m.json --junit m.xml
   highwater conformance --target reference --html matrix.html --with m.json   one page, two targets
   highwater conformance --random 2000 --target reference   unguided random schedules
@@ -92,8 +92,8 @@ Examples:
   highwater conformance --random 2000 --target exec:./adapter --except kraft/commit/1   go on past a known bug
   highwater conformance --kill-matrix                (a build with --features flaws)
 
-Exit code 1: a MUST does not hold, a SHOULD under --strict, or a case passes that was expected to fail; 2: the target cannot be
-reached; 3: something could not be told, or nothing was played.";
+Exit codes: 1 if a MUST fails, a SHOULD fails under --strict, or an expected failure passes; 2 if the target cannot be
+reached; 3 if a case is inconclusive or nothing was played.";
 
 /// What of the suite is run, and what becomes of it.
 #[derive(Debug, Args)]
@@ -101,7 +101,7 @@ reached; 3: something could not be told, or nothing was played.";
 pub(crate) struct ConformanceArguments {
     #[command(subcommand)]
     pub(crate) subcommand: Option<ConformanceSubcommand>,
-    /// Cases by id (KH-01), by what ids begin with (KH), or by clause (kraft/commit); or `written`, `generated`, `search`. Everything if none is named
+    /// Cases by id (KH-01), by group (KH), or by clause (kraft/commit); or `written`, `generated`, `search`. Everything if none is named
     #[arg(value_name = "CASE")]
     pub(crate) cases: Vec<String>,
     /// The same; may be repeated
@@ -119,7 +119,7 @@ pub(crate) struct ConformanceArguments {
     #[arg(long, value_name = "N", value_parser = value_parser!(u32).range(1..), requires = "target",
         conflicts_with_all = ["cases", "only", "list", "expected_failures", "kill_matrix", "with"])]
     pub(crate) random: Option<u32>,
-    /// What the schedules are of
+    /// The kind of system that --random plays on
     #[arg(long, value_enum, default_value_t = RandomOf::Quorums, requires = "random")]
     pub(crate) of: RandomOf,
     /// Search for this long, such as 20m, instead of playing a fixed number of schedules
@@ -146,16 +146,16 @@ pub(crate) struct ConformanceArguments {
     /// List the cases, with what they need and which flaws they kill
     #[arg(long, conflicts_with_all = ["target", "kill_matrix", "with", "json", "junit", "html", "strict", "expected_failures"])]
     pub(crate) list: bool,
-    /// Look for a walk of the model isr on which each case about a cluster happens: with one case, its story
+    /// For each cluster case, search the model isr for a matching execution. With one case, show it
     #[arg(long, conflicts_with_all = ["target", "random", "list", "kill_matrix", "with", "json", "junit", "expected_failures", "strict"])]
     pub(crate) witness: bool,
-    /// A SHOULD that does not hold is a violation
+    /// Fail on SHOULD cases as well as MUST
     #[arg(long)]
     pub(crate) strict: bool,
-    /// Begin no further case once one violates something
+    /// Stop after the first violation
     #[arg(long, conflicts_with_all = ["random", "list", "kill_matrix", "witness"])]
     pub(crate) fail_fast: bool,
-    /// Cases that are expected to fail, `CASE-ID reason` a line; one that passes is a violation
+    /// A file of known failures, one `CASE-ID reason` per line. A listed case that passes fails the run
     #[arg(long, value_name = "FILE")]
     pub(crate) expected_failures: Option<PathBuf>,
     /// Schedules played at once, where the target can; all cores by default
@@ -176,7 +176,7 @@ pub(crate) struct ConformanceArguments {
     /// A report of another run (`--json`), for the same page; may be repeated. Without a target only these are shown
     #[arg(long, value_name = "FILE", requires = "html")]
     pub(crate) with: Vec<PathBuf>,
-    /// Play every flaw of the reference against the cases, and print which dies by which
+    /// Switch on each flaw of the reference in turn, and print which cases find it
     #[arg(long, conflicts_with_all = ["target", "flaw", "expected_failures", "json", "junit", "html", "with", "strict"])]
     pub(crate) kill_matrix: bool,
     /// Fail unless this file contains the table (specs/conformance.md)
@@ -254,7 +254,7 @@ pub(crate) struct TargetArguments {
     /// Switch a historic bug on in it (model; reference, in a build with --features flaws)
     #[arg(long, value_name = "ID", requires = "target")]
     pub(crate) flaw: Option<String>,
-    /// For all chance in the target
+    /// The seed for all random choices
     #[arg(long, value_name = "N", default_value_t = 1)]
     pub(crate) seed: u64,
 }
@@ -282,7 +282,7 @@ pub(crate) struct ReplayArguments {
     pub(crate) scenario: PathBuf,
     #[command(flatten)]
     pub(crate) on: TargetArguments,
-    /// Tell every step, even if all goes as the scenario says
+    /// Print every step, even if the scenario passes
     #[arg(long)]
     pub(crate) trace: bool,
     /// Write the report as JSON; to standard output without FILE or with `-`
@@ -294,7 +294,7 @@ pub(crate) struct ReplayArguments {
     /// Write what happened as one self-contained HTML page
     #[arg(long, value_name = "FILE")]
     pub(crate) html: Option<PathBuf>,
-    /// Write what the nodes of a quorum were seen to do, for `admit`; `-` is standard output
+    /// Write the quorum's trace, for `admit`; `-` is standard output
     #[arg(long, value_name = "FILE")]
     pub(crate) events: Option<PathBuf>,
 }
@@ -305,7 +305,7 @@ Examples:
   highwater admit trace.json
   highwater admit n1.jsonl n2.jsonl n3.jsonl    what brokers wrote to highwater.quorum.trace.file
 
-Exit code 1: the trace is no behaviour of the model; 3: events or fields are missing.";
+Exit codes: 1 if the model does not allow the trace; 3 if events or fields are missing.";
 
 /// What is judged, and by which rules.
 #[derive(Debug, Args)]
@@ -331,19 +331,19 @@ Exit code 1: an answer made no sense, or the adapter broke the protocol.";
 
 #[derive(Debug, clap::Subcommand)]
 pub(crate) enum AdapterSubcommand {
-    /// Try everything that an adapter promises, act by act, and judge each answer
+    /// Try each request that an adapter declares, and check its answers
     #[command(after_help = ADAPTER_CHECK_EXAMPLES)]
     Check(AdapterCheckArguments),
-    /// Speak the protocol for a target of the suite: what a sound adapter says
+    /// Act as a correct adapter for one of the suite's targets
     Serve {
-        /// Which, as --target has them: model, reference, reference-tcp and so on
+        /// The target, as for --target: model, reference, reference-tcp and so on
         target: String,
     },
 }
 
 #[derive(Debug, Args)]
 pub(crate) struct AdapterCheckArguments {
-    /// Starts the adapter; given to `sh -c`
+    /// The shell command that starts the adapter
     pub(crate) command: String,
     /// How long an answer may take
     #[arg(long, value_name = "TIME", default_value = "10s", value_parser = humantime::parse_duration)]
