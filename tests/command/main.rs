@@ -11,6 +11,7 @@ mod files;
 mod flags;
 mod formats;
 mod init;
+mod launch;
 mod reports;
 mod search;
 mod sharing;

@@ -5,7 +5,8 @@ use std::collections::BTreeMap;
 use std::rc::Rc;
 use std::time::{Duration, Instant};
 
-use highwater_conformance::scenario::{Member, Value};
+use highwater_conformance::scenario::{Member, Step, Value};
+use highwater_conformance::target::cluster::application::Applications;
 use highwater_conformance::target::cluster::{
     Acks, Clients, Clock, Election, Links, PartitionView, Partitions, Pauses, ReplicaView, Topic,
 };
@@ -13,12 +14,14 @@ use highwater_conformance::target::probe::{Answer, Landmark, Probes, Question};
 use highwater_conformance::target::{Fault, Lifecycle, System};
 use tokio::runtime::Runtime;
 
-use crate::nodes::Nodes;
+use crate::adapted::Injector;
+use crate::nodes::{Injection, Nodes};
+use crate::ready::unready;
 use crate::settings::ClientSettings;
-use crate::wire::{Silence, Wire};
+use crate::wire::Wire;
 
-/// How long all nodes may take until they serve.
-const SERVING: Duration = Duration::from_secs(120);
+/// How long the nodes of an adapter may take until they serve.
+const SERVING: Duration = Duration::from_secs(60);
 
 /// Between two looks.
 const LOOK: Duration = Duration::from_millis(30);
@@ -32,6 +35,8 @@ pub(crate) struct Cluster {
     wire: Wire,
     runtime: Runtime,
     nodes: Option<Nodes>,
+    /// Injects the faults where an adapter started the nodes.
+    adapter: Option<Injector>,
     /// What topics of the scenario are really called.
     topics: BTreeMap<String, String>,
     /// Whether the nodes are fit for another scenario.
@@ -44,34 +49,48 @@ impl Cluster {
     pub(crate) fn new(wire: Wire, nodes: Option<Nodes>, kept: Kept) -> Result<Self, Fault> {
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
         let runtime = runtime.map_err(|error| Fault::Broken(format!("no runtime: {error}")))?;
-        Ok(Self { wire, runtime, nodes, topics: BTreeMap::new(), is_clean: true, kept })
+        Ok(Self { wire, runtime, nodes, adapter: None, topics: BTreeMap::new(), is_clean: true, kept })
     }
 
     pub(crate) fn with_clients(mut self, settings: ClientSettings) -> Self {
         // These leave topics that a later scenario could meet.
         self.is_clean &= !settings.exact_names && !settings.auto_create;
         self.wire.settings = settings;
+        self.nodes.iter_mut().for_each(|nodes| nodes.is_used = true);
         self
     }
 
     /// Waits until all nodes answer, know of each other and agree on the active controller.
     pub(crate) fn serve(&mut self) -> Result<(), Fault> {
+        let Some(nodes) = &mut self.nodes else { return Ok(()) };
+        let served = loop {
+            let looked =
+                nodes.check().and_then(|()| self.runtime.block_on(unready(&mut self.wire, Some(nodes))));
+            match looked {
+                Ok(Some(_)) if Instant::now() < nodes.deadline => std::thread::sleep(LOOK),
+                Ok(Some((node, why))) => break Err(nodes.never_ready(node.0.into(), &why)),
+                done => break done.map(drop),
+            }
+        };
+        self.is_clean &= served.is_ok();
+        served
+    }
+
+    /// Waits for nodes that an adapter started, and leaves the faults to it.
+    pub(crate) fn behind(mut self, adapter: Injector) -> Result<Self, Fault> {
+        self.adapter = Some(adapter);
         let deadline = Instant::now() + SERVING;
-        loop {
-            let missing = match self.check().and_then(|()| self.now(Self::unready)) {
-                Ok(None) => return Ok(()),
-                Ok(Some(missing)) => missing,
-                Err(fault) => return Err(self.spoiled(fault)),
-            };
+        while let Some((node, why)) = self.now(async |wire| unready(wire, None).await)? {
             if Instant::now() >= deadline {
-                let said = self.nodes.as_ref().map(Nodes::said).unwrap_or_default();
-                let seconds = SERVING.as_secs();
-                let why =
-                    format!("the cluster does not serve within {seconds} s: {missing}; at last\n{said}");
-                return Err(self.spoiled(Fault::Broken(why)));
+                return Err(Fault::Broken(format!("{node} is not ready {SERVING:?} after `build`: {why}")));
             }
             std::thread::sleep(LOOK);
         }
+        Ok(self)
+    }
+
+    fn has_faults(&self) -> bool {
+        self.nodes.is_some() || self.adapter.is_some()
     }
 
     /// The nodes are not used again.
@@ -85,30 +104,8 @@ impl Cluster {
         self.runtime.block_on(self.wire.delete(&awake, topics))
     }
 
-    fn now<T>(&mut self, what: impl AsyncFnOnce(&mut Wire) -> T) -> T {
+    pub(crate) fn now<T>(&mut self, what: impl AsyncFnOnce(&mut Wire) -> T) -> T {
         self.runtime.block_on(what(&mut self.wire))
-    }
-
-    /// What is missing until the cluster serves.
-    async fn unready(wire: &mut Wire) -> Result<Option<String>, Fault> {
-        let members = wire.members();
-        let mut controllers = Vec::new();
-        for &node in &members {
-            let brokers = match wire.metadata(node, None).await {
-                Ok(answer) => answer.brokers.len(),
-                Err(Silence::Fault(fault)) => return Err(fault),
-                Err(silence) => return Ok(Some(silence.to_string())),
-            };
-            if brokers != members.len() {
-                return Ok(Some(format!("{node} knows of {brokers} brokers")));
-            }
-            let Some(controller) = wire.controller(node).await? else {
-                return Ok(Some(format!("{node} knows of no active controller")));
-            };
-            controllers.push(controller);
-        }
-        let agree = controllers.windows(2).all(|pair| pair[0] == pair[1]);
-        Ok((!agree).then(|| format!("controllers and epochs that the nodes know are {controllers:?}")))
     }
 
     /// A fault after which the nodes are not used again.
@@ -127,8 +124,9 @@ impl Cluster {
     }
 
     fn is_awake(&self, node: Member) -> Result<bool, Fault> {
-        let id = self.wire.id(node)?;
-        Ok(self.nodes.as_ref().is_none_or(|nodes| nodes.is_awake(id)))
+        self.wire.id(node)?;
+        Ok(self.nodes.as_ref().is_none_or(|nodes| nodes.is_awake(node.0.into()))
+            && self.adapter.as_ref().is_none_or(|adapter| adapter.is_awake(node)))
     }
 
     /// The nodes that are up and do not stand still.
@@ -141,25 +139,24 @@ impl Cluster {
     }
 
     /// What a topic is really called. One that the scenario did not make has its own name.
-    fn real(&self, topic: &str) -> String {
+    pub(crate) fn real(&self, topic: &str) -> String {
         self.topics.get(topic).cloned().unwrap_or_else(|| topic.to_owned())
     }
 
-    fn act(
-        &mut self,
-        node: Member,
-        act: impl FnOnce(&mut Nodes, i32) -> Result<(), Fault>,
-    ) -> Result<(), Fault> {
+    fn act(&mut self, node: Member, injection: Injection) -> Result<(), Fault> {
         self.check()?;
-        let id = self.wire.id(node)?;
-        let nodes = self.nodes.as_mut().ok_or_else(|| Fault::Unsupported("processes".to_owned()))?;
-        let done = act(nodes, id);
+        self.wire.id(node)?;
+        let done = match (&mut self.nodes, &mut self.adapter) {
+            (Some(nodes), _) => nodes.inject(node, injection),
+            (None, Some(adapter)) => adapter.inject(node, injection),
+            (None, None) => Err(Fault::Unsupported("processes".to_owned())),
+        };
         self.wire.forget(node);
         done.map_err(|fault| self.spoiled(fault))
     }
 
     /// Asks something of all nodes that are awake.
-    fn with_awake<T>(
+    pub(crate) fn with_awake<T>(
         &mut self,
         what: impl AsyncFnOnce(&mut Wire, &[Member]) -> Result<T, Fault>,
     ) -> Result<T, Fault> {
@@ -169,7 +166,7 @@ impl Cluster {
     }
 
     /// Asks a node something, which says nothing if it is down or stands still.
-    fn of_node<T>(
+    pub(crate) fn of_node<T>(
         &mut self,
         node: Member,
         what: impl AsyncFnOnce(&mut Wire) -> Result<Option<T>, Fault>,
@@ -189,6 +186,7 @@ impl Drop for Cluster {
         match self.nodes.take() {
             Some(nodes) if self.is_clean => *self.kept.borrow_mut() = Some((nodes, left)),
             Some(_) => {}
+            None if self.adapter.is_some() => {}
             // A cluster of others is left as it was found, as far as it still answers.
             None => drop(self.sweep(&left)),
         }
@@ -197,7 +195,7 @@ impl Drop for Cluster {
 
 impl System for Cluster {
     fn lifecycle(&mut self) -> Option<&mut dyn Lifecycle> {
-        if self.nodes.is_some() { Some(self) } else { None }
+        if self.has_faults() { Some(self) } else { None }
     }
 
     fn partitions(&mut self) -> Option<&mut dyn Partitions> {
@@ -213,11 +211,15 @@ impl System for Cluster {
     }
 
     fn links(&mut self) -> Option<&mut dyn Links> {
-        if self.nodes.as_ref().is_some_and(Nodes::is_linked) { Some(self) } else { None }
+        if self.adapter.is_some() || self.nodes.as_ref().is_some_and(Nodes::is_linked) {
+            Some(self)
+        } else {
+            None
+        }
     }
 
     fn pauses(&mut self) -> Option<&mut dyn Pauses> {
-        if self.nodes.is_some() { Some(self) } else { None }
+        if self.has_faults() { Some(self) } else { None }
     }
 
     fn probes(&mut self) -> Option<&mut dyn Probes> {
@@ -227,38 +229,42 @@ impl System for Cluster {
 
 impl Lifecycle for Cluster {
     fn kill(&mut self, node: Member) -> Result<(), Fault> {
-        self.act(node, Nodes::kill)
+        self.act(node, Injection::Kill)
     }
 
     fn stop(&mut self, node: Member) -> Result<(), Fault> {
-        self.act(node, Nodes::stop)
+        self.act(node, Injection::Stop)
     }
 
     fn crash(&mut self, node: Member) -> Result<(), Fault> {
-        Err(Fault::Unsupported(format!(
-            "a crash of {node}'s machine: what a process wrote survives its end, flushed or not"
-        )))
+        self.act(node, Injection::Crash)
     }
 
     fn start(&mut self, node: Member) -> Result<(), Fault> {
-        self.act(node, Nodes::start)
+        self.act(node, Injection::Start)
     }
 
     fn wipe(&mut self, node: Member) -> Result<(), Fault> {
         self.is_clean = false;
-        self.act(node, Nodes::wipe)
+        self.act(node, Injection::Wipe)
     }
 }
 
 impl Partitions for Cluster {
     fn create(&mut self, topic: &Topic) -> Result<(), Fault> {
+        let prefix = self.nodes.as_ref().map_or("", Nodes::topic_prefix);
         let fresh = || match self.wire.settings.exact_names {
             true => topic.name.clone(),
-            false => format!("{}-{:08x}", topic.name, fastrand::u32(..)),
+            false => format!("{prefix}{}-{:08x}", topic.name, fastrand::u32(..)),
         };
         // Before it is asked for: it is to be deleted even if nobody says that it is there. Who asks again means the same.
         let real = self.topics.entry(topic.name.clone()).or_insert_with(fresh).clone();
         self.with_awake(async |wire, awake| wire.create(awake, topic, &real).await)
+    }
+
+    fn offers(&mut self, step: &Step) -> Result<(), Fault> {
+        let topics = self.topics.clone();
+        self.with_awake(async |wire, awake| wire.offers(awake, &topics, step).await)
     }
 
     fn delete(&mut self, topic: &str) -> Result<(), Fault> {
@@ -296,6 +302,10 @@ impl Partitions for Cluster {
 }
 
 impl Clients for Cluster {
+    fn applications(&mut self) -> Option<&mut dyn Applications> {
+        Some(self)
+    }
+
     fn produce(
         &mut self,
         topic: &str,
@@ -354,22 +364,22 @@ impl Clock for Cluster {
 
 impl Links for Cluster {
     fn cut(&mut self, from: Member, to: Member) -> Result<(), Fault> {
-        let to = self.wire.id(to)?;
-        self.act(from, |nodes, from| nodes.cut(from, to))
+        self.wire.id(to)?;
+        self.act(from, Injection::Cut(to))
     }
 
     fn heal(&mut self, from: Member, to: Member) -> Result<(), Fault> {
-        let to = self.wire.id(to)?;
-        self.act(from, |nodes, from| nodes.heal(from, to))
+        self.wire.id(to)?;
+        self.act(from, Injection::Heal(to))
     }
 }
 
 impl Pauses for Cluster {
     fn pause(&mut self, node: Member) -> Result<(), Fault> {
-        self.act(node, Nodes::pause)
+        self.act(node, Injection::Pause)
     }
 
     fn resume(&mut self, node: Member) -> Result<(), Fault> {
-        self.act(node, Nodes::resume)
+        self.act(node, Injection::Resume)
     }
 }
