@@ -25,6 +25,8 @@ const EXHAUSTIVE_SHARE: u32 = 6;
 const EXTERNAL_RUNS: usize = 6;
 /// The same if the target holds single messages back, as simulated ones do.
 const EXTERNAL_SIMULATED_RUNS: usize = 100;
+/// The same on a library that runs its own timers.
+const LIVE_RUNS: usize = 12;
 /// Longer budgets are cut to this, so that a deadline can always be represented.
 const CENTURY: Duration = Duration::from_secs(100 * 365 * 86_400);
 
@@ -120,7 +122,9 @@ impl Runner<'_> {
     /// The most schedules that a part plays unless the plan gives a time or a number.
     fn default_limit(&self, about: About) -> usize {
         let is_default = self.plan.time.is_none() && self.plan.schedules.is_none();
-        if !is_default || about == About::Quorum || self.target.at_once == usize::MAX {
+        if is_default && about == About::Quorum && self.can.contains(&Capability::Live) {
+            LIVE_RUNS
+        } else if !is_default || about == About::Quorum || self.target.at_once == usize::MAX {
             usize::MAX
         } else if self.can.contains(&Capability::LateMessages) {
             EXTERNAL_SIMULATED_RUNS

@@ -80,7 +80,7 @@ pub fn improvise(
 }
 
 /// What stands for the step, in a failure of the checks after the last one.
-const AT_THE_END: &str = "the checks at the end";
+pub(super) const AT_THE_END: &str = "the checks at the end";
 
 pub(super) fn at_the_end(end: End) -> Verdict {
     match verdict(&Line { line: 0, step: Step::Settle }, end) {

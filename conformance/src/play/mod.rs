@@ -10,9 +10,11 @@
 //! - **Skip**: the target lacks what the scenario needs. Never a pass.
 //! - **Inconclusive**: the target itself failed, so that nothing can be said.
 //!
-//! Quorums are played here, clusters of brokers in [`cluster`], ensembles of a coordination service in [`ensemble`].
+//! Quorums are played here, libraries with their own timers in `live`, clusters of brokers in [`cluster`], ensembles of a coordination service in [`ensemble`].
 
+mod adapt;
 mod audit;
+mod calibrate;
 pub mod cluster;
 pub mod ensemble;
 mod expect;
@@ -20,6 +22,7 @@ mod ground;
 mod improvise;
 pub mod invariant;
 pub(crate) mod judge;
+pub(crate) mod live;
 mod needs;
 mod post;
 mod probe;
@@ -42,8 +45,10 @@ use serde::{Deserialize, Serialize};
 
 use crate::admission::{Cause, Event, Recorder};
 use crate::scenario::{About, Judge, Line, Member, Post, Scenario, Step};
+use crate::target::design::Design;
 use crate::target::probe::{Answer, Question};
 use crate::target::{Builder, Capability, Envelope, Fault, NodeView, Setup, System};
+pub(crate) use calibrate::calibrate;
 pub use improvise::{Improvised, Situation, improvise};
 use invariant::{Broken, History};
 use judge::{Input, StepJudge};
@@ -186,12 +191,26 @@ impl From<Fault> for End {
 
 /// Plays a scenario on a fresh system.
 pub fn play(scenario: &Scenario, builder: &mut dyn Builder, seed: u64) -> Played {
+    play_as(scenario, builder, seed, false)
+}
+
+/// Plays a built-in case. It was written for textbook Raft, so it is adapted to the target's design, which a user's own scenario is not.
+pub(crate) fn play_case(scenario: &Scenario, builder: &mut dyn Builder, seed: u64) -> Played {
+    play_as(scenario, builder, seed, true)
+}
+
+fn play_as(scenario: &Scenario, builder: &mut dyn Builder, seed: u64, is_built_in: bool) -> Played {
+    if scenario.is_live() {
+        return live::play(scenario, builder, seed);
+    }
     let mut played = match open(scenario, builder, seed) {
         Err(verdict) => Played { verdict, scenes: Vec::new(), events: Vec::new() },
         Ok(system) if scenario.about() == About::Cluster => cluster::play(system, scenario),
         Ok(system) if scenario.about() == About::Ensemble => ensemble::play(system, scenario),
         Ok(system) => {
-            let player = Player::new(system, scenario, builder);
+            let mut player = Player::new(system, scenario, builder);
+            player.adapts_case = is_built_in && !player.design.is_textbook();
+            player.skips_pre_vote = player.adapts_case && scenario.pre_vote != Some(true);
             match scenario.judge {
                 Judge::Steps => player.play(&scenario.steps),
                 Judge::Invariants => player.play_what_can_be(&scenario.steps),
@@ -202,8 +221,16 @@ pub fn play(scenario: &Scenario, builder: &mut dyn Builder, seed: u64) -> Played
         let because = "the scenario has no steps, so nothing was tested".to_owned();
         played.verdict = Verdict::Inconclusive { because };
     }
+    if let Verdict::Fail(failure) = &mut played.verdict {
+        for advice in builder.design().advice {
+            failure.expected += &format!(". This may follow from a capability, since {advice}");
+        }
+    }
     played
 }
+
+/// What stands for the step, in a failure before the first one.
+pub(crate) const BEGINNING: &str = "the beginning";
 
 /// A fresh system for a scenario, if the target has all that it needs.
 fn open(scenario: &Scenario, builder: &mut dyn Builder, seed: u64) -> Result<Box<dyn System>, Verdict> {
@@ -223,7 +250,7 @@ fn open(scenario: &Scenario, builder: &mut dyn Builder, seed: u64) -> Result<Box
         pre_vote,
         seed,
     };
-    let step = "the beginning".to_owned();
+    let step = BEGINNING.to_owned();
     builder.build(&setup).map_err(|fault| match fault {
         Fault::Unsupported(because) => Verdict::Skip { because },
         Fault::Violated(what) => Verdict::Fail(Failure { step, ..violated(what) }),
@@ -327,6 +354,15 @@ struct Player {
     records: bool,
     /// Whether the play ends with a recovery.
     recovers: bool,
+    design: Design,
+    /// Whether this is a built-in case on a design other than the textbook's.
+    adapts_case: bool,
+    /// Whether `expire` goes through the pre-vote round, which the case does not know of.
+    skips_pre_vote: bool,
+    /// Whether extra elections were needed, so that the case's epoch numbers are off.
+    has_drifted: bool,
+    /// Whether a step of the case did not go as written.
+    is_off_course: bool,
 }
 
 impl Player {
@@ -352,6 +388,11 @@ impl Player {
             checked: Rc::default(),
             records: true,
             recovers: scenario.clauses.iter().any(|clause| clause == RECOVERY),
+            design: builder.design(),
+            adapts_case: false,
+            skips_pre_vote: false,
+            has_drifted: false,
+            is_off_course: false,
         }
     }
 
@@ -359,7 +400,8 @@ impl Player {
         let mut scenes = Vec::new();
         let mut came_to = Verdict::Pass;
         for line in steps {
-            let performed = caught(|| self.perform_and_look(&line.step));
+            let perform = if self.adapts_case { Self::perform_in_case } else { Self::perform_and_look };
+            let performed = caught(|| perform(&mut self, &line.step));
             let panicked = performed.is_err();
             let end = performed.and_then(|result| result).err().map(|end| verdict(line, end));
             // Nothing of a system that panicked is used any more.
@@ -374,6 +416,11 @@ impl Player {
                 came_to = end;
                 break;
             }
+        }
+        if self.is_off_course && came_to == Verdict::Pass {
+            came_to = self.conclude_off_course();
+            let (acts, views) = (std::mem::take(&mut self.acts), (*self.checked).clone());
+            scenes.push(Scene { step: improvise::AT_THE_END.to_owned(), acts, views, ..Scene::default() });
         }
         Played { verdict: came_to, scenes, events: self.recorder.events() }
     }
@@ -394,6 +441,7 @@ impl Player {
             return Ok(());
         }
         let views = self.views()?;
+        self.check_ranks(&views)?;
         let cause = match self.acts.last() {
             Some(Act::Delivered(envelope) | Act::Copied(envelope)) => {
                 Cause::Message { kind: envelope.kind, from: envelope.from }

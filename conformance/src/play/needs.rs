@@ -20,12 +20,13 @@ pub fn needs(scenario: &Scenario) -> BTreeSet<Capability> {
         needs.insert(Capability::Observers);
     }
     match scenario.about() {
+        About::Quorum if scenario.is_live() => true,
         About::Quorum => needs.insert(Capability::Quorum),
         About::Cluster => needs.insert(Capability::Cluster),
         About::Ensemble => return of_ensemble(scenario, needs),
     };
     let is_of_cluster = scenario.is_of_cluster();
-    let links = if is_of_cluster { Capability::Links } else { Capability::Messages };
+    let links = if is_of_cluster || scenario.is_live() { Capability::Links } else { Capability::Messages };
     let messages = if is_of_cluster { Capability::LateMessages } else { Capability::Messages };
     for line in &scenario.steps {
         match &line.step {
@@ -35,7 +36,7 @@ pub fn needs(scenario: &Scenario) -> BTreeSet<Capability> {
             Step::Stop { .. } => needs.insert(Capability::GracefulStop),
             Step::Pause { .. } | Step::Resume { .. } => needs.insert(Capability::Pauses),
             Step::Expire { .. } | Step::Beat { .. } => needs.insert(Capability::Timers),
-            Step::Settle if is_of_cluster => true,
+            Step::Settle if is_of_cluster || scenario.is_live() => true,
             Step::Campaign { .. } | Step::Replicate { .. } | Step::Exchange { .. } | Step::Settle => {
                 needs.extend([Capability::Timers, Capability::Messages]);
                 true

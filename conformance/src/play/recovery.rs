@@ -6,6 +6,7 @@ use super::invariant::Broken;
 use super::steps::told;
 use super::{End, Player};
 use crate::scenario::{Member, Role, Step, Who};
+use crate::target::design::Quirk;
 use crate::target::{Capability, Fault, NodeView};
 
 /// A scenario with `judge: invariants` that names this clause ends with a recovery.
@@ -20,6 +21,8 @@ const IDLE_ROUNDS: usize = 45;
 const BUSY_ROUNDS: usize = 20;
 /// Bounds the rounds of a quorum that changes for ever.
 const ROUNDS_MAX: usize = 400;
+/// How many further records are given to a leader that passes its commit index on only with a record.
+const NUDGES: usize = 8;
 /// Bounds a round of a quorum that floods the network.
 const DELIVERIES_MAX: usize = 64;
 
@@ -69,7 +72,7 @@ impl Player {
             let node = if attempt % 2 == 0 { voters[0] } else { nodes[attempt / 2 % nodes.len()] };
             if self.up(node)?.role != Role::Leader || self.judge.can(Capability::CheckQuorum) {
                 self.expire(node)?;
-            } else {
+            } else if !(self.design.has(Quirk::Sticky) && self.expire_leader(node)?) {
                 // A deposed leader without a timer learns of the later epoch from the answers to its heartbeats.
                 self.beat(node)?;
             }
@@ -94,7 +97,7 @@ impl Player {
 
     /// Whether a new record gets committed on `nodes` without an election.
     fn replicate_to(&mut self, nodes: &[Member]) -> Result<bool, End> {
-        let (mut goal, mut idle) = (None, 0);
+        let (mut goal, mut idle, mut nudges) = (None, 0, 0);
         for _ in 0..ROUNDS_MAX {
             let before = self.views()?;
             let delivered = self.deliver_round()?;
@@ -105,6 +108,12 @@ impl Player {
                 }
                 continue;
             };
+            if self.design.has(Quirk::LazyCommit) && goal.is_some() && idle == 2 && nudges < NUDGES {
+                nudges += 1;
+                let view = self.up(leader)?;
+                let value = format!("end{}-{}", view.epoch, view.log_end());
+                self.take_and_look(&Step::Append { node: leader, value, refused: false })?;
+            }
             if goal.is_none_or(|(to, _)| to != leader) {
                 let view = self.up(leader)?;
                 match self.quorum()?.append(leader, &format!("end{}-{}", view.epoch, view.log_end())) {

@@ -7,6 +7,7 @@ use super::judge::{StepJudge, Transition};
 use super::steps::post_of;
 use super::{Player, Verdict, caught, open, verdict};
 use crate::scenario::{Line, Member, Post, Role, Scenario, Step};
+use crate::target::design::Quirk;
 use crate::target::{Builder, Envelope};
 
 /// One play.
@@ -60,6 +61,11 @@ impl Session {
     /// The nodes' steps since this was last called.
     pub(crate) fn transitions(&mut self) -> Vec<Transition> {
         std::mem::take(&mut self.player.judge.transitions)
+    }
+
+    /// Whether voters refuse candidates while they have a leader.
+    pub(crate) fn is_sticky(&self) -> bool {
+        self.player.design.has(Quirk::Sticky)
     }
 
     pub(crate) fn members(&self) -> &[Member] {

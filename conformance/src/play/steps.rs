@@ -2,9 +2,11 @@
 
 use std::rc::Rc;
 
+use super::adapt::Lull;
 use super::judge::Input;
 use super::{Act, End, Player, unsupported};
 use crate::scenario::{Kind, Member, Post, Role, Step, Value, Who};
+use crate::target::design::Quirk;
 use crate::target::{Capability, Envelope, Fault, Lifecycle, Messages, NodeView, Quorum, Timers};
 
 /// How often a node campaigns at most until it leads: its epoch may be behind, and its first tells it so.
@@ -15,6 +17,8 @@ const EXCHANGE_MAX: usize = 300;
 const SETTLING_MAX: usize = 3_000;
 /// So often two nodes beat and nothing changes until nothing will.
 const PATIENCE: usize = 4;
+/// The same on a design other than the textbook's, which may back off.
+const LONG_PATIENCE: usize = 16;
 
 impl Player {
     /// Does what a step says.
@@ -67,6 +71,7 @@ impl Player {
                 self.cut.retain(|(from, to)| node.is_some_and(|node| *from != node && *to != node));
                 Ok(())
             }
+            Step::Expire { node } if self.skips_pre_vote => self.time_out(*node),
             Step::Expire { node } => self.expire(*node),
             Step::Beat { node } => self.beat(*node),
             Step::Campaign { node, loses } => self.campaign(*node, *loses),
@@ -192,7 +197,7 @@ impl Player {
         Ok(())
     }
 
-    fn lose_where(&mut self, lost: impl Fn(&Envelope) -> bool) -> Result<(), End> {
+    pub(super) fn lose_where(&mut self, lost: impl Fn(&Envelope) -> bool) -> Result<(), End> {
         if self.system.messages().is_none() {
             return Ok(());
         }
@@ -291,13 +296,42 @@ impl Player {
         self.deliver(latest)
     }
 
+    /// The oldest of these messages, unless they only repeat themselves.
+    fn next_of(
+        &mut self,
+        lull: &mut Lull,
+        wanted: impl Fn(&Envelope) -> bool,
+    ) -> Result<Option<Envelope>, End> {
+        let mut messages = self.under_way()?;
+        messages.retain(wanted);
+        if messages.is_empty() || self.is_lull(lull, &messages)? {
+            *lull = Lull::default();
+            return Ok(None);
+        }
+        Ok(messages.into_iter().next())
+    }
+
+    fn patience(&self) -> usize {
+        if self.design.is_textbook() { PATIENCE } else { LONG_PATIENCE }
+    }
+
+    /// How many messages an exchange of two nodes may take.
+    fn exchange_max(&self) -> usize {
+        if self.design.is_textbook() { EXCHANGE_MAX } else { SETTLING_MAX }
+    }
+
     fn campaign(&mut self, node: Member, loses: bool) -> Result<(), End> {
         let mut left = SETTLING_MAX;
-        for _ in 0..if loses { 1 } else { ROUNDS } {
+        for round in 0..if loses { 1 } else { ROUNDS } {
+            self.clear_the_way(node, round)?;
+            if !self.design.is_textbook() && self.up(node)?.role == Role::Leader {
+                break;
+            }
             self.expire(node)?;
-            while let Some(envelope) = self.under_way()?.into_iter().find(|envelope| {
+            let mut lull = Lull::default();
+            while let Some(envelope) = self.next_of(&mut lull, |envelope| {
                 envelope.kind.is_of_election() && (envelope.from == node || envelope.to == node)
-            }) {
+            })? {
                 let too_many = || {
                     wrong(format!("more after {SETTLING_MAX} messages of elections"), "an election to end")
                 };
@@ -319,7 +353,8 @@ impl Player {
 
     fn replicate(&mut self, leader: Member, follower: Member, until: Option<&Value>) -> Result<(), End> {
         let (mut idle, mut rested, mut before) = (0, None, None);
-        for _ in 0..EXCHANGE_MAX {
+        let mut lull = Lull::default();
+        for _ in 0..self.exchange_max() {
             let (at, from) = (self.up(follower)?, self.up(leader)?);
             // Patience is with what does not move: some followers have to be made to beat for each of their fetches.
             let now = Some((at.clone(), from.clone()));
@@ -330,10 +365,10 @@ impl Player {
             if until.is_some_and(|value| at.values().contains(value)) {
                 return self.acknowledge(leader, follower);
             }
-            let between = self.under_way()?.into_iter().find(|envelope| {
+            let between = self.next_of(&mut lull, |envelope| {
                 !matches!(envelope.kind, Kind::Vote | Kind::VoteAnswer)
                     && [(leader, follower), (follower, leader)].contains(&(envelope.from, envelope.to))
-            });
+            })?;
             if let Some(envelope) = between {
                 self.deliver(envelope)?;
                 continue;
@@ -342,11 +377,11 @@ impl Player {
             let now = Some((at, from));
             if let Some((at, from)) = now.as_ref().filter(|_| until.is_none() && now == rested)
                 && is_same(at, from)
-                && at.committed == from.committed
+                && (at.committed == from.committed || self.design.has(Quirk::LazyCommit))
             {
                 return Ok(());
             }
-            if idle == PATIENCE {
+            if idle == self.patience() {
                 break;
             }
             idle += 1;
@@ -365,16 +400,19 @@ impl Player {
     fn exchange(&mut self, one: Member, other: Member) -> Result<(), End> {
         let is_between =
             |envelope: &Envelope| [(one, other), (other, one)].contains(&(envelope.from, envelope.to));
-        let mut rested = None;
-        for _ in 0..EXCHANGE_MAX {
-            if let Some(envelope) = self.under_way()?.into_iter().find(is_between) {
+        let (mut rested, mut lull) = (None, Lull::default());
+        for _ in 0..self.exchange_max() {
+            if let Some(envelope) = self.next_of(&mut lull, is_between)? {
                 self.deliver(envelope)?;
                 continue;
             }
             // Who waits for what is held back would only say the same again.
             let all = self.all_under_way()?;
-            let is_held =
-                all.iter().any(|envelope| is_between(envelope) && !self.copies.contains(&envelope.id));
+            let is_held = all.iter().any(|envelope| {
+                is_between(envelope)
+                    && self.held.contains(&envelope.id)
+                    && !self.copies.contains(&envelope.id)
+            });
             let now = Some((self.up(one)?, self.up(other)?));
             if is_held || now == rested {
                 return Ok(());
@@ -392,8 +430,12 @@ impl Player {
             let is_it = |envelope: &Envelope| {
                 (envelope.kind, envelope.from, envelope.to) == (Kind::Position, follower, leader)
             };
-            if let Some(envelope) = self.under_way()?.into_iter().find(is_it) {
-                return self.deliver(envelope);
+            let mut answers: Vec<Envelope> = self.under_way()?.into_iter().filter(is_it).collect();
+            if self.design.is_textbook() {
+                answers.truncate(1);
+            }
+            if !answers.is_empty() {
+                return answers.into_iter().try_for_each(|envelope| self.deliver(envelope));
             }
             self.beat(follower)?;
         }
@@ -402,7 +444,7 @@ impl Player {
 
     fn settle(&mut self) -> Result<(), End> {
         let mut left = SETTLING_MAX;
-        let mut before = self.views()?;
+        let (mut before, mut idle) = (self.views()?, 0);
         loop {
             self.deliver_all(&mut left)?;
             for node in self.members.clone() {
@@ -412,7 +454,10 @@ impl Player {
             }
             self.deliver_all(&mut left)?;
             let after = self.views()?;
-            if after == before {
+            idle = if after == before { idle + 1 } else { 0 };
+            let waits =
+                self.design.has(Quirk::SlowCatchUp) && idle < LONG_PATIENCE && self.somebody_lags()?;
+            if idle > 0 && !waits {
                 return Ok(());
             }
             before = after;
@@ -421,7 +466,8 @@ impl Player {
 
     /// Delivers until nothing is under way, as many as are `left`.
     fn deliver_all(&mut self, left: &mut usize) -> Result<(), End> {
-        while let Some(envelope) = self.under_way()?.into_iter().next() {
+        let mut lull = Lull::default();
+        while let Some(envelope) = self.next_of(&mut lull, |_| true)? {
             let too_many =
                 || wrong(format!("more after {SETTLING_MAX} messages"), "the quorum to come to rest");
             *left = left.checked_sub(1).ok_or_else(too_many)?;

@@ -213,6 +213,11 @@ impl Scenario {
         }
     }
 
+    /// Whether it is for a Raft library that runs its own timers: a quorum with `needs: live`.
+    pub fn is_live(&self) -> bool {
+        self.about() == About::Quorum && self.needs.contains(&crate::target::Capability::Live)
+    }
+
     /// Whether it is about a cluster of brokers.
     pub fn is_of_cluster(&self) -> bool {
         self.about() == About::Cluster
@@ -363,7 +368,7 @@ pub enum Step {
     },
     /// A topic is created, and all that run know it.
     Create(Topic),
-    /// A producer writes.
+    /// A producer writes. Without a topic, a client proposes records to a live library.
     Produce(Produce),
     /// A leader is elected on request.
     Elect {

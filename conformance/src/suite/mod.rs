@@ -28,6 +28,7 @@
 //! Randomised schedules: see [`random`](crate::random).
 
 pub mod kill;
+mod prepared;
 pub mod registry;
 mod select;
 
@@ -177,7 +178,9 @@ impl Shared<'_> {
             let began = Instant::now();
             let played = match builder.take().unwrap_or_else(|| self.target.builder()) {
                 Ok(usable) => {
-                    let (played, kept) = play_caught(&item.scenario, usable, self.options.seed);
+                    let is_built_in = crate::case::SOURCES.iter().any(|source| source.text == item.text);
+                    let how = if is_built_in { play::play_case } else { play };
+                    let (played, kept) = caught(how, &item.scenario, usable, self.options.seed);
                     builder = kept.map(Ok);
                     played
                 }
@@ -188,6 +191,12 @@ impl Shared<'_> {
                 },
             };
             let case = self.told(item, &played, began.elapsed().as_secs_f64());
+            if let Some(Ok(used)) = builder.as_ref().filter(|_| case.violates)
+                && let Some(why) = used.unusable().or_else(|| never_starts(item, &case))
+            {
+                self.target.knowledge.halt(used.as_ref(), format!("not played after {}: {why}", case.id));
+                builder = None;
+            }
             self.violated.fetch_or(case.violates, Ordering::Relaxed);
             let done = self.done.fetch_add(1, Ordering::Relaxed) + 1;
             self.observer.played(&case, done, self.items.len());
@@ -253,6 +262,20 @@ impl Shared<'_> {
     }
 }
 
+/// A live group of three that does not get going would make every further case wait for its deadline, too.
+fn never_starts(item: &Item, case: &CaseReport) -> Option<String> {
+    let failure = case
+        .failure
+        .as_ref()
+        .filter(|failure| failure.step == play::BEGINNING && failure.invariant.is_some())?;
+    (item.scenario.quorum.len() == 3).then(|| {
+        format!(
+            "a new group fails without any fault ({}); try `highwater adapter check`",
+            failure.invariant.as_deref().unwrap_or_default()
+        )
+    })
+}
+
 /// What could not be taken of a scenario that only invariants judge. A pass says less then.
 fn passed_over(played: &Played) -> Option<String> {
     let mut steps = Vec::new();
@@ -270,6 +293,15 @@ fn passed_over(played: &Played) -> Option<String> {
 
 /// Plays a scenario. A panic of whatever is not a step of it (the player sees to those) fails it too, and costs the builder.
 pub fn play_caught(
+    scenario: &Scenario,
+    builder: Box<dyn Builder>,
+    seed: u64,
+) -> (Played, Option<Box<dyn Builder>>) {
+    caught(play, scenario, builder, seed)
+}
+
+fn caught(
+    play: fn(&Scenario, &mut dyn Builder, u64) -> Played,
     scenario: &Scenario,
     mut builder: Box<dyn Builder>,
     seed: u64,

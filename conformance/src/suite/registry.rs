@@ -4,7 +4,9 @@
 //! `model` and `reference`; whoever links others (a cluster of processes, a real Kafka) adds their kinds.
 
 use std::fmt;
+use std::sync::Arc;
 
+use super::prepared::{Knowledge, Prepared};
 use crate::target::Builder;
 use crate::target::model::Models;
 use crate::target::reference::Reference;
@@ -92,6 +94,9 @@ pub struct Target {
     /// How many cases it can play at once. 1 where systems share something: ports, processes, a machine's time.
     pub at_once: usize,
     make: Make,
+    pub(super) knowledge: Arc<Knowledge>,
+    /// Whether its design has to be found out. That of the models and the reference is known.
+    is_foreign: bool,
 }
 
 impl Target {
@@ -101,7 +106,12 @@ impl Target {
         at_once: usize,
         make: impl Fn() -> Result<Box<dyn Builder>, String> + Send + Sync + 'static,
     ) -> Self {
-        Self { name: name.into(), flaw: None, at_once: at_once.max(1), make: Box::new(make) }
+        let (name, at_once, make) = (name.into(), at_once.max(1), Box::new(make));
+        Self { name, flaw: None, at_once, make, knowledge: Arc::default(), is_foreign: true }
+    }
+
+    fn own(self) -> Self {
+        Self { is_foreign: false, ..self }
     }
 
     /// The same, with a flaw that is on in it.
@@ -114,7 +124,11 @@ impl Target {
     /// # Errors
     /// If the target cannot be reached.
     pub fn builder(&self) -> Result<Box<dyn Builder>, String> {
-        (self.make)()
+        if let Some(halted) = self.knowledge.halted() {
+            return Ok(halted);
+        }
+        let (builder, knowledge) = ((self.make)()?, Arc::clone(&self.knowledge));
+        Ok(if self.is_foreign { Box::new(Prepared { builder, knowledge }) } else { builder })
     }
 }
 
@@ -138,12 +152,13 @@ impl Default for Registry {
             Kind::new("model", "the models of Highwater, one action at a time", |wish| {
                 wish.no_argument()?;
                 let builder = wish.flaw.map_or(Ok(Models::default()), Models::with_flaw)?;
-                Ok(Target::new(wish.name, usize::MAX, move || Ok(Box::new(builder))).flawed(wish.flaw))
+                Ok(Target::new(wish.name, usize::MAX, move || Ok(Box::new(builder))).own().flawed(wish.flaw))
             }),
             Kind::new("reference", "the reference's nodes, in simulated time over simulated disks", |wish| {
                 wish.no_argument()?;
                 let builder = wish.flaw.map_or(Ok(Reference::default()), reference_with_flaw)?;
                 Ok(Target::new(wish.name, usize::MAX, move || Ok(Box::new(builder.clone())))
+                    .own()
                     .flawed(wish.flaw))
             }),
         ];

@@ -18,9 +18,10 @@ pub struct Item {
 }
 
 /// What begins the ids of cases that belong together, and what they are about.
-const GROUPS: [(&str, &str); 14] = [
+const GROUPS: [(&str, &str); 15] = [
     ("KE", "elections of the quorum"),
     ("KH", "commits and high watermarks of the quorum"),
+    ("LV", "Raft libraries that run their own timers"),
     ("DT", "divergence and truncation"),
     ("FE", "fencing"),
     ("IC", "clean elections from the in-sync replicas"),

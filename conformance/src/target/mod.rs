@@ -10,6 +10,7 @@
 //! | [`Timers`] | an election timer runs out; a node does what it does from time to time |
 //! | [`Messages`] | what is under way; one arrives, is lost, arrives twice |
 //! | [`Quorum`] | a record is given to a node, a leader gives up; what a node is, and what is in its log |
+//! | [`Live`](live::Live) | a library that runs its own timers: proposals, and what each node has applied |
 //! | [`Events`] | what nodes write down of their own steps |
 //! | [`Probes`](probe::Probes) | a crafted request goes to a node, and is answered |
 //! | [`Servers`](ensemble::Servers), [`Sessions`](ensemble::Sessions), [`Candidates`](ensemble::Candidates), [`Lines`](ensemble::Lines) | of a coordination service |
@@ -22,8 +23,10 @@
 //! else ([`Fault::Broken`]) is a failure of the target, not a verdict about it.
 
 pub mod cluster;
+pub mod design;
 pub mod ensemble;
 pub mod exec;
+pub mod live;
 pub mod model;
 pub mod probe;
 pub mod reference;
@@ -54,6 +57,10 @@ pub enum Capability {
     Messages,
     /// [`Quorum`].
     Quorum,
+    /// [`live::Live`] and [`cluster::Clock`]: a Raft library that runs its own timers.
+    Live,
+    /// [`live::Live::read`].
+    LinearizableReads,
     /// [`Quorum::resign`].
     Resign,
     /// [`NodeView::voted`] is told.
@@ -118,13 +125,15 @@ pub enum Capability {
 
 impl Capability {
     /// All.
-    pub const ALL: [Self; 36] = [
+    pub const ALL: [Self; 38] = [
         Self::Processes,
         Self::LostTails,
         Self::LostDisks,
         Self::Timers,
         Self::Messages,
         Self::Quorum,
+        Self::Live,
+        Self::LinearizableReads,
         Self::Resign,
         Self::Votes,
         Self::PreVote,
@@ -166,6 +175,8 @@ impl Capability {
             Self::Timers => "timers",
             Self::Messages => "messages",
             Self::Quorum => "quorum",
+            Self::Live => "live",
+            Self::LinearizableReads => "linearizable-reads",
             Self::Resign => "resign",
             Self::Votes => "votes",
             Self::PreVote => "pre-vote",
@@ -312,6 +323,16 @@ pub trait Builder {
     /// # Errors
     /// If there is none to be had, or none of this setup: [`Fault::Unsupported`] of who builds quorums alone, or clusters alone.
     fn build(&mut self, setup: &Setup) -> Result<Box<dyn System>, Fault>;
+
+    /// How its quorums differ from textbook Raft. Leave this alone: a [`Target`](crate::suite::Target) finds it out.
+    fn design(&self) -> design::Design {
+        design::Design::default()
+    }
+
+    /// Why further cases would only repeat the last failure, if that is so. A run skips them then.
+    fn unusable(&self) -> Option<String> {
+        None
+    }
 }
 
 /// A system under test, by what it can do. Each default says that it cannot.
@@ -341,6 +362,11 @@ pub trait System {
 
     /// See [`Quorum`].
     fn quorum(&mut self) -> Option<&mut dyn Quorum> {
+        None
+    }
+
+    /// See [`live::Live`].
+    fn live(&mut self) -> Option<&mut dyn live::Live> {
         None
     }
 

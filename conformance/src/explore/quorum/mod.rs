@@ -1,6 +1,7 @@
-//! The search of quorums, message by message.
+//! The search of quorums, message by message. `live` has the one for libraries that run their own timers.
 
 mod coverage;
+mod live;
 mod moves;
 
 use std::collections::BTreeSet;
@@ -33,6 +34,9 @@ pub fn head(voters: u8, pre_vote: Option<bool>) -> Scenario {
 impl Domain for Quorums {
     fn heads(&self, can: &BTreeSet<Capability>) -> Result<Vec<Scenario>, Capability> {
         use Capability as C;
+        if can.contains(&C::Live) {
+            return Ok(live::heads());
+        }
         if let Some(missing) = [C::Quorum, C::Timers, C::Messages].into_iter().find(|one| !can.contains(one))
         {
             return Err(missing);
@@ -64,6 +68,9 @@ impl Domain for Quorums {
     }
 
     fn run(&self, job: &Job, builder: &mut dyn Builder, seed: u64) -> Run {
+        if job.head.is_live() {
+            return live::run(job, builder, seed);
+        }
         let given = scenario(&job.head, &[&job.before[..], &job.after[..]].concat());
         let session = match Session::open(&given, builder, seed) {
             Ok(session) => session,

@@ -377,6 +377,11 @@ impl Mover {
             self.plan.push_front(Planned::Talk { one, other, votes: true, left: 8 });
         }
         self.plan.push_front(Planned::Step(Step::Expire { node: one }));
+        let follows =
+            |node: &Member| at.judge().state(*node).is_some_and(|state| state.role == Role::Follower);
+        for node in voters.into_iter().filter(|node| at.is_sticky() && follows(node)) {
+            self.plan.push_front(Planned::Step(Step::Expire { node }));
+        }
     }
 
     /// Plans the next message of a talk.

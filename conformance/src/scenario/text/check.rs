@@ -33,6 +33,12 @@ pub(in super::super) fn check(scenario: &Scenario) -> Result<(), Wrong> {
         return Err((None, "found observers:, expected ensemble: with them".to_owned()));
     }
     for line in &scenario.steps {
+        if !scenario.is_live() && matches!(&line.step, Step::Produce(produce) if produce.topic.is_empty()) {
+            return Err((
+                Some(line.line),
+                "found propose, expected quorum: and needs: live with it".to_owned(),
+            ));
+        }
         if let Step::Ask(ask) = &line.step {
             ask.check().map_err(|because| (Some(line.line), because))?;
         }
@@ -41,6 +47,7 @@ pub(in super::super) fn check(scenario: &Scenario) -> Result<(), Wrong> {
         }
     }
     match scenario.about() {
+        About::Quorum if scenario.is_live() => super::live::check(scenario),
         About::Quorum => quorum(scenario),
         About::Cluster => cluster(scenario),
         About::Ensemble => ensemble(scenario),
@@ -268,7 +275,7 @@ impl Step {
     }
 
     /// The nodes that it may name by what they are.
-    fn who(&self) -> Vec<Who> {
+    pub(super) fn who(&self) -> Vec<Who> {
         match self {
             Self::Kill { node }
             | Self::Crash { node }

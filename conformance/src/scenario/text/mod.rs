@@ -4,6 +4,7 @@ mod check;
 mod cluster;
 mod ensemble;
 mod head;
+mod live;
 mod probe;
 mod steps;
 #[cfg(test)]

@@ -5,7 +5,7 @@ use super::words::Words;
 use super::{cluster, ensemble, probe};
 
 /// The words that steps begin with, each with how it goes on.
-pub const VERBS: [(&str, &str); 36] = [
+pub const VERBS: [(&str, &str); 37] = [
     ("append", "append NODE VALUE [refused]"),
     ("ask", "ask NODE REQUEST KEY=VALUE… -> ANSWER"),
     ("beat", "beat NODE"),
@@ -50,6 +50,7 @@ pub const VERBS: [(&str, &str); 36] = [
     ("offer", "offer CLIENT"),
     ("pause", "pause NODE"),
     ("produce", "produce TOPIC [to NODE] [acks 0|1|all] VALUE… [fails|refused [NAME]|anyhow]"),
+    ("propose", "propose [to NODE] VALUE… [fails|anyhow]"),
     ("replicate", "replicate LEADER -> FOLLOWER [until VALUE]"),
     ("resign", "resign NODE; of an ensemble: resign CLIENT"),
     ("restart", "restart NODE, which is kill and start"),
@@ -138,6 +139,7 @@ fn steps_of(verb: &str, words: &mut Words<'_>, about: About) -> Result<Vec<Step>
             Step::Forge { leader, follower, records }
         }
         "resign" => Step::Resign { node: words.node()? },
+        "propose" => Step::Produce(super::live::proposal(words)?),
         "settle" => Step::Settle,
         "stop" => Step::Stop { node: words.who()? },
         "pause" => Step::Pause { node: words.who()? },

@@ -95,6 +95,7 @@ impl fmt::Display for Step {
             Self::Pause { node } => write!(f, "pause {node}"),
             Self::Resume { node } => write!(f, "resume {node}"),
             Self::Create(topic) => write!(f, "create {topic}"),
+            Self::Produce(produce) if produce.topic.is_empty() => write!(f, "propose{produce}"),
             Self::Produce(produce) => write!(f, "produce {produce}"),
             Self::Elect { topic, election, refused } => {
                 let how = match election {

@@ -123,7 +123,14 @@ impl From<GroundAct> for Act {
 
 impl Clock for Remote {
     fn pass(&mut self, time: Duration) -> Result<(), Fault> {
-        self.ask(GroundAct::Pass { ms: time.as_millis() as u64 })
+        if !self.sleeps {
+            match self.ask(GroundAct::Pass { ms: time.as_millis() as u64 }) {
+                Err(Fault::Unsupported(_)) if self.can(&[Capability::Live]) => self.sleeps = true,
+                passed => return passed,
+            }
+        }
+        std::thread::sleep(time);
+        Ok(())
     }
 
     fn elapsed(&mut self) -> Option<Duration> {

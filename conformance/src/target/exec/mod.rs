@@ -3,7 +3,7 @@
 //! | part | is |
 //! |---|---|
 //! | [`protocol`] | the lines, as types: `specs/adapter.md` says what they mean, `specs/adapter.schema.json` how they look |
-//! | `ground`, `cluster`, `ensemble` | the acts of clusters and of coordination services: each as a type, as it is asked for, and as it is answered |
+//! | `ground`, `live`, `cluster`, `ensemble` | the acts of live libraries, of clusters and of coordination services: each as a type, as it is asked for, and as it is answered |
 //! | `process` | the process: asked within time limits, ended with all its descendants |
 //! | [`check`](check()) | helps an adapter's author: tries what the adapter promises, step by step |
 //! | [`serve`](serve()) | the other side: a target of the suite, offered by the protocol |
@@ -26,6 +26,7 @@ mod check;
 mod cluster;
 mod ensemble;
 mod ground;
+mod live;
 mod process;
 pub mod protocol;
 mod serve;
@@ -41,7 +42,8 @@ pub use check::{Finding, Judgement, Report, check};
 pub use cluster::ClusterAct;
 pub use ensemble::{EnsembleAct, Reign};
 pub use ground::GroundAct;
-use process::{Exchange, Process, lock, shown};
+pub use live::LiveAct;
+use process::{Exchange, Offence, Process, lock, shown};
 pub use process::{Limits, Misbehaviour, end_all};
 use protocol::{Act, Error, ErrorKind, Hello, VERSION};
 pub use serve::serve;
@@ -50,6 +52,7 @@ use crate::admission::Event;
 use crate::scenario::{Member, Value};
 use crate::target::cluster::{Clients, Clock, Letters, Links, Partitions, Pauses};
 use crate::target::ensemble::{Candidates, Lines, Servers, Sessions};
+use crate::target::live::Live;
 use crate::target::probe::{Forgeries, Probes};
 use crate::target::{
     Builder, Capability, Envelope, Events, Fault, Lifecycle, Messages, NodeView, Quorum, Setup, System,
@@ -87,12 +90,14 @@ struct Session {
     process: Option<Process>,
     /// Counts systems: only the last is there.
     systems: u64,
+    /// How the process before this one misbehaved, and at which act.
+    earlier: Option<(Offence, &'static str)>,
 }
 
 /// Of how many kinds the systems are that an adapter builds. What one kind can do another need not, so that a promise of several is broken by none alone.
 fn kinds(capabilities: &BTreeSet<Capability>) -> usize {
     use Capability as C;
-    let kinds: [&[C]; 3] = [&[C::Quorum], &[C::Cluster], &[C::Ensemble, C::Candidates]];
+    let kinds: [&[C]; 3] = [&[C::Quorum, C::Live], &[C::Cluster], &[C::Ensemble, C::Candidates]];
     kinds.iter().filter(|kind| kind.iter().any(|one| capabilities.contains(one))).count()
 }
 
@@ -103,7 +108,7 @@ impl Adapter {
     /// If it does not say so in the protocol's form.
     pub fn start(command: &str, limits: Limits) -> Result<Self, Misbehaviour> {
         let (process, hello) = greet(command, limits)?;
-        let session = Session { process: Some(process), systems: 0 };
+        let session = Session { process: Some(process), systems: 0, earlier: None };
         Ok(Self { command: command.to_owned(), limits, hello, session: Arc::new(Mutex::new(session)) })
     }
 
@@ -117,7 +122,7 @@ impl Adapter {
             let came = format!("another hello after a new start, {hello:?}");
             return Err(process.misbehaves("", came, &format!("the first one, {:?}", self.hello)));
         }
-        session.process = Some(process);
+        session.earlier = session.process.replace(process).and_then(|ended| ended.offence());
         Ok(())
     }
 }
@@ -188,10 +193,26 @@ impl Builder for Adapter {
             capabilities: self.hello.capabilities.clone(),
             worked: BTreeSet::new(),
             is_on_wall_time: false,
+            sleeps: false,
         };
         drop(session);
         remote.ask::<()>(Act::Build(setup.clone()))?;
         Ok(Box::new(remote))
+    }
+
+    fn unusable(&self) -> Option<String> {
+        let session = lock(&self.session);
+        let (offence, act) = session.process.as_ref()?.offence()?;
+        // One exit may be an assertion of the library that only this case reaches.
+        let is_general = act == "build" || session.earlier == Some((offence, act));
+        match offence {
+            Offence::Noise => {
+                Some("the adapter writes other things than answers to standard output".to_owned())
+            }
+            Offence::Silence => Some(format!("the adapter does not answer `{act}` in time")),
+            Offence::Form => Some(format!("the adapter's answer to `{act}` has the wrong form")),
+            Offence::Exit => is_general.then(|| format!("the adapter ends at `{act}`")),
+        }
     }
 }
 
@@ -204,6 +225,8 @@ struct Remote {
     worked: BTreeSet<&'static str>,
     /// Whether it has said that it has no time of its own.
     is_on_wall_time: bool,
+    /// Whether it leaves `pass` to the suite, as a live library may.
+    sleeps: bool,
 }
 
 impl Remote {
@@ -262,6 +285,10 @@ impl System for Remote {
         self.can(&[Capability::Quorum]).then_some(self)
     }
 
+    fn live(&mut self) -> Option<&mut dyn Live> {
+        self.can(&[Capability::Live]).then_some(self)
+    }
+
     fn events(&mut self) -> Option<&mut dyn Events> {
         self.can(&[Capability::Events]).then_some(self)
     }
@@ -275,7 +302,8 @@ impl System for Remote {
     }
 
     fn clock(&mut self) -> Option<&mut dyn Clock> {
-        self.can(&[Capability::Cluster, Capability::Ensemble, Capability::Candidates]).then_some(self)
+        use Capability as C;
+        self.can(&[C::Live, C::Cluster, C::Ensemble, C::Candidates]).then_some(self)
     }
 
     fn links(&mut self) -> Option<&mut dyn Links> {

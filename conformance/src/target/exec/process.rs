@@ -29,7 +29,7 @@ use super::protocol::{Act, Error, Request, read_answer};
 pub struct Limits {
     /// For the answer to a request.
     pub answer: Duration,
-    /// For the answer to acts by which processes start or end: `hello`, `build`, `start`, `stop` and `wipe`.
+    /// For the answer to acts by which processes start or end: `hello`, `build`, `kill`, `crash`, `start`, `stop` and `wipe`.
     pub hello: Duration,
     /// For its end after `bye`.
     pub bye: Duration,
@@ -118,6 +118,34 @@ fn kill_group(group: i32) {
     }
 }
 
+/// The kinds of misbehaviour.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Offence {
+    /// Output that is no answer.
+    Noise,
+    /// No answer in time.
+    Silence,
+    /// It ended, or closed its output.
+    Exit,
+    /// An answer of the wrong form.
+    Form,
+}
+
+impl Offence {
+    fn cure(self) -> &'static str {
+        match self {
+            Self::Noise => {
+                "; write one answer to each request on standard output, and all logs to standard error"
+            }
+            Self::Silence => "; flush standard output after each line, and do not block in the library",
+            Self::Exit => {
+                "; keep running until `bye`, and answer a failure of the library with the error kind `broken`"
+            }
+            Self::Form => "",
+        }
+    }
+}
+
 /// An adapter that runs, or did.
 pub(super) struct Process {
     child: Child,
@@ -128,6 +156,10 @@ pub(super) struct Process {
     last: u64,
     /// Why nothing more is asked of it.
     ended: Option<Misbehaviour>,
+    /// The word of the last act.
+    act: &'static str,
+    /// The kind of its misbehaviour.
+    offence: Offence,
 }
 
 impl Process {
@@ -153,7 +185,17 @@ impl Process {
         // So few that an adapter that never stops is stopped by its own pipe.
         let (to_hear, heard) = sync_channel(4);
         let errors = Arc::new(Errors::default());
-        let process = Self { child, limits, requests: Some(requests), heard, errors, last: 0, ended: None };
+        let process = Self {
+            child,
+            limits,
+            requests: Some(requests),
+            heard,
+            errors,
+            last: 0,
+            ended: None,
+            act: "",
+            offence: Offence::Form,
+        };
         lock(&GROUPS).insert(process.group());
         let (Some(mut stdin), Some(stdout), Some(stderr)) = (stdin, stdout, stderr) else {
             return Err(cannot(&"it has no pipes"));
@@ -181,6 +223,11 @@ impl Process {
         self.ended.is_some()
     }
 
+    /// How it misbehaved, and at which act.
+    pub(super) fn offence(&self) -> Option<(Offence, &'static str)> {
+        self.ended.as_ref().map(|_| (self.offence, self.act))
+    }
+
     /// Sends a request and waits for its answer.
     pub(super) fn ask(&mut self, act: Act) -> Result<Exchange, Misbehaviour> {
         if let Some(ended) = &self.ended {
@@ -191,7 +238,7 @@ impl Process {
             _ if act.is_slow() => self.limits.hello,
             _ => self.limits.answer + act.takes(),
         };
-        self.last += 1;
+        (self.last, self.act) = (self.last + 1, act.promise().0);
         let id = self.last;
         let sent = serde_json::to_string(&Request { id, act })
             .map_err(|error| self.misbehaves("", format!("{error}"), "a request that can be written"))?;
@@ -200,7 +247,12 @@ impl Process {
             Ok(Heard::Closed(None)) => return Err(self.closed(&sent)),
             Ok(heard) => {
                 let came = format!("{} before anything was asked", self.told(heard));
-                return Err(self.misbehaves(&sent, came, "an answer to each request, and nothing else"));
+                return Err(self.offends(
+                    Offence::Noise,
+                    &sent,
+                    came,
+                    "an answer to each request, and nothing else",
+                ));
             }
             Err(TryRecvError::Disconnected) => return Err(self.closed(&sent)),
         }
@@ -210,16 +262,20 @@ impl Process {
         match self.heard.recv_timeout(within) {
             Ok(Heard::Line(line)) => match read_answer(&line, id) {
                 Ok(answer) => Ok(Exchange { sent, line, answer }),
-                Err(expected) => Err(self.misbehaves(&sent, shown(&line), &expected)),
+                Err(expected) => {
+                    let is_answer = line.parse::<Json>().is_ok_and(|json| json["id"] == id);
+                    let offence = if is_answer { Offence::Form } else { Offence::Noise };
+                    Err(self.offends(offence, &sent, shown(&line), &expected))
+                }
             },
             Ok(Heard::Closed(None)) | Err(RecvTimeoutError::Disconnected) => Err(self.closed(&sent)),
             Ok(heard) => {
                 let came = self.told(heard);
-                Err(self.misbehaves(&sent, came, "an answer, in one line"))
+                Err(self.offends(Offence::Noise, &sent, came, "an answer, in one line"))
             }
             Err(RecvTimeoutError::Timeout) => {
                 let expected = format!("an answer within {within:?}");
-                Err(self.misbehaves(&sent, "nothing".to_owned(), &expected))
+                Err(self.offends(Offence::Silence, &sent, "nothing".to_owned(), &expected))
             }
         }
     }
@@ -238,6 +294,11 @@ impl Process {
             Ok(status) => Ok((exchange, status)),
             Err(_) => Err(ended),
         }
+    }
+
+    fn offends(&mut self, offence: Offence, sent: &str, came: String, expected: &str) -> Misbehaviour {
+        self.offence = offence;
+        self.misbehaves(sent, came, &format!("{expected}{}", offence.cure()))
     }
 
     /// Notes what it did, and ends it.
@@ -260,7 +321,7 @@ impl Process {
             Ok(status) if by_itself => format!("the end of the adapter ({status})"),
             _ => "the end of its standard output, from a process that still ran".to_owned(),
         };
-        self.misbehaves(sent, came, "an answer")
+        self.offends(Offence::Exit, sent, came, "an answer")
     }
 
     /// Whether the process ends by itself within a time. It is not waited for, so that its number stays its own.

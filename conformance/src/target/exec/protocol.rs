@@ -7,7 +7,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_json::Value as Json;
 
-use super::{ClusterAct, EnsembleAct, GroundAct, Reign};
+use super::{ClusterAct, EnsembleAct, GroundAct, LiveAct, Reign};
 use crate::admission::Event;
 use crate::scenario::{Member, Value};
 use crate::target::cluster::{PartitionView, ReplicaView};
@@ -128,6 +128,9 @@ pub enum Act {
     Events,
     /// The last: the adapter answers, and ends.
     Bye,
+    /// Of a library that runs its own timers.
+    #[serde(untagged)]
+    Live(LiveAct),
     /// What befalls machines and the network between them.
     #[serde(untagged)]
     Ground(GroundAct),
@@ -163,6 +166,7 @@ impl Act {
             Self::Forge { .. } => ("forge", &[C::Forgeries]),
             Self::Events => ("events", &[C::Events]),
             Self::Bye => ("bye", &[]),
+            Self::Live(act) => act.promise(),
             Self::Ground(act) => act.promise(),
             Self::Cluster(act) => act.promise(),
             Self::Ensemble(act) => act.promise(),
@@ -172,6 +176,7 @@ impl Act {
     /// How long it takes by what it says: an answer may come so much later.
     pub(super) fn takes(&self) -> Duration {
         match self {
+            Self::Live(act) => act.takes(),
             Self::Ground(act) => act.takes(),
             Self::Cluster(act) => act.takes(),
             Self::Ensemble(act) => act.takes(),
@@ -183,7 +188,13 @@ impl Act {
     pub(super) fn is_slow(&self) -> bool {
         matches!(
             self,
-            Self::Hello { .. } | Self::Build(_) | Self::Start { .. } | Self::Stop { .. } | Self::Wipe { .. }
+            Self::Hello { .. }
+                | Self::Build(_)
+                | Self::Kill { .. }
+                | Self::Crash { .. }
+                | Self::Start { .. }
+                | Self::Stop { .. }
+                | Self::Wipe { .. }
         )
     }
 }
@@ -239,6 +250,10 @@ pub enum Outcome {
     Pending(Vec<Envelope>),
     /// Of `view`, of a node that is up.
     View(NodeView),
+    /// Of `status`, of a node that is up.
+    Status(crate::target::live::Status),
+    /// Of `read`.
+    Read(Vec<Value>),
     /// Of `events`.
     Events(Vec<Event>),
     /// Of `partition`.
@@ -373,6 +388,8 @@ mod tests {
             Act::View { node },
             Act::Forge { message: 3, records: vec![("x".to_owned(), 2)] },
             Act::Events,
+            LiveAct::Propose { node, value: "x".to_owned(), within_ms: 5 }.into(),
+            LiveAct::Status { node }.into(),
             GroundAct::Pass { ms: 100 }.into(),
             GroundAct::Release(Post { kind: Kind::Fetch, from: node, to: Member(2) }).into(),
             ClusterAct::Consume { node: None, topic: "t".to_owned(), within_ms: 5 }.into(),

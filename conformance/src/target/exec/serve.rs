@@ -214,6 +214,7 @@ impl Server<'_> {
             Act::Forge { message, records } => {
                 system.forgeries().ok_or_else(missing)?.forge(message, &records)?;
             }
+            Act::Live(act) => return act.answer(&mut **system),
             Act::Ground(act) => return act.answer(&mut **system),
             Act::Cluster(act) => return act.answer(&mut **system),
             Act::Ensemble(act) => return act.answer(&mut **system),

@@ -11,6 +11,7 @@
 
 mod cluster;
 mod ensemble;
+mod live;
 mod quorum;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -18,10 +19,9 @@ use std::fmt;
 
 use serde::Serialize;
 use serde::de::DeserializeOwned;
-use serde_json::Value as Json;
 
 use super::process::{Exchange, Limits, Misbehaviour, Process};
-use super::protocol::{Act, Error, ErrorKind, Hello, VERSION};
+use super::protocol::{Act, ErrorKind, Hello, VERSION};
 use super::{GroundAct, hello_of, typed};
 use crate::scenario::{Kind, Member, Role};
 use crate::target::{Capability, Envelope, NodeView, Setup};
@@ -144,7 +144,7 @@ pub fn check(command: &str, limits: Limits) -> Report {
         Err(misbehaviour) => return Report { broke: Some(misbehaviour.to_string()), ..report },
     };
     let mut inspector =
-        Inspector { process, part: "hello", findings: Vec::new(), said: Vec::new(), known: Known::default() };
+        Inspector { process, part: "hello", findings: Vec::new(), known: Known::default(), sleeps: false };
     let broke = inspector.greet(&mut report).and_then(|()| inspector.try_all(&report.capabilities)).err();
     report.findings = inspector.findings;
     Report { broke: broke.map(|misbehaviour| misbehaviour.to_string()), ..report }
@@ -166,9 +166,9 @@ struct Inspector {
     process: Process,
     part: &'static str,
     findings: Vec<Finding>,
-    /// What each answer said, whole.
-    said: Vec<Result<Json, Error>>,
     known: Known,
+    /// Whether the adapter may leave `pass` to the suite, as a live library may.
+    sleeps: bool,
 }
 
 /// The first breach of the protocol's form ends the check.
@@ -193,6 +193,9 @@ impl Inspector {
         if promised.contains(&C::Quorum) {
             self.try_quorum(promised)?;
         }
+        if promised.contains(&C::Live) {
+            self.try_live(promised)?;
+        }
         if promised.contains(&C::Cluster) {
             self.try_cluster(promised)?;
         }
@@ -207,8 +210,12 @@ impl Inspector {
         use Capability as C;
         let has = |one: C| promised.contains(&one);
         self.judge(
-            has(C::Quorum) || has(C::Cluster) || has(C::Ensemble) || has(C::Candidates),
-            "one of the capabilities quorum, cluster, ensemble and candidates: without any there is nothing to try",
+            has(C::Quorum) || has(C::Live) || has(C::Cluster) || has(C::Ensemble) || has(C::Candidates),
+            "one of the capabilities quorum, live, cluster, ensemble and candidates: without any there is nothing to try",
+        );
+        self.judge(
+            !(has(C::Live) && has(C::Quorum)),
+            "live or quorum, not both: either the library's own timers run, or the suite's",
         );
         self.judge(
             !has(C::Messages) || has(C::Pull) != has(C::Push),
@@ -226,7 +233,6 @@ impl Inspector {
 
     fn ask(&mut self, act: Act) -> Tried<Exchange> {
         let exchange = self.process.ask(act)?;
-        self.said.push(exchange.answer.clone());
         self.findings.push(Finding {
             part: self.part,
             sent: exchange.sent.clone(),
@@ -295,7 +301,15 @@ impl Inspector {
     /// Lets a tenth of a second pass before another look, and forgets this one: what was found out since `so_far`.
     fn passes(&mut self, so_far: usize) -> Tried<bool> {
         self.findings.truncate(so_far);
-        let passes = self.done(GroundAct::Pass { ms: 100 }.into())?;
+        let pass = GroundAct::Pass { ms: 100 }.into();
+        let passes = if self.sleeps {
+            if self.ask(pass)?.answer.is_err() {
+                std::thread::sleep(std::time::Duration::from_millis(100));
+            }
+            true
+        } else {
+            self.done(pass)?
+        };
         if passes {
             self.findings.truncate(so_far);
         }

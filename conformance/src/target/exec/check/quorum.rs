@@ -83,8 +83,7 @@ impl Inspector {
     fn blank(&mut self) -> Tried<()> {
         for node in ALL {
             let Some(view) = self.up(node)? else { continue };
-            self.judge(view.log.is_empty() && view.committed == 0, "an empty log on a blank disk");
-            self.judge(view.role != Role::Leader, "nobody to lead before a timer has run out");
+            self.judge(view.values().is_empty(), "no client's record on a blank disk");
         }
         Ok(())
     }
@@ -121,6 +120,10 @@ impl Inspector {
     fn election(&mut self, promised: &BTreeSet<Capability>) -> Tried<()> {
         self.part = "timers: an election timer runs out";
         let before = self.up(ONE)?;
+        if before.as_ref().is_some_and(|view| view.role == Role::Leader) {
+            // The bootstrap has made it the leader.
+            return Ok(());
+        }
         self.done(Act::Expire { node: ONE })?;
         let pending = self.pending()?;
         let asked: BTreeSet<Member> = pending
@@ -136,9 +139,9 @@ impl Inspector {
             self.judge(
                 grown != pre_vote,
                 if pre_vote {
-                    "no new epoch before the promises of votes"
+                    "no new epoch before the pre-votes; if the library has none, add \"no-pre-vote\" to the capabilities"
                 } else {
-                    "a later epoch than before"
+                    "a later epoch than before; if pre-vote is always on, declare \"pre-vote\" and not \"no-pre-vote\""
                 },
             );
         }
@@ -153,7 +156,7 @@ impl Inspector {
                 true => {
                     "a log that ends in a record of its epoch without a value: opening-record is promised"
                 }
-                false => "no record of the protocol's own: opening-record is not promised",
+                false => "no record of the protocol's own; if there is one, add \"opening-record\" to the capabilities",
             },
         );
         if promised.contains(&Capability::Votes) {
@@ -165,7 +168,11 @@ impl Inspector {
             announced == promise,
             format!(
                 "announcements {}",
-                if promise { "as promised" } else { "to be promised, since there was one" }
+                if promise {
+                    "as promised"
+                } else {
+                    "to be declared, since there was one: add \"announcements\" to the capabilities"
+                }
             ),
         );
         Ok(())
@@ -320,7 +327,10 @@ impl Inspector {
         if self.done(Act::Start { node: ONE })?
             && let Some(after) = self.up(ONE)?
         {
-            self.judge(after.role != Role::Leader, "nobody to lead as it starts");
+            self.judge(
+                after.role != Role::Leader || !promised.contains(&Capability::ResignedAfterRestart),
+                "it not to lead as it starts; if it may, remove \"resigned-after-restart\" from the capabilities",
+            );
         }
         Ok(())
     }
@@ -331,6 +341,13 @@ impl Inspector {
             return Ok(());
         }
         let Some(leader) = self.campaign(ONE)? else { return Ok(()) };
+        // Some libraries count the votes as signs of life, and resign at the second timeout.
+        if matches!(act, Act::Expire { .. })
+            && self.done(act.clone())?
+            && self.up(ONE)?.is_some_and(|view| view.role != Role::Leader)
+        {
+            return Ok(());
+        }
         if self.done(act)?
             && let Some(after) = self.up(ONE)?
         {
@@ -353,14 +370,17 @@ impl Inspector {
             if !self.build(&ALL, pre_vote)? {
                 continue;
             }
-            let before = self.up(ONE)?;
-            self.done(Act::Expire { node: ONE })?;
-            let after = self.up(ONE)?;
+            let before_leader = self.up(ONE)?.filter(|view| view.role == Role::Leader);
+            let before = self.up(TWO)?;
+            self.done(Act::Expire { node: TWO })?;
+            let after = self.up(TWO)?;
             if let (Some(before), Some(after)) = (before, after) {
                 let holds = (after.epoch > before.epoch) != pre_vote;
                 self.judge(holds, if pre_vote { "the same epoch as before" } else { "a later epoch" });
             }
-            self.campaign(ONE)?;
+            if before_leader.is_none() {
+                self.campaign(TWO)?;
+            }
         }
         Ok(())
     }
@@ -371,7 +391,7 @@ impl Inspector {
             if self.done(Act::Wipe { node: THREE })? {
                 self.known.views.remove(&THREE);
                 if let Some(view) = self.up(THREE)? {
-                    self.judge(view.log.is_empty() && view.committed == 0, "an empty log on a blank disk");
+                    self.judge(view.values().is_empty(), "no client's record on a blank disk");
                 }
             }
         }
@@ -388,22 +408,23 @@ impl Inspector {
         Ok(())
     }
 
-    /// The same is done twice with the same seed: the same comes of it.
+    /// The same is done twice with the same seed: the same states and messages come of it. Texts, ids and the order of sending may differ.
     fn same_seed(&mut self, pre_vote: bool) -> Tried<()> {
         self.part = "build: the same seed, the same course";
         let mut courses = Vec::new();
         for _ in 0..2 {
-            let first = self.said.len();
             if !self.build(&ALL, pre_vote)? {
                 return Ok(());
             }
             self.campaign(ONE)?;
-            self.pending()?;
-            courses.push(self.said[first..].to_vec());
+            let views = [self.up(ONE)?, self.up(TWO)?, self.up(THREE)?];
+            let mut sent: Vec<_> = self.pending()?.iter().map(|one| (one.from, one.to, one.kind)).collect();
+            sent.sort_unstable();
+            courses.push((views, sent));
         }
         self.judge(
             courses[0] == courses[1],
-            "the same answers as after the build before, which had the same seed",
+            "the same views and kinds of messages as after the build before, which had the same seed",
         );
         Ok(())
     }

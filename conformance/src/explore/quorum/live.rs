@@ -1,0 +1,135 @@
+//! Random fault schedules for a library that runs its own timers. The seed fixes the choices, not the library's timing.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use fastrand::Rng;
+
+use super::head;
+use crate::explore::domain::{Extend, Job, Run, hash, scenario};
+use crate::play::Verdict;
+use crate::play::live::Player;
+use crate::scenario::{Fate, Line, Member, Produce, Scenario, Step, Who};
+use crate::target::{Builder, Capability};
+
+/// Enough records in a row for a library with a short log to compact it.
+const BURST: usize = 12;
+
+pub(super) fn heads() -> Vec<Scenario> {
+    [3, 5].map(|voters| Scenario { needs: vec![Capability::Live], ..head(voters, None) }).into()
+}
+
+pub(super) fn run(job: &Job, builder: &mut dyn Builder, seed: u64) -> Run {
+    let given = scenario(&job.head, &[&job.before[..], &job.after[..]].concat());
+    let mut player = match Player::open(&given, builder, seed) {
+        Ok(player) => player,
+        Err(verdict) => return Run::empty(verdict),
+    };
+    let mut run = Run { committed: true, classes: BTreeMap::new(), ..Run::empty(Verdict::Pass) };
+    let mut mover = Mover { rng: Rng::with_seed(job.dice), can: builder.capabilities(), nodes: given.quorum };
+    let moves = match job.extend {
+        Extend::No => 0,
+        Extend::Little => mover.rng.usize(2..=4),
+        Extend::Much => mover.rng.usize(8..=14),
+    };
+    let mut play = || {
+        take(&mut player, &mut run, job.before.clone())?;
+        for _ in 0..moves {
+            let steps = [mover.fault(&player), mover.load()].concat();
+            take(&mut player, &mut run, steps)?;
+        }
+        take(&mut player, &mut run, job.after.clone())?;
+        player.finish()
+    };
+    run.verdict = play().err().unwrap_or(Verdict::Pass);
+    run
+}
+
+fn take(player: &mut Player, run: &mut Run, steps: Vec<Step>) -> Result<(), Verdict> {
+    for mut step in steps {
+        // Spliced schedules would repeat names.
+        if let Step::Produce(Produce { values, .. }) = &mut step {
+            for (value, letter) in values.iter_mut().zip(('a'..='z').cycle()) {
+                *value = format!("{letter}{}", run.steps.len() + 1);
+            }
+        }
+        let line = Line { line: 0, step };
+        let taken = player.take(&line);
+        if taken != Ok(false) {
+            run.steps.push(line.step);
+            run.states.push((hash(&player.outline()), run.steps.len()));
+        }
+        taken?;
+    }
+    Ok(())
+}
+
+fn propose(count: usize, to: Option<Who>, fate: Fate) -> Step {
+    Step::Produce(Produce::proposal(to, vec![String::new(); count], fate))
+}
+
+struct Mover {
+    rng: Rng,
+    can: BTreeSet<Capability>,
+    nodes: Vec<Member>,
+}
+
+impl Mover {
+    /// What clients do between two faults. Often nothing, so that faults hit elections and catch-ups.
+    fn load(&mut self) -> Vec<Step> {
+        match self.rng.u8(..10) {
+            0..3 => Vec::new(),
+            3..6 => vec![propose(self.rng.usize(1..=3), None, Fate::Acknowledged)],
+            6 => vec![propose(BURST, None, Fate::Acknowledged)],
+            7 | 8 => vec![propose(self.rng.usize(1..=4), None, Fate::Anyhow)],
+            _ => vec![Step::Settle],
+        }
+    }
+
+    fn stop(&mut self, node: Who) -> Step {
+        let hard = self.can.contains(&Capability::LostTails) && self.rng.bool();
+        if hard { Step::Crash { node } } else { Step::Kill { node } }
+    }
+
+    /// A fault, or the end of one. Without a majority, most moves repair.
+    fn fault(&mut self, at: &Player) -> Vec<Step> {
+        use Capability as C;
+        self.rng.shuffle(&mut self.nodes);
+        let nodes: Vec<Who> = self.nodes.iter().copied().map(Who::Node).collect();
+        let [stops, cuts, pauses] = [C::Processes, C::Links, C::Pauses].map(|one| self.can.contains(&one));
+        if self.rng.u8(..10) < if at.majority().is_some() { 2 } else { 8 } {
+            let starts = at.down().iter().map(|node| Step::Start { node: Who::Node(*node) });
+            let resumes = at.paused().iter().map(|node| Step::Resume { node: Who::Node(*node) });
+            let heal = cuts.then_some(Step::Heal { node: None });
+            return starts.chain(resumes).chain(heal).filter(|_| self.rng.u8(..5) > 0).collect();
+        }
+        let (victim, again) = if self.rng.bool() { (Who::Leader, Who::Former) } else { (nodes[0], nodes[0]) };
+        let stranded = propose(self.rng.usize(1..=3), Some(Who::Former), Fate::Anyhow);
+        for _ in 0..20 {
+            return match self.rng.u8(..12) {
+                0 | 1 if stops => vec![self.stop(victim)],
+                2 | 3 if stops => vec![self.stop(victim), Step::Start { node: again }],
+                4 if stops => {
+                    let all: Vec<Step> = nodes.iter().map(|node| self.stop(*node)).collect();
+                    let back = nodes.iter().take(self.rng.usize(nodes.len() / 2 + 1..=nodes.len()));
+                    all.into_iter().chain(back.map(|node| Step::Start { node: *node })).collect()
+                }
+                5 if cuts => vec![Step::Isolate { node: victim }],
+                // The node that was cut off returns just as the leader goes.
+                6..9 if cuts => {
+                    vec![Step::Heal { node: None }, Step::Isolate { node: Who::Leader }, stranded]
+                }
+                9 if cuts => {
+                    let (minority, rest) = nodes.split_at(nodes.len() / 2);
+                    let pairs = minority.iter().flat_map(|one| rest.iter().map(move |other| (*one, *other)));
+                    let both = pairs
+                        .flat_map(|(from, to)| [Step::Cut { from, to }, Step::Cut { from: to, to: from }]);
+                    [Step::Heal { node: None }].into_iter().chain(both).collect()
+                }
+                10 if cuts => vec![Step::Cut { from: nodes[0], to: nodes[1] }, Step::Settle],
+                11 if pauses => vec![Step::Pause { node: victim }],
+                _ => continue,
+            };
+        }
+        Vec::new()
+    }
+}

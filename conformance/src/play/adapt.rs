@@ -1,0 +1,281 @@
+//! What the steps do in addition on a target whose [`Design`](crate::target::design::Design) is not the textbook's.
+//!
+//! All of it is made of ordinary acts, which the invariants and the step judge see like any others.
+
+use std::collections::BTreeSet;
+
+use super::improvise::{Went, at_the_end};
+use super::steps::is_same;
+use super::{Act, End, Player, Verdict, Views, caught};
+use crate::scenario::{Expectation, Kind, Member, Role, Step, Who};
+use crate::target::design::Quirk;
+use crate::target::{Capability, Envelope, Fault};
+
+/// Bounds the messages of a pre-vote round, and those that depose a leader.
+const MESSAGES_MAX: usize = 60;
+/// Bounds the deliveries in a row that change nothing.
+const IDLE_MAX: usize = 200;
+
+/// Tells when nodes that never fall silent have nothing new to say.
+#[derive(Default)]
+pub(super) struct Lull {
+    views: Option<std::rc::Rc<Views>>,
+    idle: usize,
+}
+
+impl Player {
+    /// Whether each of these messages has had several turns without any effect. Never on a textbook design, which has to fall silent.
+    pub(super) fn is_lull(&mut self, lull: &mut Lull, messages: &[Envelope]) -> Result<bool, End> {
+        if self.design.is_textbook() {
+            return Ok(false);
+        }
+        let views = self.views()?;
+        lull.idle = if lull.views.as_ref() == Some(&views) { lull.idle + 1 } else { 0 };
+        // A leader may search a follower's log entry by entry, which changes no view.
+        let search = |envelope: &Envelope| match (&views[&envelope.from], &views[&envelope.to]) {
+            (Some(from), Some(to)) if !is_same(from, to) => 2 * from.log.len().max(to.log.len()),
+            _ => 0,
+        };
+        let turns = 4 + messages.iter().map(search).max().unwrap_or(0);
+        lull.views = Some(views);
+        Ok(lull.idle >= IDLE_MAX.min(turns * messages.len().max(2)))
+    }
+
+    /// Whether a leader reaches a node that has not caught up with it.
+    pub(super) fn somebody_lags(&mut self) -> Result<bool, End> {
+        let views = self.views()?;
+        let up = || views.iter().filter_map(|(node, view)| Some((*node, view.as_ref()?)));
+        Ok(up()
+            .filter(|(_, view)| view.role == Role::Leader)
+            .any(|(leader, from)| up().any(|(node, at)| self.are_linked(leader, node) && !is_same(from, at))))
+    }
+
+    fn are_linked(&self, one: Member, other: Member) -> bool {
+        !self.cut.contains(&(one, other)) && !self.cut.contains(&(other, one))
+    }
+
+    /// The other nodes that are up and linked with `node`.
+    fn peers(&self, node: Member) -> Vec<Member> {
+        let is_peer =
+            |other: &Member| *other != node && !self.down.contains(other) && self.are_linked(node, *other);
+        self.members.iter().copied().filter(is_peer).collect()
+    }
+
+    fn ids(&mut self) -> Result<BTreeSet<u64>, End> {
+        Ok(self.pending()?.iter().map(|envelope| envelope.id).collect())
+    }
+
+    pub(super) fn restart(&mut self, node: Member) -> Result<(), End> {
+        self.perform_and_look(&Step::Kill { node: Who::Node(node) })?;
+        self.perform_and_look(&Step::Start { node: Who::Node(node) })
+    }
+
+    /// A node's timer runs out, and nobody hears of it.
+    fn expire_unheard(&mut self, node: Member) -> Result<(), End> {
+        let earlier = self.ids()?;
+        self.expire(node)?;
+        self.lose_where(|envelope| envelope.kind == Kind::Vote && !earlier.contains(&envelope.id))
+    }
+
+    /// A leader's timer runs out twice, if it has one. Returns whether it has given up.
+    pub(super) fn expire_leader(&mut self, node: Member) -> Result<bool, End> {
+        for _ in 0..2 {
+            match self.expire(node) {
+                Err(End::Fault(Fault::Unsupported(_) | Fault::Refused(_))) => return Ok(false),
+                other => other?,
+            }
+            if self.up(node)?.role != Role::Leader {
+                return Ok(true);
+            }
+        }
+        Ok(false)
+    }
+
+    /// `expire` as the built-in cases mean it: the node asks for real votes, or a leader checks its quorum in full.
+    pub(super) fn time_out(&mut self, node: Member) -> Result<(), End> {
+        let before = self.up(node)?;
+        if before.role == Role::Leader && self.design.has(Quirk::SlowQuorumCheck) {
+            return self.expire_leader(node).map(drop);
+        }
+        let earlier = self.ids()?;
+        self.expire(node)?;
+        if before.role == Role::Leader || !self.design.has(Quirk::PreVoteAlways) {
+            return Ok(());
+        }
+        let is_of_round = |envelope: &Envelope| {
+            !earlier.contains(&envelope.id)
+                && matches!(
+                    (envelope.kind, envelope.from == node),
+                    (Kind::Vote, true) | (Kind::VoteAnswer, false)
+                )
+        };
+        // What a case holds back or copies is the real vote.
+        let waiting = (std::mem::take(&mut self.holding), std::mem::take(&mut self.copying));
+        for _ in 0..MESSAGES_MAX {
+            let round: Vec<Envelope> = self.under_way()?.into_iter().filter(is_of_round).collect();
+            let Some(next) = round.first() else { break };
+            self.deliver(next.clone())?;
+            if self.up(node)?.epoch > before.epoch {
+                self.lose_where(|envelope| round.iter().any(|one| one.id == envelope.id))?;
+                break;
+            }
+        }
+        (self.holding, self.copying) = waiting;
+        Ok(())
+    }
+
+    /// Before a round of `campaign`: a node that still leads learns of later epochs, and the leases of enough voters run out.
+    pub(super) fn clear_the_way(&mut self, node: Member, round: usize) -> Result<(), End> {
+        if self.design.is_textbook() {
+            return Ok(());
+        }
+        if self.up(node)?.role == Role::Leader {
+            self.has_drifted = true;
+            self.depose(node)?;
+        }
+        if self.up(node)?.role == Role::Leader || !self.design.has(Quirk::Sticky) {
+            return Ok(());
+        }
+        let (mut free, mut latest, mut leaders) = (1, 0, Vec::new());
+        for voter in self.peers(node) {
+            let before = self.up(voter)?;
+            if before.role == Role::Leader {
+                leaders.push(voter);
+                continue;
+            }
+            free += 1;
+            // Some libraries also hold a lease after a start or a vote, which no view shows.
+            if before.role == Role::Follower || round == 2 && before.role == Role::Unattached {
+                self.expire_unheard(voter)?;
+                let epoch = self.up(voter)?.epoch;
+                latest = latest.max(if epoch > before.epoch { epoch } else { 0 });
+            }
+        }
+        if 2 * free <= self.members.len() || round == 2 {
+            for leader in leaders {
+                self.has_drifted = true;
+                if !self.expire_leader(leader)? && self.judge.can(Capability::Processes) {
+                    self.restart(leader)?;
+                }
+            }
+        }
+        // Without pre-vote those voters have voted for themselves in a new epoch, so the node has to get past it.
+        self.has_drifted |= latest > 0;
+        for _ in 0..MESSAGES_MAX {
+            let view = self.up(node)?;
+            if view.epoch >= latest || view.role == Role::Leader {
+                break;
+            }
+            self.expire_unheard(node)?;
+        }
+        Ok(())
+    }
+
+    /// A leader talks to the nodes of later epochs, and to no others.
+    fn depose(&mut self, node: Member) -> Result<(), End> {
+        let (epoch, mut later) = (self.up(node)?.epoch, Vec::new());
+        for peer in self.peers(node) {
+            later.extend((self.up(peer)?.epoch > epoch).then_some(peer));
+        }
+        if later.is_empty() {
+            return Ok(());
+        }
+        self.beat(node)?;
+        for _ in 0..MESSAGES_MAX {
+            let is_between = |Envelope { from, to, .. }: &Envelope| {
+                *from == node && later.contains(to) || *to == node && later.contains(from)
+            };
+            let Some(next) = self.under_way()?.into_iter().find(is_between) else { break };
+            self.deliver(next)?;
+            if self.up(node)?.role != Role::Leader {
+                break;
+            }
+        }
+        self.lose_where(|envelope| envelope.from == node && envelope.kind == Kind::Records)
+    }
+
+    /// An expectation of a built-in case with the target's own epoch numbers; nothing if those cannot be known.
+    pub(super) fn renumbered(&mut self, expectation: &Expectation) -> Result<Option<Expectation>, End> {
+        let first = self.design.first_epoch;
+        let is_unknown = self.has_drifted
+            || [Quirk::UnevenEpochs, Quirk::CampaignsAtStart].iter().any(|quirk| self.design.has(*quirk));
+        Ok(match expectation {
+            Expectation::Epoch { .. } | Expectation::LogEpochs { .. } if is_unknown => None,
+            Expectation::Epoch { node, epoch } => {
+                Some(Expectation::Epoch { node: *node, epoch: epoch + first })
+            }
+            Expectation::LogEpochs { node, epochs } if self.design.has(Quirk::Bootstrap) => {
+                let view = self.up(*node)?;
+                let written = view.log.iter().map(|entry| entry.epoch).take_while(|epoch| *epoch <= first);
+                let epochs = written.chain(epochs.iter().map(|epoch| epoch + first)).collect();
+                (view.log_start == 0).then_some(Expectation::LogEpochs { node: *node, epochs })
+            }
+            other => Some(other.clone()),
+        })
+    }
+
+    /// Ends a play once a term has a second candidate that voters prefer: entries do not say which leader of a term wrote them.
+    pub(super) fn check_ranks(&self, views: &Views) -> Result<(), Fault> {
+        if !self.design.has(Quirk::RankedVotes) {
+            return Ok(());
+        }
+        let is_outranked = |node: &Member, view: &crate::target::NodeView| {
+            let changed = self.judge.state(*node).is_some_and(|before| {
+                before.epoch == view.epoch && before.voted.is_some() && before.voted < view.voted
+            });
+            let is_rival = |other: &Member| {
+                other != node && self.judge.terms_led(*other).any(|led| led.epoch == view.epoch)
+            };
+            changed || view.role == Role::Leader && self.members.iter().any(is_rival)
+        };
+        match views.iter().any(|(node, view)| view.as_ref().is_some_and(|view| is_outranked(node, view))) {
+            true => Err(Fault::Unsupported(
+                "a higher candidate replaced a lower one within a term; to have this judged, report each epoch as 10 × term + the number of the node voted for"
+                    .to_owned(),
+            )),
+            false => Ok(()),
+        }
+    }
+
+    /// A step of a built-in case. Once the design has taken the case off its course, only invariants judge the rest.
+    pub(super) fn perform_in_case(&mut self, step: &Step) -> Result<(), End> {
+        let step = match step {
+            Step::Expect(_) if self.is_off_course => return Ok(()),
+            Step::Expect(expectation) => match self.renumbered(expectation)? {
+                Some(expectation) => &Step::Expect(expectation),
+                None => {
+                    self.acts.push(Act::PassedOver("its design numbers epochs otherwise".to_owned()));
+                    return Ok(());
+                }
+            },
+            step => step,
+        };
+        if self.is_off_course {
+            if let Went::Not(because) = self.take_and_look(step)? {
+                self.acts.push(Act::PassedOver(because));
+            }
+            return Ok(());
+        }
+        let because = match self.perform_and_look(step) {
+            Err(End::Wrong { found, expected }) => format!("found {found}, expected {expected}"),
+            Err(End::Fault(fault @ Fault::Refused(_))) => fault.to_string(),
+            other => return other,
+        };
+        self.is_off_course = true;
+        self.acts.push(Act::PassedOver(because));
+        Ok(())
+    }
+
+    /// The verdict of a case that went off its course. It fails if the quorum is stuck, and never passes.
+    pub(super) fn conclude_off_course(&mut self) -> Verdict {
+        match caught(|| self.recover()).and_then(|recovered| recovered) {
+            Err(end) => at_the_end(end),
+            Ok(()) => Verdict::Skip {
+                because: format!(
+                    "the invariants held, but the case cannot be staged on this design ({})",
+                    self.design
+                ),
+            },
+        }
+    }
+}

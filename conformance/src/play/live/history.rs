@@ -1,0 +1,215 @@
+//! The invariants of a live library. Nodes are seen one after another while they run, so no rule compares them at one instant.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use crate::play::invariant::{Broken, broken};
+use crate::scenario::{Member, Value};
+use crate::target::live::Status;
+
+/// A node counts as the leader of a term once it has said so for this long: role and term may be read apart.
+const CONFIRMED_AFTER: Duration = Duration::from_millis(20);
+/// A message shows this many records of a list.
+const SHOWN_MAX: usize = 8;
+
+/// All that clients and state machines have shown so far.
+#[derive(Default)]
+pub(super) struct History {
+    /// Each proposed record, with the number of records that were acknowledged before it.
+    proposed: BTreeMap<Value, usize>,
+    acknowledged: Vec<Value>,
+    /// The longest list seen, and the node that first showed each record.
+    sequence: Vec<(Value, Member)>,
+    /// The term that each node has said without a break that it leads, and since when.
+    claims: BTreeMap<Member, (u64, Duration)>,
+    leaders: BTreeMap<u64, BTreeSet<Member>>,
+    /// Leaders that have acknowledged a record, with their terms.
+    served: BTreeSet<(u64, Member)>,
+}
+
+impl History {
+    /// Notes a proposal, and returns its record: `name`, or `name.2` and so on if that was used. A failed attempt may still commit.
+    pub(super) fn propose(&mut self, name: &str) -> Value {
+        let (mut value, mut attempt) = (name.to_owned(), 1);
+        while self.proposed.contains_key(&value) {
+            attempt += 1;
+            value = format!("{name}.{attempt}");
+        }
+        self.proposed.insert(value.clone(), self.acknowledged.len());
+        value
+    }
+
+    pub(super) fn acknowledge(&mut self, value: Value) {
+        self.acknowledged.push(value);
+    }
+
+    pub(super) fn claim(&self, node: Member) -> Option<(u64, Duration)> {
+        self.claims.get(&node).copied()
+    }
+
+    /// The node acknowledged a record while it led this term.
+    pub(super) fn served(&mut self, node: Member, term: u64) {
+        self.served.insert((term, node));
+        self.leaders.entry(term).or_default().insert(node);
+    }
+
+    /// Takes in what a node says at the time `now`.
+    pub(super) fn look(
+        &mut self,
+        node: Member,
+        status: Option<&Status>,
+        now: Duration,
+    ) -> Result<(), Broken> {
+        match status.filter(|status| status.leads).and_then(|status| status.term) {
+            Some(term) => self.leads(node, term, now)?,
+            None => drop(self.claims.remove(&node)),
+        }
+        status.map_or(Ok(()), |status| self.applied(node, &status.applied))
+    }
+
+    fn leads(&mut self, node: Member, term: u64, now: Duration) -> Result<(), Broken> {
+        let since = self.claim(node).filter(|(claimed, _)| *claimed == term).map_or(now, |(_, since)| since);
+        self.claims.insert(node, (term, since));
+        let leaders = self.leaders.entry(term).or_default();
+        if now >= since + CONFIRMED_AFTER {
+            leaders.insert(node);
+        }
+        // openraft orders the candidates of a term by id, and lets a higher one replace a leader that has committed nothing.
+        let mut lower = leaders.iter().rev().skip(1);
+        match (lower.find(|lower| self.served.contains(&(term, **lower))), leaders.last()) {
+            (Some(one), Some(other)) => broken(
+                "live/leader/1",
+                format!("{one} and {other}, both leaders of term {term}"),
+                "one leader in a term",
+            ),
+            _ => Ok(()),
+        }
+    }
+
+    fn applied(&mut self, node: Member, list: &[Value]) -> Result<(), Broken> {
+        for (place, value) in list.iter().enumerate() {
+            match self.sequence.get(place) {
+                Some((known, _)) if known == value => {}
+                _ if list[..place].contains(value) => {
+                    return broken(
+                        "live/apply/2",
+                        format!("{node} applying {value} twice: {}", shown(&list[..=place])),
+                        "each record once (does the adapter retry proposals, or keep a state machine that the library replays?)",
+                    );
+                }
+                Some((known, first)) => {
+                    return broken(
+                        "live/apply/1",
+                        format!("{node} with {value} as record {}: {}", place + 1, shown(&list[..=place])),
+                        &format!("{known}, which {first} applied there"),
+                    );
+                }
+                None => self.extend(node, &list[..place], value)?,
+            }
+        }
+        Ok(())
+    }
+
+    fn extend(&mut self, node: Member, before: &[Value], value: &Value) -> Result<(), Broken> {
+        let Some(earlier) = self.proposed.get(value) else {
+            return broken(
+                "live/apply/2",
+                format!("{node} applying {value:?}, which nobody proposed"),
+                "only proposed records (does `build` leave old storage, or the adapter list the library's own entries?)",
+            );
+        };
+        if let Some(lost) = self.acknowledged[..*earlier].iter().find(|one| !before.contains(one)) {
+            return broken(
+                "live/commit/1",
+                format!("{node} applying {value} after {}, without {lost}", shown(before)),
+                &format!("{lost} first: it was acknowledged before {value} was proposed"),
+            );
+        }
+        self.sequence.push((value.clone(), node));
+        Ok(())
+    }
+
+    /// Judges a linearizable read that began after all acknowledgements so far.
+    pub(super) fn read(&mut self, node: Member, list: &[Value]) -> Result<(), Broken> {
+        self.applied(node, list)?;
+        match self.acknowledged.iter().find(|one| !list.contains(one)) {
+            Some(missing) => broken(
+                "live/read/1",
+                format!("a read at {node} that returns {}", shown(list)),
+                &format!("{missing} in it, which was acknowledged before"),
+            ),
+            None => Ok(()),
+        }
+    }
+
+    pub(super) fn terms_led(&self) -> usize {
+        self.leaders.values().filter(|leaders| !leaders.is_empty()).count()
+    }
+}
+
+/// The end of a list.
+pub(super) fn shown(list: &[Value]) -> String {
+    match list.len().checked_sub(SHOWN_MAX) {
+        Some(hidden @ 1..) => format!("[… {}]", list[hidden..].join(" ")),
+        _ => format!("[{}]", list.join(" ")),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn list(text: &str) -> Vec<Value> {
+        text.split_whitespace().map(str::to_owned).collect()
+    }
+
+    /// `a` is acknowledged; then `b` and `c` are proposed, and stay in doubt.
+    fn history() -> History {
+        let mut history = History::default();
+        let first = history.propose("a");
+        history.acknowledge(first);
+        history.propose("b");
+        history.propose("c");
+        history
+    }
+
+    fn clause(lists: &[&str]) -> Option<&'static str> {
+        let mut history = history();
+        let mut looks = lists.iter().map(|text| history.applied(Member(1), &list(text)));
+        looks.find_map(Result::err).map(|broken| broken.invariant)
+    }
+
+    #[test]
+    fn lists_are_prefixes_of_one_sequence_with_all_that_was_acknowledged() {
+        assert_eq!(clause(&["a c b", "", "a c"]), None);
+        assert_eq!(clause(&["a b", "a c"]), Some("live/apply/1"));
+        assert_eq!(clause(&["a b a"]), Some("live/apply/2"));
+        assert_eq!(clause(&["a z"]), Some("live/apply/2"));
+        assert_eq!(clause(&["b"]), Some("live/commit/1"));
+    }
+
+    #[test]
+    fn read_needs_the_acknowledged_records_only() {
+        assert_eq!(history().read(Member(1), &list("a")), Ok(()));
+        assert_eq!(history().read(Member(1), &[]).map_err(|broken| broken.invariant), Err("live/read/1"));
+    }
+
+    #[test]
+    fn second_leader_of_a_term_fails_once_it_is_confirmed_and_the_lower_one_has_served() {
+        let status = Status { leads: true, term: Some(2), applied: Vec::new() };
+        let says = |history: &mut History, node, ms| {
+            history.look(Member(node), Some(&status), Duration::from_millis(ms)).is_ok()
+        };
+        let mut history = History::default();
+        assert!([(1, 0), (2, 0), (1, 50), (2, 50)].iter().all(|(node, ms)| says(&mut history, *node, *ms)));
+        let mut history = History::default();
+        history.served(Member(1), 2);
+        assert!(says(&mut history, 2, 0), "one look may be torn");
+        assert!(!says(&mut history, 2, 50));
+    }
+
+    #[test]
+    fn retry_is_another_record() {
+        assert_eq!(history().propose("b"), "b.2");
+    }
+}

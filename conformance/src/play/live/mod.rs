@@ -1,0 +1,386 @@
+//! Plays scenarios with `needs: live` on a library that runs its own timers. `specs/adapter/live.md` has the steps and the rules.
+//!
+//! Every play begins and ends with a record that all nodes have to apply. In between, progress is demanded only of a majority that is
+//! fully connected and hears nobody else: Raft does not promise it under partial cuts.
+
+mod history;
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::{Duration, Instant};
+
+use super::ground::{Ground, Grounded};
+use super::improvise::{AT_THE_END, at_the_end};
+use super::invariant::Broken;
+use super::steps::wrong;
+use super::{Act, BEGINNING, End, Failure, Played, Scene, Verdict, caught, open, unsupported, verdict};
+use crate::scenario::{Fate, Judge, Line, Member, Produce, Role, Scenario, Step, Value, Who};
+use crate::target::live::{Live, Status};
+use crate::target::{Builder, Capability, Entry, Fault, NodeView};
+use history::{History, shown};
+
+/// The time between two looks.
+const LOOK: Duration = Duration::from_millis(25);
+/// How long a call waits that should succeed. A proposal that times out is followed by one that waits twice as long.
+const CALL: Duration = Duration::from_secs(1);
+/// How long a call waits at a node without a majority.
+const HOPELESS_CALL: Duration = Duration::from_millis(100);
+/// How long a proposal waits that is to be in flight during the next step.
+const BRIEF_CALL: Duration = Duration::from_millis(1);
+/// How long the group has for progress, unless the scenario says.
+const WITHIN: Duration = Duration::from_secs(30);
+
+/// Plays a scenario on a fresh system.
+pub(super) fn play(scenario: &Scenario, builder: &mut dyn Builder, seed: u64) -> Played {
+    let mut scenes = Vec::new();
+    let played = Player::open(scenario, builder, seed).and_then(|mut player| {
+        for line in &scenario.steps {
+            let taken = player.take(line);
+            scenes.push(player.scene(line.step.to_string()));
+            taken?;
+        }
+        player.finish().inspect_err(|_| scenes.push(player.scene(AT_THE_END.to_owned())))
+    });
+    Played { verdict: played.err().unwrap_or(Verdict::Pass), scenes, events: Vec::new() }
+}
+
+/// One play.
+pub(crate) struct Player {
+    ground: Ground,
+    judge: Judge,
+    reads: bool,
+    history: History,
+    /// What the running nodes said at the last look.
+    statuses: BTreeMap<Member, Status>,
+    /// The time that has passed in waits and calls.
+    now: Duration,
+    former: Option<Member>,
+    /// Why the last proposal failed.
+    last_error: Option<String>,
+    acts: Vec<Act>,
+}
+
+impl Player {
+    /// Builds the group, and waits until it works.
+    pub(crate) fn open(head: &Scenario, builder: &mut dyn Builder, seed: u64) -> Result<Self, Verdict> {
+        let mut ground = Ground::new(open(head, builder, seed)?, head);
+        if head.within_seconds.is_none() {
+            ground.within = WITHIN;
+        }
+        let mut player = Self {
+            ground,
+            judge: head.judge,
+            reads: builder.capabilities().contains(&Capability::LinearizableReads),
+            history: History::default(),
+            statuses: BTreeMap::new(),
+            now: Duration::ZERO,
+            former: None,
+            last_error: None,
+            acts: Vec::new(),
+        };
+        match caught(|| player.settle()).and_then(|settled| settled).map_err(at_the_end) {
+            Ok(()) => Ok(player),
+            Err(Verdict::Fail(failure)) => {
+                Err(Verdict::Fail(Failure { step: BEGINNING.to_owned(), ..failure }))
+            }
+            Err(other) => Err(other),
+        }
+    }
+
+    /// Takes a step. Returns false if only invariants judge and it was not possible.
+    pub(crate) fn take(&mut self, line: &Line) -> Result<bool, Verdict> {
+        let taken = caught(|| self.perform(&line.step).and_then(|()| self.look()));
+        match taken.map_err(|panic| verdict(line, panic))? {
+            Ok(()) => Ok(true),
+            Err(End::Wrong { found, expected }) if self.judge == Judge::Invariants => {
+                self.acts.push(Act::PassedOver(format!("found {found}, expected {expected}")));
+                Ok(false)
+            }
+            Err(end) => Err(verdict(line, end)),
+        }
+    }
+
+    /// Ends all faults. Every node has to catch up then.
+    pub(crate) fn finish(&mut self) -> Result<(), Verdict> {
+        caught(|| self.mend().and_then(|()| self.settle())).and_then(|result| result).map_err(at_the_end)
+    }
+
+    pub(crate) fn down(&self) -> &BTreeSet<Member> {
+        &self.ground.down
+    }
+
+    pub(crate) fn paused(&self) -> &BTreeSet<Member> {
+        &self.ground.paused
+    }
+
+    /// The state without names, for the search: faults, leaders, lagging nodes and elections so far.
+    pub(crate) fn outline(&self) -> [usize; 6] {
+        let longest = self.statuses.values().map(|status| status.applied.len()).max();
+        let count = |is: &dyn Fn(&Status) -> bool| self.statuses.values().filter(|status| is(status)).count();
+        [
+            self.ground.down.len(),
+            self.ground.paused.len(),
+            self.ground.cut.len(),
+            count(&|status| status.leads),
+            count(&|status| Some(status.applied.len()) < longest),
+            self.history.terms_led().min(4),
+        ]
+    }
+
+    fn scene(&mut self, step: String) -> Scene {
+        let view = |status: &Status| NodeView {
+            role: if status.leads { Role::Leader } else { Role::Follower },
+            epoch: status.term.unwrap_or(0),
+            leader: None,
+            voted: None,
+            log_start: 0,
+            log: status.applied.iter().map(|value| Entry { epoch: 0, value: Some(value.clone()) }).collect(),
+            committed: status.applied.len() as u64,
+        };
+        let views =
+            self.ground.members.iter().map(|node| (*node, self.statuses.get(node).map(view))).collect();
+        Scene { step, acts: std::mem::take(&mut self.acts), views, ..Scene::default() }
+    }
+
+    fn perform(&mut self, step: &Step) -> Result<(), End> {
+        match step {
+            Step::Produce(produce) => self.propose(produce),
+            Step::Settle => self.settle(),
+            _ if self.perform_on_ground(step)? => Ok(()),
+            _ => Err(wrong(format!("\"{step}\""), "a step for live libraries")),
+        }
+    }
+
+    fn live(&mut self) -> Result<&mut dyn Live, Fault> {
+        self.ground.system.live().ok_or_else(|| unsupported(Capability::Live))
+    }
+
+    fn look(&mut self) -> Result<(), End> {
+        let running = self.ground.running();
+        for node in self.ground.members.clone() {
+            let status =
+                if running.contains(&node) { answered(self.live()?.status(node))?.flatten() } else { None };
+            let judged = self.history.look(node, status.as_ref(), self.now);
+            match status {
+                Some(status) => self.statuses.insert(node, status),
+                None => self.statuses.remove(&node),
+            };
+            judged?;
+        }
+        Ok(())
+    }
+
+    fn pass(&mut self, time: Duration) -> Result<(), End> {
+        self.ground.clock()?.pass(time)?;
+        self.now += time;
+        self.look()
+    }
+
+    /// The running nodes that have to make progress, if there are such.
+    pub(crate) fn majority(&self) -> Option<Vec<Member>> {
+        let (running, cut) = (self.ground.running(), &self.ground.cut);
+        let cuts = |one: Member, other: Member| {
+            usize::from(cut.contains(&(one, other))) + usize::from(cut.contains(&(other, one)))
+        };
+        running.iter().find_map(|first| {
+            let (inside, outside): (Vec<Member>, Vec<Member>) =
+                running.iter().partition(|node| cuts(*first, **node) == 0);
+            let all = |others: &[Member], count| {
+                inside.iter().all(|one| others.iter().all(|other| cuts(*one, *other) == count))
+            };
+            (2 * inside.len() > self.ground.members.len() && all(&inside, 0) && all(&outside, 2))
+                .then_some(inside)
+        })
+    }
+
+    /// The one of `nodes` that claims the latest term. Without terms, `turn` chooses among those that claim to lead.
+    fn leader_among(&self, nodes: &[Member], turn: usize) -> Option<Member> {
+        let claims = || self.statuses.iter().filter(|(node, status)| status.leads && nodes.contains(node));
+        let latest = claims().map(|(_, status)| status.term).max()?;
+        let best: Vec<Member> =
+            claims().filter(|(_, status)| status.term == latest).map(|(node, _)| *node).collect();
+        Some(best[turn % best.len()])
+    }
+
+    fn stuck(&self, expected: &str) -> End {
+        let state = |node: &Member| match self.statuses.get(node) {
+            Some(Status { leads, term, applied }) => format!(
+                "{node} {}{} with {}",
+                if *leads { "leading" } else { "not leading" },
+                term.map_or_else(String::new, |term| format!(" in term {term}")),
+                shown(applied)
+            ),
+            None if self.ground.down.contains(node) => format!("{node} down"),
+            None => format!("{node} without a status"),
+        };
+        let mut found: Vec<String> = self.ground.members.iter().map(state).collect();
+        found.extend(self.last_error.iter().map(|error| format!("the last proposal: {error}")));
+        let expected = format!("{expected} within {} s", self.ground.within.as_secs());
+        Broken { invariant: "live/progress/1", found: found.join("; "), expected }.into()
+    }
+
+    /// Proposes a record once. Returns it if it is acknowledged.
+    fn attempt(&mut self, node: Member, name: &str, within: Duration) -> Result<Option<Value>, End> {
+        let (value, claim, began) = (self.history.propose(name), self.history.claim(node), Instant::now());
+        let outcome = self.live()?.propose(node, &value, within);
+        self.now += began.elapsed().min(within);
+        self.last_error = outcome.as_ref().err().map(Fault::to_string);
+        let acknowledged = answered(outcome)?.map(|()| value);
+        if let Some(value) = &acknowledged {
+            self.history.acknowledge(value.clone());
+        }
+        self.look()?;
+        if let Some((term, _)) = claim.filter(|_| acknowledged.is_some() && self.history.claim(node) == claim)
+        {
+            self.history.served(node, term);
+        }
+        Ok(acknowledged)
+    }
+
+    /// Proposes to whichever of `nodes` leads until a record is acknowledged.
+    fn commit(&mut self, nodes: &[Member], name: &str) -> Result<Value, End> {
+        let (until, mut within, mut turn) = (self.now + self.ground.within, CALL, 0);
+        self.look()?;
+        while self.now < until {
+            let Some(leader) = self.leader_among(nodes, turn) else {
+                self.pass(LOOK)?;
+                continue;
+            };
+            let began = self.now;
+            if let Some(value) = self.attempt(leader, name, within)? {
+                return Ok(value);
+            }
+            if self.now - began > within / 2 {
+                within = (2 * within).min(4 * CALL);
+            }
+            turn += 1;
+            self.pass(4 * LOOK)?;
+        }
+        Err(self.stuck(&format!("{} to commit a record", names(nodes))))
+    }
+
+    fn propose(&mut self, Produce { to, values, fate, .. }: &Produce) -> Result<(), End> {
+        let majority = self.majority();
+        if let (None, Fate::Acknowledged) = (to, fate) {
+            let nodes = majority.ok_or_else(|| wrong("no connected majority".to_owned(), "one to commit"))?;
+            for name in values {
+                self.commit(&nodes, name)?;
+            }
+            return self.read();
+        }
+        let node = match to {
+            Some(who) => self.resolve(*who)?,
+            None => self.await_leader()?,
+        };
+        if !self.ground.running().contains(&node) {
+            return Err(wrong(format!("{node} down or paused"), "a node that runs"));
+        }
+        let within = match fate {
+            Fate::Acknowledged => self.ground.within,
+            Fate::Anyhow if majority.is_some_and(|nodes| nodes.contains(&node)) => BRIEF_CALL,
+            Fate::Anyhow => HOPELESS_CALL,
+            Fate::Fails | Fate::Refused(_) => CALL / 2,
+        };
+        for name in values {
+            match (self.attempt(node, name, within)?, fate) {
+                (Some(value), Fate::Fails | Fate::Refused(_)) => {
+                    return Err(wrong(format!("{node} acknowledging {value}"), "no acknowledgement"));
+                }
+                (None, Fate::Acknowledged) => {
+                    return Err(wrong(self.last_error.clone().unwrap_or_default(), "an acknowledgement"));
+                }
+                _ => {}
+            }
+        }
+        Ok(())
+    }
+
+    /// Reads at every running node, those without a majority first: a deposed leader steps down soon.
+    fn read(&mut self) -> Result<(), End> {
+        if !self.reads {
+            return Ok(());
+        }
+        let (mut nodes, majority) = (self.ground.running(), self.majority().unwrap_or_default());
+        nodes.sort_by_key(|node| majority.contains(node));
+        for node in nodes {
+            if let Some(list) = answered(self.live()?.read(node, HOPELESS_CALL))? {
+                self.history.read(node, &list)?;
+            }
+        }
+        Ok(())
+    }
+
+    /// The majority commits a record, and all its nodes apply it. Without a majority, timers get time to run out.
+    fn settle(&mut self) -> Result<(), End> {
+        let Some(nodes) = self.majority() else {
+            return (0..8).try_for_each(|_| self.pass(4 * LOOK));
+        };
+        let goal = self.commit(&nodes, "s")?;
+        self.read()?;
+        let (until, mut nudged) = (self.now + self.ground.within, self.now);
+        loop {
+            let lacks =
+                |node: &Member| self.statuses.get(node).is_none_or(|one| !one.applied.contains(&goal));
+            let behind: Vec<Member> = nodes.iter().copied().filter(lacks).collect();
+            if behind.is_empty() {
+                return Ok(());
+            }
+            if self.now >= until {
+                return Err(self.stuck(&format!("{} to apply the acknowledged {goal}", names(&behind))));
+            }
+            // Some libraries pass the commit index on only with a later record.
+            if let Some(leader) = self.leader_among(&nodes, 0).filter(|_| self.now >= nudged + CALL) {
+                self.attempt(leader, "s", CALL)?;
+                nudged = self.now;
+            }
+            self.pass(LOOK)?;
+        }
+    }
+
+    fn await_leader(&mut self) -> Result<Member, End> {
+        self.look()?;
+        let Some(nodes) = self.majority() else {
+            let leader = self.leader_among(&self.ground.members, 0);
+            return leader.ok_or_else(|| wrong("no leader and no connected majority".to_owned(), "a leader"));
+        };
+        let until = self.now + self.ground.within;
+        while self.now < until {
+            if let Some(leader) = self.leader_among(&nodes, 0) {
+                return Ok(leader);
+            }
+            self.pass(LOOK)?;
+        }
+        Err(self.stuck(&format!("a leader among {}", names(&nodes))))
+    }
+}
+
+impl Grounded for Player {
+    fn ground(&mut self) -> &mut Ground {
+        &mut self.ground
+    }
+
+    fn resolve(&mut self, who: Who) -> Result<Member, End> {
+        match who {
+            Who::Node(node) => Ok(node),
+            Who::Leader => {
+                let leader = self.await_leader()?;
+                Ok(*self.former.insert(leader))
+            }
+            _ => self.former.ok_or_else(|| {
+                wrong(format!("{who} before any leader"), "a step that names the leader first")
+            }),
+        }
+    }
+}
+
+/// The result of a call; nothing if it was refused or is in doubt. Libraries differ in which errors are definite, so none counts as that.
+fn answered<T>(result: Result<T, Fault>) -> Result<Option<T>, Fault> {
+    match result {
+        Ok(value) => Ok(Some(value)),
+        Err(Fault::Refused(_) | Fault::InDoubt(_)) => Ok(None),
+        Err(fault) => Err(fault),
+    }
+}
+
+fn names(nodes: &[Member]) -> String {
+    nodes.iter().map(Member::to_string).collect::<Vec<_>>().join(" ")
+}

@@ -1,0 +1,48 @@
+//! Scenarios for libraries that run their own timers, as text.
+
+use super::super::{Fate, Line, Produce, Scenario, Step, Who};
+use super::check::Wrong;
+use super::words::Words;
+use crate::target::cluster::Acks;
+
+impl Produce {
+    /// The step `propose`: records for a live library, which has no topics.
+    pub fn proposal(to: Option<Who>, values: Vec<String>, fate: Fate) -> Self {
+        Self { topic: String::new(), to, acks: Acks::All, values, fate }
+    }
+}
+
+/// `[to NODE] VALUE… [fails|anyhow]`.
+pub(super) fn proposal(words: &mut Words<'_>) -> Result<Produce, String> {
+    let to = words.flag("to").then(|| words.who()).transpose()?;
+    let values = words.values(&["fails", "anyhow"]);
+    if values.is_empty() {
+        return Err("found no record, expected a value or more".to_owned());
+    }
+    let fate = match words.maybe() {
+        None => Fate::Acknowledged,
+        Some("fails") => Fate::Fails,
+        Some(_) => Fate::Anyhow,
+    };
+    Ok(Produce::proposal(to, values, fate))
+}
+
+pub(super) fn check(scenario: &Scenario) -> Result<(), Wrong> {
+    for Line { line, step } in &scenario.steps {
+        let fits = match step {
+            Step::Produce(produce) => produce.topic.is_empty() && produce.acks == Acks::All,
+            Step::Kill { .. } | Step::Crash { .. } | Step::Start { .. } | Step::Settle => true,
+            Step::Pause { .. } | Step::Resume { .. } => true,
+            Step::Cut { .. } | Step::Isolate { .. } | Step::Heal { .. } => true,
+            _ => false,
+        };
+        if !fits || step.who().iter().any(|who| matches!(who, Who::Controller | Who::Client(_))) {
+            let because = format!(
+                "found \"{step}\" with needs: live, expected propose, settle, kill, crash, start, restart, pause, resume, cut, \
+                 isolate or heal, of n1, n2, …, leader or former"
+            );
+            return Err((Some(*line), because));
+        }
+    }
+    Ok(())
+}

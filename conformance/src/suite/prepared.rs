@@ -1,0 +1,90 @@
+//! What all builders of one target share: its design, which is calibrated once, and whether it is still worth playing on.
+
+use std::collections::BTreeSet;
+use std::sync::{Arc, Mutex, OnceLock, PoisonError};
+
+use crate::play::calibrate;
+use crate::target::design::Design;
+use crate::target::{Builder, Capability, Fault, Setup, System};
+
+#[derive(Default)]
+pub(super) struct Knowledge {
+    design: Mutex<Option<Design>>,
+    /// Why no further case is played, and what the target had said of itself.
+    halted: OnceLock<Halted>,
+}
+
+impl Knowledge {
+    /// From now on every case is skipped for this reason.
+    pub(super) fn halt(&self, builder: &dyn Builder, because: String) {
+        self.halted.get_or_init(|| Halted {
+            name: builder.name(),
+            capabilities: builder.capabilities(),
+            because,
+        });
+    }
+
+    pub(super) fn halted(&self) -> Option<Box<dyn Builder>> {
+        self.halted.get().map(|halted| Box::new(halted.clone()) as _)
+    }
+}
+
+/// A builder that calibrates before its first quorum.
+pub(super) struct Prepared {
+    pub(super) builder: Box<dyn Builder>,
+    pub(super) knowledge: Arc<Knowledge>,
+}
+
+impl Builder for Prepared {
+    fn name(&self) -> String {
+        self.builder.name()
+    }
+
+    fn capabilities(&self) -> BTreeSet<Capability> {
+        self.builder.capabilities()
+    }
+
+    fn build(&mut self, setup: &Setup) -> Result<Box<dyn System>, Fault> {
+        use Capability as C;
+        let can = self.capabilities();
+        // A target that answers KIP-595's requests is held to KRaft's design.
+        let is_library = [C::Quorum, C::Timers, C::Messages].iter().all(|one| can.contains(one))
+            && !can.contains(&C::Probes);
+        if is_library && !setup.quorum.is_empty() {
+            let mut design = self.knowledge.design.lock().unwrap_or_else(PoisonError::into_inner);
+            if design.is_none() {
+                calibrate(self.builder.as_mut(), design.insert(Design::default()), setup.seed)?;
+            }
+        }
+        self.builder.build(setup)
+    }
+
+    fn design(&self) -> Design {
+        self.knowledge.design.lock().unwrap_or_else(PoisonError::into_inner).clone().unwrap_or_default()
+    }
+
+    fn unusable(&self) -> Option<String> {
+        self.builder.unusable()
+    }
+}
+
+#[derive(Clone)]
+struct Halted {
+    name: String,
+    capabilities: BTreeSet<Capability>,
+    because: String,
+}
+
+impl Builder for Halted {
+    fn name(&self) -> String {
+        self.name.clone()
+    }
+
+    fn capabilities(&self) -> BTreeSet<Capability> {
+        self.capabilities.clone()
+    }
+
+    fn build(&mut self, _setup: &Setup) -> Result<Box<dyn System>, Fault> {
+        Err(Fault::Unsupported(self.because.clone()))
+    }
+}

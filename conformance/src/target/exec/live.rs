@@ -1,0 +1,92 @@
+//! The acts of a library that runs its own timers.
+
+use std::time::Duration;
+
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+use serde_json::Value as Json;
+
+use super::Remote;
+use super::protocol::{Act, missing, told};
+use crate::scenario::{Member, Value};
+use crate::target::live::{Live, Status};
+use crate::target::{Capability, Fault, System};
+
+/// What is asked of a live library.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(tag = "do", rename_all = "kebab-case", rename_all_fields = "kebab-case")]
+pub enum LiveAct {
+    /// Submits a record once, and waits until it is committed.
+    Propose {
+        /// To which node.
+        node: Member,
+        /// The record.
+        value: Value,
+        /// How long to wait.
+        within_ms: u64,
+    },
+    /// The answer is a [`Status`], or `null` if the node is down.
+    Status {
+        /// Of which node.
+        node: Member,
+    },
+    /// A linearizable read: the answer is the list of records.
+    Read {
+        /// At which node.
+        node: Member,
+        /// How long to wait.
+        within_ms: u64,
+    },
+}
+
+impl LiveAct {
+    /// The act's word in `do`, and the capability that promises it.
+    pub(super) fn promise(&self) -> (&'static str, &'static [Capability]) {
+        match self {
+            Self::Propose { .. } => ("propose", &[Capability::Live]),
+            Self::Status { .. } => ("status", &[Capability::Live]),
+            Self::Read { .. } => ("read", &[Capability::LinearizableReads]),
+        }
+    }
+
+    /// How long it may wait.
+    pub(super) fn takes(&self) -> Duration {
+        match self {
+            Self::Propose { within_ms, .. } | Self::Read { within_ms, .. } => {
+                Duration::from_millis(*within_ms)
+            }
+            Self::Status { .. } => Duration::ZERO,
+        }
+    }
+
+    /// Does it with a target of the suite.
+    pub(super) fn answer(self, system: &mut dyn System) -> Result<Json, Fault> {
+        let (live, within) = (system.live().ok_or_else(|| missing(self.promise().0))?, self.takes());
+        match self {
+            Self::Propose { node, value, .. } => told(live.propose(node, &value, within)),
+            Self::Status { node } => told(live.status(node)),
+            Self::Read { node, .. } => told(live.read(node, within)),
+        }
+    }
+}
+
+impl From<LiveAct> for Act {
+    fn from(act: LiveAct) -> Self {
+        Self::Live(act)
+    }
+}
+
+impl Live for Remote {
+    fn propose(&mut self, node: Member, value: &Value, within: Duration) -> Result<(), Fault> {
+        self.ask(LiveAct::Propose { node, value: value.clone(), within_ms: within.as_millis() as u64 })
+    }
+
+    fn status(&mut self, node: Member) -> Result<Option<Status>, Fault> {
+        self.ask(LiveAct::Status { node })
+    }
+
+    fn read(&mut self, node: Member, within: Duration) -> Result<Vec<Value>, Fault> {
+        let list: Option<_> = self.ask(LiveAct::Read { node, within_ms: within.as_millis() as u64 })?;
+        Ok(list.unwrap_or_default())
+    }
+}
