@@ -23,6 +23,8 @@ func (c content) copy() content {
 type Disk struct {
 	voters           []uint64
 	written, flushed content
+	// bootstraps says that the voters come from the first entries.
+	bootstraps bool
 }
 
 // newDisk is a blank one, of a node of this quorum.
@@ -52,6 +54,9 @@ func (d *Disk) crash() { d.written = d.flushed.copy() }
 // What follows is raft.Storage.
 
 func (d *Disk) InitialState() (*pb.HardState, *pb.ConfState, error) {
+	if d.bootstraps && len(d.written.entries) == 0 {
+		return d.written.hardState, &pb.ConfState{}, nil
+	}
 	return d.written.hardState, &pb.ConfState{Voters: d.voters}, nil
 }
 

@@ -9,6 +9,9 @@
 //
 // Nothing depends on chance: no follower's clock ever ticks.
 //
+// With the argument `production` it is set up as etcd does it: Bootstrap, PreVote, CheckQuorum with its leases, and many entries in a message.
+// A leader's `expire` is then an election timeout of ticks.
+//
 // It has not: snapshots, changes of the voters, resign (the library can hand leadership to a node that it is told, which is another thing), wipe (a
 // voter's identity is its id alone: a blank disk under an old id is not allowed).
 package main
@@ -18,6 +21,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"os"
+	"slices"
 )
 
 // Request is a line that comes. Which fields there are depends on the act.
@@ -59,7 +63,7 @@ func main() {
 }
 
 func run() error {
-	world := &World{}
+	world := &World{production: slices.Contains(os.Args[1:], "production")}
 	lines := bufio.NewScanner(os.Stdin)
 	lines.Buffer(nil, 16<<20)
 	answers := json.NewEncoder(os.Stdout)

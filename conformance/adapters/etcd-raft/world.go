@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"io"
 	"log"
+	"slices"
 	"sort"
 	"strconv"
 	"strings"
@@ -18,12 +19,16 @@ var capabilities = []string{
 	"eager-appends",
 }
 
+// electionTicks is the election timeout with CheckQuorum.
+const electionTicks = 10
+
 // World is the quorum.
 type World struct {
-	preVote bool
-	nodes   map[uint64]*Node
-	mail    map[uint64]*pb.Message
-	last    uint64
+	production bool
+	preVote    bool
+	nodes      map[uint64]*Node
+	mail       map[uint64]*pb.Message
+	last       uint64
 }
 
 // Node is a disk and, if it is up, a replica.
@@ -36,7 +41,12 @@ type Node struct {
 func (w *World) act(request Request) (any, *Failure) {
 	switch request.Do {
 	case "hello":
-		return map[string]any{"version": 1, "name": "etcd-raft", "capabilities": capabilities}, nil
+		declared := capabilities
+		if w.production {
+			declared = slices.Clone(capabilities)
+			declared[slices.Index(declared, "no-pre-vote")] = "check-quorum"
+		}
+		return map[string]any{"version": 1, "name": "etcd-raft", "capabilities": declared}, nil
 	case "build":
 		return nil, w.build(request.Quorum, request.PreVote)
 	case "kill", "crash":
@@ -53,10 +63,16 @@ func (w *World) act(request Request) (any, *Failure) {
 		return nil, w.start(request.Node)
 	case "expire":
 		return nil, w.with(request.Node, func(node *Node) *Failure {
-			if node.raft.BasicStatus().RaftState == raft.StateLeader {
+			if node.raft.BasicStatus().RaftState != raft.StateLeader {
+				return broken(node.raft.Campaign())
+			}
+			if !w.production {
 				return unsupported("a leader's timer: CheckQuorum is off")
 			}
-			return broken(node.raft.Campaign())
+			for tick := 0; tick < electionTicks && node.raft.BasicStatus().RaftState == raft.StateLeader; tick++ {
+				node.raft.Tick()
+			}
+			return nil
 		})
 	case "beat":
 		return nil, w.with(request.Node, func(node *Node) *Failure {
@@ -100,7 +116,7 @@ func (w *World) act(request Request) (any, *Failure) {
 }
 
 func (w *World) build(quorum []string, preVote bool) *Failure {
-	*w = World{preVote: preVote, nodes: map[uint64]*Node{}, mail: map[uint64]*pb.Message{}}
+	*w = World{production: w.production, preVote: preVote, nodes: map[uint64]*Node{}, mail: map[uint64]*pb.Message{}}
 	var voters []uint64
 	for _, name := range quorum {
 		id, failure := idOf(name)
@@ -111,6 +127,7 @@ func (w *World) build(quorum []string, preVote bool) *Failure {
 	}
 	for _, id := range voters {
 		w.nodes[id] = &Node{disk: newDisk(voters)}
+		w.nodes[id].disk.bootstraps = w.production
 		if failure := w.open(id); failure != nil {
 			return failure
 		}
@@ -121,7 +138,7 @@ func (w *World) build(quorum []string, preVote bool) *Failure {
 // open lets a node come up over its disk.
 func (w *World) open(id uint64) *Failure {
 	node := w.nodes[id]
-	opened, err := raft.NewRawNode(&raft.Config{
+	config := raft.Config{
 		ID:            id,
 		ElectionTick:  1 << 20,
 		HeartbeatTick: 1,
@@ -133,7 +150,18 @@ func (w *World) open(id uint64) *Failure {
 		MaxInflightMsgs:           256,
 		PreVote:                   w.preVote,
 		Logger:                    &raft.DefaultLogger{Logger: log.New(io.Discard, "", 0)},
-	})
+	}
+	if w.production {
+		config.CheckQuorum, config.ElectionTick, config.MaxSizePerMsg = true, electionTicks, 1<<20
+	}
+	opened, err := raft.NewRawNode(&config)
+	if err == nil && w.production && len(node.disk.written.entries) == 0 {
+		var peers []raft.Peer
+		for _, voter := range node.disk.voters {
+			peers = append(peers, raft.Peer{ID: voter})
+		}
+		err = opened.Bootstrap(peers)
+	}
 	if err != nil {
 		return broken(err)
 	}
@@ -249,7 +277,7 @@ func (w *World) view(name string) (any, *Failure) {
 	entries := []map[string]any{}
 	for _, entry := range node.disk.written.entries {
 		told := map[string]any{"epoch": entry.GetTerm()}
-		if len(entry.GetData()) > 0 {
+		if entry.GetType() == pb.EntryNormal && len(entry.GetData()) > 0 {
 			told["value"] = string(entry.GetData())
 		}
 		entries = append(entries, told)

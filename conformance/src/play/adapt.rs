@@ -70,6 +70,13 @@ impl Player {
         self.perform_and_look(&Step::Start { node: Who::Node(node) })
     }
 
+    /// Loses the vote requests that nodes have sent on starting, before a case's own first election.
+    pub(super) fn silence_starters(&mut self) -> Result<(), End> {
+        let campaigns = self.design.has(Quirk::CampaignsAtStart);
+        self.look()?;
+        self.lose_where(|envelope| campaigns && envelope.kind == Kind::Vote)
+    }
+
     /// A node's timer runs out, and nobody hears of it.
     fn expire_unheard(&mut self, node: Member) -> Result<(), End> {
         let earlier = self.ids()?;
@@ -239,6 +246,9 @@ impl Player {
 
     /// A step of a built-in case. Once the design has taken the case off its course, only invariants judge the rest.
     pub(super) fn perform_in_case(&mut self, step: &Step) -> Result<(), End> {
+        if self.checked.is_empty() {
+            self.silence_starters()?;
+        }
         let step = match step {
             Step::Expect(_) if self.is_off_course => return Ok(()),
             Step::Expect(expectation) => match self.renumbered(expectation)? {
@@ -259,7 +269,12 @@ impl Player {
         let because = match self.perform_and_look(step) {
             Err(End::Wrong { found, expected }) => format!("found {found}, expected {expected}"),
             Err(End::Fault(fault @ Fault::Refused(_))) => fault.to_string(),
-            other => return other,
+            Err(end) => return Err(end),
+            Ok(()) => {
+                let Step::Start { node } = step else { return Ok(()) };
+                return self
+                    .lose_where(|envelope| envelope.kind == Kind::Vote && Who::Node(envelope.from) == *node);
+            }
         };
         self.is_off_course = true;
         self.acts.push(Act::PassedOver(because));

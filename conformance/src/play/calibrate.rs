@@ -22,10 +22,10 @@ type Probe = fn(&mut Player) -> Result<(), End>;
 /// # Errors
 /// If an adapter breaks its protocol, which it may not do again.
 pub(crate) fn calibrate(builder: &mut dyn Builder, design: &mut Design, seed: u64) -> Result<(), Fault> {
-    let head = Scenario { quorum: vec![ONE, TWO, THREE], ..Scenario::default() };
-    let pre_vote = uses_pre_vote(&head, &builder.capabilities());
-    let setup = Setup { quorum: head.quorum.clone(), pre_vote, seed, ..Setup::default() };
-    let mut run = |probe: Probe, design: &mut Design| {
+    let mut run = |voters: u8, probe: Probe, design: &mut Design| {
+        let head = Scenario { quorum: (1..=voters).map(Member).collect(), ..Scenario::default() };
+        let pre_vote = uses_pre_vote(&head, &builder.capabilities());
+        let setup = Setup { quorum: head.quorum.clone(), pre_vote, seed, ..Setup::default() };
         let ended = caught(|| {
             let mut player = Player::new(builder.build(&setup)?, &head, builder);
             (player.design, player.judge.blind, player.records) = (design.clone(), true, false);
@@ -41,14 +41,18 @@ pub(crate) fn calibrate(builder: &mut dyn Builder, design: &mut Design, seed: u6
     };
     let probes: [Probe; 7] = [timeout, opening, replication, stickiness, restart, quorum_check, beats];
     for probe in probes {
-        run(probe, design)?;
+        run(3, probe, design)?;
     }
     // A voter that votes twice whatever the order is simply wrong.
     let two_leaders = Some("kraft/safety/1");
-    if run(|player| rivals(player, [ONE, TWO]), design)? == two_leaders
-        && run(|player| rivals(player, [TWO, ONE]), design)?.is_none()
+    if run(3, |player| rivals(player, [ONE, TWO]), design)? == two_leaders
+        && run(3, |player| rivals(player, [TWO, ONE]), design)?.is_none()
     {
         design.quirks.insert(Quirk::RankedVotes);
+    }
+    // Miscounting a majority would let one of two commit as well.
+    if run(4, half, design)? == Some("kraft/safety/8") && run(2, half, design)?.is_none() {
+        design.quirks.insert(Quirk::FlexibleQuorums);
     }
     Ok(())
 }
@@ -76,6 +80,7 @@ impl Player {
 
     /// n1 leads, and all follow it.
     fn lead(&mut self) -> Result<(), End> {
+        self.silence_starters()?;
         self.perform(&Step::Campaign { node: ONE, loses: false })?;
         self.perform(&Step::Settle)
     }
@@ -108,6 +113,7 @@ fn timeout(player: &mut Player) -> Result<(), End> {
         player.shows(Quirk::CampaignsAtStart, matches!(view.role, Role::Candidate | Role::Leader));
         player.design.first_epoch = player.design.first_epoch.max(view.epoch);
     }
+    player.silence_starters()?;
     let before = player.up(TWO)?;
     if before.role == Role::Leader {
         return Ok(());
@@ -134,6 +140,7 @@ fn timeout(player: &mut Player) -> Result<(), End> {
 }
 
 fn opening(player: &mut Player) -> Result<(), End> {
+    player.silence_starters()?;
     player.perform(&Step::Campaign { node: ONE, loses: false })?;
     let is_eager = player.give("a").is_ok();
     if !is_eager {
@@ -239,11 +246,19 @@ fn beats(player: &mut Player) -> Result<(), End> {
     Ok(())
 }
 
+/// The leader is left with half of the voters.
+fn half(player: &mut Player) -> Result<(), End> {
+    player.lead()?;
+    for node in player.members.clone().split_off(player.members.len() / 2) {
+        player.isolate(node)?;
+    }
+    player.give("a")?;
+    player.perform(&Step::Settle)
+}
+
 /// Two candidates of one term ask n3 in this order.
 fn rivals(player: &mut Player, candidates: [Member; 2]) -> Result<(), End> {
-    if player.design.has(Quirk::CampaignsAtStart) {
-        return Ok(());
-    }
+    player.silence_starters()?;
     player.cut.extend([(ONE, TWO), (TWO, ONE)]);
     candidates.iter().try_for_each(|node| player.time_out(*node))?;
     for node in candidates {

@@ -22,6 +22,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::scenario::{Member, Role};
+use crate::target::design::Design;
 use crate::target::{Entry, NodeView, Progress};
 
 /// An invariant that does not hold.
@@ -50,6 +51,7 @@ pub struct History {
     wiped: BTreeSet<Member>,
     /// The latest epoch whose leader moved its high watermark, and to where.
     moved: (u64, u64),
+    pub(super) design: Design,
 }
 
 type Views = BTreeMap<Member, Option<NodeView>>;
@@ -158,7 +160,7 @@ impl History {
         };
         let known = self.disks.iter().filter(|(node, _)| !self.wiped.contains(node));
         let lacking: Vec<Member> = known.filter(|(_, view)| lacks(view)).map(|(node, _)| *node).collect();
-        if 2 * (voters - lacking.len()) > voters {
+        if self.design.commits(voters - lacking.len(), voters) {
             return Ok(());
         }
         let names: Vec<String> = lacking.iter().map(Member::to_string).collect();

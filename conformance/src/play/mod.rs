@@ -369,6 +369,9 @@ impl Player {
     fn new(system: Box<dyn System>, scenario: &Scenario, builder: &dyn Builder) -> Self {
         let capabilities = builder.capabilities();
         let pre_vote = uses_pre_vote(scenario, &capabilities);
+        let design = builder.design();
+        let (mut history, mut judge) = (History::default(), StepJudge::new(capabilities, pre_vote));
+        (history.design, judge.design) = (design.clone(), design.clone());
         Self {
             system,
             members: scenario.quorum.clone(),
@@ -378,17 +381,17 @@ impl Player {
             copying: Vec::new(),
             held: BTreeSet::new(),
             copies: BTreeSet::new(),
-            history: History::default(),
+            history,
             recorder: Recorder::default(),
             acts: Vec::new(),
             seen: BTreeSet::new(),
-            judge: StepJudge::new(capabilities, pre_vote),
+            judge,
             input: Input::Other,
             cache: Cache::default(),
             checked: Rc::default(),
             records: true,
             recovers: scenario.clauses.iter().any(|clause| clause == RECOVERY),
-            design: builder.design(),
+            design,
             adapts_case: false,
             skips_pre_vote: false,
             has_drifted: false,

@@ -21,6 +21,7 @@ pub(crate) enum Quirk {
     SlowCatchUp,
     LazyCommit,
     OtherOpening,
+    FlexibleQuorums,
 }
 
 impl Quirk {
@@ -41,6 +42,7 @@ impl Quirk {
             Self::SlowCatchUp => "catching up takes several beats",
             Self::LazyCommit => "followers learn of a commit with the next record",
             Self::OtherOpening => "an epoch begins otherwise than with one no-op",
+            Self::FlexibleQuorums => "half of four or more voters commit",
         }
     }
 }
@@ -58,6 +60,11 @@ pub struct Design {
 impl Design {
     pub(crate) fn has(&self, quirk: Quirk) -> bool {
         self.quirks.contains(&quirk)
+    }
+
+    /// Whether this many copies commit an entry. Half of the voters meet every majority that elects.
+    pub(crate) fn commits(&self, copies: usize, voters: usize) -> bool {
+        2 * copies + usize::from(voters > 2 && self.has(Quirk::FlexibleQuorums)) > voters
     }
 
     /// Whether no difference was found.

@@ -11,6 +11,9 @@
 //! After each act every `Ready` is dealt with as the library demands: entries and hard state are written, flushed if `must_sync` says so, and
 //! only then what has to wait is sent. There is no clock, and nothing depends on chance.
 //!
+//! With the argument `production` it is set up as TiKV does it: `pre_vote`, `check_quorum` with its leases, and many entries in a message. A leader's
+//! `expire` is then an election timeout of ticks.
+//!
 //! # What it has not
 //! Snapshots, changes of the voters, `resign` (the library can hand leadership to a node that it is told, which is another thing), `wipe` (a voter's identity is its
 //! id alone: a blank disk under an old id is not allowed).
@@ -25,7 +28,7 @@ use protocol::{Answer, Request};
 use world::World;
 
 fn main() -> io::Result<()> {
-    let mut world = World::default();
+    let mut world = World::new(std::env::args().any(|word| word == "production"));
     for line in io::stdin().lock().lines() {
         let request: Request = serde_json::from_str(&line?)?;
         let is_last = request.act == "bye";

@@ -27,6 +27,7 @@ const CAPABILITIES: [&str; 11] = [
 /// The quorum.
 #[derive(Default)]
 pub struct World {
+    production: bool,
     pre_vote: bool,
     nodes: BTreeMap<u64, Node>,
     /// What is under way, by id: oldest first.
@@ -41,11 +42,17 @@ enum Node {
 }
 
 impl World {
+    pub fn new(production: bool) -> Self {
+        Self { production, ..Self::default() }
+    }
+
     /// Does what is asked.
     pub fn act(&mut self, request: &Request) -> Result<Json, Failure> {
         match request.act.as_str() {
             "hello" => {
-                return Ok(json!({ "version": 1, "name": "tikv-raft", "capabilities": CAPABILITIES }));
+                let declared = CAPABILITIES
+                    .map(|word| if self.production && word == "no-pre-vote" { "check-quorum" } else { word });
+                return Ok(json!({ "version": 1, "name": "tikv-raft", "capabilities": declared }));
             }
             "build" => self.build(&request.quorum, request.pre_vote)?,
             "kill" => self.end(&request.node, false)?,
@@ -80,7 +87,7 @@ impl World {
     }
 
     fn build(&mut self, quorum: &[String], pre_vote: bool) -> Result<(), Failure> {
-        *self = Self { pre_vote, ..Self::default() };
+        *self = Self { pre_vote, ..Self::new(self.production) };
         let voters = quorum.iter().map(|name| id_of(name)).collect::<Result<Vec<u64>, Failure>>()?;
         for id in &voters {
             self.open(*id, Disk::new(voters.clone()))?;
@@ -93,8 +100,9 @@ impl World {
         let config = Config {
             id,
             pre_vote: self.pre_vote,
-            // One entry a message.
-            max_size_per_msg: 0,
+            check_quorum: self.production,
+            // 0 is one entry a message.
+            max_size_per_msg: if self.production { 1 << 20 } else { 0 },
             ..Config::default()
         };
         let node = RawNode::new(&config, disk, &Logger::root(Discard, o!())).map_err(broken)?;
@@ -135,10 +143,15 @@ impl World {
 
     fn expire(&mut self, name: &str) -> Result<(), Failure> {
         let (id, node) = self.up(name)?;
-        if node.raft.state == StateRole::Leader {
+        if node.raft.state != StateRole::Leader {
+            node.campaign().map_err(broken)?;
+        } else if node.raft.check_quorum {
+            for _ in node.raft.election_elapsed..node.raft.election_timeout() {
+                node.tick();
+            }
+        } else {
             return Err(unsupported("a leader's timer: check_quorum is off"));
         }
-        node.campaign().map_err(broken)?;
         self.carry_out(id)
     }
 

@@ -17,6 +17,7 @@ use super::Views;
 use super::invariant::{Broken, broken};
 use super::steps::post_of;
 use crate::scenario::{Kind, Member, Post, Role};
+use crate::target::design::Design;
 use crate::target::{Capability, Entry, Envelope, NodeView};
 
 /// A state of a node.
@@ -135,6 +136,7 @@ struct Node {
 pub(crate) struct StepJudge {
     can: BTreeSet<Capability>,
     pre_vote: bool,
+    pub(super) design: Design,
     looks: usize,
     nodes: BTreeMap<Member, Node>,
     stamps: BTreeMap<u64, Stamp>,

@@ -123,11 +123,12 @@ impl StepJudge {
         let acknowledged =
             self.witnesses(*node, |state| state.epoch == entry.epoch && state.holds(offset, entry));
         let unflushed = self.is_unflushed(*node, after, offset);
-        if unflushed && self.is_majority(acknowledged.len()) && !self.is_majority(acknowledged.len() - 1) {
+        let commits = |copies| self.design.commits(copies, self.nodes.len());
+        if unflushed && commits(acknowledged.len()) && !commits(acknowledged.len() - 1) {
             let found = format!("{node} committing offset {offset} with its own copy, which is not flushed");
             return broken("kraft/flush/2", found, "only flushed copies to count");
         }
-        if self.is_majority(acknowledged.len()) {
+        if commits(acknowledged.len()) {
             return Ok(());
         }
         let found =
