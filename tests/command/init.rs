@@ -37,7 +37,7 @@ fn adapters_in_every_language_pass_as_they_are_written() {
                 _ => fs::remove_file(entry).unwrap(),
             }
         }
-        contains(&try_as_printed(&directory, &flags("raft-library"), "written"), &[": holds"]);
+        contains(&try_as_printed(&directory, &flags("raft-library"), "LV-01 LV-05"), &["2 pass: holds"]);
     }
 }
 

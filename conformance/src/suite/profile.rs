@@ -20,7 +20,7 @@ const OF_KRAFT: [Capability; 7] = [
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Profile {
-    /// Raft, with leaders that push.
+    /// Raft, tested message by message or live, with its own timers.
     RaftLibrary,
     /// Kafka's metadata quorum.
     KraftQuorum,
@@ -60,7 +60,7 @@ impl Profile {
         scenario.about() == self.about()
             && match self {
                 Self::RaftLibrary => !needs(scenario).iter().any(|need| OF_KRAFT.contains(need)),
-                Self::KraftQuorum => !needs(scenario).contains(&Capability::Push),
+                Self::KraftQuorum => !scenario.is_live() && !needs(scenario).contains(&Capability::Push),
                 Self::KafkaBroker | Self::ZooKeeperService => true,
             }
     }
