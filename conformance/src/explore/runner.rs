@@ -25,6 +25,8 @@ const EXHAUSTIVE_SHARE: u32 = 6;
 const EXTERNAL_RUNS: usize = 6;
 /// The same if the target holds single messages back, as simulated ones do.
 const EXTERNAL_SIMULATED_RUNS: usize = 100;
+/// The same on a library that runs its own timers.
+const LIVE_RUNS: usize = 12;
 /// Longer budgets are cut to this, so that a deadline can always be represented.
 const CENTURY: Duration = Duration::from_secs(100 * 365 * 86_400);
 
@@ -83,20 +85,29 @@ impl Runner<'_> {
         let (mut seen, mut models) = (BTreeSet::new(), Vec::new());
         for (place, part) in parts.iter().enumerate() {
             if self.options.fail_fast && explored.cases.iter().any(|case| case.violates) {
-                explored.cases.push(self.not_begun(part));
+                let because = "not begun: another had failed";
+                explored.cases.push(report::unfinished(self.target, self.plan, self.options, part, because));
                 continue;
             }
             let (began, set) = (Instant::now(), part.set()?);
             let deadline = if place + 1 == parts.len() { end } else { share(end, 1, 2) };
-            let mut done = pool::with(domain_of(about), self.target, self.options, self.observer, |pool| {
-                let (id, observer, archive) = (part.id, self.observer, &mut archive);
-                let mut search = Search { id, pool, observer, archive, deadline, tally: Tally::default() };
-                let title = match part.model() {
-                    Some(_) => self.generated(&mut search, about, &set.scenarios),
-                    None => self.search(&mut search, about, &mut explored.corpus),
-                };
-                self.conclude(pool, part, title, search.tally)
-            });
+            let mut done = pool::with(
+                domain_of(about),
+                self.target,
+                self.options,
+                &self.plan.known,
+                self.observer,
+                |pool| {
+                    let (id, observer, archive) = (part.id, self.observer, &mut archive);
+                    let mut search =
+                        Search { id, pool, observer, archive, deadline, tally: Tally::default() };
+                    let title = match part.model() {
+                        Some(_) => self.generated(&mut search, about, &set.scenarios),
+                        None => self.search(&mut search, about, &mut explored.corpus),
+                    };
+                    self.conclude(pool, part, title, search.tally)
+                },
+            );
             seen.append(&mut done.tally.classes);
             if let Some(model) = part.model().filter(|_| done.tally.played > 0) {
                 models.push((explored.cases.len(), model, set.classes));
@@ -106,7 +117,9 @@ impl Runner<'_> {
                 explored.corpus.retain(|kept| kept.to_string() != text);
                 explored.corpus.insert(0, failing.clone());
             }
-            explored.cases.push(self.report(part, &done, began.elapsed()));
+            let case = self.report(part, &done, began.elapsed());
+            self.observer.explored(&case);
+            explored.cases.push(case);
         }
         for (place, model, classes) in models {
             let (reached, missed) = classes.into_iter().partition(|class| seen.contains(class));
@@ -120,7 +133,9 @@ impl Runner<'_> {
     /// The most schedules that a part plays unless the plan gives a time or a number.
     fn default_limit(&self, about: About) -> usize {
         let is_default = self.plan.time.is_none() && self.plan.schedules.is_none();
-        if !is_default || about == About::Quorum || self.target.at_once == usize::MAX {
+        if is_default && about == About::Quorum && self.can.contains(&Capability::Live) {
+            LIVE_RUNS
+        } else if !is_default || about == About::Quorum || self.target.at_once == usize::MAX {
             usize::MAX
         } else if self.can.contains(&Capability::LateMessages) {
             EXTERNAL_SIMULATED_RUNS

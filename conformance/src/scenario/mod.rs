@@ -215,6 +215,11 @@ impl Scenario {
         }
     }
 
+    /// Whether it is for a Raft library that runs its own timers: a quorum with `needs: live`.
+    pub fn is_live(&self) -> bool {
+        self.about() == About::Quorum && self.needs.contains(&crate::target::Capability::Live)
+    }
+
     /// Whether it is about a cluster of brokers.
     pub fn is_of_cluster(&self) -> bool {
         self.about() == About::Cluster
@@ -365,7 +370,7 @@ pub enum Step {
     },
     /// A topic is created, and all that run know it.
     Create(Topic),
-    /// A producer writes.
+    /// A producer writes. Without a topic, a client proposes records to a live library.
     Produce(Produce),
     /// An application uses a topic: an idempotent producer, a consumer group, lookups of offsets.
     Application(Usage),

@@ -28,6 +28,9 @@
 //! Randomised schedules: see [`random`](crate::random).
 
 pub mod kill;
+mod known;
+mod prepared;
+mod profile;
 pub mod registry;
 mod select;
 
@@ -36,6 +39,8 @@ use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::sync::{Mutex, PoisonError};
 use std::time::Instant;
 
+pub use known::{Hits, Known};
+pub use profile::Profile;
 pub use registry::{Kind, Registry, Target, Wish, not_built};
 pub use select::{Expected, Item, about, all, expected_failures, group, select};
 
@@ -82,6 +87,9 @@ impl Default for Options {
 pub trait Observer: Sync {
     /// A case was played; `done` of `total` are.
     fn played(&self, _case: &CaseReport, _done: usize, _total: usize) {}
+
+    /// The generated tests of a model, or a search, have ended.
+    fn explored(&self, _part: &CaseReport) {}
 
     /// A line that says how far a search has got.
     fn progress(&self, _line: &str) {}
@@ -137,12 +145,17 @@ pub fn run(
                 true => "not begun: another had failed",
                 false => "not begun: the run was interrupted",
             };
-            let verdict = play::Verdict::Inconclusive { because: because.to_owned() };
-            shared.told(item, &Played { verdict, scenes: Vec::new(), events: Vec::new() }, 0.0)
+            unfinished(target, item, options, because)
         })
     });
     let flaw = target.flaw.as_deref();
     Ok(Report::of(&target.name, flaw, options.seed, options.strict, cases.collect()))
+}
+
+/// The report of a case that was not played to its end.
+pub fn unfinished(target: &Target, item: &Item, options: &Options, because: &str) -> CaseReport {
+    let verdict = play::Verdict::Inconclusive { because: because.to_owned() };
+    Reporter { target, options }.told(item, &Played { verdict, scenes: Vec::new(), events: Vec::new() }, 0.0)
 }
 
 /// Holds a target to all cases: for a test.
@@ -177,7 +190,9 @@ impl Shared<'_> {
             let began = Instant::now();
             let played = match builder.take().unwrap_or_else(|| self.target.builder()) {
                 Ok(usable) => {
-                    let (played, kept) = play_caught(&item.scenario, usable, self.options.seed);
+                    let is_built_in = crate::case::SOURCES.iter().any(|source| source.text == item.text);
+                    let how = if is_built_in { play::play_case } else { play };
+                    let (played, kept) = caught(how, &item.scenario, usable, self.options.seed);
                     builder = kept.map(Ok);
                     played
                 }
@@ -187,14 +202,29 @@ impl Shared<'_> {
                     events: Vec::new(),
                 },
             };
-            let case = self.told(item, &played, began.elapsed().as_secs_f64());
+            let reporter = Reporter { target: self.target, options: self.options };
+            let case = reporter.told(item, &played, began.elapsed().as_secs_f64());
+            if let Some(Ok(used)) = builder.as_ref().filter(|_| case.violates)
+                && let Some(why) = used.unusable().or_else(|| never_starts(item, &case))
+            {
+                self.target.knowledge.halt(used.as_ref(), format!("not played after {}: {why}", case.id));
+                builder = None;
+            }
             self.violated.fetch_or(case.violates, Ordering::Relaxed);
             let done = self.done.fetch_add(1, Ordering::Relaxed) + 1;
             self.observer.played(&case, done, self.items.len());
             keep(place, case);
         }
     }
+}
 
+/// Makes the report of a case from what was played.
+struct Reporter<'a> {
+    target: &'a Target,
+    options: &'a Options,
+}
+
+impl Reporter<'_> {
     fn told(&self, item: &Item, played: &Played, seconds: f64) -> CaseReport {
         let Item { id, scenario, text } = item;
         let reason = self.options.expected.get(id);
@@ -253,6 +283,20 @@ impl Shared<'_> {
     }
 }
 
+/// A live group of three that does not get going would make every further case wait for its deadline, too.
+fn never_starts(item: &Item, case: &CaseReport) -> Option<String> {
+    let failure = case
+        .failure
+        .as_ref()
+        .filter(|failure| failure.step == play::BEGINNING && failure.invariant.is_some())?;
+    (item.scenario.quorum.len() == 3).then(|| {
+        format!(
+            "a new group fails without any fault ({}); try `highwater adapter check`",
+            failure.invariant.as_deref().unwrap_or_default()
+        )
+    })
+}
+
 /// What could not be taken of a scenario that only invariants judge. A pass says less then.
 fn passed_over(played: &Played) -> Option<String> {
     let mut steps = Vec::new();
@@ -270,6 +314,15 @@ fn passed_over(played: &Played) -> Option<String> {
 
 /// Plays a scenario. A panic of whatever is not a step of it (the player sees to those) fails it too, and costs the builder.
 pub fn play_caught(
+    scenario: &Scenario,
+    builder: Box<dyn Builder>,
+    seed: u64,
+) -> (Played, Option<Box<dyn Builder>>) {
+    caught(play, scenario, builder, seed)
+}
+
+fn caught(
+    play: fn(&Scenario, &mut dyn Builder, u64) -> Played,
     scenario: &Scenario,
     mut builder: Box<dyn Builder>,
     seed: u64,
