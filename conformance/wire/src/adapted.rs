@@ -53,6 +53,10 @@ impl Builder for Adapted {
         &(&self.0.capabilities() & &DECLARED.into()) | &[Capability::Cluster, Capability::Probes].into()
     }
 
+    fn unusable(&self) -> Option<String> {
+        self.0.unusable()
+    }
+
     fn build(&mut self, setup: &Setup) -> Result<Box<dyn System>, Fault> {
         is_cluster(setup)?;
         let (clients, config) = ClientSettings::split(setup)?;

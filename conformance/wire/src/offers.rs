@@ -89,6 +89,11 @@ impl Wire {
 
     fn offers_probe(&self, ask: &Ask) -> Result<(), Fault> {
         self.offers_question(&ask.question)?;
+        let is_of_metadata_log = ask.question.topic() == Some("__cluster_metadata");
+        lacks(
+            is_of_metadata_log && !self.dialect.has(Api::DescribeQuorum, 0),
+            "the broker has no metadata log, so __cluster_metadata is a name like any other",
+        )?;
         match &ask.answer {
             Answer::Offset { .. } => self.needs(Api::ListOffsets, 4).and_then(|()| self.offers_epochs()),
             Answer::Leader { epoch: Term { base, .. }, .. } if *base != Base::Zero => self.offers_epochs(),
