@@ -261,6 +261,12 @@ fn rivals(player: &mut Player, candidates: [Member; 2]) -> Result<(), End> {
     player.silence_starters()?;
     player.cut.extend([(ONE, TWO), (TWO, ONE)]);
     candidates.iter().try_for_each(|node| player.time_out(*node))?;
+    // A bootstrap may have put n1 ahead.
+    for _ in 0..2 {
+        if player.up(TWO)?.epoch < player.up(ONE)?.epoch {
+            player.time_out(TWO)?;
+        }
+    }
     for node in candidates {
         player.drain(|envelope| {
             envelope.kind.is_of_election() && [envelope.from, envelope.to].contains(&node)

@@ -46,6 +46,8 @@ enum Move {
     Wipe,
     /// A fetch is answered with a record of a later epoch, as a leader does that is deposed while it reads.
     LaterBatch,
+    /// A candidate times out again and again, heard at most in its pre-votes, so that its epoch runs ahead of its log.
+    RunAhead,
 }
 
 /// Moves that make progress, with their weights.
@@ -59,7 +61,7 @@ const PROGRESS: [(Move, u32); 6] = [
 ];
 
 /// Faults, with their weights and the capability that each needs.
-const FAULTS: [(Move, u32, Capability); 15] = [
+const FAULTS: [(Move, u32, Capability); 16] = [
     (Move::Overtake, 5, Capability::Push),
     (Move::Canvass, 12, Capability::Timers),
     (Move::Campaign, 3, Capability::Timers),
@@ -75,6 +77,7 @@ const FAULTS: [(Move, u32, Capability); 15] = [
     (Move::Resign, 3, Capability::Resign),
     (Move::Wipe, 1, Capability::LostDisks),
     (Move::LaterBatch, 1, Capability::Forgeries),
+    (Move::RunAhead, 3, Capability::Push),
 ];
 
 /// What a move has still to do.
@@ -311,6 +314,19 @@ impl Mover {
             (Move::Isolate, _) => self.steps([Step::Isolate { node: Who::Node(node) }]),
             (Move::Resign, _) => self.steps([Step::Resign { node: leader? }]),
             (Move::Wipe, _) => self.steps([Step::Wipe { node: Who::Node(node) }]),
+            (Move::RunAhead, _) => {
+                let from = challenger?;
+                for _ in 0..3 {
+                    self.steps([Step::Expire { node: from }]);
+                    for to in others(from).filter(|to| Some(*to) != leader).take(half) {
+                        let answer = Post { kind: Kind::VoteAnswer, from: to, to: from };
+                        self.steps([Post { kind: Kind::Vote, from, to }, answer].map(Step::Bring));
+                    }
+                }
+                if at.judge().can(Capability::Processes) && self.rng.bool() {
+                    self.steps([stop(at, from, false), Step::Start { node: Who::Node(from) }]);
+                }
+            }
             (Move::LaterBatch, _) => {
                 let fetch = flying
                     .iter()

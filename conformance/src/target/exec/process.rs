@@ -42,7 +42,7 @@ impl Default for Limits {
         Self {
             answer: Duration::from_secs(10),
             hello: Duration::from_secs(30),
-            bye: Duration::from_secs(2),
+            bye: Duration::from_secs(10),
             line_bytes_max: 4 << 20,
         }
     }
