@@ -18,7 +18,7 @@ pub struct Item {
 }
 
 /// What begins the ids of cases that belong together, and what they are about.
-const GROUPS: [(&str, &str); 15] = [
+const GROUPS: &[(&str, &str)] = &[
     ("KE", "elections of the quorum"),
     ("KH", "commits and high watermarks of the quorum"),
     ("LV", "Raft libraries that run their own timers"),
@@ -28,6 +28,7 @@ const GROUPS: [(&str, &str); 15] = [
     ("IU", "unclean elections"),
     ("PA", "acknowledgements"),
     ("CF", "controllers"),
+    ("CL", "what Kafka's clients rely on"),
     ("ZE", "elections through a coordination service"),
     ("ZB", "the ensemble of a coordination service"),
     ("RQ", "requests of Kafka's clients"),
@@ -81,16 +82,18 @@ pub fn select(items: Vec<Item>, words: &[String]) -> Result<Vec<Item>, String> {
 }
 
 fn is_named(item: &Item, word: &str) -> bool {
-    let clause = |clause: &String| {
-        clause.strip_prefix(word).is_some_and(|rest| rest.is_empty() || rest.starts_with('/'))
-    };
     let id = item.id.to_ascii_lowercase();
     let word_lower = word.to_ascii_lowercase();
     let (own_group, is_group) = (group(&item.id).to_ascii_lowercase(), !word.contains('-'));
     id == word_lower
         || word.ends_with('-') && id.starts_with(&word_lower)
         || is_group && own_group.starts_with(&word_lower)
-        || item.scenario.clauses.iter().any(clause)
+        || item.scenario.clauses.iter().any(|clause| is_within(clause, word))
+}
+
+/// Whether `clause` is `name`, or lies below it: `kraft/commit/1` is within `kraft/commit`.
+pub(super) fn is_within(clause: &str, name: &str) -> bool {
+    clause.strip_prefix(name).is_some_and(|rest| rest.is_empty() || rest.starts_with('/'))
 }
 
 fn nearest(items: &[Item], word: &str) -> String {

@@ -91,6 +91,8 @@ pub enum Capability {
     GracefulStop,
     /// [`cluster::Partitions`], [`cluster::Clients`] and [`cluster::Clock`]: a cluster of brokers.
     Cluster,
+    /// With [`Cluster`](Self::Cluster), of an adapter: the brokers speak Kafka's protocol, so the suite's own clients use them, and the adapter only injects faults.
+    KafkaProtocol,
     /// [`cluster::Links`].
     Links,
     /// [`cluster::Pauses`].
@@ -125,7 +127,7 @@ pub enum Capability {
 
 impl Capability {
     /// All.
-    pub const ALL: [Self; 38] = [
+    pub const ALL: [Self; 39] = [
         Self::Processes,
         Self::LostTails,
         Self::LostDisks,
@@ -149,6 +151,7 @@ impl Capability {
         Self::DirectoryIds,
         Self::GracefulStop,
         Self::Cluster,
+        Self::KafkaProtocol,
         Self::Links,
         Self::Pauses,
         Self::EligibleLeaders,
@@ -192,6 +195,7 @@ impl Capability {
             Self::DirectoryIds => "directory-ids",
             Self::GracefulStop => "graceful-stop",
             Self::Cluster => "cluster",
+            Self::KafkaProtocol => "kafka-protocol",
             Self::Links => "links",
             Self::Pauses => "pauses",
             Self::EligibleLeaders => "eligible-leaders",

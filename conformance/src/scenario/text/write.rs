@@ -97,6 +97,7 @@ impl fmt::Display for Step {
             Self::Create(topic) => write!(f, "create {topic}"),
             Self::Produce(produce) if produce.topic.is_empty() => write!(f, "propose{produce}"),
             Self::Produce(produce) => write!(f, "produce {produce}"),
+            Self::Application(usage) => write!(f, "{usage}"),
             Self::Elect { topic, election, refused } => {
                 let how = match election {
                     Election::Preferred => "preferred",

@@ -16,8 +16,9 @@ use highwater_election::zookeeper_client::{Acls, Client as Session, CreateMode, 
 use tokio::runtime::Runtime;
 
 use super::client::{Beliefs, Client};
+use super::edition::Edition;
 use super::server::{Server, expire};
-use crate::nodes::Nodes;
+use crate::nodes::{Injection, Nodes};
 use crate::settings::ClientSettings;
 
 /// Servers that a scenario is done with, for the next one.
@@ -45,6 +46,7 @@ pub(crate) struct Ensemble {
     /// Of candidates.
     rules: Rules,
     settings: ClientSettings,
+    edition: Edition,
 }
 
 impl Ensemble {
@@ -71,6 +73,7 @@ impl Ensemble {
             kept,
             rules,
             settings,
+            edition: Edition::Current,
         };
         ensemble.plant()?;
         Ok(ensemble)
@@ -83,10 +86,15 @@ impl Ensemble {
 
     fn plant(&mut self) -> Result<(), Fault> {
         let (all, root) = (self.all(), self.root.clone());
-        let planted = self.runtime.block_on(async {
-            let session = Session::connect(&all).await?;
+        let plant = async |edition: Edition| {
+            let session = edition.connector().connect(&all).await?;
             session.create(&root, &[], &CreateMode::Persistent.with_acls(Acls::anyone_all())).await.map(drop)
-        });
+        };
+        let mut planted = self.runtime.block_on(plant(Edition::Current));
+        if planted == Err(Cause::Unimplemented) {
+            self.edition = Edition::Old;
+            planted = self.runtime.block_on(plant(Edition::Old));
+        }
         planted.map_err(|cause: Cause| Fault::Broken(format!("{all}: {root} cannot be created: {cause}")))
     }
 
@@ -130,15 +138,11 @@ impl Ensemble {
         self.servers.get_mut(&node).ok_or_else(|| Fault::Broken(format!("there is no server {node}")))
     }
 
-    fn act(
-        &mut self,
-        node: Member,
-        act: impl FnOnce(&mut Nodes, i32) -> Result<(), Fault>,
-    ) -> Result<(), Fault> {
+    fn act(&mut self, node: Member, injection: Injection) -> Result<(), Fault> {
         self.check()?;
         let nodes = self.nodes.as_mut().ok_or_else(|| Fault::Unsupported("processes".to_owned()))?;
-        let done = act(nodes, i32::from(node.0));
-        self.is_clean &= done.is_ok();
+        let done = nodes.inject(node, injection);
+        self.is_clean &= !matches!(done, Err(Fault::Broken(_)));
         done
     }
 
@@ -152,7 +156,8 @@ impl Ensemble {
     }
 
     fn introduce(&mut self, name: Name, addresses: &[String]) -> Result<(), Fault> {
-        let client = Client::new(name, addresses, &self.root, &self.beliefs, self.began, self.rules);
+        let client =
+            Client::new(name, addresses, &self.root, &self.beliefs, self.began, self.rules, self.edition);
         let client = self.runtime.block_on(client)?;
         self.clients.insert(name, client);
         Ok(())
@@ -210,27 +215,25 @@ impl System for Ensemble {
 impl Lifecycle for Ensemble {
     fn kill(&mut self, node: Member) -> Result<(), Fault> {
         self.server_of(node)?.forget();
-        self.act(node, Nodes::kill)
+        self.act(node, Injection::Kill)
     }
 
     fn stop(&mut self, node: Member) -> Result<(), Fault> {
         self.server_of(node)?.forget();
-        self.act(node, Nodes::stop)
+        self.act(node, Injection::Stop)
     }
 
     fn crash(&mut self, node: Member) -> Result<(), Fault> {
-        Err(Fault::Unsupported(format!(
-            "a crash of {node}'s machine: what a process wrote survives its end, flushed or not"
-        )))
+        self.act(node, Injection::Crash)
     }
 
     fn start(&mut self, node: Member) -> Result<(), Fault> {
-        self.act(node, Nodes::start)
+        self.act(node, Injection::Start)
     }
 
     fn wipe(&mut self, node: Member) -> Result<(), Fault> {
         self.server_of(node)?.forget();
-        self.act(node, Nodes::wipe)
+        self.act(node, Injection::Wipe)
     }
 }
 
@@ -243,21 +246,21 @@ impl Clock for Ensemble {
 
 impl Links for Ensemble {
     fn cut(&mut self, from: Member, to: Member) -> Result<(), Fault> {
-        self.act(from, |nodes, from| nodes.cut(from, i32::from(to.0)))
+        self.act(from, Injection::Cut(to))
     }
 
     fn heal(&mut self, from: Member, to: Member) -> Result<(), Fault> {
-        self.act(from, |nodes, from| nodes.heal(from, i32::from(to.0)))
+        self.act(from, Injection::Heal(to))
     }
 }
 
 impl Pauses for Ensemble {
     fn pause(&mut self, node: Member) -> Result<(), Fault> {
-        self.act(node, Nodes::pause)
+        self.act(node, Injection::Pause)
     }
 
     fn resume(&mut self, node: Member) -> Result<(), Fault> {
-        self.act(node, Nodes::resume)
+        self.act(node, Injection::Resume)
     }
 }
 
@@ -275,6 +278,7 @@ impl Servers for Ensemble {
     }
 
     fn change(&mut self, client: Name, changes: &[Change], within: Duration) -> Result<u64, Fault> {
+        self.edition.offers(changes, &self.settings)?;
         self.client(client)?;
         let Some(client) = self.clients.get(&client) else {
             return Err(Fault::Refused("no client".to_owned()));
@@ -293,7 +297,11 @@ impl Sessions for Ensemble {
                 Some(to) => self.server_of(to)?.address.clone(),
                 None => self.all(),
             };
-            self.runtime.block_on(super::burst::read(&(servers + &self.root), self.settings.read_burst))?;
+            self.runtime.block_on(super::burst::read(
+                self.edition,
+                &(servers + &self.root),
+                self.settings.read_burst,
+            ))?;
         }
         if let Some(to) = to {
             let address = self.server_of(to)?.address.clone();
