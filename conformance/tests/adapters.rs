@@ -7,6 +7,8 @@ use std::process::{Command, Stdio};
 use highwater_conformance::admission::{Admission, Trace, admit};
 use highwater_conformance::case::cases;
 use highwater_conformance::play::{Verdict, play};
+use highwater_conformance::report::{self, Outcome, Report, terminal};
+use highwater_conformance::suite::{self, Options, Silent, Target};
 use highwater_conformance::target::Builder;
 use highwater_conformance::target::exec::{Adapter, Limits, check};
 
@@ -69,6 +71,118 @@ fn makes_sense(command: &str) {
     assert!(report.is_fine(), "{}\n{:?}", wrong.join("\n"), report.broke);
 }
 
+fn variant(switches: &str) -> String {
+    format!("exec python3 '{}' {switches}", root().join("conformance/tests/variants/variant.py").display())
+}
+
+/// The written cases that `words` name, as the command plays them.
+fn run(command: &str, words: &str) -> Report {
+    let owned = command.to_owned();
+    let target = Target::new(command, 1, move || match Adapter::start(&owned, Limits::default()) {
+        Ok(adapter) => Ok(Box::new(adapter)),
+        Err(misbehaviour) => Err(misbehaviour.to_string()),
+    });
+    let words: Vec<String> = words.split_whitespace().map(str::to_owned).collect();
+    let items = suite::select(suite::all().expect("cases"), &words).expect("cases of these names");
+    suite::run(&target, &items, &Options::default(), &Silent).expect("an adapter that starts")
+}
+
+#[track_caller]
+fn holds(command: &str, passes: usize) {
+    let report = run(command, "");
+    assert!(
+        report.outcome == Outcome::Holds && report.totals.pass >= passes,
+        "{}",
+        terminal::render(&report)
+    );
+}
+
+#[test]
+#[ignore = "needs Python: .ci/adapters"]
+fn sound_designs_raise_no_alarm() {
+    holds(&variant("bootstrap sticky chatty resends"), 30);
+    holds(&variant("bootstrap-one sticky leads-on ranked batches durable-commit"), 18);
+    holds(&variant("pre-vote sticky check-quorum lazy-commit paced late-appends"), 25);
+    holds(&variant("no-opening"), 18);
+    holds(&variant("live pre-vote sticky lazy-commit leads-on batches"), 14);
+}
+
+#[test]
+#[ignore = "needs the adapters, which have to be built: .ci/adapters"]
+fn production_settings_raise_no_alarm() {
+    for command in [tikv(), etcd()].map(|command| format!("{command} production")) {
+        makes_sense(&command);
+        holds(&command, 28);
+    }
+}
+
+#[test]
+#[ignore = "needs Python: .ci/adapters"]
+fn bugs_are_found_whatever_the_design() {
+    for (switches, case, clause) in [
+        ("bootstrap sticky forgets-vote", "KE-08", "kraft/vote/3"),
+        ("pre-vote sticky any-log", "KE-05", "kraft/vote/2"),
+        ("sticky leads-on longest-log", "KE-05", "kraft/vote/2"),
+        ("chatty old-commit", "KH-01", "kraft/commit/1"),
+        ("batches half", "KH-04", "kraft/"),
+        ("sticky never-backs-up", "DT-04", "kraft/liveness/2"),
+        ("live any-log", "LV-04", "live/"),
+        ("live commits-alone", "LV-03", "live/"),
+        ("live half", "LV-10", "live/"),
+        ("live keeps-tail", "LV-03", "live/apply/1"),
+        ("live stale-read", "LV-03", "live/read/1"),
+        ("live never-backs-up", "LV-07", "live/progress/1"),
+    ] {
+        let report = run(&variant(switches), case);
+        let broken = report.cases[0].failure.as_ref().and_then(|failure| failure.invariant.as_deref());
+        assert!(broken.is_some_and(|one| one.starts_with(clause)), "{}", terminal::render(&report));
+    }
+}
+
+#[test]
+#[ignore = "needs Python: .ci/adapters"]
+fn failure_names_the_capability_that_was_declared_wrongly() {
+    let lie = r#"| sed -u 's/"votes"/"votes", "resigned-after-restart"/'"#;
+    let report = run(&format!("{} {lie}", variant("leads-on")), "KE-07");
+    let failure = report.cases[0].failure.as_ref().expect("a failure");
+    assert!(
+        failure.expected.contains(r#"remove "resigned-after-restart" from the capabilities"#),
+        "{failure}"
+    );
+}
+
+#[test]
+#[ignore = "needs Python: .ci/adapters"]
+fn check_of_a_live_adapter_notices_cuts_that_do_nothing() {
+    makes_sense(&variant("live"));
+    let command = format!(r#"sed -u 's/"do":"cut"/"do":"heal"/' | {}"#, variant("live"));
+    let report = check(&command, Limits { bye: std::time::Duration::from_millis(200), ..Limits::default() });
+    assert!(
+        report.wrong().any(|finding| finding.to_string().contains("which nothing may reach")),
+        "{report}"
+    );
+}
+
+#[test]
+fn misbehaving_adapter_fails_once_with_the_cure() {
+    let hello = r#"read -r line; echo '{"id":1,"ok":{"version":1,"name":"a","capabilities":["quorum","timers","messages","processes","no-pre-vote"]}}'"#;
+    for (rest, found, cure) in [
+        ("echo starting; sleep 600", "starting", "all logs to standard error"),
+        ("yes flood", "flood", "all logs to standard error"),
+        ("echo no disk >&2; exit 3", "no disk", "keep running until `bye`"),
+    ] {
+        let report = run(&format!("{hello}; read -r line; {rest}"), "KE");
+        let failures: Vec<_> = report.cases.iter().filter_map(|case| case.failure.as_ref()).collect();
+        let [failure] = failures[..] else { panic!("{}", terminal::render(&report)) };
+        assert!(failure.found.contains(found) && failure.expected.contains(cure), "{failure}");
+        assert_eq!(report.outcome, Outcome::Violated);
+        let is_left_out = |case: &&report::CaseReport| {
+            case.because.as_ref().is_some_and(|why| why.starts_with("not played after KE-01"))
+        };
+        assert!(report.cases.iter().filter(is_left_out).count() > 3, "{}", terminal::render(&report));
+    }
+}
+
 #[test]
 #[ignore = "needs the adapters, which have to be built: .ci/adapters"]
 fn tikv_raft_passes_every_case() {
@@ -108,7 +222,8 @@ fn adapter_of_toy_makes_sense() {
 #[test]
 #[ignore = "needs Python: .ci/adapters"]
 fn exchange_in_the_documentation_is_what_the_toy_answers() {
-    let page = std::fs::read_to_string(root().join("specs/adapter.md")).expect("the protocol's page");
+    let page =
+        std::fs::read_to_string(root().join("specs/adapter/messages.md")).expect("the protocol's page");
     let (_, exchange) = page.split_once("## An exchange\n").expect("the page has an exchange");
     let lines = |mark: &str| -> Vec<String> {
         exchange.lines().filter_map(|line| line.strip_prefix(mark).map(str::to_owned)).collect()

@@ -1,4 +1,4 @@
-//! Plays scenarios with `needs: live` on a library that runs its own timers. `specs/adapter/live.md` has the steps and the rules.
+//! Plays scenarios with `needs: live` on a library that runs its own timers. `specs/scenarios.md` has the steps, `specs/adapter.md` the rules.
 //!
 //! Every play begins and ends with a record that all nodes have to apply. In between, progress is demanded only of a majority that is
 //! fully connected and hears nobody else: Raft does not promise it under partial cuts.
