@@ -10,10 +10,12 @@ use highwater_conformance::target::probe::{Answer, Question};
 use highwater_wire::Api;
 
 use crate::client::LOOK;
-use crate::wire::Wire;
+use crate::wire::{Silence, Wire};
 
 /// How long the followers of a new topic may take to tell their offsets.
 const TELLING: Duration = Duration::from_secs(10);
+
+const OFFSETS_TOPIC: &str = "__consumer_offsets";
 
 impl Wire {
     /// # Errors
@@ -41,6 +43,9 @@ impl Wire {
                     _ => &[],
                 };
                 apis.iter().try_for_each(|api| self.needs(*api, 0))
+            }
+            Step::Produce(produce) if produce.topic == OFFSETS_TOPIC => {
+                self.offers_offsets_topic(awake).await
             }
             Step::Ask(ask) => self.offers_probe(ask),
             Step::Expect(Expectation::Topic(of)) => match topics.get(&of.topic) {
@@ -89,6 +94,10 @@ impl Wire {
 
     fn offers_probe(&self, ask: &Ask) -> Result<(), Fault> {
         self.offers_question(&ask.question)?;
+        if ask.question.topic() == Some("__cluster_metadata") {
+            let has_kraft = self.has_controller_port() || self.dialect.has_quorum;
+            lacks(!has_kraft, "the broker has no KRaft, so __cluster_metadata is a name like any other")?;
+        }
         match &ask.answer {
             Answer::Offset { .. } => self.needs(Api::ListOffsets, 4).and_then(|()| self.offers_epochs()),
             Answer::Leader { epoch: Term { base, .. }, .. } if *base != Base::Zero => self.offers_epochs(),
@@ -121,6 +130,15 @@ impl Wire {
         };
         self.needs(api, version)?;
         if has_epoch { self.offers_epochs() } else { Ok(()) }
+    }
+
+    /// A broker that keeps offsets elsewhere need not protect the name of Kafka's topic for them.
+    async fn offers_offsets_topic(&mut self, awake: &[Member]) -> Result<(), Fault> {
+        let Some(&node) = awake.first() else { return Ok(()) };
+        let answer = self.metadata(node, Some(OFFSETS_TOPIC)).await.map(Some).or_else(Silence::nothing)?;
+        let mut topics = answer.into_iter().flat_map(|answer| answer.topics);
+        let is_ordinary = topics.any(|topic| topic.error_code == 0 && !topic.is_internal);
+        lacks(is_ordinary, "the broker has no internal topic __consumer_offsets")
     }
 
     /// Only Kafka's own design tells the log end and the high watermark of a follower, so that is tried out.

@@ -11,6 +11,7 @@ use highwater_wire::messages::{MetadataRequest, MetadataResponse};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 
+use crate::compat::Broad;
 use crate::wire::connection_config;
 
 const PATIENCE: Duration = Duration::from_secs(5);
@@ -42,5 +43,5 @@ async fn exchange(
     stream.write_all(&frame).await?;
     let (length, mut answer) = (stream.read_u32().await?, Vec::new());
     stream.take(length.into()).read_to_end(&mut answer).await?;
-    Ok(decode_response::<MetadataRequest>(version, answer.into())?)
+    Ok(decode_response::<Broad<MetadataRequest>>(version, answer.into())?.0)
 }

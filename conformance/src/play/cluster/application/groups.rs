@@ -86,6 +86,13 @@ impl Player {
         let member = self.memory.members.get(group).cloned();
         let member = member.ok_or_else(|| wrong(format!("no member of {group}"), "a join before it"))?;
         let answer = self.groups()?.is_assigned(node, group, topic, &member);
+        // Kafka also answers SyncGroup so while the coordinator loads. A real rebalance ends in another error.
+        if error_name(&answer) == Some("REBALANCE_IN_PROGRESS") {
+            return not_yet(
+                format!("the coordinator {node}, which rebalances {group}"),
+                "the member in its generation",
+            );
+        }
         if !answered!(tried_as_member(node, "Heartbeat or SyncGroup", answer)) {
             let found =
                 format!("the coordinator {node}, which gives the member of {group} another assignment");

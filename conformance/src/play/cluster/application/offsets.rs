@@ -1,9 +1,9 @@
 //! What consumers are told of offsets: the end of the log, lookups by time, and leader epochs.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use super::{Tried, answered, tried, violation};
+use super::{Tried, answered, error_name, not_yet, tried, violation};
 use crate::play::End;
 use crate::play::cluster::Player;
 use crate::play::ground::{Grounded, LOOK};
@@ -96,13 +96,30 @@ impl Player {
             acknowledged = 0;
         }
         let pace = if self.is_simulated { LOOK / 5 } else { PACE };
-        let (node, end) = self.wait_at(pace, |player| {
-            let node = answered!(player.route(topic));
-            let end = answered!(tried(node, "ListOffsets", player.applications()?.lookup(node, topic, None)));
-            Ok(Ok((node, end.offset)))
-        })?;
+        let mut refused = BTreeSet::new();
+        let (node, end) = self.wait_at(pace, |player| player.first_end(topic, &mut refused))?;
         self.told(topic).end(node, end, acknowledged)?;
         self.wait(|player| player.lookups_hold(topic))
+    }
+
+    /// The end offset, from the first node that gives it as the leader. A node may lead before its Metadata says so: one that has `refused` as a follower,
+    /// and answers now, leads.
+    fn first_end(&mut self, topic: &str, refused: &mut BTreeSet<Member>) -> Tried<(Member, i64)> {
+        let mut last = not_yet(format!("no node that leads {topic}"), "a leader that gives the end offset");
+        for node in self.ground.in_touch() {
+            let leads = refused.contains(&node)
+                || tried(node, "Metadata", self.applications()?.leader(node, topic))?
+                    .is_ok_and(|leader| leader == node);
+            let answer = self.applications()?.lookup(node, topic, None);
+            let follows = error_name(&answer) == Some("NOT_LEADER_OR_FOLLOWER");
+            match tried(node, "ListOffsets", answer)? {
+                Ok(end) if leads => return Ok(Ok((node, end.offset))),
+                Err(_) if follows => drop(refused.insert(node)),
+                Err(not_yet) if leads => last = Ok(Err(not_yet)),
+                _ => {}
+            }
+        }
+        last
     }
 
     fn told(&mut self, topic: &str) -> &mut Told {
