@@ -16,6 +16,7 @@ use highwater_conformance::random::{self, Of, Plan};
 use highwater_conformance::report::{CaseReport, Outcome, Report, html, junit, terminal};
 use highwater_conformance::scenario::Demand;
 use highwater_conformance::suite::{self, Item, Observer, Options, kill};
+use highwater_conformance::target::Extension;
 use indicatif::{ProgressBar, ProgressStyle};
 
 use self::interrupt::Collector;
@@ -264,7 +265,9 @@ fn list(items: &[Item], parts: &[Part]) -> String {
         .set_content_arrangement(ContentArrangement::Dynamic)
         .set_header(["id", "demand", "title", "needs", "kills"]);
     for Item { id, scenario, .. } in items {
-        let needs = play::needs(scenario).iter().map(ToString::to_string).collect::<Vec<_>>();
+        let live = scenario.is_live().then_some(Extension::Live.word());
+        let needs: Vec<&str> =
+            live.into_iter().chain(play::needs(scenario).iter().map(|need| need.word())).collect();
         let demand = match scenario.demand {
             Demand::Must => "MUST",
             Demand::Should => "SHOULD",

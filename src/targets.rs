@@ -5,7 +5,7 @@ mod network;
 
 use highwater_conformance::suite::{Kind, Registry, Target, Wish};
 use highwater_conformance::target::exec::{Adapter, Limits};
-use highwater_conformance::target::{Builder, Capability, Fault};
+use highwater_conformance::target::{Builder, Extension, Fault};
 
 use crate::arguments::TargetArguments;
 use crate::output::Failure;
@@ -19,7 +19,7 @@ pub(crate) fn registry() -> Registry {
         |wish| {
             let command = argument(wish, "the command that starts the adapter, such as exec:./adapter")?;
             alone(wish, move || match Adapter::start(&command, Limits::default()) {
-                Ok(adapter) if adapter.capabilities().contains(&Capability::KafkaProtocol) => {
+                Ok(adapter) if adapter.extensions().contains(&Extension::KafkaProtocol) => {
                     over_kafka(adapter)
                 }
                 Ok(adapter) => Ok(Box::new(adapter)),

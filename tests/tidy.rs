@@ -381,11 +381,11 @@ fn source_files_are_not_too_long() {
 
 #[test]
 fn words_of_scenarios_are_in_their_page() {
-    use highwater_conformance::scenario::{Call, HEAD, Kind, Role, VERBS};
+    use highwater_conformance::scenario::{Call, HEAD, Kind, Role, verbs};
     use highwater_conformance::target::Capability;
 
     let page = read(&root().join("specs/scenarios.md"));
-    let verbs = VERBS.iter().map(|(verb, _)| ("step", *verb));
+    let verbs = verbs().map(|(verb, _)| ("step", verb));
     let keys = HEAD.iter().map(|key| ("key", *key));
     let kinds = Kind::ALL.iter().map(|kind| ("kind of message", kind.word()));
     let kinds = kinds.chain(Call::ALL.iter().map(|call| ("kind of message", call.word())));

@@ -15,7 +15,7 @@ use super::{Coverage, Explored, PARTS, Part, Plan, domain_of};
 use crate::play::needs;
 use crate::scenario::{About, Scenario};
 use crate::suite::{Observer, Options, Target};
-use crate::target::Capability;
+use crate::target::{Capability, Extension};
 
 /// How many schedules of one kind of system a corpus keeps.
 const CORPUS_MAX: usize = 500;
@@ -44,11 +44,14 @@ pub fn run(
     if plan.parts.is_empty() {
         return Ok(explored);
     }
-    let runner = Runner { target, plan, options, observer, can: target.builder()?.capabilities() };
+    let (can, is_live) = target
+        .builder()
+        .map(|builder| (builder.capabilities(), builder.extensions().contains(&Extension::Live)))?;
+    let runner = Runner { target, plan, options, observer, can, is_live };
     // The verdict of a default run must not depend on how busy the machine is.
     let end = Instant::now() + plan.time.unwrap_or(CENTURY).min(CENTURY);
     let kinds: BTreeSet<About> = plan.parts.iter().map(|part| part.about).collect();
-    let is_searchable = |kind: About| domain_of(kind).heads(&runner.can).is_ok();
+    let is_searchable = |kind: About| runner.heads(kind).is_ok();
     for about in &kinds {
         let later = kinds.iter().filter(|kind| *kind > about && is_searchable(**kind));
         // A kind that the target lacks gets no share. Its tests must be reported as skipped, not as out of time.
@@ -75,6 +78,7 @@ pub(super) struct Runner<'a> {
     pub(super) options: &'a Options,
     observer: &'a dyn Observer,
     can: BTreeSet<Capability>,
+    is_live: bool,
 }
 
 impl Runner<'_> {
@@ -130,10 +134,19 @@ impl Runner<'_> {
         Ok(())
     }
 
+    /// Where the search of a kind of system starts, or what the target lacks for it.
+    fn heads(&self, about: About) -> Result<Vec<Scenario>, Capability> {
+        if about == About::Quorum && self.is_live {
+            Ok(super::quorum::live::heads())
+        } else {
+            domain_of(about).heads(&self.can)
+        }
+    }
+
     /// The most schedules that a part plays unless the plan gives a time or a number.
     fn default_limit(&self, about: About) -> usize {
         let is_default = self.plan.time.is_none() && self.plan.schedules.is_none();
-        if is_default && about == About::Quorum && self.can.contains(&Capability::Live) {
+        if is_default && about == About::Quorum && self.is_live {
             LIVE_RUNS
         } else if !is_default || about == About::Quorum || self.target.at_once == usize::MAX {
             usize::MAX
@@ -164,14 +177,16 @@ impl Runner<'_> {
 
     fn search(&self, search: &mut Search<'_>, about: About, corpus: &mut Vec<Scenario>) -> String {
         let domain = domain_of(about);
-        let starts: Vec<Job> = match domain.heads(&self.can) {
+        let starts: Vec<Job> = match self.heads(about) {
             Ok(heads) => heads.iter().map(Job::of).collect(),
             Err(lacks) => {
                 search.tally.lacks = Some(format!("{} has no {lacks}", self.target.name));
                 return "0 schedules".to_owned();
             }
         };
-        let fits = |one: &Scenario| one.about() == about && needs(one).is_subset(&self.can);
+        let fits = |one: &Scenario| {
+            one.about() == about && (self.is_live || !one.is_live()) && needs(one).is_subset(&self.can)
+        };
         let earlier: Vec<Job> = corpus.iter().filter(|one| fits(one)).map(Job::of).collect();
         let (end, mut replayed) = (search.deadline, 0);
         search.deadline = share(end, 1, 2);

@@ -47,7 +47,7 @@ use crate::admission::{Cause, Event, Recorder};
 use crate::scenario::{About, Judge, Line, Member, Post, Scenario, Step};
 use crate::target::design::Design;
 use crate::target::probe::{Answer, Question};
-use crate::target::{Builder, Capability, Envelope, Fault, NodeView, Setup, System};
+use crate::target::{Builder, Capability, Envelope, Extension, Fault, NodeView, Setup, System};
 pub(crate) use calibrate::calibrate;
 pub use improvise::{Improvised, Situation, improvise};
 use invariant::{Broken, History};
@@ -235,7 +235,11 @@ pub(crate) const BEGINNING: &str = "the beginning";
 /// A fresh system for a scenario, if the target has all that it needs.
 fn open(scenario: &Scenario, builder: &mut dyn Builder, seed: u64) -> Result<Box<dyn System>, Verdict> {
     let capabilities = builder.capabilities();
-    let missing: Vec<String> = needs(scenario).difference(&capabilities).map(Capability::to_string).collect();
+    let mut missing: Vec<String> =
+        needs(scenario).difference(&capabilities).map(Capability::to_string).collect();
+    if scenario.is_live() && !builder.extensions().contains(&Extension::Live) {
+        missing = vec![Extension::Live.to_string()];
+    }
     if !missing.is_empty() {
         return Err(Verdict::Skip { because: format!("{} has no {}", builder.name(), missing.join(", ")) });
     }
@@ -246,7 +250,7 @@ fn open(scenario: &Scenario, builder: &mut dyn Builder, seed: u64) -> Result<Box
         ensemble: scenario.ensemble.clone(),
         observers: scenario.observers.clone(),
         controllers: scenario.controllers.clone(),
-        config: scenario.config.clone(),
+        config: scenario.settings(),
         pre_vote,
         seed,
     };

@@ -66,7 +66,6 @@ pub fn needs(scenario: &Scenario) -> BTreeSet<Capability> {
             Step::Append { .. }
             | Step::Create(_)
             | Step::Produce(_)
-            | Step::Application(_)
             | Step::Elect { .. }
             | Step::Delete { .. }
             | Step::Configure { .. }

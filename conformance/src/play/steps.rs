@@ -119,7 +119,6 @@ impl Player {
             | Step::Delete { .. }
             | Step::Rumour(_)
             | Step::Client(_)
-            | Step::Application(_)
             | Step::Configure { .. } => Err(of_clusters()),
         }
     }

@@ -5,7 +5,10 @@ use std::fmt;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::{Fate, Value, Who};
+use super::{Fate, Step, Value, Who};
+
+/// [`Step`] cannot grow, so a [`Usage`] is stored as a [`Step::Configure`] with this key, and its [`Action`] as JSON for the value.
+const KEY: &str = "highwater.application";
 
 /// What an application does with a topic, or expects of it.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
@@ -37,6 +40,8 @@ pub enum Action {
     Retry(Vec<Value>),
     /// The only member of this group joins it, or joins it again, and takes the topic.
     Join(String),
+    /// Finds this group's coordinator, which later steps name as `former`.
+    Locate(String),
     /// A group commits an offset.
     Commit {
         /// Which group.
@@ -59,6 +64,22 @@ pub enum Action {
     Served,
 }
 
+impl From<Usage> for Step {
+    fn from(Usage { topic, action }: Usage) -> Self {
+        let value = serde_json::to_string(&action).expect("an action is JSON");
+        Self::Configure { topic, key: KEY.to_owned(), value, refused: None }
+    }
+}
+
+impl Step {
+    /// What an application does in this step, if it is an application's.
+    pub fn usage(&self) -> Option<Usage> {
+        let Self::Configure { topic, key, value, refused: None } = self else { return None };
+        let action = (key == KEY).then(|| serde_json::from_str(value).ok())??;
+        Some(Usage { topic: topic.clone(), action })
+    }
+}
+
 impl Usage {
     /// Whether it is written with `expect`.
     pub fn is_expectation(&self) -> bool {
@@ -72,6 +93,7 @@ impl Usage {
     pub fn group(&self) -> Option<&str> {
         match &self.action {
             Action::Join(group)
+            | Action::Locate(group)
             | Action::Assigned(group)
             | Action::Commit { group, .. }
             | Action::Committed { group, .. } => Some(group),
@@ -90,6 +112,7 @@ impl fmt::Display for Usage {
             }
             Action::Retry(values) => write!(f, "retry {topic} {}", values.join(" ")),
             Action::Join(group) => write!(f, "join {group} {topic}"),
+            Action::Locate(group) => write!(f, "locate {group} {topic}"),
             Action::Commit { group, offset } => write!(f, "commit {group} {topic} {offset}"),
             Action::Committed { group, offset } => write!(f, "expect {topic} committed {offset} by {group}"),
             Action::Assigned(group) => write!(f, "expect {topic} assigned in {group}"),

@@ -19,12 +19,10 @@ pub enum Who {
     Controller,
     /// `leader`: whichever server leads the ensemble, or broker the cluster's first topic, when the step comes.
     Leader,
-    /// `former`: whom `controller`, `leader` or `coordinator` meant when it was last said.
+    /// `former`: whom `controller` or `leader` meant when it was last said, or whom `locate` found.
     Former,
     /// `c1`, `c2`, …
     Client(Client),
-    /// `coordinator`: whoever coordinates the group that a step named last.
-    Coordinator,
 }
 
 impl Who {
@@ -32,7 +30,7 @@ impl Who {
     pub fn member(self) -> Option<Member> {
         match self {
             Self::Node(member) => Some(member),
-            Self::Controller | Self::Leader | Self::Coordinator | Self::Former | Self::Client(_) => None,
+            Self::Controller | Self::Leader | Self::Former | Self::Client(_) => None,
         }
     }
 }
@@ -49,7 +47,6 @@ impl fmt::Display for Who {
             Self::Node(member) => write!(f, "{member}"),
             Self::Controller => f.write_str("controller"),
             Self::Leader => f.write_str("leader"),
-            Self::Coordinator => f.write_str("coordinator"),
             Self::Former => f.write_str("former"),
             Self::Client(client) => write!(f, "{client}"),
         }
@@ -63,7 +60,6 @@ impl FromStr for Who {
         match text {
             "controller" => Ok(Self::Controller),
             "leader" => Ok(Self::Leader),
-            "coordinator" => Ok(Self::Coordinator),
             "former" => Ok(Self::Former),
             name if is_client(name) => name.parse().map(Self::Client),
             name => name.parse().map(Self::Node),

@@ -75,7 +75,7 @@ pub use ensemble::{Call, Change, Changes, Client, Deed, Letter, OfEnsemble, Pros
 pub use member::Member;
 pub use post::{Kind, Post};
 pub use probe::{Ask, Base, Reckon, Sort, Term};
-pub use text::{HEAD, ParseError, VERBS, parse};
+pub use text::{HEAD, ParseError, VERBS, parse, verbs};
 
 use crate::target::cluster::{Election, Topic};
 
@@ -100,6 +100,9 @@ pub fn read(text: &str) -> Result<Scenario, ParseError> {
     })?;
     Ok(scenario)
 }
+
+/// The entry of [`Scenario::config`] that stands for `needs: live`, since [`Scenario::needs`] cannot hold an extension.
+const LEVEL: (&str, &str) = ("highwater.level", "live");
 
 /// A client's record, named by its value.
 pub type Value = String;
@@ -217,7 +220,21 @@ impl Scenario {
 
     /// Whether it is for a Raft library that runs its own timers: a quorum with `needs: live`.
     pub fn is_live(&self) -> bool {
-        self.about() == About::Quorum && self.needs.contains(&crate::target::Capability::Live)
+        self.about() == About::Quorum && self.config.get(LEVEL.0).is_some_and(|level| level == LEVEL.1)
+    }
+
+    /// Makes it a scenario for a live library.
+    pub fn set_live(&mut self) {
+        self.config.insert(LEVEL.0.to_owned(), LEVEL.1.to_owned());
+    }
+
+    /// The entries of `config` that are settings of the system.
+    pub(crate) fn settings(&self) -> BTreeMap<String, String> {
+        let mut settings = self.config.clone();
+        if self.is_live() {
+            settings.remove(LEVEL.0);
+        }
+        settings
     }
 
     /// Whether it is about a cluster of brokers.
@@ -372,8 +389,6 @@ pub enum Step {
     Create(Topic),
     /// A producer writes. Without a topic, a client proposes records to a live library.
     Produce(Produce),
-    /// An application uses a topic: an idempotent producer, a consumer group, lookups of offsets.
-    Application(Usage),
     /// A leader is elected on request.
     Elect {
         /// Of which topic's partition.

@@ -5,7 +5,7 @@ use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 
 use crate::play::calibrate;
 use crate::target::design::Design;
-use crate::target::{Builder, Capability, Fault, Setup, System};
+use crate::target::{Builder, Capability, Extension, Fault, Setup, System};
 
 #[derive(Default)]
 pub(super) struct Knowledge {
@@ -20,6 +20,7 @@ impl Knowledge {
         self.halted.get_or_init(|| Halted {
             name: builder.name(),
             capabilities: builder.capabilities(),
+            extensions: builder.extensions(),
             because,
         });
     }
@@ -42,6 +43,10 @@ impl Builder for Prepared {
 
     fn capabilities(&self) -> BTreeSet<Capability> {
         self.builder.capabilities()
+    }
+
+    fn extensions(&self) -> BTreeSet<Extension> {
+        self.builder.extensions()
     }
 
     fn build(&mut self, setup: &Setup) -> Result<Box<dyn System>, Fault> {
@@ -72,6 +77,7 @@ impl Builder for Prepared {
 struct Halted {
     name: String,
     capabilities: BTreeSet<Capability>,
+    extensions: BTreeSet<Extension>,
     because: String,
 }
 
@@ -82,6 +88,10 @@ impl Builder for Halted {
 
     fn capabilities(&self) -> BTreeSet<Capability> {
         self.capabilities.clone()
+    }
+
+    fn extensions(&self) -> BTreeSet<Extension> {
+        self.extensions.clone()
     }
 
     fn build(&mut self, _setup: &Setup) -> Result<Box<dyn System>, Fault> {

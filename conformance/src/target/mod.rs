@@ -26,6 +26,7 @@ pub mod cluster;
 pub mod design;
 pub mod ensemble;
 pub mod exec;
+mod extension;
 pub mod live;
 pub mod model;
 pub mod probe;
@@ -37,6 +38,8 @@ use std::str::FromStr;
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
+
+pub use extension::Extension;
 
 use crate::admission::Event;
 use crate::scenario::{Kind, Member, Role, Value};
@@ -57,10 +60,6 @@ pub enum Capability {
     Messages,
     /// [`Quorum`].
     Quorum,
-    /// [`live::Live`] and [`cluster::Clock`]: a Raft library that runs its own timers.
-    Live,
-    /// [`live::Live::read`].
-    LinearizableReads,
     /// [`Quorum::resign`].
     Resign,
     /// [`NodeView::voted`] is told.
@@ -91,8 +90,6 @@ pub enum Capability {
     GracefulStop,
     /// [`cluster::Partitions`], [`cluster::Clients`] and [`cluster::Clock`]: a cluster of brokers.
     Cluster,
-    /// With [`Cluster`](Self::Cluster), of an adapter: the brokers speak Kafka's protocol, so the suite's own clients use them, and the adapter only injects faults.
-    KafkaProtocol,
     /// [`cluster::Links`].
     Links,
     /// [`cluster::Pauses`].
@@ -127,15 +124,13 @@ pub enum Capability {
 
 impl Capability {
     /// All.
-    pub const ALL: [Self; 39] = [
+    pub const ALL: [Self; 36] = [
         Self::Processes,
         Self::LostTails,
         Self::LostDisks,
         Self::Timers,
         Self::Messages,
         Self::Quorum,
-        Self::Live,
-        Self::LinearizableReads,
         Self::Resign,
         Self::Votes,
         Self::PreVote,
@@ -151,7 +146,6 @@ impl Capability {
         Self::DirectoryIds,
         Self::GracefulStop,
         Self::Cluster,
-        Self::KafkaProtocol,
         Self::Links,
         Self::Pauses,
         Self::EligibleLeaders,
@@ -178,8 +172,6 @@ impl Capability {
             Self::Timers => "timers",
             Self::Messages => "messages",
             Self::Quorum => "quorum",
-            Self::Live => "live",
-            Self::LinearizableReads => "linearizable-reads",
             Self::Resign => "resign",
             Self::Votes => "votes",
             Self::PreVote => "pre-vote",
@@ -195,7 +187,6 @@ impl Capability {
             Self::DirectoryIds => "directory-ids",
             Self::GracefulStop => "graceful-stop",
             Self::Cluster => "cluster",
-            Self::KafkaProtocol => "kafka-protocol",
             Self::Links => "links",
             Self::Pauses => "pauses",
             Self::EligibleLeaders => "eligible-leaders",
@@ -327,6 +318,11 @@ pub trait Builder {
     /// # Errors
     /// If there is none to be had, or none of this setup: [`Fault::Unsupported`] of who builds quorums alone, or clusters alone.
     fn build(&mut self, setup: &Setup) -> Result<Box<dyn System>, Fault>;
+
+    /// What its systems can do beyond [`capabilities`](Self::capabilities).
+    fn extensions(&self) -> BTreeSet<Extension> {
+        BTreeSet::new()
+    }
 
     /// How its quorums differ from textbook Raft. Leave this alone: a [`Target`](crate::suite::Target) finds it out.
     fn design(&self) -> design::Design {

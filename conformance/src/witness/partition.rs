@@ -328,11 +328,11 @@ impl Planner<'_> {
                 self.leaderless = false;
                 self.push(step, line, Leave { elects: true, ..Leave::default() }, moment);
             }
+            Step::Configure { .. } if step.usage().is_some() => {
+                return Err(format!("line {line}: {step}: the model has no retries, groups or lookups"));
+            }
             Step::Configure { topic, refused: None, .. } if *topic == self.topic.name => {
                 return Err(format!("line {line}: {step}: the model's topic stays as it is"));
-            }
-            Step::Application(_) => {
-                return Err(format!("line {line}: {step}: the model has no retries, groups or lookups"));
             }
             Step::Delete { topic } if *topic == self.topic.name => {
                 return Err(format!("line {line}: {step}: the model's topic stays"));

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use highwater_conformance::scenario::Member;
 use highwater_conformance::target::exec::Adapter;
-use highwater_conformance::target::{Builder, Capability, Fault, Setup, System};
+use highwater_conformance::target::{Builder, Capability, Extension, Fault, Setup, System};
 
 use crate::Place;
 use crate::build::is_cluster;
@@ -34,12 +34,14 @@ impl Adapted {
     /// # Errors
     /// If it does not declare `cluster` and `kafka-protocol`.
     pub fn new(adapter: Adapter) -> Result<Self, Fault> {
-        let declared = adapter.capabilities();
-        match [Capability::Cluster, Capability::KafkaProtocol].iter().find(|one| !declared.contains(one)) {
-            None => Ok(Self(adapter)),
-            Some(missing) => {
-                Err(Fault::Broken(format!("add \"{missing}\" to the capabilities in its hello")))
-            }
+        if adapter.capabilities().contains(&Capability::Cluster)
+            && adapter.extensions().contains(&Extension::KafkaProtocol)
+        {
+            Ok(Self(adapter))
+        } else {
+            Err(Fault::Broken(
+                "add both \"cluster\" and \"kafka-protocol\" to the capabilities in its hello".to_owned(),
+            ))
         }
     }
 }

@@ -27,23 +27,22 @@ impl Wire {
         step: &Step,
     ) -> Result<(), Fault> {
         self.offers_placement(step)?;
+        if let Some(usage) = step.usage() {
+            let apis: &[Api] = match usage.action {
+                Action::Send { .. } => &[Api::InitProducerId],
+                Action::Join(_) => &[Api::FindCoordinator, Api::JoinGroup, Api::SyncGroup, Api::Heartbeat],
+                Action::Commit { .. } => &[Api::FindCoordinator, Api::OffsetCommit, Api::OffsetFetch],
+                Action::Locate(_) => &[Api::FindCoordinator],
+                _ => &[],
+            };
+            return apis.iter().try_for_each(|api| self.needs(*api, 0));
+        }
         match step {
             Step::Elect { election: Election::Preferred, .. } => self.needs(Api::ElectLeaders, 0),
             Step::Elect { election: Election::Unclean, .. } => self.needs(Api::ElectLeaders, 1),
             Step::Delete { .. } => self.needs(Api::DeleteTopics, 0),
             Step::Configure { .. } if self.dialect.has(Api::AlterConfigs, 0) => Ok(()),
             Step::Configure { .. } => self.needs(Api::IncrementalAlterConfigs, 0),
-            Step::Application(usage) => {
-                let apis: &[Api] = match usage.action {
-                    Action::Send { .. } => &[Api::InitProducerId],
-                    Action::Join(_) => {
-                        &[Api::FindCoordinator, Api::JoinGroup, Api::SyncGroup, Api::Heartbeat]
-                    }
-                    Action::Commit { .. } => &[Api::FindCoordinator, Api::OffsetCommit, Api::OffsetFetch],
-                    _ => &[],
-                };
-                apis.iter().try_for_each(|api| self.needs(*api, 0))
-            }
             Step::Produce(produce) if produce.topic == OFFSETS_TOPIC => {
                 self.offers_offsets_topic(awake).await
             }

@@ -14,8 +14,10 @@ use crate::target::{Builder, Capability};
 /// Enough records in a row for a library with a short log to compact it.
 const BURST: usize = 12;
 
-pub(super) fn heads() -> Vec<Scenario> {
-    [3, 5].map(|voters| Scenario { needs: vec![Capability::Live], ..head(voters, None) }).into()
+pub(in crate::explore) fn heads() -> Vec<Scenario> {
+    let mut heads = [3, 5].map(|voters| head(voters, None));
+    heads.iter_mut().for_each(Scenario::set_live);
+    heads.into()
 }
 
 pub(super) fn run(job: &Job, builder: &mut dyn Builder, seed: u64) -> Run {

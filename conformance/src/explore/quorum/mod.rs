@@ -1,7 +1,7 @@
 //! The search of quorums, message by message. `live` has the one for libraries that run their own timers.
 
 mod coverage;
-mod live;
+pub(super) mod live;
 mod moves;
 
 use std::collections::BTreeSet;
@@ -34,9 +34,6 @@ pub fn head(voters: u8, pre_vote: Option<bool>) -> Scenario {
 impl Domain for Quorums {
     fn heads(&self, can: &BTreeSet<Capability>) -> Result<Vec<Scenario>, Capability> {
         use Capability as C;
-        if can.contains(&C::Live) {
-            return Ok(live::heads());
-        }
         if let Some(missing) = [C::Quorum, C::Timers, C::Messages].into_iter().find(|one| !can.contains(one))
         {
             return Err(missing);

@@ -210,7 +210,7 @@ impl Player {
         match performed {
             Ok(()) => Ok(Went::As(step.clone())),
             Err(end @ End::Wrong { .. }) if matches!(step, Step::Expect(_)) => Err(end),
-            Err(end @ End::Wrong { .. }) if matches!(step, Step::Application(usage) if usage.is_expectation()) => {
+            Err(end @ End::Wrong { .. }) if step.usage().is_some_and(|usage| usage.is_expectation()) => {
                 Err(end)
             }
             Err(End::Wrong { found, expected }) => {

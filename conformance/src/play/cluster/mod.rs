@@ -142,8 +142,8 @@ impl Player {
     /// Skips the scenario now if the target lacks something for these steps.
     fn check_offered(&mut self, lines: &[Line]) -> Result<(), End> {
         for line in lines {
-            if let Step::Application(usage) = &line.step {
-                self.can_apply(usage)?;
+            if let Some(usage) = line.step.usage() {
+                self.can_apply(&usage)?;
             }
             self.partitions()?.offers(&line.step)?;
         }
@@ -292,10 +292,6 @@ impl Grounded for Player {
                 let topic = self.topics.first().map(|topic| topic.name.clone());
                 let topic = topic.ok_or_else(|| wrong("leader without a topic".to_owned(), "a topic"))?;
                 let node = self.wait(|player| player.agreed_leader(&topic))?;
-                Ok(*self.former.insert(node))
-            }
-            Who::Coordinator => {
-                let node = self.last_coordinator()?;
                 Ok(*self.former.insert(node))
             }
             Who::Former => {

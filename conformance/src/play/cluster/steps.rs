@@ -21,10 +21,12 @@ impl Player {
             }
             return Ok(());
         }
+        if let Some(usage) = step.usage() {
+            return self.apply(&usage);
+        }
         match step {
             Step::Create(topic) => self.create(topic),
             Step::Produce(produce) => self.produce(produce),
-            Step::Application(usage) => self.apply(usage),
             Step::Elect { topic, election, refused } => {
                 let asked = format!("the election of {topic}");
                 self.change(&asked, refused.as_deref(), |player| {

@@ -134,9 +134,7 @@ impl Grounded for Player {
                 let none = || wrong("former before leader was said".to_owned(), "leader before former");
                 self.former.ok_or_else(none)
             }
-            Who::Controller | Who::Coordinator | Who::Client(_) => {
-                Err(wrong(who.to_string(), "a server of an ensemble"))
-            }
+            Who::Controller | Who::Client(_) => Err(wrong(who.to_string(), "a server of an ensemble")),
         }
     }
 }

@@ -12,10 +12,10 @@ use super::ground::{Ground, Grounded};
 use super::improvise::{AT_THE_END, at_the_end};
 use super::invariant::Broken;
 use super::steps::wrong;
-use super::{Act, BEGINNING, End, Failure, Played, Scene, Verdict, caught, open, unsupported, verdict};
+use super::{Act, BEGINNING, End, Failure, Played, Scene, Verdict, caught, open, verdict};
 use crate::scenario::{Fate, Judge, Line, Member, Produce, Role, Scenario, Step, Value, Who};
 use crate::target::live::{Live, Status};
-use crate::target::{Builder, Capability, Entry, Fault, NodeView};
+use crate::target::{Builder, Entry, Extension, Fault, NodeView};
 use history::{History, shown};
 
 /// The time between two looks.
@@ -69,7 +69,7 @@ impl Player {
         let mut player = Self {
             ground,
             judge: head.judge,
-            reads: builder.capabilities().contains(&Capability::LinearizableReads),
+            reads: builder.extensions().contains(&Extension::LinearizableReads),
             history: History::default(),
             statuses: BTreeMap::new(),
             now: Duration::ZERO,
@@ -151,7 +151,7 @@ impl Player {
     }
 
     fn live(&mut self) -> Result<&mut dyn Live, Fault> {
-        self.ground.system.live().ok_or_else(|| unsupported(Capability::Live))
+        self.ground.system.live().ok_or_else(|| Fault::Unsupported(format!("no {}", Extension::Live)))
     }
 
     fn look(&mut self) -> Result<(), End> {

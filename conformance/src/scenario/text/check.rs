@@ -140,7 +140,7 @@ fn ensemble(scenario: &Scenario) -> Result<(), Wrong> {
             let fits = match who {
                 Who::Node(_) | Who::Leader | Who::Former => true,
                 Who::Client(_) => step.is_for_clients(),
-                Who::Controller | Who::Coordinator => false,
+                Who::Controller => false,
             };
             if !fits {
                 let because =
@@ -164,12 +164,11 @@ fn cluster(scenario: &Scenario) -> Result<(), Wrong> {
     }
     let mut values: BTreeMap<&str, BTreeSet<&str>> = BTreeMap::new();
     let mut gone = BTreeSet::new();
-    for Line { line, step } in &scenario.steps {
+    let usages: Vec<Option<Usage>> = scenario.steps.iter().map(|line| line.step.usage()).collect();
+    for (Line { line, step }, usage) in scenario.steps.iter().zip(&usages) {
         let at = |because| (Some(*line), because);
         if let Some(who) = step.who().into_iter().find(|who| matches!(who, Who::Client(_))) {
-            return Err(at(format!(
-                "found {who}, expected a node: n1, n2, …, controller, leader, coordinator or former"
-            )));
+            return Err(at(format!("found {who}, expected a node: n1, n2, …, controller, leader or former")));
         }
         if step.is_of_quorums() && (*step != Step::Settle || scenario.judge.is_steps()) {
             return Err(at(format!(
@@ -208,9 +207,12 @@ fn cluster(scenario: &Scenario) -> Result<(), Wrong> {
             let sent = ask.question.topic().and_then(|topic| values.get(topic));
             of_known(ask, |value| sent.is_some_and(|sent| sent.contains(value))).map_err(at)?;
         }
-        if let Step::Produce(Produce { topic, values: new, .. })
-        | Step::Application(Usage { topic, action: Action::Send { values: new, .. } }) = step
-        {
+        let written = match (step, usage) {
+            (Step::Produce(Produce { topic, values, .. }), _)
+            | (_, Some(Usage { topic, action: Action::Send { values, .. } })) => Some((topic, values)),
+            _ => None,
+        };
+        if let Some((topic, new)) = written {
             let sent = values.entry(topic).or_default();
             if let Some(twice) = new.iter().find(|value| !sent.insert(value)) {
                 return Err(at(format!(
@@ -291,7 +293,10 @@ impl Step {
             Self::Cut { from, to } => vec![*from, *to],
             Self::Heal { node } => node.iter().copied().collect(),
             Self::Produce(produce) => produce.to.iter().copied().collect(),
-            Self::Application(Usage { action: Action::Send { to, .. }, .. }) => to.iter().copied().collect(),
+            Self::Configure { .. } => match self.usage() {
+                Some(Usage { action: Action::Send { to, .. }, .. }) => to.into_iter().collect(),
+                _ => Vec::new(),
+            },
             Self::Ask(ask) => vec![ask.node],
             Self::Client(Deed::Connect { to: Some(to), .. }) => vec![*to],
             Self::Expect(Expectation::Ensemble(of)) => of.who(),
@@ -303,7 +308,6 @@ impl Step {
     fn topic(&self) -> Option<&str> {
         match self {
             Self::Produce(produce) => Some(&produce.topic),
-            Self::Application(usage) => Some(&usage.topic),
             Self::Elect { topic, .. } | Self::Configure { topic, .. } | Self::Delete { topic } => Some(topic),
             Self::Ask(ask) => ask.question.topic(),
             Self::Expect(Expectation::Topic(of)) => Some(&of.topic),

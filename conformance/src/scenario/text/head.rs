@@ -5,7 +5,7 @@ use std::str::FromStr;
 use super::super::{Demand, Judge, Member, Scenario};
 use super::cluster;
 use super::words::Words;
-use crate::target::Capability;
+use crate::target::{Capability, Extension};
 
 /// Its keys.
 pub const HEAD: [&str; 17] = [
@@ -37,8 +37,13 @@ pub(super) fn take(scenario: &mut Scenario, key: &str, value: &str) -> Result<()
         "source" => scenario.source = Some(value.to_owned()),
         "kills" => scenario.kills = words(),
         "needs" => {
+            let (live, others): (Vec<_>, Vec<_>) =
+                words().into_iter().partition(|word| word == Extension::Live.word());
             scenario.needs =
-                words().iter().map(|word| Capability::from_str(word)).collect::<Result<_, _>>()?;
+                others.iter().map(|word| Capability::from_str(word)).collect::<Result<_, _>>()?;
+            if !live.is_empty() {
+                scenario.set_live();
+            }
         }
         "quorum" => scenario.quorum = nodes(value)?,
         "cluster" => scenario.cluster = nodes(value)?,

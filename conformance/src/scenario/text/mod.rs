@@ -17,7 +17,7 @@ use std::fmt;
 
 pub(super) use check::check;
 pub use head::HEAD;
-pub use steps::VERBS;
+pub use steps::{VERBS, verbs};
 
 use super::{Line, Scenario};
 use words::Words;

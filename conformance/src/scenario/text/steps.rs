@@ -4,14 +4,13 @@ use super::super::{About, Expectation, Forged, Kind, Post, Role, Step, Who};
 use super::words::Words;
 use super::{application, cluster, ensemble, probe};
 
-/// The words that steps begin with, each with how it goes on.
-pub const VERBS: [(&str, &str); 41] = [
+/// The words that most steps begin with, each with how it goes on. Its length is part of its type, so [`verbs`] has the rest.
+pub const VERBS: [(&str, &str); 36] = [
     ("append", "append NODE VALUE [refused]"),
     ("ask", "ask NODE REQUEST KEY=VALUE… -> ANSWER"),
     ("beat", "beat NODE"),
     ("bring", "bring KIND NODE -> NODE"),
     ("campaign", "campaign NODE [loses]"),
-    ("commit", "commit GROUP TOPIC OFFSET"),
     ("configure", "configure TOPIC KEY=VALUE [refused NAME]"),
     ("connect", "connect CLIENT [to NODE]"),
     ("copy", "copy KIND NODE -> NODE"),
@@ -47,19 +46,15 @@ pub const VERBS: [(&str, &str); 41] = [
     ("heal", "heal [NODE]"),
     ("hold", "hold KIND NODE -> NODE; of an ensemble also: hold KIND CLIENT"),
     ("isolate", "isolate NODE"),
-    ("join", "join GROUP TOPIC"),
     ("kill", "kill NODE"),
     ("multi", "multi CLIENT create|set|delete|check PATH … [& …] [fails|refused [NAME]|anyhow]"),
     ("offer", "offer CLIENT"),
     ("pause", "pause NODE"),
     ("produce", "produce TOPIC [to NODE] [acks 0|1|all] VALUE… [fails|refused [NAME]|anyhow]"),
-    ("propose", "propose [to NODE] VALUE… [fails|anyhow]"),
     ("replicate", "replicate LEADER -> FOLLOWER [until VALUE]"),
     ("resign", "resign NODE; of an ensemble: resign CLIENT"),
     ("restart", "restart NODE, which is kill and start"),
     ("resume", "resume NODE"),
-    ("retry", "retry TOPIC VALUE…"),
-    ("send", "send TOPIC [to NODE] VALUE… [fails|anyhow]"),
     ("set", "set CLIENT PATH DATA [version N] [fails|refused [NAME]|anyhow]"),
     ("settle", "settle"),
     ("start", "start NODE"),
@@ -67,13 +62,29 @@ pub const VERBS: [(&str, &str); 41] = [
     ("wipe", "wipe NODE"),
 ];
 
+/// The words of applications and live libraries.
+const MORE_VERBS: &[(&str, &str)] = &[
+    ("commit", "commit GROUP TOPIC OFFSET"),
+    ("join", "join GROUP TOPIC"),
+    ("locate", "locate GROUP TOPIC"),
+    ("propose", "propose [to NODE] VALUE… [fails|anyhow]"),
+    ("retry", "retry TOPIC VALUE…"),
+    ("send", "send TOPIC [to NODE] VALUE… [fails|anyhow]"),
+];
+
+/// All words that steps begin with, each with how it goes on.
+pub fn verbs() -> impl Iterator<Item = (&'static str, &'static str)> {
+    VERBS.into_iter().chain(MORE_VERBS.iter().copied())
+}
+
 /// The steps of a line's part: two for a word that stands for two.
 pub(super) fn read(words: &mut Words<'_>, about: About) -> Result<Vec<Step>, String> {
     let Some(verb) = words.maybe() else {
         return Err("found nothing before or behind a ';', expected a step".to_owned());
     };
-    let Some((_, usage)) = VERBS.iter().find(|(known, _)| *known == verb) else {
-        let known: Vec<&str> = VERBS.iter().map(|(verb, _)| *verb).collect();
+    let Some((_, usage)) = verbs().find(|(known, _)| *known == verb) else {
+        let mut known: Vec<&str> = verbs().map(|(verb, _)| verb).collect();
+        known.sort_unstable();
         return Err(format!("found {verb:?}, expected a step: {}", known.join(", ")));
     };
     let usage = |because: String| format!("{because}; write: {usage}");
@@ -96,11 +107,7 @@ fn steps_of(verb: &str, words: &mut Words<'_>, about: About) -> Result<Vec<Step>
         "start" => Step::Start { node: words.who()? },
         "restart" => {
             let node = words.who()?;
-            let back = if matches!(node, Who::Controller | Who::Leader | Who::Coordinator) {
-                Who::Former
-            } else {
-                node
-            };
+            let back = if matches!(node, Who::Controller | Who::Leader) { Who::Former } else { node };
             return Ok(vec![Step::Kill { node }, Step::Start { node: back }]);
         }
         "wipe" => Step::Wipe { node: words.who()? },
@@ -159,7 +166,7 @@ fn steps_of(verb: &str, words: &mut Words<'_>, about: About) -> Result<Vec<Step>
         "configure" => cluster::configure(words)?,
         "delete" => Step::Delete { topic: words.word("the name of a topic")?.to_owned() },
         "ask" => Step::Ask(Box::new(probe::ask(words)?)),
-        "send" | "retry" | "join" | "commit" => application::step(verb, words)?,
+        "send" | "retry" | "join" | "commit" | "locate" => application::step(verb, words)?,
         "expect" if about == About::Cluster => match application::expectation(words)? {
             Some(step) => step,
             None => Step::Expect(cluster::expectation(words)?),

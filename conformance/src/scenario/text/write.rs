@@ -5,7 +5,7 @@ use std::fmt;
 use super::super::{
     About, Content, Demand, Expectation, Fate, Member, OfTopic, Post, Produce, Scenario, Sight, Step,
 };
-use crate::target::Capability;
+use crate::target::Extension;
 use crate::target::cluster::{Acks, Election, Topic};
 
 impl fmt::Display for Scenario {
@@ -23,9 +23,10 @@ impl fmt::Display for Scenario {
             Demand::Should => writeln!(f, "demand: should")?,
             Demand::Varies => writeln!(f, "demand: varies")?,
         }
-        if !self.needs.is_empty() {
-            let words: Vec<String> = self.needs.iter().map(Capability::to_string).collect();
-            writeln!(f, "needs: {}", list(&words))?;
+        let live = self.is_live().then_some(Extension::Live.word());
+        let needs: Vec<&str> = live.into_iter().chain(self.needs.iter().map(|need| need.word())).collect();
+        if !needs.is_empty() {
+            writeln!(f, "needs: {}", needs.join(" "))?;
         }
         if !self.kills.is_empty() {
             writeln!(f, "kills: {}", list(&self.kills))?;
@@ -49,7 +50,7 @@ impl fmt::Display for Scenario {
             writeln!(f, "judge: invariants")?;
         }
         self.topics.iter().try_for_each(|topic| writeln!(f, "topic: {topic}"))?;
-        self.config.iter().try_for_each(|(key, value)| writeln!(f, "config: {key}={value}"))?;
+        self.settings().iter().try_for_each(|(key, value)| writeln!(f, "config: {key}={value}"))?;
         if let Some(seconds) = self.within_seconds {
             writeln!(f, "within: {seconds}s")?;
         }
@@ -63,6 +64,9 @@ impl fmt::Display for Scenario {
 
 impl fmt::Display for Step {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        if let Some(usage) = self.usage() {
+            return write!(f, "{usage}");
+        }
         let word = |is: bool, word: &'static str| if is { word } else { "" };
         match self {
             Self::Kill { node } => write!(f, "kill {node}"),
@@ -97,7 +101,6 @@ impl fmt::Display for Step {
             Self::Create(topic) => write!(f, "create {topic}"),
             Self::Produce(produce) if produce.topic.is_empty() => write!(f, "propose{produce}"),
             Self::Produce(produce) => write!(f, "produce {produce}"),
-            Self::Application(usage) => write!(f, "{usage}"),
             Self::Elect { topic, election, refused } => {
                 let how = match election {
                     Election::Preferred => "preferred",

@@ -6,6 +6,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_json::Value as Json;
 
+use super::extension::Call;
 use super::process::lock;
 use super::protocol::{Act, missing, told};
 use super::{Adapter, Remote, typed};
@@ -18,8 +19,6 @@ use crate::target::{Capability, Fault, System};
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(tag = "do", rename_all = "kebab-case", rename_all_fields = "kebab-case")]
 pub enum ClusterAct {
-    /// Where the brokers listen: the answer is a list of `HOST:PORT`, in the order of the nodes in `build`.
-    Brokers,
     /// A topic of one partition comes into being.
     Create(Topic),
     /// A topic ends.
@@ -111,14 +110,14 @@ pub enum ClusterAct {
 }
 
 impl Adapter {
-    /// The hosts and ports of the `count` brokers that were built last, of an adapter with [`Capability::KafkaProtocol`].
+    /// The hosts and ports of the `count` brokers that were built last, of an adapter with the capability `kafka-protocol`.
     ///
     /// # Errors
     /// If it does not name that many.
     pub fn brokers(&self, count: usize) -> Result<Vec<(String, u16)>, Fault> {
         let mut session = lock(&self.session);
         let process = session.process.as_mut().ok_or_else(|| Fault::Broken("no adapter runs".to_owned()))?;
-        let exchange = process.ask(ClusterAct::Brokers.into())?;
+        let exchange = process.ask(Call::Brokers)?;
         let listed = exchange.answer.as_ref().ok().and_then(|ok| typed::<Vec<String>>(ok).ok());
         addresses(&listed.unwrap_or_default(), count)
             .map_err(|expected| process.misbehaves(&exchange.sent, exchange.came(), &expected).into())
@@ -143,7 +142,6 @@ impl ClusterAct {
     pub(super) fn promise(&self) -> (&'static str, &'static [Capability]) {
         use Capability as C;
         match self {
-            Self::Brokers => ("brokers", &[C::KafkaProtocol]),
             Self::Create(_) => ("create", &[C::Cluster]),
             Self::Delete { .. } => ("delete", &[C::Cluster]),
             Self::Configure { .. } => ("configure", &[C::Cluster]),
@@ -176,7 +174,6 @@ impl ClusterAct {
         let missing = || missing(word);
         let within = self.takes();
         match self {
-            Self::Brokers => Err(missing()),
             Self::Create(topic) => told(system.partitions().ok_or_else(missing)?.create(&topic)),
             Self::Delete { topic } => told(system.partitions().ok_or_else(missing)?.delete(&topic)),
             Self::Configure { topic, key, value } => {

@@ -125,7 +125,7 @@ impl Clock for Remote {
     fn pass(&mut self, time: Duration) -> Result<(), Fault> {
         if !self.sleeps {
             match self.ask(GroundAct::Pass { ms: time.as_millis() as u64 }) {
-                Err(Fault::Unsupported(_)) if self.can(&[Capability::Live]) => self.sleeps = true,
+                Err(Fault::Unsupported(_)) if self.is_live() => self.sleeps = true,
                 passed => return passed,
             }
         }

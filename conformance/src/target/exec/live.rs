@@ -7,14 +7,15 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value as Json;
 
 use super::Remote;
-use super::protocol::{Act, missing, told};
+use super::protocol::{missing, told};
 use crate::scenario::{Member, Value};
 use crate::target::live::{Live, Status};
-use crate::target::{Capability, Fault, System};
+use crate::target::{Extension, Fault, System};
 
 /// What is asked of a live library.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(tag = "do", rename_all = "kebab-case", rename_all_fields = "kebab-case")]
+#[non_exhaustive]
 pub enum LiveAct {
     /// Submits a record once, and waits until it is committed.
     Propose {
@@ -41,11 +42,11 @@ pub enum LiveAct {
 
 impl LiveAct {
     /// The act's word in `do`, and the capability that promises it.
-    pub(super) fn promise(&self) -> (&'static str, &'static [Capability]) {
+    pub(super) fn promise(&self) -> (&'static str, Extension) {
         match self {
-            Self::Propose { .. } => ("propose", &[Capability::Live]),
-            Self::Status { .. } => ("status", &[Capability::Live]),
-            Self::Read { .. } => ("read", &[Capability::LinearizableReads]),
+            Self::Propose { .. } => ("propose", Extension::Live),
+            Self::Status { .. } => ("status", Extension::Live),
+            Self::Read { .. } => ("read", Extension::LinearizableReads),
         }
     }
 
@@ -67,12 +68,6 @@ impl LiveAct {
             Self::Status { node } => told(live.status(node)),
             Self::Read { node, .. } => told(live.read(node, within)),
         }
-    }
-}
-
-impl From<LiveAct> for Act {
-    fn from(act: LiveAct) -> Self {
-        Self::Live(act)
     }
 }
 

@@ -25,6 +25,7 @@
 mod check;
 mod cluster;
 mod ensemble;
+mod extension;
 mod ground;
 mod live;
 mod process;
@@ -41,6 +42,7 @@ use serde::de::DeserializeOwned;
 pub use check::{Finding, Judgement, Report, check};
 pub use cluster::ClusterAct;
 pub use ensemble::{EnsembleAct, Reign};
+use extension::{Call, take_extensions};
 pub use ground::GroundAct;
 pub use live::LiveAct;
 use process::{Exchange, Offence, Process, lock, shown};
@@ -55,8 +57,8 @@ use crate::target::ensemble::{Candidates, Lines, Servers, Sessions};
 use crate::target::live::Live;
 use crate::target::probe::{Forgeries, Probes};
 use crate::target::{
-    Builder, Capability, Envelope, Events, Fault, Lifecycle, Messages, NodeView, Quorum, Setup, System,
-    Timers,
+    Builder, Capability, Envelope, Events, Extension, Fault, Lifecycle, Messages, NodeView, Quorum, Setup,
+    System, Timers,
 };
 
 impl From<Misbehaviour> for Fault {
@@ -82,6 +84,7 @@ pub struct Adapter {
     command: String,
     limits: Limits,
     hello: Hello,
+    extensions: BTreeSet<Extension>,
     session: Arc<Mutex<Session>>,
 }
 
@@ -95,10 +98,11 @@ struct Session {
 }
 
 /// Of how many kinds the systems are that an adapter builds. What one kind can do another need not, so that a promise of several is broken by none alone.
-fn kinds(capabilities: &BTreeSet<Capability>) -> usize {
+fn kinds(capabilities: &BTreeSet<Capability>, is_live: bool) -> usize {
     use Capability as C;
-    let kinds: [&[C]; 3] = [&[C::Quorum, C::Live], &[C::Cluster], &[C::Ensemble, C::Candidates]];
+    let kinds: [&[C]; 3] = [&[C::Quorum], &[C::Cluster], &[C::Ensemble, C::Candidates]];
     kinds.iter().filter(|kind| kind.iter().any(|one| capabilities.contains(one))).count()
+        + usize::from(is_live)
 }
 
 impl Adapter {
@@ -107,9 +111,15 @@ impl Adapter {
     /// # Errors
     /// If it does not say so in the protocol's form.
     pub fn start(command: &str, limits: Limits) -> Result<Self, Misbehaviour> {
-        let (process, hello) = greet(command, limits)?;
+        let (process, (hello, extensions)) = greet(command, limits)?;
         let session = Session { process: Some(process), systems: 0, earlier: None };
-        Ok(Self { command: command.to_owned(), limits, hello, session: Arc::new(Mutex::new(session)) })
+        Ok(Self {
+            command: command.to_owned(),
+            limits,
+            hello,
+            extensions,
+            session: Arc::new(Mutex::new(session)),
+        })
     }
 
     /// A process that is alive: the one there is, or another.
@@ -117,8 +127,8 @@ impl Adapter {
         if session.process.as_ref().is_some_and(|process| !process.has_ended()) {
             return Ok(());
         }
-        let (mut process, hello) = greet(&self.command, self.limits)?;
-        if hello != self.hello {
+        let (mut process, (hello, extensions)) = greet(&self.command, self.limits)?;
+        if hello != self.hello || extensions != self.extensions {
             let came = format!("another hello after a new start, {hello:?}");
             return Err(process.misbehaves("", came, &format!("the first one, {:?}", self.hello)));
         }
@@ -127,8 +137,11 @@ impl Adapter {
     }
 }
 
+/// What an adapter says of itself.
+type Greeting = (Hello, BTreeSet<Extension>);
+
 /// Starts an adapter and says hello.
-fn greet(command: &str, limits: Limits) -> Result<(Process, Hello), Misbehaviour> {
+fn greet(command: &str, limits: Limits) -> Result<(Process, Greeting), Misbehaviour> {
     let mut process = Process::start(command, limits)?;
     let exchange = process.ask(Act::Hello { versions: vec![VERSION] })?;
     let hello = hello_of(&exchange);
@@ -142,10 +155,12 @@ fn greet(command: &str, limits: Limits) -> Result<(Process, Hello), Misbehaviour
 const NAME_MAX: usize = 60;
 
 /// Reads who an adapter is, or says what was expected instead.
-fn hello_of(exchange: &Exchange) -> Result<Hello, String> {
+fn hello_of(exchange: &Exchange) -> Result<Greeting, String> {
     let answer = exchange.answer.as_ref();
     let ok = answer.map_err(|error| format!("version {VERSION} to be spoken ({})", shown(&error.message)))?;
-    let hello: Hello = typed(ok)?;
+    let mut ok = ok.clone();
+    let extensions = take_extensions(&mut ok);
+    let hello: Hello = typed(&ok)?;
     if hello.version != VERSION {
         return Err(format!("version {VERSION}, which it was offered"));
     }
@@ -155,7 +170,7 @@ fn hello_of(exchange: &Exchange) -> Result<Hello, String> {
     {
         return Err(format!("a name of 1 to {NAME_MAX} characters that can be shown"));
     }
-    Ok(hello)
+    Ok((hello, extensions))
 }
 
 /// Reads what came of an act, or says what was expected instead.
@@ -172,6 +187,10 @@ impl Builder for Adapter {
 
     fn capabilities(&self) -> BTreeSet<Capability> {
         self.hello.capabilities.clone()
+    }
+
+    fn extensions(&self) -> BTreeSet<Extension> {
+        self.extensions.clone()
     }
 
     fn build(&mut self, setup: &Setup) -> Result<Box<dyn System>, Fault> {
@@ -191,6 +210,7 @@ impl Builder for Adapter {
             session: self.session.clone(),
             system: session.systems,
             capabilities: self.hello.capabilities.clone(),
+            extensions: self.extensions.clone(),
             worked: BTreeSet::new(),
             is_on_wall_time: false,
             sleeps: false,
@@ -221,6 +241,7 @@ struct Remote {
     session: Arc<Mutex<Session>>,
     system: u64,
     capabilities: BTreeSet<Capability>,
+    extensions: BTreeSet<Extension>,
     /// Acts that have worked, by their words.
     worked: BTreeSet<&'static str>,
     /// Whether it has said that it has no time of its own.
@@ -230,15 +251,15 @@ struct Remote {
 }
 
 impl Remote {
-    fn ask<T: DeserializeOwned>(&mut self, act: impl Into<Act>) -> Result<T, Fault> {
-        let act = act.into();
-        let (word, capabilities) = act.promise();
+    fn ask<T: DeserializeOwned>(&mut self, call: impl Into<Call>) -> Result<T, Fault> {
+        let call = call.into();
+        let (word, promise) = (call.word(), call.promised_by(&self.capabilities, &self.extensions));
         let mut session = lock(&self.session);
         if session.systems != self.system {
             return Err(Fault::Broken("another system has been built since".to_owned()));
         }
         let process = session.process.as_mut().ok_or_else(|| Fault::Broken("no adapter runs".to_owned()))?;
-        let exchange = process.ask(act)?;
+        let exchange = process.ask(call)?;
         match &exchange.answer {
             Ok(ok) => match typed(ok) {
                 Ok(result) => {
@@ -248,8 +269,7 @@ impl Remote {
                 Err(expected) => Err(process.misbehaves(&exchange.sent, exchange.came(), &expected).into()),
             },
             Err(error) if error.kind == ErrorKind::Unsupported => {
-                let promise = capabilities.iter().find(|one| self.capabilities.contains(one));
-                let promise = promise.filter(|_| kinds(&self.capabilities) == 1);
+                let promise = promise.filter(|_| kinds(&self.capabilities, self.is_live()) == 1);
                 match promise.filter(|_| !self.worked.contains(word)) {
                     Some(capability) => Err(Fault::Misbehaved {
                         found: format!("{}, to {}", exchange.came(), exchange.sent),
@@ -260,6 +280,10 @@ impl Remote {
             }
             Err(error) => Err(error.clone().into()),
         }
+    }
+
+    fn is_live(&self) -> bool {
+        self.extensions.contains(&Extension::Live)
     }
 
     fn can(&self, any: &[Capability]) -> bool {
@@ -286,7 +310,7 @@ impl System for Remote {
     }
 
     fn live(&mut self) -> Option<&mut dyn Live> {
-        self.can(&[Capability::Live]).then_some(self)
+        self.is_live().then_some(self)
     }
 
     fn events(&mut self) -> Option<&mut dyn Events> {
@@ -303,7 +327,7 @@ impl System for Remote {
 
     fn clock(&mut self) -> Option<&mut dyn Clock> {
         use Capability as C;
-        self.can(&[C::Live, C::Cluster, C::Ensemble, C::Candidates]).then_some(self)
+        (self.is_live() || self.can(&[C::Cluster, C::Ensemble, C::Candidates])).then_some(self)
     }
 
     fn links(&mut self) -> Option<&mut dyn Links> {

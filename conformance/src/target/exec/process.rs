@@ -22,7 +22,8 @@ use std::time::{Duration, Instant};
 use rustix::process::{Pid, Signal, WaitId, WaitIdOptions, kill_process_group, waitid};
 use serde_json::Value as Json;
 
-use super::protocol::{Act, Error, Request, read_answer};
+use super::extension::{Call, Numbered};
+use super::protocol::{Act, Error, read_answer};
 
 /// How long an adapter may take, and how much it may say.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -229,18 +230,19 @@ impl Process {
     }
 
     /// Sends a request and waits for its answer.
-    pub(super) fn ask(&mut self, act: Act) -> Result<Exchange, Misbehaviour> {
+    pub(super) fn ask(&mut self, call: impl Into<Call>) -> Result<Exchange, Misbehaviour> {
+        let call = call.into();
         if let Some(ended) = &self.ended {
             return Err(ended.clone());
         }
-        let within = match act {
-            Act::Bye => self.limits.bye,
-            _ if act.is_slow() => self.limits.hello,
-            _ => self.limits.answer + act.takes(),
+        let within = match &call {
+            Call::Act(Act::Bye) => self.limits.bye,
+            Call::Act(act) if act.is_slow() => self.limits.hello,
+            _ => self.limits.answer + call.takes(),
         };
-        (self.last, self.act) = (self.last + 1, act.promise().0);
+        (self.last, self.act) = (self.last + 1, call.word());
         let id = self.last;
-        let sent = serde_json::to_string(&Request { id, act })
+        let sent = serde_json::to_string(&Numbered { id, call })
             .map_err(|error| self.misbehaves("", format!("{error}"), "a request that can be written"))?;
         match self.heard.try_recv() {
             Err(TryRecvError::Empty) => {}

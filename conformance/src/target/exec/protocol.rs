@@ -7,7 +7,8 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_json::Value as Json;
 
-use super::{ClusterAct, EnsembleAct, GroundAct, LiveAct, Reign};
+use super::extension::{AnyOutcome, Call, Declared};
+use super::{ClusterAct, EnsembleAct, GroundAct, Reign};
 use crate::admission::Event;
 use crate::scenario::{Member, Value};
 use crate::target::cluster::{PartitionView, ReplicaView};
@@ -34,6 +35,7 @@ pub struct Request {
     pub id: u64,
     /// What is to be done.
     #[serde(flatten)]
+    #[schemars(with = "Call")]
     pub act: Act,
 }
 
@@ -128,9 +130,6 @@ pub enum Act {
     Events,
     /// The last: the adapter answers, and ends.
     Bye,
-    /// Of a library that runs its own timers.
-    #[serde(untagged)]
-    Live(LiveAct),
     /// What befalls machines and the network between them.
     #[serde(untagged)]
     Ground(GroundAct),
@@ -166,7 +165,6 @@ impl Act {
             Self::Forge { .. } => ("forge", &[C::Forgeries]),
             Self::Events => ("events", &[C::Events]),
             Self::Bye => ("bye", &[]),
-            Self::Live(act) => act.promise(),
             Self::Ground(act) => act.promise(),
             Self::Cluster(act) => act.promise(),
             Self::Ensemble(act) => act.promise(),
@@ -176,7 +174,6 @@ impl Act {
     /// How long it takes by what it says: an answer may come so much later.
     pub(super) fn takes(&self) -> Duration {
         match self {
-            Self::Live(act) => act.takes(),
             Self::Ground(act) => act.takes(),
             Self::Cluster(act) => act.takes(),
             Self::Ensemble(act) => act.takes(),
@@ -226,7 +223,7 @@ pub struct Done {
     /// The request's id.
     pub id: u64,
     /// What came of it.
-    #[schemars(with = "Outcome")]
+    #[schemars(with = "AnyOutcome")]
     pub ok: Json,
 }
 
@@ -250,10 +247,6 @@ pub enum Outcome {
     Pending(Vec<Envelope>),
     /// Of `view`, of a node that is up.
     View(NodeView),
-    /// Of `status`, of a node that is up.
-    Status(crate::target::live::Status),
-    /// Of `read`.
-    Read(Vec<Value>),
     /// Of `events`.
     Events(Vec<Event>),
     /// Of `partition`.
@@ -276,8 +269,6 @@ pub enum Outcome {
     Consumed(Vec<(u64, Value)>),
     /// Of `produce`.
     Produced(Vec<u64>),
-    /// Of `brokers`.
-    Brokers(Vec<String>),
     /// Of `controller`.
     Controller(Member),
     /// Of `lost-by-right`.
@@ -299,6 +290,7 @@ pub struct Hello {
     /// What the system is called in reports.
     pub name: String,
     /// What it can do, and how it goes about it.
+    #[schemars(with = "BTreeSet<Declared>")]
     pub capabilities: BTreeSet<Capability>,
 }
 
@@ -390,8 +382,6 @@ mod tests {
             Act::View { node },
             Act::Forge { message: 3, records: vec![("x".to_owned(), 2)] },
             Act::Events,
-            LiveAct::Propose { node, value: "x".to_owned(), within_ms: 5 }.into(),
-            LiveAct::Status { node }.into(),
             GroundAct::Pass { ms: 100 }.into(),
             GroundAct::Release(Post { kind: Kind::Fetch, from: node, to: Member(2) }).into(),
             ClusterAct::Consume { node: None, topic: "t".to_owned(), within_ms: 5 }.into(),

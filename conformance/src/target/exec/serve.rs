@@ -8,7 +8,8 @@ use std::io::{self, BufRead, Write};
 
 use serde_json::Value as Json;
 
-use super::protocol::{Act, Answer, Done, Error, ErrorKind, Failed, Hello, Request, VERSION, missing, told};
+use super::extension::{Call, Numbered};
+use super::protocol::{Act, Answer, Done, Error, ErrorKind, Failed, Hello, VERSION, missing, told};
 use crate::admission::{Cause, Recorder};
 use crate::scenario::Member;
 use crate::target::{Builder, Capability, Fault, System};
@@ -27,10 +28,10 @@ pub fn serve(builder: &mut dyn Builder, input: impl BufRead, mut output: impl Wr
     };
     for line in input.lines() {
         let line = line?;
-        let Request { id, act } = serde_json::from_str(&line)
+        let Numbered { id, call } = serde_json::from_str(&line)
             .map_err(|error| io::Error::other(format!("found {line:?}, expected a request: {error}")))?;
-        let is_last = act == Act::Bye;
-        let answer = match server.answer(act) {
+        let is_last = call == Call::Act(Act::Bye);
+        let answer = match server.call(call) {
             Ok(ok) => Answer::Done(Done { id, ok }),
             Err(fault) => Answer::Failed(Failed { id, error: fault.into() }),
         };
@@ -68,6 +69,14 @@ struct Server<'a> {
 }
 
 impl Server<'_> {
+    fn call(&mut self, call: Call) -> Result<Json, Fault> {
+        match (call, &mut self.system) {
+            (Call::Act(act), _) => self.answer(act),
+            (Call::Live(act), Some(system)) => act.answer(system.as_mut()),
+            (call, _) => Err(missing(call.word())),
+        }
+    }
+
     fn answer(&mut self, act: Act) -> Result<Json, Fault> {
         match act {
             Act::Hello { versions } if versions.contains(&VERSION) => {
@@ -75,7 +84,11 @@ impl Server<'_> {
                 if capabilities.contains(&Capability::Quorum) {
                     capabilities.insert(Capability::Events);
                 }
-                told(Ok(Hello { version: VERSION, name, capabilities }))
+                let mut hello = told(Ok(Hello { version: VERSION, name, capabilities }))?;
+                if let Json::Array(declared) = &mut hello["capabilities"] {
+                    declared.extend(self.builder.extensions().iter().map(|one| Json::from(one.word())));
+                }
+                Ok(hello)
             }
             Act::Hello { versions } => {
                 Err(Fault::Unsupported(format!("versions {versions:?}: this speaks {VERSION}")))
@@ -214,7 +227,6 @@ impl Server<'_> {
             Act::Forge { message, records } => {
                 system.forgeries().ok_or_else(missing)?.forge(message, &records)?;
             }
-            Act::Live(act) => return act.answer(&mut **system),
             Act::Ground(act) => return act.answer(&mut **system),
             Act::Cluster(act) => return act.answer(&mut **system),
             Act::Ensemble(act) => return act.answer(&mut **system),

@@ -43,15 +43,7 @@ impl Player {
         }
     }
 
-    /// The coordinator of the group that was named last.
-    pub(in crate::play::cluster) fn last_coordinator(&mut self) -> Result<Member, End> {
-        let group = self.memory.group.clone();
-        let group =
-            group.ok_or_else(|| wrong("coordinator before any group".to_owned(), "a group before it"))?;
-        self.wait(|player| player.coordinator(&group))
-    }
-
-    fn coordinator(&mut self, group: &str) -> Tried<Member> {
+    pub(super) fn coordinator(&mut self, group: &str) -> Tried<Member> {
         let role = format!("the coordinator of {group}");
         self.agreed(("FindCoordinator", &role), |player, node| player.groups()?.coordinator(node, group))
     }

@@ -67,8 +67,6 @@ pub(super) struct Memory {
     told: BTreeMap<String, offsets::Told>,
     /// By group.
     members: BTreeMap<String, Membership>,
-    /// The group that a step named last.
-    group: Option<String>,
     has_coordinator: bool,
 }
 
@@ -110,7 +108,6 @@ impl Player {
     pub(super) fn apply(&mut self, usage: &Usage) -> Result<(), End> {
         let topic = &usage.topic;
         if let Some(group) = usage.group() {
-            self.memory.group = Some(group.to_owned());
             self.await_first_coordinator(group)?;
         }
         match &usage.action {
@@ -120,6 +117,10 @@ impl Player {
             }
             Action::Retry(values) => values.iter().try_for_each(|value| self.retry(topic, value)),
             Action::Join(group) => self.wait(|player| player.join(group, topic)),
+            Action::Locate(group) => {
+                self.former = Some(self.wait(|player| player.coordinator(group))?);
+                Ok(())
+            }
             Action::Commit { group, offset } => self.wait(|player| player.commit(group, topic, *offset)),
             Action::Committed { group, offset } => {
                 self.wait(|player| player.is_committed(group, topic, *offset))

@@ -57,7 +57,7 @@ const HEAD: &str = "title: t\ncluster: n1\ntopic: t on n1\n";
 
 #[test]
 fn steps_are_written_back_as_text_and_as_json() {
-    let steps = "send t a b\nsend t to leader c anyhow\nretry t c\njoin g t\ncommit g t 2\nkill coordinator\n\
+    let steps = "send t a b\nsend t to leader c anyhow\nretry t c\njoin g t\ncommit g t 2\nlocate g t\nkill former\n\
                  expect t committed 2 by g\nexpect t assigned in g\nexpect t offsets hold\nexpect t served\n";
     let scenario = parse(&format!("{HEAD}{steps}")).expect("a scenario");
     assert!(scenario.to_string().ends_with(steps), "{scenario}");
@@ -69,7 +69,6 @@ fn step_that_refers_to_nothing_is_refused() {
     for (steps, because) in [
         ("produce t a\nretry t a", "an earlier `send t`"),
         ("expect t assigned in g", "`join g t` before it"),
-        ("kill coordinator", "names a group"),
         ("produce t a\nsend t a", "a second time"),
         ("send t", "no record"),
         ("commit g u 1", "the topic \"u\""),

@@ -6,9 +6,10 @@ use super::{ALL, Inspector, ONE, Tried, WITHIN_MS};
 use crate::scenario::{Kind, Member, Post};
 use crate::target::cluster::{Acks, PartitionView, ReplicaView, Topic};
 use crate::target::probe::{Answer, Landmark, Question};
-use crate::target::{Capability, Setup};
+use crate::target::{Capability, Extension, Setup};
 
 use super::super::cluster::addresses;
+use super::super::extension::Call;
 use super::super::protocol::Act;
 use super::super::{ClusterAct, GroundAct};
 
@@ -28,7 +29,7 @@ impl Inspector {
     /// Of an adapter whose brokers the suite reaches itself.
     fn try_faults_alone(&mut self, promised: &BTreeSet<Capability>) -> Tried<()> {
         self.part = "kafka-protocol: addresses and faults";
-        if let Some(listed) = self.get::<Vec<String>>(ClusterAct::Brokers.into())?
+        if let Some(listed) = self.get::<Vec<String>>(Call::Brokers)?
             && let Err(expected) = addresses(&listed, ALL.len())
         {
             self.judge(false, expected);
@@ -57,11 +58,11 @@ impl Inspector {
         if !self.build_of(&setup)? {
             return Ok(());
         }
-        if has(C::KafkaProtocol) {
+        if self.extensions.contains(&Extension::KafkaProtocol) {
             return self.try_faults_alone(promised);
         }
         let knows = |controller: &Option<Member>| controller.is_some();
-        self.wait(ClusterAct::Controller { node: ONE }.into(), "an active controller", knows)?;
+        self.wait(ClusterAct::Controller { node: ONE }, "an active controller", knows)?;
         self.done(ClusterAct::Create(topic("t")).into())?;
         let Some(first) = self.led(ONE, None)? else { return Ok(()) };
         self.refused(ClusterAct::Create(topic("t")).into(), "there is a topic of this name")?;
@@ -73,7 +74,7 @@ impl Inspector {
         let leader = first.leader.unwrap_or(ONE);
         let follower = if leader == ONE { Member(2) } else { ONE };
         self.wait(
-            ClusterAct::Replica { node: leader, topic: "t".to_owned() }.into(),
+            ClusterAct::Replica { node: leader, topic: "t".to_owned() },
             "no more than two records in the leader's log, and no high watermark behind its end",
             |replica: &Option<ReplicaView>| {
                 replica.is_some_and(|at| at.log_end.unwrap_or(2) == 2 && at.high_watermark.unwrap_or(2) <= 2)
@@ -88,20 +89,20 @@ impl Inspector {
             let question = Question::Metadata { topic: "t".to_owned() };
             let leads = Answer::Leader { node: Some(leader), epoch: first.leader_epoch.cast_signed() };
             let expected = format!("{leader} to lead, as it does by partition");
-            self.wait(ClusterAct::Ask { node: ONE, question }.into(), &expected, |answer: &Answer| {
+            self.wait(ClusterAct::Ask { node: ONE, question }, &expected, |answer: &Answer| {
                 *answer == leads
             })?;
             let landmark = Landmark::End;
             let asked = ClusterAct::Landmark { node: leader, topic: Some("t".to_owned()), landmark };
-            self.wait(asked.into(), "2, where the log ends", |end: &Option<i64>| *end == Some(2))?;
+            self.wait(asked, "2, where the log ends", |end: &Option<i64>| *end == Some(2))?;
         }
         if has(C::LateMessages) {
             self.part = "late-messages: a fetch is held back";
             let post = Post { kind: Kind::Fetch, from: follower, to: leader };
             self.done(GroundAct::Hold(post).into())?;
-            self.wait(GroundAct::Held(post).into(), "1, as soon as it fetches", |held: &u64| *held == 1)?;
+            self.wait(GroundAct::Held(post), "1, as soon as it fetches", |held: &u64| *held == 1)?;
             self.done(GroundAct::Release(post).into())?;
-            self.wait(GroundAct::Held(post).into(), "0, since it was released", |held: &u64| *held == 0)?;
+            self.wait(GroundAct::Held(post), "0, since it was released", |held: &u64| *held == 0)?;
             self.refused(GroundAct::Release(post).into(), "none of these is held back")?;
         }
         if has(C::Pauses) {
@@ -145,7 +146,7 @@ impl Inspector {
         let values = values.iter().map(|value| (*value).to_owned()).collect();
         let (topic, acks) = ("t".to_owned(), Acks::All);
         let act = ClusterAct::Produce { node: None, topic, acks, values, within_ms: WITHIN_MS };
-        if let Some(found) = self.get::<Vec<u64>>(act.into())? {
+        if let Some(found) = self.get::<Vec<u64>>(act)? {
             self.judge(found == offsets, format!("the offsets {offsets:?}"));
         }
         Ok(())

@@ -81,7 +81,7 @@ impl Inspector {
                 zab.is_some_and(|zab| zab.current >= epoch && zab.accepted >= zab.current)
             };
             let expected = format!("a current epoch of at least {epoch}, and none accepted before it");
-            self.wait(EnsembleAct::Epochs { node: leader }.into(), &expected, is_so)?;
+            self.wait(EnsembleAct::Epochs { node: leader }, &expected, is_so)?;
         }
         if promised.contains(&Capability::Processes) {
             self.part = "processes: the leader ends and comes back";
@@ -100,7 +100,7 @@ impl Inspector {
         let so_far = self.findings.len();
         for _ in 0..LOOKS_MAX {
             for node in nodes {
-                let server = self.get::<Option<ServerView>>(EnsembleAct::Server { node: *node }.into())?;
+                let server = self.get::<Option<ServerView>>(EnsembleAct::Server { node: *node })?;
                 if let Some(Some(server)) = server
                     && server.role == Role::Leader
                 {
@@ -122,24 +122,16 @@ impl Inspector {
         let leads = |standing: &Standing| standing.leads.is_some();
         let waits = |standing: &Standing| standing.offers && standing.leads.is_none();
         self.done(EnsembleAct::Offer { client: FIRST }.into())?;
-        self.wait(
-            EnsembleAct::Standing { client: FIRST }.into(),
-            "that it leads: nobody else offers",
-            leads,
-        )?;
+        self.wait(EnsembleAct::Standing { client: FIRST }, "that it leads: nobody else offers", leads)?;
         self.done(EnsembleAct::Offer { client: SECOND }.into())?;
-        self.wait(EnsembleAct::Standing { client: SECOND }.into(), "that it offers, and waits", waits)?;
+        self.wait(EnsembleAct::Standing { client: SECOND }, "that it offers, and waits", waits)?;
         self.done(EnsembleAct::Withdraw { client: FIRST, within_ms: WITHIN_MS }.into())?;
-        self.wait(EnsembleAct::Standing { client: SECOND }.into(), "that it leads: who did gave up", leads)?;
+        self.wait(EnsembleAct::Standing { client: SECOND }, "that it leads: who did gave up", leads)?;
         let in_turn = |reigns: &Vec<Reign>| {
             reigns.iter().map(|reign| reign.client).eq([FIRST, SECOND])
                 && reigns.is_sorted_by(|one, next| one.until_us.is_some_and(|until| until <= next.from_us))
         };
-        self.wait(
-            EnsembleAct::Beliefs.into(),
-            "c1 and then c2 to have believed to lead, never both",
-            in_turn,
-        )?;
+        self.wait(EnsembleAct::Beliefs, "c1 and then c2 to have believed to lead, never both", in_turn)?;
         if promised.contains(&Capability::Lines) {
             self.part = "lines: a client is cut off, and is not";
             self.done(EnsembleAct::Isolate { client: SECOND }.into())?;

@@ -2,17 +2,18 @@
 
 use std::collections::BTreeSet;
 
+use super::super::extension::Call;
 use super::super::protocol::{Act, ErrorKind};
 use super::super::{GroundAct, LiveAct, typed};
 use super::{ALL, Inspector, Tried};
 use crate::scenario::{Member, Value};
-use crate::target::Capability;
 use crate::target::live::Status;
+use crate::target::{Capability, Extension};
 
 /// How often a leader is looked for, a tenth of a second apart.
 const ROUNDS: usize = 300;
 
-fn propose(node: Member, value: &str, within_ms: u64) -> Act {
+fn propose(node: Member, value: &str, within_ms: u64) -> Call {
     LiveAct::Propose { node, value: value.to_owned(), within_ms }.into()
 }
 
@@ -29,9 +30,9 @@ impl Inspector {
                 return Ok(());
             }
         }
-        if promised.contains(&Capability::LinearizableReads) {
+        if self.extensions.contains(&Extension::LinearizableReads) {
             self.part = "linearizable-reads: read";
-            let read = LiveAct::Read { node: leader, within_ms: 1_000 }.into();
+            let read = LiveAct::Read { node: leader, within_ms: 1_000 };
             self.wait(read, &format!("a list with {value}"), |list: &Vec<Value>| list.contains(&value))?;
         }
         let (node, others): (_, Vec<Member>) =
@@ -60,7 +61,7 @@ impl Inspector {
         self.part = "build again";
         if self.build(&ALL, false)? {
             for node in ALL {
-                let status = self.wait(LiveAct::Status { node }.into(), "a status", |_: &Status| true)?;
+                let status = self.wait(LiveAct::Status { node }, "a status", |_: &Status| true)?;
                 self.judge(
                     status.is_none_or(|status| status.applied.is_empty()),
                     "an empty list on empty storage",
@@ -71,7 +72,7 @@ impl Inspector {
     }
 
     fn status(&mut self, node: Member) -> Tried<Option<Status>> {
-        let Ok(ok) = self.ask(LiveAct::Status { node }.into())?.answer else { return Ok(None) };
+        let Ok(ok) = self.call(LiveAct::Status { node }.into())?.answer else { return Ok(None) };
         Ok(typed(&ok).unwrap_or_else(|expected| {
             self.judge(false, expected);
             None
@@ -90,7 +91,7 @@ impl Inspector {
                     continue;
                 }
                 let value = format!("{name}{round}");
-                match self.ask(propose(*node, &value, 2_000))?.answer {
+                match self.call(propose(*node, &value, 2_000))?.answer {
                     Ok(ok) => {
                         self.judge(ok.is_null(), "null for a record that is committed");
                         return Ok(Some((*node, value)));
@@ -111,8 +112,7 @@ impl Inspector {
 
     fn applies(&mut self, node: Member, value: &Value) -> Tried<bool> {
         let has = |status: &Status| status.applied.contains(value);
-        let Some(status) = self.wait(LiveAct::Status { node }.into(), &format!("{value} in applied"), has)?
-        else {
+        let Some(status) = self.wait(LiveAct::Status { node }, &format!("{value} in applied"), has)? else {
             return Ok(false);
         };
         let distinct: BTreeSet<&Value> = status.applied.iter().collect();

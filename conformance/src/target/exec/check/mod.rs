@@ -20,11 +20,12 @@ use std::fmt;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
+use super::extension::{Call, take_extensions};
 use super::process::{Exchange, Limits, Misbehaviour, Process};
 use super::protocol::{Act, ErrorKind, Hello, VERSION};
 use super::{GroundAct, hello_of, typed};
 use crate::scenario::{Kind, Member, Role};
-use crate::target::{Capability, Envelope, NodeView, Setup};
+use crate::target::{Capability, Envelope, Extension, NodeView, Setup};
 
 const ONE: Member = Member(1);
 const TWO: Member = Member(2);
@@ -83,6 +84,12 @@ impl Report {
         self.broke.is_none() && self.wrong().count() == 0
     }
 
+    /// What it promises beyond [`capabilities`](Self::capabilities), read from its first answer.
+    pub fn extensions(&self) -> BTreeSet<Extension> {
+        let hello = self.findings.first().and_then(|first| first.came.parse::<serde_json::Value>().ok());
+        hello.and_then(|mut answer| answer.get_mut("ok").map(take_extensions)).unwrap_or_default()
+    }
+
     /// What did not make sense.
     pub fn wrong(&self) -> impl Iterator<Item = &Finding> {
         self.findings.iter().filter(|finding| finding.judgement != Judgement::Sense)
@@ -91,8 +98,11 @@ impl Report {
 
 impl fmt::Display for Report {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let words = |all: &mut dyn Iterator<Item = Capability>| {
-            let words: Vec<&str> = all.map(Capability::word).collect();
+        let extensions = self.extensions();
+        let words = |promised: bool| {
+            let old = Capability::ALL.into_iter().filter(|one| self.capabilities.contains(one) == promised);
+            let new = Extension::ALL.iter().filter(|one| extensions.contains(one) == promised);
+            let words: Vec<&str> = old.map(Capability::word).chain(new.map(|one| one.word())).collect();
             if words.is_empty() { "nothing".to_owned() } else { words.join(", ") }
         };
         writeln!(
@@ -100,9 +110,8 @@ impl fmt::Display for Report {
             "{}, protocol version {VERSION}",
             self.name.as_deref().unwrap_or("an adapter without a name")
         )?;
-        writeln!(f, "promises:         {}", words(&mut self.capabilities.iter().copied()))?;
-        let others = Capability::ALL.into_iter().filter(|one| !self.capabilities.contains(one));
-        writeln!(f, "does not promise: {}", words(&mut others.into_iter()))?;
+        writeln!(f, "promises:         {}", words(true))?;
+        writeln!(f, "does not promise: {}", words(false))?;
         let mut part = "";
         for finding in &self.findings {
             if finding.part != part {
@@ -143,8 +152,14 @@ pub fn check(command: &str, limits: Limits) -> Report {
         Ok(process) => process,
         Err(misbehaviour) => return Report { broke: Some(misbehaviour.to_string()), ..report },
     };
-    let mut inspector =
-        Inspector { process, part: "hello", findings: Vec::new(), known: Known::default(), sleeps: false };
+    let mut inspector = Inspector {
+        process,
+        part: "hello",
+        findings: Vec::new(),
+        known: Known::default(),
+        extensions: BTreeSet::new(),
+        sleeps: false,
+    };
     let broke = inspector.greet(&mut report).and_then(|()| inspector.try_all(&report.capabilities)).err();
     report.findings = inspector.findings;
     Report { broke: broke.map(|misbehaviour| misbehaviour.to_string()), ..report }
@@ -167,6 +182,7 @@ struct Inspector {
     part: &'static str,
     findings: Vec<Finding>,
     known: Known,
+    extensions: BTreeSet<Extension>,
     /// Whether the adapter may leave `pass` to the suite, as a live library may.
     sleeps: bool,
 }
@@ -178,7 +194,8 @@ impl Inspector {
     fn greet(&mut self, report: &mut Report) -> Tried<()> {
         let exchange = self.ask(Act::Hello { versions: vec![VERSION] })?;
         match hello_of(&exchange) {
-            Ok(Hello { name, capabilities, .. }) => {
+            Ok((Hello { name, capabilities, .. }, extensions)) => {
+                self.extensions = extensions;
                 report.name = Some(name);
                 report.capabilities = capabilities;
                 Ok(())
@@ -193,7 +210,7 @@ impl Inspector {
         if promised.contains(&C::Quorum) {
             self.try_quorum(promised)?;
         }
-        if promised.contains(&C::Live) {
+        if self.extensions.contains(&Extension::Live) {
             self.try_live(promised)?;
         }
         if promised.contains(&C::Cluster) {
@@ -209,12 +226,13 @@ impl Inspector {
     fn consistency(&mut self, promised: &BTreeSet<Capability>) {
         use Capability as C;
         let has = |one: C| promised.contains(&one);
+        let is_live = self.extensions.contains(&Extension::Live);
         self.judge(
-            has(C::Quorum) || has(C::Live) || has(C::Cluster) || has(C::Ensemble) || has(C::Candidates),
+            has(C::Quorum) || is_live || has(C::Cluster) || has(C::Ensemble) || has(C::Candidates),
             "one of the capabilities quorum, live, cluster, ensemble and candidates: without any there is nothing to try",
         );
         self.judge(
-            !(has(C::Live) && has(C::Quorum)),
+            !(is_live && has(C::Quorum)),
             "live or quorum, not both: either the library's own timers run, or the suite's",
         );
         self.judge(
@@ -232,7 +250,11 @@ impl Inspector {
     }
 
     fn ask(&mut self, act: Act) -> Tried<Exchange> {
-        let exchange = self.process.ask(act)?;
+        self.call(act.into())
+    }
+
+    fn call(&mut self, call: Call) -> Tried<Exchange> {
+        let exchange = self.process.ask(call)?;
         self.findings.push(Finding {
             part: self.part,
             sent: exchange.sent.clone(),
@@ -255,8 +277,8 @@ impl Inspector {
     }
 
     /// An act that has to be done, and what came of it.
-    fn get<T: DeserializeOwned>(&mut self, act: Act) -> Tried<Option<T>> {
-        let exchange = self.ask(act)?;
+    fn get<T: DeserializeOwned>(&mut self, call: impl Into<Call>) -> Tried<Option<T>> {
+        let exchange = self.call(call.into())?;
         match exchange.answer {
             Ok(ok) => match typed(&ok) {
                 Ok(result) => Ok(Some(result)),
@@ -319,13 +341,13 @@ impl Inspector {
     /// Asks again and again until the answer is as expected, and time passes meanwhile. Of all looks only the last is noted.
     fn wait<T: DeserializeOwned>(
         &mut self,
-        act: Act,
+        call: impl Into<Call>,
         expected: &str,
         is_so: impl Fn(&T) -> bool,
     ) -> Tried<Option<T>> {
-        let so_far = self.findings.len();
+        let (call, so_far) = (call.into(), self.findings.len());
         for _ in 0..LOOKS_MAX {
-            let exchange = self.ask(act.clone())?;
+            let exchange = self.call(call.clone())?;
             let found = exchange.answer.ok().and_then(|ok| typed(&ok).ok()).filter(&is_so);
             if found.is_some() {
                 return Ok(found);
@@ -334,7 +356,7 @@ impl Inspector {
                 return Ok(None);
             }
         }
-        self.ask(act)?;
+        self.call(call)?;
         self.judge(false, format!("{expected}, within {} s", LOOKS_MAX / 10));
         Ok(None)
     }

@@ -7,7 +7,7 @@ use super::super::protocol::{Act, ErrorKind};
 use super::{ALL, Inspector, ONE, THREE, TWO, Tried};
 use crate::admission::{Event, Recorder};
 use crate::scenario::{Kind, Member, Role};
-use crate::target::{Capability, Envelope, NodeView};
+use crate::target::{Capability, Envelope, Extension, NodeView};
 
 /// How often a node campaigns at most until it leads.
 const ROUNDS: usize = 4;
@@ -399,7 +399,7 @@ impl Inspector {
             self.part = "graceful-stop: stop";
             let answer = self.ask(Act::Stop { node: TWO })?.answer;
             let is_of_others = answer.as_ref().is_err_and(|error| error.kind == ErrorKind::Unsupported)
-                && kinds(promised) > 1;
+                && kinds(promised, self.extensions.contains(&Extension::Live)) > 1;
             self.judge(answer.is_ok() || is_of_others, "that it is done: it was promised");
             if answer.is_ok() {
                 self.down(TWO)?;

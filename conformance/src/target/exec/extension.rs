@@ -1,0 +1,130 @@
+//! The part of the adapter protocol that belongs to [`Extension`]s. The public enums of [`protocol`](super::protocol) cannot grow, so the types here wrap them.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+use serde_json::Value as Json;
+
+use super::LiveAct;
+use super::protocol::{Act, Outcome};
+use crate::target::live::Status;
+use crate::target::{Capability, Extension};
+
+/// Any request, with its id.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct Numbered {
+    pub(super) id: u64,
+    #[serde(flatten)]
+    pub(super) call: Call,
+}
+
+/// Any request.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(tag = "do", rename_all = "kebab-case")]
+pub(super) enum Call {
+    /// Where the brokers listen: the answer is a list of `HOST:PORT`, in the order of the nodes in `build`.
+    Brokers,
+    /// For a library that runs its own timers.
+    #[serde(untagged)]
+    Live(LiveAct),
+    /// For every other system.
+    #[serde(untagged)]
+    Act(Act),
+}
+
+impl<T: Into<Act>> From<T> for Call {
+    fn from(act: T) -> Self {
+        Self::Act(act.into())
+    }
+}
+
+impl From<LiveAct> for Call {
+    fn from(act: LiveAct) -> Self {
+        Self::Live(act)
+    }
+}
+
+impl Call {
+    /// Its name in `do`.
+    pub(super) fn word(&self) -> &'static str {
+        match self {
+            Self::Brokers => "brokers",
+            Self::Live(act) => act.promise().0,
+            Self::Act(act) => act.promise().0,
+        }
+    }
+
+    /// The name of a declared capability that promises it.
+    pub(super) fn promised_by(
+        &self,
+        capabilities: &BTreeSet<Capability>,
+        extensions: &BTreeSet<Extension>,
+    ) -> Option<&'static str> {
+        let declared = |extension| extensions.get(&extension).map(|extension| extension.word());
+        match self {
+            Self::Brokers => declared(Extension::KafkaProtocol),
+            Self::Live(act) => declared(act.promise().1),
+            Self::Act(act) => {
+                act.promise().1.iter().find(|one| capabilities.contains(one)).map(|one| one.word())
+            }
+        }
+    }
+
+    /// How long it may wait before it is answered.
+    pub(super) fn takes(&self) -> Duration {
+        match self {
+            Self::Brokers => Duration::ZERO,
+            Self::Live(act) => act.takes(),
+            Self::Act(act) => act.takes(),
+        }
+    }
+}
+
+/// Removes the extensions from the capabilities in the answer to `hello`, and returns them.
+pub(super) fn take_extensions(hello: &mut Json) -> BTreeSet<Extension> {
+    let mut extensions = BTreeSet::new();
+    if let Some(Json::Array(declared)) = hello.get_mut("capabilities") {
+        declared.retain(|word| Extension::deserialize(word).map(|one| extensions.insert(one)).is_err());
+    }
+    extensions
+}
+
+/// Any capability.
+#[derive(JsonSchema)]
+#[serde(untagged)]
+#[expect(dead_code, reason = "only its schema is used")]
+pub(super) enum Declared {
+    Capability(Capability),
+    Extension(Extension),
+}
+
+/// The result of any request.
+#[derive(JsonSchema)]
+#[serde(untagged)]
+#[expect(dead_code, reason = "only its schema is used")]
+pub(super) enum AnyOutcome {
+    /// Of `status`, for a node that is up.
+    Status(Status),
+    /// Of `read` and `brokers`.
+    List(Vec<String>),
+    /// Of every other request.
+    Outcome(Outcome),
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::scenario::Member;
+
+    #[test]
+    fn every_kind_of_request_reads_as_it_is_written() {
+        for call in [Call::Brokers, LiveAct::Status { node: Member(1) }.into(), Act::Pending.into()] {
+            let request = Numbered { id: 4, call };
+            let line = serde_json::to_string(&request).unwrap();
+            assert!(line.starts_with(&format!(r#"{{"id":4,"do":"{}""#, request.call.word())), "{line}");
+            assert_eq!(serde_json::from_str::<Numbered>(&line).unwrap(), request);
+        }
+    }
+}

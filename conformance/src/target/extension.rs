@@ -1,0 +1,39 @@
+//! Capabilities beyond [`Capability`](super::Capability), which programs match exhaustively and which therefore cannot grow.
+
+use std::fmt;
+
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+
+/// A capability that a [`Builder`](super::Builder) declares in [`extensions`](super::Builder::extensions). An adapter lists it among its capabilities.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "kebab-case")]
+#[non_exhaustive]
+pub enum Extension {
+    /// [`Live`](super::live::Live) and [`Clock`](super::cluster::Clock): a Raft library that runs its own timers.
+    Live,
+    /// [`Live::read`](super::live::Live::read).
+    LinearizableReads,
+    /// With the capability `cluster`: the brokers speak Kafka's protocol, so the suite's own clients use them, and the adapter only injects faults.
+    KafkaProtocol,
+}
+
+impl Extension {
+    /// All.
+    pub const ALL: &[Self] = &[Self::Live, Self::LinearizableReads, Self::KafkaProtocol];
+
+    /// Its name in the adapter protocol.
+    pub fn word(self) -> &'static str {
+        match self {
+            Self::Live => "live",
+            Self::LinearizableReads => "linearizable-reads",
+            Self::KafkaProtocol => "kafka-protocol",
+        }
+    }
+}
+
+impl fmt::Display for Extension {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(self.word())
+    }
+}
