@@ -43,15 +43,7 @@ impl Player {
         }
     }
 
-    /// The coordinator of the group that was named last.
-    pub(in crate::play::cluster) fn last_coordinator(&mut self) -> Result<Member, End> {
-        let group = self.memory.group.clone();
-        let group =
-            group.ok_or_else(|| wrong("coordinator before any group".to_owned(), "a group before it"))?;
-        self.wait(|player| player.coordinator(&group))
-    }
-
-    fn coordinator(&mut self, group: &str) -> Tried<Member> {
+    pub(super) fn coordinator(&mut self, group: &str) -> Tried<Member> {
         let role = format!("the coordinator of {group}");
         self.agreed(("FindCoordinator", &role), |player, node| player.groups()?.coordinator(node, group))
     }
@@ -86,6 +78,13 @@ impl Player {
         let member = self.memory.members.get(group).cloned();
         let member = member.ok_or_else(|| wrong(format!("no member of {group}"), "a join before it"))?;
         let answer = self.groups()?.is_assigned(node, group, topic, &member);
+        // Kafka also answers SyncGroup so while the coordinator loads. A real rebalance ends in another error.
+        if error_name(&answer) == Some("REBALANCE_IN_PROGRESS") {
+            return not_yet(
+                format!("the coordinator {node}, which rebalances {group}"),
+                "the member in its generation",
+            );
+        }
         if !answered!(tried_as_member(node, "Heartbeat or SyncGroup", answer)) {
             let found =
                 format!("the coordinator {node}, which gives the member of {group} another assignment");
