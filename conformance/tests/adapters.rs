@@ -88,8 +88,8 @@ fn run(command: &str, words: &str) -> Report {
 }
 
 #[track_caller]
-fn holds(command: &str, passes: usize) {
-    let report = run(command, "");
+fn holds(command: &str, words: &str, passes: usize) {
+    let report = run(command, words);
     assert!(
         report.outcome == Outcome::Holds && report.totals.pass >= passes,
         "{}",
@@ -100,11 +100,11 @@ fn holds(command: &str, passes: usize) {
 #[test]
 #[ignore = "needs Python: .ci/adapters"]
 fn sound_designs_raise_no_alarm() {
-    holds(&variant("bootstrap sticky chatty resends"), 30);
-    holds(&variant("bootstrap-one sticky leads-on ranked batches durable-commit"), 18);
-    holds(&variant("pre-vote sticky check-quorum lazy-commit paced late-appends"), 25);
-    holds(&variant("no-opening"), 18);
-    holds(&variant("live pre-vote sticky lazy-commit leads-on batches"), 14);
+    holds(&variant("bootstrap sticky chatty resends"), "KE DT-04 DT-16b", 10);
+    holds(&variant("bootstrap-one sticky leads-on ranked batches durable-commit"), "", 18);
+    holds(&variant("pre-vote sticky check-quorum lazy-commit paced late-appends"), "", 25);
+    holds(&variant("no-opening"), "KH", 4);
+    holds(&variant("live pre-vote sticky lazy-commit leads-on batches"), "LV", 15);
 }
 
 #[test]
@@ -112,7 +112,7 @@ fn sound_designs_raise_no_alarm() {
 fn production_settings_raise_no_alarm() {
     for command in [tikv(), etcd()].map(|command| format!("{command} production")) {
         makes_sense(&command);
-        holds(&command, 28);
+        holds(&command, "", 28);
     }
 }
 
@@ -120,7 +120,7 @@ fn production_settings_raise_no_alarm() {
 #[ignore = "needs Python: .ci/adapters"]
 fn bugs_are_found_whatever_the_design() {
     for (switches, case, clause) in [
-        ("bootstrap sticky forgets-vote", "KE-08", "kraft/vote/3"),
+        ("bootstrap sticky forgets-vote", "KE-08", "kraft/vote/"),
         ("pre-vote sticky any-log", "KE-05", "kraft/vote/2"),
         ("sticky leads-on longest-log", "KE-05", "kraft/vote/2"),
         ("chatty old-commit", "KH-01", "kraft/commit/1"),

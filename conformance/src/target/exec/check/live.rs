@@ -133,6 +133,7 @@ impl Inspector {
         }
         let others: Vec<Member> = ALL.into_iter().filter(|one| *one != node).collect();
         let committed = self.commit(&others, name)?;
+        self.judge(committed.is_some(), format!("the others to replace {node}, which nothing may reach"));
         if let Some((_, value)) = committed.as_ref().filter(|_| can_ask) {
             for other in others {
                 self.applies(other, value)?;
