@@ -125,7 +125,7 @@ fn bugs_are_found_whatever_the_design() {
         ("sticky leads-on longest-log", "KE-05", "kraft/vote/2"),
         ("chatty old-commit", "KH-01", "kraft/commit/1"),
         ("batches half", "KH-04", "kraft/"),
-        ("sticky never-backs-up", "DT-04", "kraft/liveness/2"),
+        ("sticky never-backs-up", "KE-09", "kraft/liveness/2"),
         ("live any-log", "LV-04", "live/"),
         ("live commits-alone", "LV-03", "live/"),
         ("live half", "LV-10", "live/"),
