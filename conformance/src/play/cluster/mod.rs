@@ -242,7 +242,8 @@ impl Player {
     /// All that was acknowledged is read in the end.
     fn finish(&mut self) -> Result<(), End> {
         for topic in self.topics.clone() {
-            if !self.history.knows(&topic.name) {
+            // Brokers write to their internal topics themselves.
+            if !self.history.knows(&topic.name) || topic.name.starts_with("__") {
                 continue;
             }
             if self.look_at(&topic.name, &Sight::Led, None)?.is_err() {
