@@ -4,6 +4,7 @@ use std::process::{Command, Output};
 
 use highwater_conformance::case::cases;
 use highwater_conformance::play::{Verdict, play};
+use highwater_conformance::scenario::Step;
 use highwater_conformance::target::exec::{Adapter, Limits};
 use highwater_conformance::target::model::Models;
 use highwater_conformance::target::reference::Reference;
@@ -31,6 +32,11 @@ fn ends_cases_as_without(target: &str, direct: &mut dyn Builder) {
     assert_eq!(adapter.capabilities(), promised);
     for case in cases().expect("cases that can be read") {
         let (through, without) = (play(&case.scenario, &mut adapter, 1), play(&case.scenario, direct, 1));
+        if case.scenario.steps.iter().any(|line| matches!(line.step, Step::Application(_))) {
+            // Only Kafka's own protocol carries these steps.
+            assert!(matches!(through.verdict, Verdict::Skip { .. }), "{}: {:?}", case.id, through.verdict);
+            continue;
+        }
         // The two as a whole are pages long: the verdicts say first whether it is worth looking.
         assert_eq!(through.verdict, without.verdict, "{}", case.id);
         assert!(through.scenes == without.scenes, "{}: the scenes differ", case.id);

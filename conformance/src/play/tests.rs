@@ -8,10 +8,12 @@ use crate::case::{Case, cases};
 use crate::target::model::{ElectionModel, KraftModel, Models};
 use crate::target::reference::Reference;
 
-/// All cases but those that need clients on a socket, which `.ci/wire-cases` plays.
+/// All cases but those that need clients on a socket or consumer groups, which `.ci/wire-cases` plays.
 fn simulated_cases() -> Vec<Case> {
     let mut cases = cases().expect("cases that can be read");
     cases.retain(|case| !matches!(crate::suite::group(case.id), "RQ" | "ZR"));
+    let has_group = |step: &Step| matches!(step, Step::Application(usage) if usage.group().is_some());
+    cases.retain(|case| !case.scenario.steps.iter().any(|line| has_group(&line.step)));
     cases
 }
 
