@@ -380,6 +380,8 @@ impl Controller {
             active.sessions.insert(id, session);
         }
         self.role = Role::Active(active);
+        // A decision of its own: a large takeover is a transaction, which cannot begin inside another.
+        self.decide(|decision| decision.abort_transaction());
         self.decide(|decision| decision.take_over());
     }
 

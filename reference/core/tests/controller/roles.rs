@@ -1,8 +1,8 @@
 //! What a driver sees at the edges of a leadership.
 
 use highwater_core::controller::{
-    Controller, ControllerError, ControllerRequest, ControllerResponse, Effect, Image, NewTopic,
-    PartitionRecord, Rules, Timer, TopicRecord,
+    BeginTransactionRecord, Config, Controller, ControllerError, ControllerRequest, ControllerResponse,
+    Effect, Image, NewTopic, PartitionRecord, Rules, Timer, TopicRecord,
 };
 use highwater_core::{Dice, Instant, NodeId, Uuid};
 
@@ -72,6 +72,23 @@ fn batch_that_the_quorum_refuses_ends_the_leadership() {
     assert!(!controller.is_active());
     assert!(matches!(controller.poll(), Some(Effect::Reply { token: 7, .. })));
     assert_eq!(controller.image(), world.image());
+}
+
+#[test]
+fn takeover_of_several_batches_aborts_an_open_transaction_first() {
+    let config = Config { records_per_batch_max: 2, ..config() };
+    let mut image = Image::default();
+    image.apply(&BeginTransactionRecord { name: None }.into()).expect("a first transaction");
+    let mut controller = Controller::open(config, Rules::default(), image.clone(), 1, Dice::new(5), NOW);
+    controller.lead(NOW, 2, 1);
+    let mut batches = 0;
+    while let Some(Effect::Append { records, .. }) = controller.poll() {
+        batches += 1;
+        for record in &records {
+            image.apply(record).expect("a record that a standby can apply");
+        }
+    }
+    assert!(batches > 2 && image == *controller.image());
 }
 
 #[test]

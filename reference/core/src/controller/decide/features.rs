@@ -15,13 +15,17 @@ use crate::controller::record::{AbortTransactionRecord, ConfigRecord, FeatureLev
 pub(super) const ELIGIBLE_LEADER_REPLICAS: &str = "eligible.leader.replicas.version";
 
 impl Decision<'_> {
-    /// What a controller does first: what its predecessor began and did not end is aborted; a log without any level of
-    /// `metadata.version` gets the cluster's first records; a partition without a leader gets one, if it can.
-    pub(in crate::controller) fn take_over(&mut self) {
+    /// Aborts the transaction that a predecessor began and did not end.
+    pub(in crate::controller) fn abort_transaction(&mut self) {
         if self.image.is_in_transaction() {
             let reason = Some("another controller took over".to_string());
             self.record(AbortTransactionRecord { reason });
         }
+    }
+
+    /// What a controller does next: a log without any level of `metadata.version` gets the cluster's first records; a
+    /// partition without a leader gets one, if it can.
+    pub(in crate::controller) fn take_over(&mut self) {
         if self.image.metadata_version().is_none() {
             self.bootstrap();
         } else {
