@@ -38,7 +38,7 @@ pub(super) fn select(
 }
 
 pub(super) fn plan(arguments: &ConformanceArguments, parts: Vec<Part>) -> Result<Plan, Failure> {
-    let searches = parts.iter().any(|part| part.model().is_none());
+    let searches = parts.iter().any(Part::is_search);
     for (flag, unused) in [
         ("--search-time", arguments.search_time.is_some() && parts.is_empty()),
         ("--schedules", arguments.schedules.is_some() && !searches),
@@ -80,7 +80,7 @@ fn read_corpus(path: &Path) -> Result<Vec<Scenario>, Failure> {
 
 /// The failure to write and draw: the shortest, and an expected one only if there is no other.
 pub(super) fn shortest_failure(report: &Report) -> Option<&CaseReport> {
-    let failed = report.cases.iter().filter(|case| case.failure.is_some());
+    let failed = report.cases.iter().filter(|case| case.failure.is_some() && !case.scenario.is_empty());
     failed.min_by_key(|case| (!case.violates, case.scenario.len()))
 }
 

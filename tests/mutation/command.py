@@ -36,6 +36,8 @@ def parse() -> argparse.Namespace:
     add("--subject", choices=SUBJECTS, default=REFERENCE.name, help="what is mutated (default: reference)")
     add("--half", choices=[*HALVES, "both"], help="default: development, or both with --only")
     add("--sample", type=positive, metavar="N", help="the first N mutants of the seeded random order")
+    add("--skip", type=positive, metavar="N", help="start after the first N, such as those that have been read")
+    add("--schedules", type=positive, metavar="N", help="shorten each search to N schedules; this lowers the score")
     add("--seconds", type=positive, metavar="N", help="stop judging after N seconds, and report")
     add("--files", default="", metavar="PART,…", help="only paths that contain one of these")
     add("--only", type=numbers, metavar="NUMBER,…", help="only these mutants")
@@ -43,7 +45,7 @@ def parse() -> argparse.Namespace:
     add("--seeds", type=positive, metavar="N", help="also simulate N seeds on each survivor, outside the score")
     add("--jobs", type=positive, default=os.cpu_count(), metavar="N", help="mutants at a time (default: all cores)")
     add("--work", type=Path, default=ROOT / "target/mutants", metavar="DIR", help="for builds and results")
-    add("--opt-level", type=int, choices=range(4), default=2, help="of the suite (default: 2)")
+    add("--opt-level", type=int, choices=range(4), default=1, help="of the suite (default: 1)")
     add("--keep", action="store_true", help="use the last build, even if the sources have changed")
     mode = parser.add_mutually_exclusive_group().add_argument
     mode("--build-only", action="store_true", help="judge nothing")
@@ -63,7 +65,7 @@ def select(mutants: list[Mutant], arguments: argparse.Namespace) -> list[Mutant]
         and any(part in mutant.file for part in arguments.files.split(","))
         and (not arguments.only or mutant.number in arguments.only)
     ]
-    return shuffled(chosen[:: arguments.every])
+    return shuffled(chosen[:: arguments.every])[arguments.skip :]
 
 
 def judge_all(judge: Judge, mutants: list[Mutant], jobs: int) -> None:
@@ -97,10 +99,10 @@ def score(arguments: argparse.Namespace) -> bool:
         return True
     population = select(work.mutants(subject), arguments)
     if not population:
-        raise Failure("--half, --files and --only leave no mutant")
+        raise Failure("--half, --files, --only and --skip leave no mutant")
     for number in (signal.SIGINT, signal.SIGTERM, signal.SIGALRM):
         signal.signal(number, lambda *_: STOP.set())
-    judge, sample = Judge(work, subject), population[: arguments.sample]
+    judge, sample = Judge(work, subject, arguments.schedules), population[: arguments.sample]
     if not arguments.report:
         signal.alarm(arguments.seconds or 0)
         judge_all(judge, sample, arguments.jobs)

@@ -18,6 +18,7 @@ from .switch import EXECUTED
 KILLED = ("violated", "crashed", "hung")
 OUTCOMES = (*KILLED, "inconclusive", "survived", "unreached")
 WRITTEN = "written"
+FUZZ = "fuzz"
 # A search starts from what the generated tests of its kind reached, so they run together.
 PARTS = {
     "quorums": ["generated-kraft", "generated-raft", "search-quorums"],
@@ -38,7 +39,7 @@ class Result:
 
 @dataclass(frozen=True)
 class Baseline:
-    """A written case, or the parts for one kind of system, without a mutant."""
+    """A written case, the fuzzing of a core, or the parts for one kind of system, without a mutant."""
 
     stage: str
     ids: list[str]
@@ -70,10 +71,10 @@ def result_of(stage: str, ended: Ended) -> Result:
 
 
 class Judge:
-    def __init__(self, work: Work, subject: Subject) -> None:
-        self.work, self.subject = work, subject
+    def __init__(self, work: Work, subject: Subject, schedules: int | None) -> None:
+        self.work, self.subject, self.schedules = work, subject, schedules
         # Results hold for one build only.
-        self.folder = work.folder / "results" / f"{subject.name}-{digest(work.binaries(subject))}"
+        self.folder = work.folder / "results" / f"{subject.name}-{digest(work.binaries(subject))}-{schedules or 'whole'}"
         self.folder.mkdir(parents=True, exist_ok=True)
         path = self.folder / "baselines.json"
         if not path.exists():
@@ -83,6 +84,8 @@ class Judge:
     def play(self, words: list[str], variables: dict[str, str], cpu_seconds: float = WALL_SECONDS) -> Ended:
         target = f"exec:{shlex.quote(str(self.work.adapter))}" if self.subject == TIKV else "reference"
         options = [f"--target={target}", "--fail-fast", "--shrink-runs=0", "--threads=1", "--json=-"]
+        if self.schedules and any(word.startswith("search-") for word in words):
+            options.append(f"--schedules={self.schedules}")
         return run([str(self.work.command), "conformance", *options, *words], variables, cpu_seconds)
 
     def measure_all(self) -> list[Baseline]:
@@ -91,10 +94,12 @@ class Judge:
         if brief.code not in (0, 3):
             raise Failure(f"the suite fails without a mutant: {result_of(WRITTEN, brief)}")
         parts = {part for ids in PARTS.values() for part in ids}
-        ids = [case["id"] for case in json.loads(brief.stdout)["cases"] if case["id"] not in parts]
+        cases = [case for case in json.loads(brief.stdout)["cases"] if case["id"] not in parts]
+        ids = [case["id"] for case in cases if case["verdict"] != "skip"]
         if unknown := [one for one in ids if one.startswith(("generated-", "search-"))]:
             raise Failure(f"add {unknown} to PARTS in {__file__}")
-        return [self.measure(WRITTEN, [one]) for one in ids] + [self.measure(*part) for part in PARTS.items()]
+        singles = [self.measure(FUZZ if one.startswith(f"{FUZZ}-") else WRITTEN, [one]) for one in ids]
+        return singles + [self.measure(*part) for part in PARTS.items() if part[0] in self.subject.kinds.values()]
 
     def measure(self, stage: str, ids: list[str]) -> Baseline:
         with tempfile.NamedTemporaryFile("r") as executed:
@@ -117,7 +122,7 @@ class Judge:
 
     def play_stages(self, mutant: Mutant) -> Result:
         worst = Result("unreached")
-        for stage in [WRITTEN, *sorted(PARTS, key=lambda kind: kind != self.subject.kind(mutant.file))]:
+        for stage in [FUZZ, WRITTEN, *sorted(PARTS, key=lambda kind: kind != self.subject.kind(mutant.file))]:
             reaching = [one for one in self.baselines if one.stage == stage and mutant.function in one.functions]
             if not reaching:
                 continue

@@ -8,6 +8,7 @@ pub mod archive;
 pub mod cluster;
 pub mod domain;
 pub mod ensemble;
+mod fuzz;
 mod part;
 mod pool;
 pub mod quorum;

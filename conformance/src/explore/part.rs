@@ -5,7 +5,7 @@ use super::set::Set;
 use super::{cluster, ensemble, quorum};
 use crate::scenario::About;
 
-/// The tests generated from one model, or the search of one kind of system. A report shows each part as one case.
+/// The tests generated from one model, the search of one kind of system, or the fuzzing of one core. A report shows each part as one case.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Part {
     /// Such as `generated-kraft` or `search-quorums`.
@@ -14,6 +14,8 @@ pub struct Part {
     pub about: About,
     /// The model, and the text of its scenario set.
     generated: Option<(&'static str, &'static str)>,
+    /// The core that it fuzzes, and in how many runs.
+    pub(super) fuzzed: Option<(&'static str, usize)>,
 }
 
 macro_rules! generated {
@@ -22,6 +24,18 @@ macro_rules! generated {
             id: concat!("generated-", $model),
             about: About::$about,
             generated: Some(($model, include_str!(concat!("../../generated/", $model, ".scenarios")))),
+            fuzzed: None,
+        }
+    };
+}
+
+macro_rules! fuzz {
+    ($core:literal, $about:ident, $runs:literal) => {
+        Part {
+            id: concat!("fuzz-", $core),
+            about: About::$about,
+            generated: None,
+            fuzzed: Some(($core, $runs)),
         }
     };
 }
@@ -34,23 +48,32 @@ pub static PARTS: &[Part] = &[
     generated!("zab", Ensemble),
     generated!("zk-election", Ensemble),
     generated!("zk-controller", Ensemble),
-    Part { id: "search-quorums", about: About::Quorum, generated: None },
-    Part { id: "search-clusters", about: About::Cluster, generated: None },
-    Part { id: "search-ensembles", about: About::Ensemble, generated: None },
+    Part { id: "search-quorums", about: About::Quorum, generated: None, fuzzed: None },
+    Part { id: "search-clusters", about: About::Cluster, generated: None, fuzzed: None },
+    Part { id: "search-ensembles", about: About::Ensemble, generated: None, fuzzed: None },
+    fuzz!("quorum", Quorum, 3000),
+    fuzz!("partition", Cluster, 2000),
+    fuzz!("controller", Cluster, 800),
+    fuzz!("zab", Ensemble, 4000),
 ];
 
 impl Part {
-    /// Whether `word` is its id or its group, `generated` or `search`.
+    /// Whether `word` is its id or its group: `generated`, `search` or `fuzz`.
     pub fn is_named(&self, word: &str) -> bool {
         self.id.eq_ignore_ascii_case(word) || crate::suite::group(self.id).eq_ignore_ascii_case(word)
     }
 
-    /// The model that its tests come from; none for a search.
+    /// Whether it searches schedules.
+    pub fn is_search(&self) -> bool {
+        self.generated.is_none() && self.fuzzed.is_none()
+    }
+
+    /// The model that its tests come from, if they are generated.
     pub fn model(&self) -> Option<&'static str> {
         self.generated.map(|(model, _)| model)
     }
 
-    /// Its generated tests; an empty set for a search.
+    /// Its generated tests; an empty set for other parts.
     ///
     /// # Errors
     /// If the built-in file cannot be parsed, which a test rules out.

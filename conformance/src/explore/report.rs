@@ -132,10 +132,11 @@ impl Runner<'_> {
         words.extend(self.target.flaw.iter().map(|flaw| format!("--flaw {}", quoted(flaw))));
         words.push(format!("--seed {}", self.options.seed));
         words.extend(self.plan.time.map(|time| format!("--search-time {}s", time.as_secs().max(1))));
-        let schedules = self.plan.schedules.filter(|_| part.model().is_none());
+        let schedules = self.plan.schedules.filter(|_| part.is_search());
         words.extend(schedules.map(|count| format!("--schedules {count}")));
-        let needed =
-            |other: &&Part| other.id == part.id || part.model().is_none() && other.about == part.about;
+        let needed = |other: &&Part| {
+            other.id == part.id || part.is_search() && other.about == part.about && other.fuzzed.is_none()
+        };
         words.extend(self.plan.parts.iter().filter(needed).map(|part| part.id.to_owned()));
         words.join(" ")
     }

@@ -13,6 +13,7 @@ use super::search::{Search, Tally};
 use super::shrink::shrink;
 use super::{Coverage, Explored, PARTS, Part, Plan, domain_of};
 use crate::play::needs;
+use crate::report::Verdict;
 use crate::scenario::{About, Scenario};
 use crate::suite::{Observer, Options, Target};
 use crate::target::Capability;
@@ -43,9 +44,19 @@ pub fn run(
         return Ok(explored);
     }
     let runner = Runner { target, plan, options, observer, can: target.builder()?.capabilities() };
+    for (part, (core, runs)) in plan.parts.iter().filter_map(|part| Some((part, part.fuzzed?))) {
+        if !(options.fail_fast && explored.cases.iter().any(|case| case.violates)) {
+            let case = runner.fuzz(part, core, runs)?;
+            // Few targets can be fuzzed, so only a run that asks for it by name reports the skip.
+            if case.verdict != Verdict::Skip || plan.parts != PARTS {
+                explored.cases.push(case);
+            }
+        }
+    }
     // The verdict of a default run must not depend on how busy the machine is.
     let end = Instant::now() + plan.time.unwrap_or(CENTURY).min(CENTURY);
-    let kinds: BTreeSet<About> = plan.parts.iter().map(|part| part.about).collect();
+    let kinds: BTreeSet<About> =
+        plan.parts.iter().filter(|part| part.fuzzed.is_none()).map(|part| part.about).collect();
     let is_searchable = |kind: About| domain_of(kind).heads(&runner.can).is_ok();
     for about in &kinds {
         let later = kinds.iter().filter(|kind| *kind > about && is_searchable(**kind));
@@ -71,14 +82,20 @@ pub(super) struct Runner<'a> {
     pub(super) target: &'a Target,
     pub(super) plan: &'a Plan,
     pub(super) options: &'a Options,
-    observer: &'a dyn Observer,
+    pub(super) observer: &'a dyn Observer,
     can: BTreeSet<Capability>,
 }
 
 impl Runner<'_> {
     /// Plays the parts for one kind of system. The search starts from what the generated tests reached.
     fn explore(&self, about: About, end: Instant, explored: &mut Explored) -> Result<(), String> {
-        let parts: Vec<Part> = self.plan.parts.iter().filter(|part| part.about == about).copied().collect();
+        let parts: Vec<Part> = self
+            .plan
+            .parts
+            .iter()
+            .filter(|part| part.about == about && part.fuzzed.is_none())
+            .copied()
+            .collect();
         let mut archive = Archive::default();
         let (mut seen, mut models) = (BTreeSet::new(), Vec::new());
         for (place, part) in parts.iter().enumerate() {

@@ -115,7 +115,9 @@ pub fn failure(case: &CaseReport) -> String {
     }
     if let Some(failure) = &case.failure {
         let at = if failure.line > 0 { format!("line {}: ", failure.line) } else { String::new() };
-        line("step", &format!("{at}{}", failure.step));
+        for (place, text) in format!("{at}{}", failure.step).split('\n').enumerate() {
+            line(if place == 0 { "step" } else { "" }, text);
+        }
         line("found", &failure.found);
         line("expected", &failure.expected);
         if let Some(invariant) = &failure.invariant {

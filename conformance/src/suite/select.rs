@@ -18,7 +18,7 @@ pub struct Item {
 }
 
 /// What begins the ids of cases that belong together, and what they are about.
-const GROUPS: [(&str, &str); 14] = [
+const GROUPS: [(&str, &str); 15] = [
     ("KE", "elections of the quorum"),
     ("KH", "commits and high watermarks of the quorum"),
     ("DT", "divergence and truncation"),
@@ -33,6 +33,7 @@ const GROUPS: [(&str, &str); 14] = [
     ("ZR", "requests of ZooKeeper's clients"),
     ("generated", "tests generated from the models"),
     ("search", "search guided by model coverage"),
+    ("fuzz", "random inputs to single cores"),
 ];
 
 /// The group of an id: what stands before its number.

@@ -312,6 +312,14 @@ pub trait Builder {
     /// # Errors
     /// If there is none to be had, or none of this setup: [`Fault::Unsupported`] of who builds quorums alone, or clusters alone.
     fn build(&mut self, setup: &Setup) -> Result<Box<dyn System>, Fault>;
+
+    /// Gives a new core (`quorum`, `partition`, `controller` or `zab`) the random inputs that the seed determines, and judges each step.
+    ///
+    /// # Errors
+    /// [`Fault::Violated`] in the form `CLAUSE: FOUND`, with the last inputs on further lines. [`Fault::Unsupported`] by default.
+    fn fuzz(&mut self, _core: &str, _seed: u64) -> Result<(), Fault> {
+        Err(Fault::Unsupported("cores that can be fuzzed".to_owned()))
+    }
 }
 
 /// A system under test, by what it can do. Each default says that it cannot.

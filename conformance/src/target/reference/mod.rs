@@ -12,6 +12,7 @@ macro_rules! demand {
 
 mod cluster;
 mod ensemble;
+mod fuzz;
 mod probes;
 mod quorum;
 mod trial;
@@ -33,6 +34,7 @@ pub struct Reference {
     quorum: Option<ReferenceQuorum>,
     cluster: Option<ReferenceCluster>,
     ensemble: Option<ReferenceEnsemble>,
+    cores: fuzz::Cores,
 }
 
 /// The reference as it ships.
@@ -42,6 +44,7 @@ impl Default for Reference {
             quorum: Some(ReferenceQuorum::default()),
             cluster: Some(ReferenceCluster::default()),
             ensemble: Some(ReferenceEnsemble::default()),
+            cores: fuzz::Cores::default(),
         }
     }
 }
@@ -57,7 +60,12 @@ impl Reference {
         if ensemble.is_none() {
             cluster.as_ref().map_err(Clone::clone)?;
         }
-        Ok(Self { quorum: ReferenceQuorum::with_flaw(id).ok(), cluster: cluster.ok(), ensemble })
+        Ok(Self {
+            quorum: ReferenceQuorum::with_flaw(id).ok(),
+            cluster: cluster.ok(),
+            ensemble,
+            cores: fuzz::Cores::with_flaw(id),
+        })
     }
 }
 
@@ -70,6 +78,11 @@ impl Builder for Reference {
         let quorum = self.quorum.iter().flat_map(Builder::capabilities);
         let cluster = self.cluster.iter().flat_map(Builder::capabilities);
         quorum.chain(cluster).chain(self.ensemble.iter().flat_map(Builder::capabilities)).collect()
+    }
+
+    fn fuzz(&mut self, core: &str, seed: u64) -> Result<(), Fault> {
+        let judged = self.cores.fuzz(core, seed).ok_or_else(|| Fault::Unsupported(format!("core {core}")))?;
+        judged.map_err(Fault::Violated)
     }
 
     fn build(&mut self, setup: &Setup) -> Result<Box<dyn System>, Fault> {

@@ -1,0 +1,195 @@
+//! The rules for a partition's leader: its high watermark and its proposals.
+
+use std::collections::BTreeMap;
+
+use highwater_core::partition::{
+    AlterPartition, AlterPartitionResult, LeaderRecovery, PartitionError, PartitionState,
+};
+use highwater_core::{Instant, NodeId, Offset};
+
+use super::{Broken, Judged, LAG_MAX, ME, RETRY, Run};
+
+/// What a leader has learned in its epoch.
+#[derive(Default)]
+pub(super) struct Reign {
+    pub(super) start: Offset,
+    pub(super) followers: BTreeMap<NodeId, Follower>,
+    pub(super) proposal: Option<AlterPartition>,
+    /// When the proposal has to be repeated, and whether it must never be.
+    retry: Option<Instant>,
+    is_refused: bool,
+}
+
+#[derive(Default)]
+pub(super) struct Follower {
+    /// Offset and broker epoch of its last fetch that counts.
+    pub(super) fetched: Option<(Offset, i64)>,
+    /// When that fetch came, and where the leader's log ended then.
+    fetched_at: Option<Instant>,
+    pub(super) leader_end: Offset,
+    /// When it last had all that the leader had, or joined the ISR.
+    caught_up: Option<Instant>,
+    in_isr: bool,
+}
+
+impl Follower {
+    fn end(&self) -> Offset {
+        self.fetched.map_or(0, |(end, _)| end)
+    }
+
+    fn lags(&self, now: Instant) -> bool {
+        self.caught_up.is_none_or(|at| now >= at + LAG_MAX)
+    }
+
+    pub(super) fn fetches(&mut self, offset: Offset, broker_epoch: i64, leader_end: Offset, now: Instant) {
+        if offset >= leader_end {
+            self.caught_up = Some(now);
+        } else if offset >= self.leader_end {
+            self.caught_up = self.caught_up.max(self.fetched_at);
+        }
+        (self.fetched, self.fetched_at, self.leader_end) =
+            (Some((offset, broker_epoch)), Some(now), leader_end);
+    }
+
+    pub(super) fn repeats_its_fetch(&mut self, at: Instant) {
+        if self.fetched.is_some() && self.end() >= self.leader_end {
+            (self.caught_up, self.fetched_at) = (Some(at), Some(at));
+        }
+    }
+}
+
+impl Run<'_> {
+    /// It leads with newer metadata, which end any proposal. Returns the ISR that it has to propose.
+    pub(super) fn lead(&mut self) -> Option<Vec<NodeId>> {
+        (self.reign.proposal, self.reign.retry, self.reign.is_refused) = (None, None, false);
+        for &id in self.state.replicas.iter().filter(|id| **id != ME) {
+            let (follower, in_isr) =
+                (self.reign.followers.entry(id).or_default(), self.state.isr.contains(&id));
+            if in_isr && !follower.in_isr {
+                follower.caught_up = Some(self.now);
+            }
+            follower.in_isr = in_isr;
+        }
+        self.is_recovering().then(|| self.state.isr.clone())
+    }
+
+    fn is_recovering(&self) -> bool {
+        self.state.recovery == LeaderRecovery::Recovering
+    }
+
+    fn may_join(&self, id: NodeId) -> bool {
+        let fetched = self.reign.followers.get(&id).and_then(|follower| follower.fetched);
+        let both = fetched.zip(self.brokers.get(&id));
+        both.is_some_and(|((_, stated), &(epoch, is_active))| is_active && (stated == -1 || stated == epoch))
+    }
+
+    /// The ISR that it has to propose after a fetch of this follower.
+    pub(super) fn expansion(&self, id: NodeId, offset: Offset) -> Option<Vec<NodeId>> {
+        let is_free = self.reign.proposal.is_none() && !self.is_recovering() && !self.state.isr.contains(&id);
+        let has_caught_up = offset >= self.high_watermark.max(self.reign.start);
+        (is_free && has_caught_up && self.may_join(id)).then(|| [&self.state.isr[..], &[id]].concat())
+    }
+
+    /// The ISR without those that lag, if any do.
+    pub(super) fn shrinking(&self) -> Option<Vec<NodeId>> {
+        let lags = |it: &Follower| it.lags(self.now) && (it.fetched.is_none() || it.end() < self.log.end());
+        let stays = |id: &NodeId| !self.reign.followers.get(id).is_some_and(lags);
+        let is_free = self.leads() && self.reign.proposal.is_none();
+        (is_free && !self.state.isr.iter().all(stays))
+            .then(|| self.state.isr.iter().copied().filter(stays).collect())
+    }
+
+    /// Returns the partition if the answer says what it is now.
+    pub(super) fn take_outcome(
+        &mut self,
+        asked: &AlterPartition,
+        result: &Option<AlterPartitionResult>,
+    ) -> Option<PartitionState> {
+        if self.reign.proposal.as_ref() != Some(asked) {
+            return None;
+        }
+        match result {
+            Some(Ok(state))
+                if state.leader_epoch == asked.leader_epoch
+                    && state.partition_epoch >= asked.partition_epoch =>
+            {
+                return Some(PartitionState { replicas: self.state.replicas.clone(), ..state.clone() });
+            }
+            Some(Err(PartitionError::IneligibleReplica)) if !self.is_recovering() => {
+                (self.reign.proposal, self.reign.retry, self.reign.is_refused) = (None, None, false);
+            }
+            None
+            | Some(Err(
+                PartitionError::IneligibleReplica
+                | PartitionError::NotController
+                | PartitionError::StaleBrokerEpoch,
+            )) => self.reign.retry = (!self.reign.is_refused).then_some(self.now + RETRY),
+            Some(_) => (self.reign.retry, self.reign.is_refused) = (None, true),
+        }
+        None
+    }
+
+    /// `due` is the ISR that it has to propose in this step.
+    pub(super) fn judge_proposal(&mut self, wish: &AlterPartition, due: Option<Vec<NodeId>>) -> Judged {
+        if let Some(open) = &self.reign.proposal {
+            rule!(open == wish, "isr/isr/2", "a second proposal while one is open: {wish:?}");
+            let is_due = self.reign.retry.take().is_some_and(|at| at <= self.now);
+            rule!(is_due, "isr/isr/9", "a proposal that is repeated without need: {wish:?}");
+            return Ok(());
+        }
+        let (mut due, mut isr) =
+            (due.unwrap_or_default(), wish.isr.iter().map(|it| it.0).collect::<Vec<_>>());
+        due.sort_unstable();
+        isr.sort_unstable();
+        let clause = if isr.len() < self.state.isr.len() { "isr/isr/5" } else { "isr/isr/1" };
+        rule!(isr == due && self.leads(), clause, "a proposal of {isr:?} instead of {due:?}");
+        let (state, own) = (&self.state, self.config.broker_epoch);
+        let is_own = (wish.leader, wish.broker_epoch, wish.leader_epoch, wish.partition_epoch, wish.recovery)
+            == (ME, own, state.leader_epoch, state.partition_epoch, LeaderRecovery::Recovered);
+        rule!(is_own, "isr/isr/8", "{wish:?}");
+        for &(id, stated) in &wish.isr {
+            let fetched = self.reign.followers.get(&id).and_then(|follower| follower.fetched);
+            let known = if id == ME { own } else { fetched.map_or(-1, |(_, epoch)| epoch) };
+            rule!(stated == known, "isr/isr/3", "{id} proposed under broker epoch {stated}, not {known}");
+        }
+        self.reign.proposal = Some(wish.clone());
+        if self.proposed.len() == 4 {
+            self.proposed.remove(0);
+        }
+        self.proposed.push(wish.clone());
+        Ok(())
+    }
+
+    /// The least high watermark that it must have reached, and the greatest that it may.
+    pub(super) fn commit_range(&self) -> (Offset, Offset) {
+        if self.is_below_min_isr() {
+            return (0, 0);
+        }
+        let (mut least, mut most) = (self.log.end(), self.log.end());
+        for (id, follower) in &self.reign.followers {
+            let is_proposed =
+                self.reign.proposal.as_ref().is_some_and(|it| it.isr.iter().any(|it| it.0 == *id));
+            let counts = follower.in_isr || is_proposed;
+            let is_near = self.config.wait_for_joining && !follower.lags(self.now);
+            if counts || is_near {
+                least = least.min(follower.end());
+            }
+            if counts || is_near && self.may_join(*id) {
+                most = most.min(follower.end());
+            }
+        }
+        (least, most)
+    }
+
+    /// Nothing that it had to do by now is left undone.
+    pub(super) fn is_on_time(&self) -> Judged {
+        let is_waiting = self.producers.iter().any(|producer| producer.deadline <= self.now);
+        rule!(!is_waiting, "isr/produce/6", "a producer that waits beyond its deadline");
+        let is_silent = self.reign.retry.is_some_and(|at| at <= self.now);
+        rule!(!is_silent, "isr/liveness/1", "a proposal without an outcome that it does not repeat");
+        rule!(self.shrinking().is_none(), "isr/isr/5", "a follower that lags and stays in the ISR");
+        let (found, least) = (self.high_watermark, if self.leads() { self.commit_range().0 } else { 0 });
+        rule!(found >= least, "isr/commit/1", "high watermark {found} instead of {least}");
+        Ok(())
+    }
+}
