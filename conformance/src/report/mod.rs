@@ -251,7 +251,7 @@ impl CaseReport {
 
     /// Whether it stands for generated tests, a search or random schedules, and not for a written case.
     fn is_explored(&self) -> bool {
-        matches!(crate::suite::group(&self.id), "generated" | "search" | "random")
+        matches!(crate::suite::group(&self.id), "generated" | "search" | "fuzz" | "random")
     }
 
     /// What stands beside its verdict: nothing, or how little is at stake.

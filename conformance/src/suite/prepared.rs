@@ -64,6 +64,10 @@ impl Builder for Prepared {
         self.builder.build(setup)
     }
 
+    fn fuzz(&mut self, core: &str, seed: u64) -> Result<(), Fault> {
+        self.builder.fuzz(core, seed)
+    }
+
     fn design(&self) -> Design {
         self.knowledge.design.lock().unwrap_or_else(PoisonError::into_inner).clone().unwrap_or_default()
     }

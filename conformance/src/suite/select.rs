@@ -35,6 +35,7 @@ const GROUPS: &[(&str, &str)] = &[
     ("ZR", "requests of ZooKeeper's clients"),
     ("generated", "tests generated from the models"),
     ("search", "search guided by model coverage"),
+    ("fuzz", "random inputs to single cores"),
 ];
 
 /// The group of an id: what stands before its number.

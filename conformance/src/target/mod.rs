@@ -333,6 +333,14 @@ pub trait Builder {
     fn unusable(&self) -> Option<String> {
         None
     }
+
+    /// Gives a new core (`quorum`, `partition`, `controller` or `zab`) the random inputs that the seed determines, and judges each step.
+    ///
+    /// # Errors
+    /// [`Fault::Violated`] in the form `CLAUSE: FOUND`, with the last inputs on further lines. [`Fault::Unsupported`] by default.
+    fn fuzz(&mut self, _core: &str, _seed: u64) -> Result<(), Fault> {
+        Err(Fault::Unsupported("cores that can be fuzzed".to_owned()))
+    }
 }
 
 /// A system under test, by what it can do. Each default says that it cannot.
