@@ -38,7 +38,7 @@ use proptest::test_runner::{Config, RngAlgorithm, TestRng, TestRunner};
 use crate::play::{Act, Improvised, Played, Situation, Verdict, improvise, panic_message, play};
 use crate::scenario::{self, Judge, Line, Member, Role, Scenario, Step};
 use crate::suite::{Hits, Known, Target};
-use crate::target::{Builder, Capability};
+use crate::target::{Builder, Capability, Extension};
 
 /// What schedules are of.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -141,7 +141,7 @@ pub fn run_except(
         Of::Quorums => &[Capability::Quorum, Capability::Timers, Capability::Messages],
         Of::Clusters => &[Capability::Cluster, Capability::Processes, Capability::Links],
     };
-    if plan.of == Of::Quorums && can.contains(&Capability::Live) {
+    if plan.of == Of::Quorums && first.extensions().contains(&Extension::Live) {
         return Err("random schedules of a live library are the part search-quorums; run `search-quorums --schedules N`".to_owned());
     }
     if let Some(missing) = needed.iter().find(|one| !can.contains(one)) {
