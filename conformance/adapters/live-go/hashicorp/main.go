@@ -1,10 +1,14 @@
-// hashicorp/raft at the live level, with its own stores and transport in memory.
+// hashicorp/raft at the live level, with its own log store and transport in memory, and its snapshots in files.
 package main
 
 import (
 	"encoding/json"
 	"errors"
 	"io"
+	"log"
+	"os"
+	"path/filepath"
+	"strconv"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -18,14 +22,22 @@ type node struct {
 	voters    raft.Configuration
 	links     *protocol.Links
 	store     *raft.InmemStore
-	snapshots *raft.InmemSnapshotStore
+	folder    string
+	snapshots *raft.FileSnapshotStore
 	transport *raft.InmemTransport
 	raft      *raft.Raft
 	list      *protocol.List
 }
 
 func main() {
+	root, err := os.MkdirTemp("", "highwater-adapter")
+	if err != nil {
+		log.Fatal(err)
+	}
+	defer os.RemoveAll(root)
+	builds := 0
 	protocol.Serve("hashicorp/raft", []string{"live", "processes", "links"}, func(names []string, links *protocol.Links) map[string]protocol.Node {
+		builds++
 		var voters raft.Configuration
 		for _, name := range names {
 			voters.Servers = append(voters.Servers, raft.Server{ID: raft.ServerID(name), Address: raft.ServerAddress(name)})
@@ -33,7 +45,8 @@ func main() {
 		group, nodes := map[string]*node{}, map[string]protocol.Node{}
 		for _, name := range names {
 			group[name] = &node{
-				name: name, group: group, voters: voters, links: links, store: raft.NewInmemStore(), snapshots: raft.NewInmemSnapshotStore(),
+				name: name, group: group, voters: voters, links: links, store: raft.NewInmemStore(),
+				folder: filepath.Join(root, strconv.Itoa(builds), name),
 			}
 			nodes[name] = group[name]
 		}
@@ -52,6 +65,9 @@ func (n *node) Start() (err error) {
 			n.transport.Connect(raft.ServerAddress(name), other.transport)
 			other.transport.Connect(raft.ServerAddress(n.name), n.transport)
 		}
+	}
+	if n.snapshots, err = raft.NewFileSnapshotStore(n.folder, 2, io.Discard); err != nil {
+		return err
 	}
 	transport := gate{n.transport, n}
 	if n.raft == nil {
