@@ -59,7 +59,7 @@ def listed(subject: Subject, source: Path) -> list[Mutant]:
     command += [f"--file={prefix}**" for prefix in subject.kinds]
     result = subprocess.run(command, cwd=source, capture_output=True, text=True, check=False)
     if result.returncode:
-        raise Failure(f"{result.stderr.strip()}\nTo install it: cargo install --locked cargo-mutants@27.1.0")
+        raise Failure(f"{result.stderr.strip()}\nTo install it: cargo install --debug --locked cargo-mutants@27.1.0")
     mutants = []
     ranks: Counter[str] = Counter()
     functions: dict[tuple[str, int], int] = {}

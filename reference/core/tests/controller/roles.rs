@@ -6,7 +6,7 @@ use highwater_core::controller::{
 };
 use highwater_core::{Dice, Instant, NodeId, Uuid};
 
-use crate::world::{World, config, registration};
+use crate::world::{World, config, config_with_elr, registration};
 
 const NOW: Instant = Instant(0);
 
@@ -76,7 +76,7 @@ fn batch_that_the_quorum_refuses_ends_the_leadership() {
 
 #[test]
 fn takeover_of_several_batches_aborts_an_open_transaction_first() {
-    let config = Config { records_per_batch_max: 2, ..config() };
+    let config = Config { records_per_batch_max: 2, ..config_with_elr() };
     let mut image = Image::default();
     image.apply(&BeginTransactionRecord { name: None }.into()).expect("a first transaction");
     let mut controller = Controller::open(config, Rules::default(), image.clone(), 1, Dice::new(5), NOW);

@@ -321,9 +321,10 @@ impl Run<'_> {
             self.core.elapse(self.now);
             rule!(self.core.deadline() != told, "isr/liveness/1", "a timer that runs out for ever");
             self.drain()?;
-            for (id, _) in self.sessions.extract_if(.., |_, session| session.ends <= now) {
-                self.model.fence(id, self.core.image());
+            for (id, _) in self.sessions.iter().filter(|(_, session)| session.ends <= now) {
+                self.model.fence(*id, self.core.image());
             }
+            self.sessions.retain(|_, session| session.ends > now);
             if self.rebalance_at.is_some_and(|at| at <= now) {
                 self.rebalance_at = Some(now + REBALANCE);
                 self.model.rebalance(self.core.image());

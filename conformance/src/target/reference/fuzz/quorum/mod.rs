@@ -15,6 +15,7 @@ use highwater_core::{Dice, Epoch, Extent, Instant, LogView, NodeId, Offset, Toke
 use super::{Broken, Chance, Judged, ms};
 
 #[derive(Debug)]
+#[allow(clippy::large_enum_variant, reason = "there is one at a time")]
 enum Step {
     Start,
     Input(Input),
