@@ -4,7 +4,6 @@ use std::process::{Command, Output};
 
 use highwater_conformance::case::cases;
 use highwater_conformance::play::{Verdict, play};
-use highwater_conformance::scenario::Step;
 use highwater_conformance::target::exec::{Adapter, Limits};
 use highwater_conformance::target::model::Models;
 use highwater_conformance::target::reference::Reference;
@@ -32,7 +31,7 @@ fn ends_cases_as_without(target: &str, direct: &mut dyn Builder) {
     assert_eq!(adapter.capabilities(), promised);
     for case in cases().expect("cases that can be read") {
         let (through, without) = (play(&case.scenario, &mut adapter, 1), play(&case.scenario, direct, 1));
-        if case.scenario.steps.iter().any(|line| matches!(line.step, Step::Application(_))) {
+        if case.scenario.steps.iter().any(|line| line.step.usage().is_some()) {
             // Only Kafka's own protocol carries these steps.
             assert!(matches!(through.verdict, Verdict::Skip { .. }), "{}: {:?}", case.id, through.verdict);
             continue;
