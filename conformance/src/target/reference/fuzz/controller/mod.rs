@@ -145,7 +145,9 @@ impl Run<'_> {
             };
             let is_sound = epoch == self.epoch && (1..=max).contains(&records.len());
             rule!(is_sound, "controller/log/1", "a batch of {} records for epoch {epoch}", records.len());
-            let is_current = Some(version) == self.core.image().metadata_version();
+            // What is aborted may be the transaction that would have set the level.
+            let is_current = Some(version) == self.core.image().metadata_version()
+                || matches!(records[..], [MetadataRecord::AbortTransaction(_)]);
             rule!(is_current, "controller/features/1", "records written for metadata.version {version}");
             let base = self.end;
             for record in &records {
