@@ -12,7 +12,7 @@ use crate::target::reference::Reference;
 fn simulated_cases() -> Vec<Case> {
     let mut cases = cases().expect("cases that can be read");
     cases.retain(|case| !matches!(crate::suite::group(case.id), "RQ" | "ZR"));
-    let has_group = |step: &Step| matches!(step, Step::Application(usage) if usage.group().is_some());
+    let has_group = |step: &Step| step.usage().is_some_and(|usage| usage.group().is_some());
     cases.retain(|case| !case.scenario.steps.iter().any(|line| has_group(&line.step)));
     cases
 }
