@@ -103,7 +103,7 @@ fn sound_designs_raise_no_alarm() {
     holds(&variant("bootstrap sticky chatty resends"), "KE DT-04 DT-16b", 10);
     holds(&variant("bootstrap-one sticky leads-on ranked batches durable-commit"), "", 18);
     holds(&variant("pre-vote sticky check-quorum lazy-commit paced late-appends"), "", 25);
-    holds(&variant("no-opening"), "KH", 4);
+    holds(&variant("no-opening"), "KH", 3);
     holds(&variant("live pre-vote sticky lazy-commit leads-on batches"), "LV", 15);
 }
 

@@ -61,7 +61,7 @@ public final class RatisAdapter extends LiveGroup {
         GrpcConfigKeys.Server.setPort(properties, ports.get(name));
         RaftServerConfigKeys.setStorageDir(properties, List.of(storage));
         RaftServerConfigKeys.Rpc.setTimeoutMin(properties, milliseconds(300));
-        RaftServerConfigKeys.Rpc.setTimeoutMax(properties, milliseconds(600));
+        RaftServerConfigKeys.Rpc.setTimeoutMax(properties, milliseconds(1200));
         RaftServerConfigKeys.LeaderElection.setLeaderStepDownWaitTime(properties, milliseconds(1000));
         RaftServerConfigKeys.Read.setOption(properties, RaftServerConfigKeys.Read.Option.LINEARIZABLE);
         // Small segments, so that the log is purged and lagging nodes need a snapshot.

@@ -36,9 +36,9 @@ fn words_that_stand_for_two_steps_are_two_steps() {
 fn errors_name_line_and_cure() {
     assert_eq!(
         error("campain n1"),
-        "line 3: found \"campain\", expected a step: append, ask, beat, bring, campaign, configure, connect, copy, crash, create, cut, delete, deliver, \
-         drop, elect, exchange, expect, expire, forge, heal, hold, isolate, kill, multi, offer, pause, produce, replicate, resign, restart, \
-         resume, set, settle, start, stop, wipe"
+        "line 3: found \"campain\", expected a step: append, ask, beat, bring, campaign, commit, configure, connect, copy, crash, create, cut, delete, deliver, \
+         drop, elect, exchange, expect, expire, forge, heal, hold, isolate, join, kill, multi, offer, pause, produce, propose, replicate, resign, restart, \
+         resume, retry, send, set, settle, start, stop, wipe"
     );
     assert_eq!(
         error("\nkill"),
