@@ -37,7 +37,7 @@ fn errors_name_line_and_cure() {
     assert_eq!(
         error("campain n1"),
         "line 3: found \"campain\", expected a step: append, ask, beat, bring, campaign, commit, configure, connect, copy, crash, create, cut, delete, deliver, \
-         drop, elect, exchange, expect, expire, forge, heal, hold, isolate, join, kill, multi, offer, pause, produce, replicate, resign, restart, \
+         drop, elect, exchange, expect, expire, forge, heal, hold, isolate, join, kill, locate, multi, offer, pause, produce, propose, replicate, resign, restart, \
          resume, retry, send, set, settle, start, stop, wipe"
     );
     assert_eq!(
