@@ -265,9 +265,9 @@ fn list(items: &[Item], parts: &[Part]) -> String {
         .set_content_arrangement(ContentArrangement::Dynamic)
         .set_header(["id", "demand", "title", "needs", "kills"]);
     for Item { id, scenario, .. } in items {
-        let live = scenario.is_live().then_some(Extension::Live.word());
+        let extensions = scenario.extensions().into_iter().map(Extension::word);
         let needs: Vec<&str> =
-            live.into_iter().chain(play::needs(scenario).iter().map(|need| need.word())).collect();
+            extensions.chain(play::needs(scenario).iter().map(|need| need.word())).collect();
         let demand = match scenario.demand {
             Demand::Must => "MUST",
             Demand::Should => "SHOULD",

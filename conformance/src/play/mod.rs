@@ -237,9 +237,7 @@ fn open(scenario: &Scenario, builder: &mut dyn Builder, seed: u64) -> Result<Box
     let capabilities = builder.capabilities();
     let mut missing: Vec<String> =
         needs(scenario).difference(&capabilities).map(Capability::to_string).collect();
-    if scenario.is_live() && !builder.extensions().contains(&Extension::Live) {
-        missing = vec![Extension::Live.to_string()];
-    }
+    missing.extend(scenario.extensions().difference(&builder.extensions()).map(Extension::to_string));
     if !missing.is_empty() {
         return Err(Verdict::Skip { because: format!("{} has no {}", builder.name(), missing.join(", ")) });
     }

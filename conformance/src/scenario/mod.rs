@@ -64,7 +64,7 @@ mod post;
 mod probe;
 mod text;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -77,6 +77,7 @@ pub use post::{Kind, Post};
 pub use probe::{Ask, Base, Reckon, Sort, Term};
 pub use text::{HEAD, ParseError, VERBS, parse, verbs};
 
+use crate::target::Extension;
 use crate::target::cluster::{Election, Topic};
 
 /// Reads a scenario in either of its forms. JSON begins with a brace, which no line of text does.
@@ -101,8 +102,8 @@ pub fn read(text: &str) -> Result<Scenario, ParseError> {
     Ok(scenario)
 }
 
-/// The entry of [`Scenario::config`] that stands for `needs: live`, since [`Scenario::needs`] cannot hold an extension.
-const LEVEL: (&str, &str) = ("highwater.level", "live");
+/// The key of [`Scenario::config`] that lists the extensions in `needs:`, which [`Scenario::needs`] cannot hold.
+const EXTENSIONS: &str = "highwater.needs";
 
 /// A client's record, named by its value.
 pub type Value = String;
@@ -220,20 +221,26 @@ impl Scenario {
 
     /// Whether it is for a Raft library that runs its own timers: a quorum with `needs: live`.
     pub fn is_live(&self) -> bool {
-        self.about() == About::Quorum && self.config.get(LEVEL.0).is_some_and(|level| level == LEVEL.1)
+        self.about() == About::Quorum && self.extensions().contains(&Extension::Live)
     }
 
-    /// Makes it a scenario for a live library.
-    pub fn set_live(&mut self) {
-        self.config.insert(LEVEL.0.to_owned(), LEVEL.1.to_owned());
+    /// What it needs of a target beyond [`needs`](Self::needs).
+    pub fn extensions(&self) -> BTreeSet<Extension> {
+        let words = self.config.get(EXTENSIONS).into_iter().flat_map(|words| words.split(','));
+        words.filter_map(Extension::named).collect()
+    }
+
+    /// Adds to its [`extensions`](Self::extensions).
+    pub fn require(&mut self, extension: Extension) {
+        let all = &self.extensions() | &BTreeSet::from([extension]);
+        let words: Vec<&str> = all.iter().map(|one| one.word()).collect();
+        self.config.insert(EXTENSIONS.to_owned(), words.join(","));
     }
 
     /// The entries of `config` that are settings of the system.
     pub(crate) fn settings(&self) -> BTreeMap<String, String> {
         let mut settings = self.config.clone();
-        if self.is_live() {
-            settings.remove(LEVEL.0);
-        }
+        settings.remove(EXTENSIONS);
         settings
     }
 

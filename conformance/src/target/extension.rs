@@ -22,6 +22,11 @@ impl Extension {
     /// All.
     pub const ALL: &[Self] = &[Self::Live, Self::LinearizableReads, Self::KafkaProtocol];
 
+    /// The one with this name.
+    pub fn named(word: &str) -> Option<Self> {
+        Self::ALL.iter().copied().find(|one| one.word() == word)
+    }
+
     /// Its name in the adapter protocol.
     pub fn word(self) -> &'static str {
         match self {

@@ -9,14 +9,14 @@ use crate::explore::domain::{Extend, Job, Run, hash, scenario};
 use crate::play::Verdict;
 use crate::play::live::Player;
 use crate::scenario::{Fate, Line, Member, Produce, Scenario, Step, Who};
-use crate::target::{Builder, Capability};
+use crate::target::{Builder, Capability, Extension};
 
 /// Enough records in a row for a library with a short log to compact it.
 const BURST: usize = 12;
 
 pub(in crate::explore) fn heads() -> Vec<Scenario> {
     let mut heads = [3, 5].map(|voters| head(voters, None));
-    heads.iter_mut().for_each(Scenario::set_live);
+    heads.iter_mut().for_each(|head| head.require(Extension::Live));
     heads.into()
 }
 

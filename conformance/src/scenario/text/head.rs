@@ -37,12 +37,12 @@ pub(super) fn take(scenario: &mut Scenario, key: &str, value: &str) -> Result<()
         "source" => scenario.source = Some(value.to_owned()),
         "kills" => scenario.kills = words(),
         "needs" => {
-            let (live, others): (Vec<_>, Vec<_>) =
-                words().into_iter().partition(|word| word == Extension::Live.word());
-            scenario.needs =
-                others.iter().map(|word| Capability::from_str(word)).collect::<Result<_, _>>()?;
-            if !live.is_empty() {
-                scenario.set_live();
+            scenario.needs.clear();
+            for word in words() {
+                match Extension::named(&word) {
+                    Some(extension) => scenario.require(extension),
+                    None => scenario.needs.push(Capability::from_str(&word)?),
+                }
             }
         }
         "quorum" => scenario.quorum = nodes(value)?,

@@ -23,8 +23,8 @@ impl fmt::Display for Scenario {
             Demand::Should => writeln!(f, "demand: should")?,
             Demand::Varies => writeln!(f, "demand: varies")?,
         }
-        let live = self.is_live().then_some(Extension::Live.word());
-        let needs: Vec<&str> = live.into_iter().chain(self.needs.iter().map(|need| need.word())).collect();
+        let extensions = self.extensions().into_iter().map(Extension::word);
+        let needs: Vec<&str> = extensions.chain(self.needs.iter().map(|need| need.word())).collect();
         if !needs.is_empty() {
             writeln!(f, "needs: {}", needs.join(" "))?;
         }
