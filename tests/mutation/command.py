@@ -38,6 +38,7 @@ def parse() -> argparse.Namespace:
     add("--sample", type=positive, metavar="N", help="the first N mutants of the seeded random order")
     add("--skip", type=positive, metavar="N", help="start after the first N, such as those that have been read")
     add("--schedules", type=positive, metavar="N", help="shorten each search to N schedules; this lowers the score")
+    add("--seed", type=positive, default=1, metavar="N", help="of the conformance run (default: 1)")
     add("--seconds", type=positive, metavar="N", help="stop judging after N seconds, and report")
     add("--files", default="", metavar="PART,…", help="only paths that contain one of these")
     add("--only", type=numbers, metavar="NUMBER,…", help="only these mutants")
@@ -102,7 +103,7 @@ def score(arguments: argparse.Namespace) -> bool:
         raise Failure("--half, --files, --only and --skip leave no mutant")
     for number in (signal.SIGINT, signal.SIGTERM, signal.SIGALRM):
         signal.signal(number, lambda *_: STOP.set())
-    judge, sample = Judge(work, subject, arguments.schedules), population[: arguments.sample]
+    judge, sample = Judge(work, subject, arguments.seed, arguments.schedules), population[: arguments.sample]
     if not arguments.report:
         signal.alarm(arguments.seconds or 0)
         judge_all(judge, sample, arguments.jobs)

@@ -71,10 +71,10 @@ def result_of(stage: str, ended: Ended) -> Result:
 
 
 class Judge:
-    def __init__(self, work: Work, subject: Subject, schedules: int | None) -> None:
-        self.work, self.subject, self.schedules = work, subject, schedules
+    def __init__(self, work: Work, subject: Subject, seed: int, schedules: int | None) -> None:
+        self.work, self.subject, self.seed, self.schedules = work, subject, seed, schedules
         # Results hold for one build only.
-        self.folder = work.folder / "results" / f"{subject.name}-{digest(work.binaries(subject))}-{schedules or 'whole'}"
+        self.folder = work.folder / "results" / f"{subject.name}-{digest(work.binaries(subject))}-{seed}-{schedules or 'all'}"
         self.folder.mkdir(parents=True, exist_ok=True)
         path = self.folder / "baselines.json"
         if not path.exists():
@@ -84,6 +84,7 @@ class Judge:
     def play(self, words: list[str], variables: dict[str, str], cpu_seconds: float = WALL_SECONDS) -> Ended:
         target = f"exec:{shlex.quote(str(self.work.adapter))}" if self.subject == TIKV else "reference"
         options = [f"--target={target}", "--fail-fast", "--shrink-runs=0", "--threads=1", "--json=-"]
+        options.append(f"--seed={self.seed}")
         if self.schedules and any(word.startswith("search-") for word in words):
             options.append(f"--schedules={self.schedules}")
         return run([str(self.work.command), "conformance", *options, *words], variables, cpu_seconds)
