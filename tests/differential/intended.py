@@ -181,6 +181,8 @@ RULES = [
     Rule("repeated-delete", ["DeleteTopics.*"], repeated_delete, diverges=True),
     Rule("kafka-internal-error", ["DescribeGroups.Groups.ErrorCode", "DescribeTopicPartitions.Topics.ErrorCode"], lambda d: d.kafka == UNKNOWN_SERVER_ERROR),
     Rule("kafka-internal-error", ["DescribeTopicPartitions.*"], lambda d: (d.kafka_parent.get("NextCursor") or d.kafka_parent).get("PartitionIndex", 0) < 0),
+    # Kafka then fails the whole request, with one entry each time that a topic is named.
+    Rule("kafka-internal-error", ["DescribeTopicPartitions.Topics"], lambda d: not d.highwater and all(topic["ErrorCode"] == UNKNOWN_SERVER_ERROR for topic in d.kafka)),
     Rule("created-at-once", ["Metadata.Topics.ErrorCode"], created_at_once),
     Rule("internal-partitions", [GROW_ERROR], lambda d: identity(d.kafka_parent) == OFFSETS and d.highwater == INVALID_TOPIC),
     Rule("empty-assignment", [GROW_ERROR], lambda d: d.highwater == NONE and "only 0 assignment" in d.kafka_parent["ErrorMessage"], diverges=True),
