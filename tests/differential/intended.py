@@ -62,6 +62,13 @@ def created_at_once(d: Difference) -> bool:
     return d.operation.body["AllowAutoTopicCreation"] and d.kafka == UNKNOWN_TOPIC and d.highwater in (NONE, INVALID_TOPIC)
 
 
+def colliding_names(d: Difference) -> bool:
+    """Kafka alone has topics that collide with one that the same request created in both."""
+    both = {topic["Name"] for topic in d.operation.body["Topics"] or []} & set(d.highwater_parent["Afterwards"])
+    spellings = {name.replace(".", "_") for name in both}
+    return not d.highwater and all(name.replace(".", "_") in spellings for name in d.kafka)
+
+
 def vacant_group(d: Difference) -> bool:
     if d.path == "ListGroups.Groups":
         return not d.highwater and all(group["GroupId"] not in d.used_groups for group in d.kafka)
@@ -184,6 +191,7 @@ RULES = [
     # Kafka then fails the whole request, with one entry each time that a topic is named.
     Rule("kafka-internal-error", ["DescribeTopicPartitions.Topics"], lambda d: not d.highwater and all(topic["ErrorCode"] == UNKNOWN_SERVER_ERROR for topic in d.kafka)),
     Rule("created-at-once", ["Metadata.Topics.ErrorCode"], created_at_once),
+    Rule("colliding-names", ["Metadata.Afterwards"], colliding_names, diverges=True),
     Rule("internal-partitions", [GROW_ERROR], lambda d: identity(d.kafka_parent) == OFFSETS and d.highwater == INVALID_TOPIC),
     Rule("empty-assignment", [GROW_ERROR], lambda d: d.highwater == NONE and "only 0 assignment" in d.kafka_parent["ErrorMessage"], diverges=True),
     Rule("tolerated-setting", [CREATE_ERROR, ALTER_ERROR], tolerated_setting, diverges=True),
