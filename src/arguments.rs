@@ -50,6 +50,9 @@ pub(crate) enum Subcommand {
     },
     /// List the historic bugs, or check that each is found
     Flaws(FlawsArguments),
+    /// Look up a clause: its text, model rule, code, cases and flaws
+    #[command(after_help = RULES_EXAMPLES)]
+    Rules(RulesArguments),
     /// Step through a model in the browser
     Explore(ExploreArguments),
     /// Run simulated clusters from seeds, under faults

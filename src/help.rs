@@ -8,7 +8,7 @@ use crate::features::Feature;
 
 /// Each group's heading, the feature that compiles it in, and its subcommands.
 const GROUPS: [(&str, Option<Feature>, &[&str]); 5] = [
-    ("Protocol engineers: check the models", None, &["check", "models", "flaws", "explore"]),
+    ("Protocol engineers: check the models", None, &["check", "models", "flaws", "rules", "explore"]),
     (
         "Implementers: test a system",
         Some(Feature::Suite),
@@ -75,6 +75,8 @@ pub(crate) fn grouped(command: Command) -> Command {
 mod tests {
     use std::collections::BTreeMap;
 
+    use clap::Arg;
+
     use super::*;
     use crate::arguments::command;
 
@@ -95,7 +97,7 @@ mod tests {
         }
     }
 
-    /// The console tools are left out: they spell their flags as Kafka does.
+    /// The console tools are left out: they spell their flags as Kafka does. So does `cluster --property`.
     #[test]
     fn a_flag_takes_the_same_kind_of_value_everywhere() {
         let mut root = command();
@@ -105,7 +107,9 @@ mod tests {
         let (mut first, mut differences) = (BTreeMap::new(), Vec::new());
         while let Some(command) = open.pop() {
             open.extend(command.get_subcommands());
-            for flag in command.get_arguments().filter(|flag| flag.get_long().is_some()) {
+            let is_kafkas =
+                |flag: &Arg| command.get_name() == "cluster" && flag.get_long() == Some("property");
+            for flag in command.get_arguments().filter(|flag| flag.get_long().is_some() && !is_kafkas(flag)) {
                 // A list of numbers counts as a number.
                 let here = (command.get_name(), flag.to_string().replace("N,N", "N"));
                 let there = first.entry(flag.get_long()).or_insert(here.clone());

@@ -35,6 +35,7 @@ mod processes;
 mod progress;
 #[cfg(feature = "suite")]
 mod replay;
+mod rules;
 mod searching;
 #[cfg(feature = "suite")]
 mod simulate;
@@ -76,6 +77,7 @@ fn main() -> ExitCode {
         Subcommand::Check(arguments) => check::run(arguments),
         Subcommand::Flaws(arguments) => flaws::run(arguments),
         Subcommand::Models { model } => models::run(model.as_deref()),
+        Subcommand::Rules(arguments) => rules::run(arguments),
         Subcommand::Explore(arguments) => explore::run(arguments),
         #[cfg(feature = "suite")]
         Subcommand::Simulate(arguments) => simulate::run_command(arguments),

@@ -1,5 +1,8 @@
 //! Documents and code say the same: clauses, flaw pages, sizes.
 
+#[path = "tidy/rules_index.rs"]
+mod rules_index;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::path::{Path, PathBuf};

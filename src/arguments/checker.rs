@@ -31,7 +31,7 @@ pub(crate) struct CheckArguments {
     #[command(flatten)]
     pub(crate) shape: Shape,
     /// Check only this property, and show its counterexample or witness
-    #[arg(long, value_name = "NAME", requires = "model")]
+    #[arg(long = "property", visible_alias = "claim", value_name = "NAME", requires = "model")]
     pub(crate) claim: Option<String>,
     /// Check safety, liveness, or both. Bounds apply to safety unless you choose `liveness`
     #[arg(long, value_enum, default_value_t = SearchChoice::Both)]
@@ -72,7 +72,7 @@ pub(crate) struct Shape {
     #[command(flatten)]
     pub(crate) bounds: BoundArguments,
     /// A coarser model of the same protocol (`highwater models MODEL` lists them)
-    #[arg(long, requires = "model")]
+    #[arg(long = "granularity", visible_alias = "grain", value_name = "NAME", requires = "model")]
     pub(crate) grain: Option<String>,
     /// Switch a historic bug on
     #[arg(long, value_name = "ID", requires = "model", conflicts_with_all = ["without", "control"])]
@@ -122,6 +122,21 @@ pub(crate) struct FlawsArguments {
     pub(crate) json: Option<PathBuf>,
     #[command(flatten)]
     pub(crate) resources: Resources,
+}
+
+pub(super) const RULES_EXAMPLES: &str = "\
+Examples:
+  highwater rules kraft/commit/3   one clause, and where it is modelled, implemented and tested
+  highwater rules kraft/commit     list the clauses with this prefix
+  highwater rules --json           everything, as JSON";
+
+#[derive(Debug, Args)]
+pub(crate) struct RulesArguments {
+    /// A clause id (kraft/commit/3) or a prefix (kraft/commit, kraft); all clauses by default
+    pub(crate) clause: Option<String>,
+    /// Write the report as JSON; to standard output without FILE or with `-`
+    #[arg(long, value_name = "FILE", num_args = 0..=1, default_missing_value = "-")]
+    pub(crate) json: Option<PathBuf>,
 }
 
 #[derive(Debug, Args)]

@@ -13,6 +13,7 @@ mod formats;
 mod init;
 mod launch;
 mod reports;
+mod rules;
 mod search;
 mod sharing;
 mod shipped;
