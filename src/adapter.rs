@@ -22,7 +22,7 @@ fn check(arguments: &AdapterCheckArguments) -> Result<Exit, Failure> {
         exec::end_all();
         std::process::exit(130);
     })
-    .map_err(|error| Failure::usage(format!("interrupts cannot be heard: {error}")))?;
+    .map_err(|error| Failure::usage(format!("cannot listen for interrupts: {error}")))?;
     let time = arguments.time_limit;
     let limits = Limits { answer: time, hello: time.max(Limits::default().hello), ..Limits::default() };
     let report = exec::check(&arguments.command, limits);

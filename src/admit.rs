@@ -38,7 +38,7 @@ pub(crate) fn run(arguments: &AdmitArguments) -> Result<Exit, Failure> {
             Source::Document(..) => {
                 let path = path.display();
                 return Err(Failure::usage(format!(
-                    "{path}: is a whole trace; give it alone. Only JSON Lines are merged"
+                    "{path}: is a whole trace; give it alone. Only JSON Lines files can be merged"
                 )));
             }
         }
@@ -102,7 +102,8 @@ fn open(path: &Path) -> Result<Source, Failure> {
     let name = path.display().to_string();
     let refused = |error: &dyn Display| {
         Failure::usage(format!(
-            "{name}: cannot be read: {error}; give a trace as specs/trace.schema.json or specs/traces.md has it, such as `highwater replay SCENARIO --target reference --events FILE` writes"
+            "{name}: cannot be read: {error}; give a trace in the format of specs/trace.schema.json or \
+             specs/traces.md, such as the output of `highwater replay SCENARIO --target reference --events FILE`"
         ))
     };
     let lines = |reader: Box<dyn Read>| Lines::open(&name, reader).map(Source::Lines).map_err(bad_lines);
@@ -118,7 +119,7 @@ fn open(path: &Path) -> Result<Source, Failure> {
     reader.take(input::LARGE).read_to_end(&mut bytes).map_err(|error| refused(&error))?;
     if bytes.len() as u64 > input::LARGE {
         return Err(refused(&format!(
-            "it is over the limit of {} MiB, which JSON Lines do not have",
+            "it is over the limit of {} MiB; JSON Lines traces have no such limit",
             input::LARGE >> 20
         )));
     }

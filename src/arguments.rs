@@ -32,7 +32,7 @@ pub(crate) struct Arguments {
 
 const EXITS: &str = "\
 Exit codes:
-  0  everything asked for holds, or was done
+  0  every property holds, or the command succeeded
   1  a property is violated, or a server or tool failed
   2  invalid arguments or settings, or a file cannot be read or written
   3  incomplete: out of memory or time, or interrupted; never a pass";
@@ -136,12 +136,12 @@ pub(crate) enum Subcommand {
     },
     /// Write the man pages
     Man {
-        /// Into this directory, which must exist
+        /// The output directory, which must exist
         directory: PathBuf,
     },
     /// Print the JSON Schema of a report
     Schema {
-        /// Of which
+        /// The format to describe
         #[arg(default_value = "report")]
         which: SchemaOf,
     },
@@ -155,9 +155,9 @@ pub(crate) enum SchemaOf {
     Story,
     /// What `conformance --json` writes
     Conformance,
-    /// A scenario of the suite
+    /// A conformance scenario
     Scenario,
-    /// The lines between the conformance suite and an adapter
+    /// The messages between the conformance suite and an adapter
     Adapter,
     /// What `replay --events` writes and `admit` reads
     Trace,

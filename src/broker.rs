@@ -38,7 +38,7 @@ pub(crate) fn raise_open_files() {
         && let Err(error) = setrlimit(Resource::Nofile, wanted)
     {
         let current = found.current.unwrap_or_default();
-        tracing::warn!("no more than {current} files can be open, and this cannot be raised: {error}");
+        tracing::warn!("cannot raise the limit of {current} open files: {error}");
     }
 }
 
@@ -51,7 +51,7 @@ fn runtime(threads: usize) -> Result<Runtime, Failure> {
             Builder::new_multi_thread().worker_threads(threads).thread_name("network").enable_all().build()
         }
     };
-    runtime.map_err(|error| Failure::usage(format!("the threads of the node cannot be started: {error}")))
+    runtime.map_err(|error| Failure::usage(format!("cannot start the node's threads: {error}")))
 }
 
 pub(crate) fn log_to_stderr(level: LogLevel) {
@@ -75,11 +75,11 @@ pub(crate) fn end_with_input() -> Result<(), Failure> {
     let watch = || {
         // An input that cannot be read has ended, too.
         let _ = io::copy(&mut io::stdin(), &mut io::sink());
-        output::complain("standard input has ended, and so does this process, at once: --until-end-of-input");
+        output::complain("standard input closed; exiting immediately (--until-end-of-input)");
         std::process::exit(i32::from(Exit::Violated as u8));
     };
     let thread = std::thread::Builder::new().name("input".to_owned()).spawn(watch);
-    thread.map(drop).map_err(|error| Failure::usage(format!("a thread cannot be started: {error}")))
+    thread.map(drop).map_err(|error| Failure::usage(format!("cannot start a thread: {error}")))
 }
 
 /// The signals that mean to stop.
@@ -127,7 +127,7 @@ async fn serve(config: ServerConfig) -> Result<Exit, Failure> {
     }
     tokio::select! {
         stopped = server.stop() => stopped.map_err(|why| failed(&why))?,
-        () = signals.next() => return Err(failed("stopped at once, on the second signal")),
+        () = signals.next() => return Err(failed("stopped immediately on the second signal")),
     }
     Ok(Exit::Holds)
 }

@@ -73,7 +73,7 @@ pub(crate) fn run(arguments: &CheckArguments) -> Result<Exit, Failure> {
 fn checkpoints(saving: &Saving) -> Result<Option<Checkpoints<'_>>, Failure> {
     let Some(directory) = &saving.checkpoint else { return Ok(None) };
     std::fs::create_dir_all(directory).map_err(|error| {
-        Failure::usage(format!("--checkpoint {}: cannot be made: {error}", directory.display()))
+        Failure::usage(format!("--checkpoint {}: cannot be created: {error}", directory.display()))
     })?;
     Ok(Some(Checkpoints { directory, every: saving.checkpoint_every, resume: saving.resume }))
 }
@@ -107,7 +107,7 @@ fn plan(arguments: &CheckArguments) -> Result<Vec<Box<dyn Planned>>, Failure> {
         && model != Kraft::NAME
     {
         return Err(Failure::usage(format!(
-            "--scenario: the language of scenarios has no steps for what the model {model} does; it has for kraft"
+            "--scenario: counterexamples of {model} cannot be written as scenarios; only kraft is supported"
         )));
     }
     match &arguments.model {

@@ -8,7 +8,7 @@ use crate::output::{Exit, Failure};
 
 pub(crate) fn run(arguments: &ClusterArguments) -> Result<Exit, Failure> {
     let program = std::env::current_exe()
-        .map_err(|error| Failure::usage(format!("this program cannot be found again: {error}")))?;
+        .map_err(|error| Failure::usage(format!("cannot find the path of this executable: {error}")))?;
     match highwater_cluster::run(arguments, &program, &mut io::stdout(), &mut io::stderr()) {
         Ok(()) => Ok(Exit::Holds),
         Err(ClusterError::Refused(why)) => Err(Failure::usage(why)),

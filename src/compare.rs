@@ -7,7 +7,7 @@ use crate::output::{self, Exit, Failure};
 
 pub(crate) fn run(arguments: &ComparisonArguments) -> Result<Exit, Failure> {
     let program = std::env::current_exe()
-        .map_err(|error| Failure::usage(format!("this program cannot be found again: {error}")))?;
+        .map_err(|error| Failure::usage(format!("cannot find the path of this executable: {error}")))?;
     let [json, svg] = output::open_all([("--json", &arguments.json), ("--svg", &arguments.svg)])?;
     // Each connection through a door is two files here.
     crate::broker::raise_open_files();
@@ -15,7 +15,7 @@ pub(crate) fn run(arguments: &ComparisonArguments) -> Result<Exit, Failure> {
         Ok(report) => report,
         Err(error) => {
             for sink in [&json, &svg].into_iter().flatten() {
-                sink.leave("there is no comparison")?;
+                sink.leave("the comparison did not finish")?;
             }
             return Err(match error {
                 ClusterError::Refused(why) => Failure::usage(why),

@@ -42,7 +42,7 @@ pub(crate) fn run(arguments: &ConformanceArguments) -> Result<Exit, Failure> {
     }
     if (arguments.witness || arguments.kill_matrix) && chosen.is_empty() {
         return Err(Failure::usage(
-            "--witness and --kill-matrix take written cases; name some, or none for all",
+            "--witness and --kill-matrix take only written cases; name some, or none to use all",
         ));
     }
     if arguments.witness {
@@ -132,7 +132,7 @@ fn write_random(
     seconds: f64,
 ) -> Result<Exit, Failure> {
     output::say(&format!(
-        "{seconds:.1} s, {:.0} schedules a second",
+        "{seconds:.1} s, {:.0} schedules per second",
         outcome.counts.schedules as f64 / seconds.max(1e-9)
     ));
     if !sinks.take_stdout() {
@@ -203,7 +203,7 @@ fn show(arguments: &ConformanceArguments, reports: Vec<Report>) -> Result<Exit, 
     if let Some(flag) =
         [("--json", &sinks.json), ("--junit", &sinks.junit)].iter().find(|(_, sink)| sink.is_some())
     {
-        return Err(Failure::usage(format!("{} tells of a run, and there is none; name a --target", flag.0)));
+        return Err(Failure::usage(format!("{} reports on a run, so it needs a --target", flag.0)));
     }
     for report in &reports {
         output::say(&terminal::summary(report));
@@ -356,7 +356,7 @@ fn kill_matrix(arguments: &ConformanceArguments, items: &[Item], options: &Optio
     if let (Some(text), Some(path)) = (expected, &arguments.check)
         && !text.contains(&table)
     {
-        complaints.push(format!("{}: does not have this table; put it there", path.display()));
+        complaints.push(format!("{}: does not contain this table; update it", path.display()));
     }
     complaints.iter().for_each(|complaint| output::complain(complaint));
     Ok(if complaints.is_empty() { Exit::Holds } else { Exit::Violated })

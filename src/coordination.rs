@@ -42,7 +42,7 @@ fn runtime() -> Result<Runtime, Failure> {
             Builder::new_multi_thread().worker_threads(threads).thread_name("network").enable_all().build()
         }
     };
-    runtime.map_err(|error| Failure::usage(format!("the threads of the server cannot be started: {error}")))
+    runtime.map_err(|error| Failure::usage(format!("cannot start the server's threads: {error}")))
 }
 
 async fn serve(config: ServiceConfig) -> Result<Exit, Failure> {
@@ -63,7 +63,7 @@ async fn serve(config: ServiceConfig) -> Result<Exit, Failure> {
     }
     tokio::select! {
         stopped = server.stop() => stopped.map_err(|why| failed(&why))?,
-        () = signals.next() => return Err(failed("stopped at once, on the second signal")),
+        () = signals.next() => return Err(failed("stopped immediately on the second signal")),
     }
     Ok(Exit::Holds)
 }

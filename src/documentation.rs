@@ -17,7 +17,7 @@ pub(crate) fn completions(shell: clap_complete::Shell) -> Result<Exit, Failure> 
 
 pub(crate) fn man(directory: &Path) -> Result<Exit, Failure> {
     clap_mangen::generate_to(arguments::command(), directory).map_err(|error| {
-        Failure::usage(format!("{}: the man pages cannot be written there: {error}", directory.display()))
+        Failure::usage(format!("{}: cannot write the man pages: {error}", directory.display()))
     })?;
     Ok(Exit::Holds)
 }

@@ -12,7 +12,7 @@ pub(crate) fn run(arguments: &ExploreArguments) -> Result<Exit, Failure> {
     // Stateright panics where it cannot bind; ask first, so that the message names the flag.
     std::net::TcpListener::bind(arguments.address).map_err(|error| {
         Failure::usage(format!(
-            "--address {}: cannot be served: {error}; give another, such as --address 127.0.0.1:3001",
+            "--address {}: cannot listen: {error}; try another, such as --address 127.0.0.1:3001",
             arguments.address
         ))
     })?;

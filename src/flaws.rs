@@ -43,7 +43,7 @@ fn list(cards: &[Card]) -> String {
         "id",
         "model",
         "flaw",
-        "breaks, after steps",
+        "violates (steps)",
     ]);
     for flaw in cards.iter().flat_map(|card| &card.flaws) {
         let breaks = flaw.breaks.iter().map(|(claim, steps)| format!("{claim} {steps}")).collect::<Vec<_>>();
@@ -56,7 +56,9 @@ fn list(cards: &[Card]) -> String {
         ]);
     }
     let count = cards.iter().map(|card| card.flaws.len()).sum::<usize>();
-    format!("{table}\n{count} flaws; `highwater check MODEL --flaw ID` shows one, specs/flaws/ tells it\n")
+    format!(
+        "{table}\n{count} flaws; `highwater check MODEL --flaw ID` shows one, and specs/flaws/ describes each\n"
+    )
 }
 
 fn list_json(cards: &[Card]) -> Value {

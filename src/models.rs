@@ -18,7 +18,7 @@ pub(crate) fn run(model: Option<&str>) -> Result<Exit, Failure> {
 
 fn line(card: &Card) -> String {
     format!(
-        "{:<14} {} ({} claims, {} rules, {} flaws)\n",
+        "{:<14} {} ({} properties, {} rules, {} flaws)\n",
         card.name,
         card.summary,
         card.claims.len(),
@@ -39,7 +39,7 @@ fn card(card: &Card) -> String {
             )
         }),
     );
-    section(&mut text, "grains (--grain)", card.grains.iter().map(own));
+    section(&mut text, "granularities (--granularity)", card.grains.iter().map(own));
     section(
         &mut text,
         "rules (--without)",
@@ -47,7 +47,7 @@ fn card(card: &Card) -> String {
     );
     section(
         &mut text,
-        "claims (--claim)",
+        "properties (--property)",
         card.claims.iter().map(|claim| {
             (claim.name.to_owned(), format!("{} {} [{}]", claim.kind, claim.summary, claim.clause))
         }),

@@ -65,7 +65,8 @@ impl Company {
 
     /// What [`Company::start_others`] says to a process that it starts.
     fn member(text: &str) -> Result<Self, Failure> {
-        let wrong = || Failure::usage(format!("--member {text}: is for processes that `--processes` starts"));
+        let wrong =
+            || Failure::usage(format!("--member {text}: is only for processes started by `--processes`"));
         let (index, addresses) = text.split_once('@').ok_or_else(wrong)?;
         let index = index.parse().map_err(|_| wrong())?;
         let listener = io::stdin().as_fd().try_clone_to_owned().map_err(|_| wrong())?;
@@ -127,7 +128,7 @@ impl Started {
         let mut children = self.0.borrow_mut();
         let mut ended = children.iter_mut().enumerate().filter_map(|(position, child)| {
             let status = child.try_wait().ok()??;
-            Some(format!("process {}, which was started here, ended ({status})", position + 1))
+            Some(format!("child process {} exited ({status})", position + 1))
         });
         ended.next()
     }
@@ -163,21 +164,21 @@ fn hosts(file: &Path) -> Result<Vec<String>, Failure> {
             .map(|(_, port)| port.parse::<u16>());
         if !matches!(port, Some(Ok(1..))) {
             return Err(refuse(format!(
-                "line {}: {address} is no HOST:PORT, such as 10.0.0.1:7000",
+                "line {}: {address} is not HOST:PORT, such as 10.0.0.1:7000",
                 number + 1
             )));
         }
         if addresses.iter().any(|known| known == address) {
             return Err(refuse(format!(
-                "line {}: {address} stands twice; each process has its own",
+                "line {}: {address} is listed twice; each process needs its own address",
                 number + 1
             )));
         }
         addresses.push(address.to_owned());
     }
     match addresses.len() {
-        0 => Err(refuse("names no host; write HOST:PORT of each process, a line each".to_owned())),
+        0 => Err(refuse("lists no hosts; write one HOST:PORT per line, one for each process".to_owned())),
         1..=HOSTS_MAX => Ok(addresses),
-        many => Err(refuse(format!("names {many} processes; {HOSTS_MAX} are the most"))),
+        many => Err(refuse(format!("lists {many} processes; the limit is {HOSTS_MAX}"))),
     }
 }

@@ -69,7 +69,7 @@ pub(crate) fn run(arguments: &ReplayArguments) -> Result<Exit, Failure> {
     }
     match &events {
         Some(sink) if seen.quorum.is_empty() => {
-            sink.leave("the scenario is of a cluster of brokers, and traces are of quorums")?;
+            sink.leave("the scenario is for a cluster of brokers, and only quorums have traces")?;
         }
         Some(sink) => {
             let trace = Trace { events: case.events.clone(), ..seen };
@@ -101,7 +101,7 @@ fn name(path: &Path) -> String {
 fn read(path: &Path) -> Result<String, Failure> {
     let refused = |error: &dyn std::fmt::Display| {
         Failure::usage(format!(
-            "{}: cannot be read: {error}; give a scenario as specs/scenarios.md has them, in text or JSON",
+            "{}: cannot be read: {error}; give a text or JSON scenario, as described in specs/scenarios.md",
             path.display()
         ))
     };

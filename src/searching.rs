@@ -49,13 +49,11 @@ pub(crate) fn catch_interrupts() -> Result<(), Failure> {
 pub(crate) fn options(resources: &Resources) -> Result<Options<'static>, Failure> {
     catch_interrupts()?;
     if let Some(memory) = resources.memory.filter(|memory| *memory < MEMORY_MIN) {
-        return Err(Failure::usage(format!(
-            "--memory {memory}: a search needs {MEMORY_MIN} at least; give that or more"
-        )));
+        return Err(Failure::usage(format!("--memory {memory}: a search needs at least {MEMORY_MIN}")));
     }
     if resources.time.is_some_and(|limit| limit.is_zero()) {
         return Err(Failure::usage(
-            "--time 0s: no search ends in no time; give a second or more, or leave it out",
+            "--time 0s: the limit must be positive; give a second or more, or omit the flag",
         ));
     }
     let cores = thread::available_parallelism().map_or(1, usize::from);

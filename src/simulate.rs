@@ -49,7 +49,7 @@ pub(crate) fn run_command(arguments: &SimulateArguments) -> Result<Exit, Failure
     // What depends on the machine goes to standard error: the same seeds print the same bytes.
     let seconds = began.elapsed().as_secs_f64();
     output::say(&format!(
-        "{:.1} s, {:.0} events a second on {threads} threads",
+        "{:.1} s, {:.0} events per second on {threads} threads",
         seconds,
         sweep.counts.events as f64 / seconds.max(1e-9)
     ));
@@ -63,7 +63,7 @@ fn pace(arguments: &SimulateArguments) -> Result<Exit, Failure> {
     match pace::measure(threads) {
         Ok(rows) => compared(arguments, expected.as_deref(), &pace::table(&rows)),
         Err((trouble, violation)) => {
-            output::complain(&format!("where this goes wrong: {trouble}: {violation}"));
+            output::complain(&format!("violation under this fault: {trouble}: {violation}"));
             Ok(Exit::Violated)
         }
     }
@@ -79,7 +79,7 @@ fn compared(arguments: &SimulateArguments, expected: Option<&str>, table: &str) 
     output::print(table)?;
     match (expected, &arguments.check) {
         (Some(text), Some(path)) if !text.contains(table) => {
-            output::complain(&format!("{}: does not have this table; put it there", path.display()));
+            output::complain(&format!("{}: does not contain this table; update it", path.display()));
             Ok(Exit::Violated)
         }
         _ => Ok(Exit::Holds),
@@ -137,7 +137,8 @@ fn wishes(arguments: &SimulateArguments) -> Wishes {
 fn replay(arguments: &SimulateArguments, json: Option<&Sink>, path: &Path) -> Result<Exit, Failure> {
     let refused = |error: String| Failure::usage(format!("{}: {error}", path.display()));
     let text = read(path, input::LARGE)?;
-    let scenario = Scenario::from_json(&text).map_err(|error| refused(format!("is no scenario: {error}")))?;
+    let scenario =
+        Scenario::from_json(&text).map_err(|error| refused(format!("is not a scenario: {error}")))?;
     let outcome = run(&scenario, arguments.trace).map_err(|error| Failure::usage(error.to_string()))?;
     if let Some(trace) = &outcome.trace {
         output::print(trace)?;
@@ -268,7 +269,8 @@ fn shrinking(shrunk: &Shrunk, path: &Path) -> String {
     let (happenings, messages) = script(shrunk);
     let found = shrunk.outcome.violation.as_ref().map_or("", |violation| &violation.found);
     format!(
-        "  shrunk    to {happenings} faults and operations and {messages} messages gone astray, {} steps, in {} runs: {found}\n  replay    highwater simulate --replay {}\n",
+        "  shrunk    to {happenings} faults and operations and {messages} message faults, {} steps, in {} runs: \
+         {found}\n  replay    highwater simulate --replay {}\n",
         shrunk.outcome.place.step,
         shrunk.tries,
         path.display(),
@@ -290,13 +292,13 @@ fn counts(counts: &Counts) -> String {
         (
             "elections",
             format!(
-                "{} of the quorum, {} of partitions, {} of who led last",
+                "{} in the quorum, {} in partitions, {} of the last known leader",
                 counts.quorum_elections, counts.partition_elections, counts.forsaken
             ),
         ),
         ("metadata", format!("{} batches committed", counts.metadata_batches)),
-        ("logs", format!("{} cut", counts.truncations)),
-        ("restarts", format!("{}, with the loss of records {}", counts.restarts, counts.lossy_restarts)),
+        ("logs", format!("{} truncated", counts.truncations)),
+        ("restarts", format!("{}, of which {} lost records", counts.restarts, counts.lossy_restarts)),
         (
             "records",
             format!(

@@ -15,7 +15,7 @@ pub(crate) fn registry() -> Registry {
     let mut registry = Registry::default();
     registry.add(Kind::new(
         "exec:COMMAND",
-        "an adapter, which `sh -c COMMAND` starts (specs/adapter.md)",
+        "an adapter, started with `sh -c COMMAND` (specs/adapter.md)",
         |wish| {
             let command = argument(wish, "the command that starts the adapter, such as exec:./adapter")?;
             alone(wish, move || match Adapter::start(&command, Limits::default()) {
@@ -81,7 +81,7 @@ pub(crate) fn open(arguments: &TargetArguments) -> Result<Target, Failure> {
     let Some(name) = &arguments.target else {
         let known: Vec<&str> = registry.kinds().iter().map(|kind| kind.usage).collect();
         return Err(Failure::usage(format!(
-            "no target to play on; name one: --target {}",
+            "no target given; choose one: --target {}",
             known.join(", --target ")
         )));
     };

@@ -33,12 +33,12 @@ pub(crate) fn run(page: &Option<PathBuf>, chosen: &[Item]) -> Result<Exit, Failu
     }
     if !played.is_empty() {
         lines.push(format!(
-            "{} about quorums and candidates are witnessed by being played: highwater conformance --target model",
+            "{} quorum and candidate cases run directly on the model: highwater conformance --target model",
             played.len()
         ));
     }
     lines.push(format!(
-        "{} of {} about clusters and ensembles have a walk of the model isr or zab",
+        "{} of {} cluster and ensemble cases have a matching execution in the model isr or zab",
         found.len(),
         told.len()
     ));
@@ -59,7 +59,7 @@ pub(crate) fn run(page: &Option<PathBuf>, chosen: &[Item]) -> Result<Exit, Failu
             }
         }
         (Some(page), None) => {
-            page.leave("a page tells of one walk: name one case that has one")?;
+            page.leave("a page shows one execution: name a single case that has one")?;
             output::print(&told)?;
         }
     }

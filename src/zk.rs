@@ -17,10 +17,10 @@ const CLOSING_MAX: Duration = Duration::from_secs(1);
 /// What the shell is started with.
 #[derive(Debug, Args)]
 pub(crate) struct ZkArguments {
-    /// Where the service is: one server or several
+    /// The servers to connect to
     #[arg(long, value_name = "HOST:PORT,…", default_value = "127.0.0.1:2181")]
     server: String,
-    /// How long to wait for it, and how long the session lasts if this shell is killed
+    /// The connection and session timeout
     #[arg(long, value_name = "TIME", default_value = "10s", value_parser = humantime::parse_duration)]
     timeout: Duration,
     /// The command to run; without one, commands are read from standard input
@@ -32,67 +32,67 @@ pub(crate) struct ZkArguments {
 #[derive(Debug, Parser)]
 #[command(name = "", multicall = true, disable_help_flag = true, max_term_width = 110)]
 enum Line {
-    /// Names of a node's children
+    /// List a node's children
     Ls {
-        /// Its numbers, too
+        /// Also print the node's stat
         #[arg(short)]
         stat: bool,
-        /// All below it, as paths
+        /// List the whole subtree, as paths
         #[arg(short = 'R')]
         recursive: bool,
         path: String,
     },
-    /// What a node holds
+    /// Print a node's data
     Get {
-        /// Its numbers, too
+        /// Also print the node's stat
         #[arg(short)]
         stat: bool,
         path: String,
     },
-    /// Make a node
+    /// Create a node
     Create {
-        /// With a number behind its name, which is greater than any before
+        /// Sequential: append an increasing number to the name
         #[arg(short)]
         sequential: bool,
-        /// That ends with this session
+        /// Ephemeral: delete the node when this session ends
         #[arg(short)]
         ephemeral: bool,
         path: String,
         #[arg(default_value = "")]
         data: String,
     },
-    /// Change what a node holds
+    /// Set a node's data
     Set {
-        /// Its numbers afterwards
+        /// Print the node's new stat
         #[arg(short)]
         stat: bool,
-        /// Only if this is its version
+        /// Only if the node has this version
         #[arg(short)]
         version: Option<i32>,
         path: String,
         data: String,
     },
-    /// Remove a node without children
+    /// Delete a node that has no children
     Delete {
-        /// Only if this is its version
+        /// Only if the node has this version
         #[arg(short)]
         version: Option<i32>,
         path: String,
     },
-    /// Remove a node and all below it
+    /// Delete a node and its subtree
     Deleteall { path: String },
-    /// A node's numbers
+    /// Print a node's stat
     Stat { path: String },
-    /// Have the server that is asked catch up with its leader
+    /// Make the connected server catch up with its leader
     Sync { path: String },
-    /// End
+    /// Leave the shell
     #[command(alias = "exit")]
     Quit,
 }
 
 pub(crate) fn run(arguments: &ZkArguments) -> Result<Exit, Failure> {
     let runtime = Builder::new_current_thread().enable_all().build();
-    let runtime = runtime.map_err(|error| Failure::usage(format!("the shell cannot be started: {error}")))?;
+    let runtime = runtime.map_err(|error| Failure::usage(format!("cannot start the shell: {error}")))?;
     runtime.block_on(async {
         let connecting = Client::connector()
             .with_session_timeout(arguments.timeout)
@@ -101,10 +101,13 @@ pub(crate) fn run(arguments: &ZkArguments) -> Result<Exit, Failure> {
         let connected = tokio::time::timeout(arguments.timeout, connecting).await;
         let failed = |why: &str| {
             let server = &arguments.server;
-            Failure { message: format!("{server}: {why}. Is it running, and serving?"), exit: Exit::Violated }
+            Failure {
+                message: format!("{server}: {why}. Is it running and serving clients?"),
+                exit: Exit::Violated,
+            }
         };
         let client =
-            connected.map_err(|_| failed("no answer"))?.map_err(|error| failed(&error.to_string()))?;
+            connected.map_err(|_| failed("no response"))?.map_err(|error| failed(&error.to_string()))?;
         let done = if !arguments.command.is_empty() {
             execute(&client, &arguments.command).await.map(|_| Exit::Holds)
         } else if io::stdin().is_terminal() {
@@ -140,7 +143,7 @@ fn piped() -> io::Result<Option<String>> {
 /// Lines of a person, with an editor.
 fn edited() -> Result<Lines, Failure> {
     let mut editor = rustyline::DefaultEditor::new()
-        .map_err(|error| Failure::usage(format!("the terminal cannot be used: {error}")))?;
+        .map_err(|error| Failure::usage(format!("cannot use the terminal: {error}")))?;
     Ok(Box::new(std::iter::from_fn(move || {
         let line = editor.readline("zk> ").ok()?;
         // Only what is remembered is at stake.
@@ -155,7 +158,7 @@ async fn talk(client: &Client, lines: Lines) -> Result<Exit, Failure> {
     for line in lines {
         let line = line.map_err(|error| Failure::usage(format!("standard input: {error}")))?;
         let Some(words) = shlex::split(&line) else {
-            output::complain("a quote that does not end");
+            output::complain("unclosed quote");
             exit = Exit::Violated;
             continue;
         };
@@ -295,7 +298,7 @@ async fn below(client: &Client, path: String) -> Result<Vec<String>, Error> {
     Ok(paths)
 }
 
-/// A node's numbers, in the order and under the names of `zkCli.sh`.
+/// Print a node's stat, in the order and under the names of `zkCli.sh`.
 fn described(stat: &Stat) -> String {
     let time = |milliseconds: i64| {
         let since = Duration::from_millis(u64::try_from(milliseconds).unwrap_or_default());
@@ -320,10 +323,10 @@ fn described(stat: &Stat) -> String {
 /// What went wrong, and what to do.
 fn told(error: &Error) -> String {
     match error {
-        Error::NoNode => "there is no such node, or none above it".to_owned(),
-        Error::NodeExists => "the node is there already".to_owned(),
-        Error::NotEmpty => "the node has children; deleteall removes them, too".to_owned(),
-        Error::BadVersion => "the node has another version; stat tells which".to_owned(),
+        Error::NoNode => "the node or its parent does not exist".to_owned(),
+        Error::NodeExists => "the node already exists".to_owned(),
+        Error::NotEmpty => "the node has children; use deleteall to remove them too".to_owned(),
+        Error::BadVersion => "the version does not match; use stat to see the current one".to_owned(),
         Error::BadArguments(why) => format!("{why}, expected a path such as /a/b"),
         other => other.to_string(),
     }

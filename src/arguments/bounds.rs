@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use clap::{Arg, ArgMatches, Args, Command, FromArgMatches, value_parser};
 use highwater_model::catalogue;
 
-/// One flag a bound of any model; which model has which is said by the model when it is asked.
+/// One flag for each bound of any model. The chosen model rejects the bounds that it does not have.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct BoundArguments {
     pub(crate) given: Vec<(String, i64)>,

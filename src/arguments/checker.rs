@@ -17,15 +17,15 @@ Examples:
   highwater check kraft --flaw A01                Raft's Figure 8, shortest form
   highwater check kraft --flaw A01 --svg f.svg    the same as a picture
   highwater check kraft --flaw A01 --scenario f.scenario   for `replay`, on any system
-  highwater check isr --without partition-epoch   one rule off
+  highwater check isr --without partition-epoch   switch one rule off
   highwater check kraft --epochs 3 --json -       other bounds, as JSON
-  highwater check kraft --claim truncation-ahead  show how a state can be reached
+  highwater check kraft --property truncation-ahead   show how a state can be reached
   highwater check kraft --deep --checkpoint DIR   after an interrupt, add --resume
   highwater check kraft --hosts FILE --process 0  on each machine, with its own number (specs/dataflow.md)";
 
 #[derive(Debug, Args)]
 pub(crate) struct CheckArguments {
-    /// The model; all of them if none is named
+    /// The model; all by default
     #[arg(value_parser = model_names())]
     pub(crate) model: Option<String>,
     #[command(flatten)]
@@ -66,12 +66,12 @@ pub(crate) struct CheckArguments {
     pub(crate) saving: Saving,
 }
 
-/// What of a model is checked.
+/// Which variant of a model is checked.
 #[derive(Debug, Args)]
 pub(crate) struct Shape {
     #[command(flatten)]
     pub(crate) bounds: BoundArguments,
-    /// A coarser model of the same protocol (`highwater models MODEL` lists them)
+    /// Use a coarser model of the same protocol (`highwater models MODEL` lists them)
     #[arg(long = "granularity", visible_alias = "grain", value_name = "NAME", requires = "model")]
     pub(crate) grain: Option<String>,
     /// Switch a historic bug on
@@ -95,13 +95,13 @@ pub(crate) enum SearchChoice {
     Liveness,
 }
 
-/// What a search may take.
+/// Resource limits of a search.
 #[derive(Debug, Args)]
 pub(crate) struct Resources {
     /// Worker threads; all cores by default
     #[arg(long, value_name = "N", value_parser = value_parser!(u16).range(1..=256))]
     pub(crate) threads: Option<u16>,
-    /// Memory for states, such as 4GB; four fifths of what is free by default
+    /// Memory for states, such as 4GB; 80% of free memory by default
     #[arg(long, value_name = "SIZE")]
     pub(crate) memory: Option<ByteSize>,
     /// Time limit for each search, such as 90s or 10m
@@ -111,7 +111,7 @@ pub(crate) struct Resources {
 
 #[derive(Debug, Args)]
 pub(crate) struct FlawsArguments {
-    /// The model; all if none is named
+    /// The model; all by default
     #[arg(value_parser = model_names())]
     pub(crate) model: Option<String>,
     /// Check that each flaw violates its properties, and that each harmless change violates none
@@ -151,7 +151,7 @@ pub(crate) struct ExploreArguments {
     pub(crate) address: SocketAddr,
 }
 
-/// Among which processes the search for safety is shared out. Each of them owns an equal part of the states.
+/// How the safety search is split among processes. Each owns an equal share of the states.
 #[derive(Debug, Args)]
 #[command(next_help_heading = "Several processes")]
 pub(crate) struct Sharing {
@@ -163,18 +163,18 @@ pub(crate) struct Sharing {
     /// Connections are not encrypted or authenticated
     #[arg(long, value_name = "FILE", requires_all = ["model", "process"], conflicts_with = "scenario")]
     pub(crate) hosts: Option<PathBuf>,
-    /// This process's line in the --hosts file, from 0; it listens at that address
+    /// This process's line in the --hosts file, from 0; it listens on that address
     #[arg(long, value_name = "I", requires = "hosts")]
     pub(crate) process: Option<usize>,
     /// How long to wait for the other processes
     #[arg(long, value_name = "TIME", default_value = "5m", value_parser = humantime::parse_duration)]
     pub(crate) wait: Duration,
-    /// Started by `--processes`: a number and all addresses; the socket to listen at is standard input
+    /// Set by `--processes`: this process's number and all addresses. Standard input is the listening socket
     #[arg(long, hide = true)]
     pub(crate) member: Option<String>,
 }
 
-/// What is kept of a search for safety that may be interrupted.
+/// Checkpoints of the safety search.
 #[derive(Debug, Args)]
 #[command(next_help_heading = "Checkpoints")]
 pub(crate) struct Saving {

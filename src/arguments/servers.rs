@@ -21,8 +21,8 @@ Examples:
   highwater broker server.properties
   highwater broker --override log.dirs=/tmp/1 --override node.id=1 server.properties
 
-SIGTERM or Ctrl-C stops it in good order: leaderships move first. The second ends it at once.
-Exit code 1: it had to stop, or did not stop in good order.";
+SIGTERM or Ctrl-C starts a controlled shutdown, which moves leaderships first. A second signal stops it immediately.
+Exit code 1: it failed, or did not shut down cleanly.";
 
 /// What a broker is started with.
 #[derive(Debug, Args)]
@@ -30,13 +30,13 @@ pub(crate) struct BrokerArguments {
     /// The server.properties file
     #[arg(value_name = "server.properties")]
     pub(crate) file: PathBuf,
-    /// Override a property of the file; may be repeated
+    /// Override a property in the file; may be repeated
     #[arg(long = "override", value_name = "KEY=VALUE", value_parser = pair)]
     pub(crate) overrides: Vec<(String, String)>,
     /// Exit when standard input closes, so that the server ends with its parent
     #[arg(long, hide = true)]
     pub(crate) until_end_of_input: bool,
-    /// The level of the log on standard error
+    /// The log level; logs go to standard error
     #[arg(long, value_enum, default_value_t = LogLevel::Info)]
     pub(crate) log_level: LogLevel,
 }
@@ -46,8 +46,8 @@ Examples:
   highwater coordination zoo.cfg
   highwater coordination --override dataDir=/tmp/1 --override clientPort=2181 /dev/null
 
-Standard output has a line once it serves. SIGTERM or Ctrl-C stops it in good order, the second ends it at once.
-Exit code 1: it had to stop, or did not stop in good order.";
+Prints a line to standard output when it is ready. SIGTERM or Ctrl-C shuts it down cleanly; a second signal stops it immediately.
+Exit code 1: it failed, or did not shut down cleanly.";
 
 /// What a server of the coordination service is started with.
 #[derive(Debug, Args)]
@@ -55,13 +55,13 @@ pub(crate) struct CoordinationArguments {
     /// The zoo.cfg file
     #[arg(value_name = "zoo.cfg")]
     pub(crate) file: PathBuf,
-    /// Override a key of the file; may be repeated
+    /// Override a key in the file; may be repeated
     #[arg(long = "override", value_name = "KEY=VALUE", value_parser = pair)]
     pub(crate) overrides: Vec<(String, String)>,
     /// Exit when standard input closes, so that the server ends with its parent
     #[arg(long, hide = true)]
     pub(crate) until_end_of_input: bool,
-    /// The level of the log on standard error
+    /// The log level; logs go to standard error
     #[arg(long, value_enum, default_value_t = LogLevel::Info)]
     pub(crate) log_level: LogLevel,
 }
@@ -70,7 +70,7 @@ pub(super) const ZK_EXAMPLES: &str = "\
 Examples:
   highwater zk create /a hello
   highwater zk --server 127.0.0.1:2181,127.0.0.1:2182 get -s /a
-  highwater zk                                    reads commands; help lists them
+  highwater zk                                    interactive; type help for the commands
 
 Exit code 1: a command failed, or the service cannot be reached.";
 
@@ -93,28 +93,28 @@ fn pair(text: &str) -> Result<(String, String), String> {
 
 pub(super) const CLUSTER_EXAMPLES: &str = "\
 Examples:
-  highwater cluster                               three nodes, each broker and controller
+  highwater cluster                               three nodes, each both broker and controller
   highwater cluster --nodes 3 --controllers 3     three brokers, three controllers
-  highwater cluster --zookeeper                   as before Kafka 4: without a quorum, each node broker and ZooKeeper
+  highwater cluster --zookeeper                   ZooKeeper mode, as before Kafka 4
   highwater cluster --zookeeper --ensemble 3      three brokers, three coordination servers
-  highwater cluster --port 9092                   brokers at 9092, 9093 and 9094
+  highwater cluster --port 9092                   brokers on ports 9092, 9093 and 9094
   highwater cluster --dir /tmp/demo               keep the data for the next start
   highwater cluster kill 1 --dir /tmp/demo        in another terminal
-  highwater cluster cut 1 2 --dir /tmp/demo       1 and 2 do not reach each other
-  highwater cluster cut 1 --sender 2 --dir /tmp/demo   1 does not hear 2
+  highwater cluster cut 1 2 --dir /tmp/demo       1 and 2 cannot reach each other
+  highwater cluster cut 1 --sender 2 --dir /tmp/demo   drop traffic from 2 to 1
   highwater cluster status --json --dir /tmp/demo
 
-Standard output has a line HOST:PORT for each broker, once it serves. Ctrl-C or SIGTERM stops all, the second kills what is left.
-Exit code 1: it could not go on; 2: it could not begin, or an order was refused.";
+Prints HOST:PORT to standard output for each broker when it is ready. Ctrl-C or SIGTERM stops all nodes; a second signal kills them.
+Exit codes: 1 if the cluster failed while running; 2 if it could not start, or refused a command.";
 
 pub(super) const COMPARE_EXAMPLES: &str = "\
 Examples:
-  highwater compare --quick                       a first impression, in a minute
-  highwater compare --json why.json --svg why.svg   10 to 10,000 partitions, three rounds: ten minutes
+  highwater compare --quick                       a rough result in a minute
+  highwater compare --json why.json --svg why.svg   up to 10,000 partitions; takes ten minutes
   highwater compare --partitions 1000 --session-timeout 9s --pause 0s
 
-Only what else the machine does disturbs it: leave it alone meanwhile. What is measured, and how: specs/benchmarks.md.
-Exit code 1: a cluster did not do what was waited for.";
+Keep the machine idle while it runs. specs/benchmarks.md describes the method.
+Exit code 1: a cluster did not reach the expected state.";
 
 /// What is measured, and where the report goes.
 #[derive(Debug, Args)]

@@ -11,10 +11,10 @@ use highwater_simulation::Profile;
 pub(super) const SIMULATE_EXAMPLES: &str = "\
 Examples:
   highwater simulate                              100 seeds
-  highwater simulate --seeds 10000                what continuous integration runs
+  highwater simulate --seeds 10000                as many as CI runs
   highwater simulate --seed 7 --trace             one seed, event by event
-  highwater simulate --replay FILE                what an earlier run wrote
-  highwater simulate --flaw A01 --profile elections   (a build with --features flaws)";
+  highwater simulate --replay FILE                replay a saved failure
+  highwater simulate --flaw A01 --profile elections   (needs --features flaws)";
 
 #[derive(Debug, Args)]
 pub(crate) struct SimulateArguments {
@@ -57,7 +57,7 @@ pub(crate) struct SimulateArguments {
     /// Print every event of a seed or scenario
     #[arg(long, conflicts_with_all = ["seeds", "json"])]
     pub(crate) trace: bool,
-    /// Worker threads; all cores by default. The result does not depend on them
+    /// Worker threads; all cores by default. The result is the same for any number
     #[arg(long, value_name = "N", value_parser = value_parser!(u16).range(1..=256))]
     pub(crate) threads: Option<u16>,
     /// Write a failure's shrunk scenario here; highwater-seed-N.scenario.json by default
@@ -72,7 +72,7 @@ pub(crate) struct SimulateArguments {
     /// Fail unless this file contains the table (specs/simulation.md)
     #[arg(long = "expect-table", alias = "check", value_name = "FILE", requires = "table")]
     pub(crate) check: Option<PathBuf>,
-    /// How many runs shrinking may take
+    /// The maximum number of runs for shrinking a failure
     #[arg(long, value_name = "N", default_value_t = 2000)]
     pub(crate) shrink_runs: u32,
 }
@@ -80,39 +80,39 @@ pub(crate) struct SimulateArguments {
 pub(super) const CONFORMANCE_EXAMPLES: &str = "\
 Examples:
   highwater conformance init                         write a launch file or an adapter for your system
-  highwater conformance --list                       the cases
+  highwater conformance --list                       list the cases
   highwater conformance --target reference           written cases, generated tests and a short search
-  highwater conformance --target reference written   the written cases alone
+  highwater conformance --target reference written   only the written cases
   highwater conformance --target exec:./adapter --search-time 20m --corpus raft.scenarios --svg failure.svg
   highwater conformance --target reference KH        a group; also one case (KH-01) or a clause (kraft/commit)
   highwater conformance --target model --json m.json --junit m.xml
   highwater conformance --target reference --html matrix.html --with m.json   one page, two targets
   highwater conformance --random 2000 --target reference   unguided random schedules
   highwater conformance --random 9000 --target model --flaw A01 --scenario found.scenario
-  highwater conformance --random 2000 --target exec:./adapter --except kraft/commit/1   go on past a known bug
-  highwater conformance --kill-matrix                (a build with --features flaws)
+  highwater conformance --random 2000 --target exec:./adapter --except kraft/commit/1   continue past a known bug
+  highwater conformance --kill-matrix                (needs --features flaws)
 
 Exit codes: 1 if a MUST fails, a SHOULD fails under --strict, or an expected failure passes; 2 if the target cannot be
 reached; 3 if a case is inconclusive or nothing was played.";
 
-/// What of the suite is run, and what becomes of it.
+/// Which cases run, and where the reports go.
 #[derive(Debug, Args)]
 #[command(args_conflicts_with_subcommands = true, disable_help_subcommand = true)]
 pub(crate) struct ConformanceArguments {
     #[command(subcommand)]
     pub(crate) subcommand: Option<ConformanceSubcommand>,
-    /// Cases by id (KH-01), by group (KH), or by clause (kraft/commit); or `written`, `generated`, `search`. Everything if none is named
+    /// Cases by id (KH-01), by group (KH), or by clause (kraft/commit); or `written`, `generated`, `search`. All by default
     #[arg(value_name = "CASE")]
     pub(crate) cases: Vec<String>,
-    /// The same; may be repeated
+    /// The same as CASE; may be repeated
     #[arg(long, value_name = "CASE")]
     pub(crate) only: Vec<String>,
-    /// Play only what applies to this kind of system
+    /// Play only the cases that apply to this kind of system
     #[arg(long, value_parser = case_profiles(), conflicts_with = "random")]
     pub(crate) profile: Option<suite::Profile>,
     #[command(flatten)]
     pub(crate) on: TargetArguments,
-    /// Let random schedules and the search go on past a known failure: its clause, or words from its `found` line. May be repeated
+    /// Ignore a known failure in random schedules and the search. Give its clause, or words from its `found` line. May be repeated
     #[arg(long, value_name = "FAILURE", requires = "target")]
     pub(crate) except: Vec<String>,
     /// Run N random schedules instead of cases; stop at the first failure and shrink it
@@ -140,7 +140,7 @@ pub(crate) struct ConformanceArguments {
     /// Draw the shortest failure as an SVG space-time diagram
     #[arg(long, value_name = "FILE", requires = "target")]
     pub(crate) svg: Option<PathBuf>,
-    /// How many plays shrinking a failure may take
+    /// The maximum number of runs for shrinking a failure
     #[arg(long, value_name = "N", default_value_t = 2000, requires = "target")]
     pub(crate) shrink_runs: u32,
     /// List the cases, with what they need and which flaws they kill
@@ -158,7 +158,7 @@ pub(crate) struct ConformanceArguments {
     /// A file of known failures, one `CASE-ID reason` per line. A listed case that passes fails the run
     #[arg(long, value_name = "FILE")]
     pub(crate) expected_failures: Option<PathBuf>,
-    /// Schedules played at once, where the target can; all cores by default
+    /// Schedules to play in parallel, if the target supports it; all cores by default
     #[arg(long, value_name = "N", value_parser = value_parser!(u16).range(1..=256))]
     pub(crate) threads: Option<u16>,
     /// Run up to N copies of an exec: adapter at once, one per thread. They must not share ports or files
@@ -173,7 +173,7 @@ pub(crate) struct ConformanceArguments {
     /// Write a self-contained page: a matrix of cases and targets, with a diagram of each failure
     #[arg(long, value_name = "FILE")]
     pub(crate) html: Option<PathBuf>,
-    /// A report of another run (`--json`), for the same page; may be repeated. Without a target only these are shown
+    /// Add another run's `--json` report to the page; may be repeated. Without --target, only these are shown
     #[arg(long, value_name = "FILE", requires = "html")]
     pub(crate) with: Vec<PathBuf>,
     /// Switch on each flaw of the reference in turn, and print which cases find it
@@ -186,7 +186,7 @@ pub(crate) struct ConformanceArguments {
 
 #[derive(Debug, clap::Subcommand)]
 pub(crate) enum ConformanceSubcommand {
-    /// Write a working launch file or adapter to start from. Asks for what is not given
+    /// Write a working launch file or adapter to start from. Prompts for missing options
     #[command(after_help = INIT_EXAMPLES)]
     Init(InitArguments),
 }
@@ -210,7 +210,7 @@ pub(crate) struct InitArguments {
     pub(crate) language: Option<Language>,
 }
 
-/// What `conformance init` writes a start for.
+/// The kinds of system that `conformance init` has a template for.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
 pub(crate) enum SystemKind {
     /// Servers that speak Kafka's protocol
@@ -236,7 +236,7 @@ pub(crate) enum Language {
     Python,
 }
 
-/// What random schedules are of.
+/// The kind of system that random schedules run on.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
 pub(crate) enum RandomOf {
     /// Quorums of three and five voters
@@ -245,13 +245,13 @@ pub(crate) enum RandomOf {
     Clusters,
 }
 
-/// On what something is played.
+/// The target to play on.
 #[derive(Debug, Args)]
 pub(crate) struct TargetArguments {
     /// The target
     #[arg(long, value_name = "TARGET", help = target_help())]
     pub(crate) target: Option<String>,
-    /// Switch a historic bug on in it (model; reference, in a build with --features flaws)
+    /// Switch a historic bug on in the target: model, or reference in a build with --features flaws
     #[arg(long, value_name = "ID", requires = "target")]
     pub(crate) flaw: Option<String>,
     /// The seed for all random choices
@@ -272,9 +272,9 @@ Examples:
   highwater replay figure-8.scenario --target model --flaw A01 --svg figure-8.svg
   highwater replay - --target reference --trace < figure-8.scenario
 
-specs/scenarios.md has the language.";
+specs/scenarios.md describes the language.";
 
-/// What is played, and what becomes of it.
+/// The scenario to play, and where the reports go.
 #[derive(Debug, Args)]
 pub(crate) struct ReplayArguments {
     /// The scenario, in text or JSON; `-` is standard input
@@ -307,7 +307,7 @@ Examples:
 
 Exit codes: 1 if the model does not allow the trace; 3 if events or fields are missing.";
 
-/// What is judged, and by which rules.
+/// The trace to check, and the model to check it against.
 #[derive(Debug, Args)]
 pub(crate) struct AdmitArguments {
     /// The trace, as `replay --events` writes it, or the JSON Lines of each node; `-` is standard input
@@ -327,11 +327,11 @@ Examples:
   highwater adapter check \"highwater adapter serve model\"
   highwater adapter check --time-limit 60s --json - ./adapter
 
-Exit code 1: an answer made no sense, or the adapter broke the protocol.";
+Exit code 1: a response was invalid, or the adapter broke the protocol.";
 
 #[derive(Debug, clap::Subcommand)]
 pub(crate) enum AdapterSubcommand {
-    /// Try each request that an adapter declares, and check its answers
+    /// Try each request that an adapter declares, and check its responses
     #[command(after_help = ADAPTER_CHECK_EXAMPLES)]
     Check(AdapterCheckArguments),
     /// Act as a correct adapter for one of the suite's targets
@@ -345,7 +345,7 @@ pub(crate) enum AdapterSubcommand {
 pub(crate) struct AdapterCheckArguments {
     /// The shell command that starts the adapter
     pub(crate) command: String,
-    /// How long an answer may take
+    /// The time limit for each response
     #[arg(long, value_name = "TIME", default_value = "10s", value_parser = humantime::parse_duration)]
     pub(crate) time_limit: Duration,
     /// Write the report as JSON; to standard output without FILE or with `-`
@@ -362,5 +362,5 @@ fn case_profiles() -> impl TypedValueParser<Value = suite::Profile> {
 fn profiles() -> impl TypedValueParser<Value = Profile> {
     let choice = |profile: Profile| PossibleValue::new(profile.name()).help(profile.summary());
     PossibleValuesParser::new(Profile::ALL.map(choice))
-        .try_map(|name| Profile::named(&name).ok_or("no such kind of world"))
+        .try_map(|name| Profile::named(&name).ok_or("no such profile"))
 }

@@ -20,7 +20,7 @@ pub(super) fn run(
     let is_member = arguments.sharing.member.is_some();
     let Some(search) = planned.iter().find(|search| search.search() == SAFETY) else {
         return Err(Failure::usage(
-            "the search for liveness keeps the whole graph in one process; leave --processes or --hosts out, or use --search safety",
+            "the liveness search keeps the whole graph in one process; omit --processes or --hosts, or use --search safety",
         ));
     };
     let sinks = if is_member { Sinks::default() } else { Sinks::open(arguments)? };
@@ -62,7 +62,7 @@ pub(super) fn run(
     }
     if planned.len() > 1 {
         output::say(&format!(
-            "liveness was not searched: that takes one process; highwater check {} --search liveness",
+            "liveness was not checked, since it needs a single process; run highwater check {} --search liveness",
             search.model()
         ));
     }

@@ -15,7 +15,7 @@ use crate::output;
 pub(super) fn told(run: &RunReport) -> String {
     let mut text = String::new();
     let switched = run.switched.as_deref().map_or(String::new(), |switched| format!("  ({switched})"));
-    let grain = if run.grain == "fine" { String::new() } else { format!("  grain {}", run.grain) };
+    let grain = if run.grain == "fine" { String::new() } else { format!("  granularity {}", run.grain) };
     let _ = writeln!(
         text,
         "{:<14} {:<9} {}{switched}{grain}",
@@ -44,7 +44,7 @@ pub(super) fn told(run: &RunReport) -> String {
         let _ = writeln!(text, "  {}", cut_reason(cut));
     }
     if let Some(level) = run.checkpoint {
-        let _ = writeln!(text, "  the same command with --resume goes on after level {level}");
+        let _ = writeln!(text, "  add --resume to the same command to continue after level {level}");
     }
     let undecided = |property: &&PropertyReport| property.verdict == ClaimVerdict::Unknown;
     for property in run.properties.iter().filter(|property| !undecided(property)) {
@@ -61,7 +61,7 @@ pub(super) fn told(run: &RunReport) -> String {
     let unknown: Vec<&str> =
         run.properties.iter().filter(undecided).map(|property| property.name.as_str()).collect();
     if !unknown.is_empty() {
-        let _ = writeln!(text, "  ? unknown {}: the search ended before it could tell", unknown.join(", "));
+        let _ = writeln!(text, "  ? unknown {}: the search ended before deciding", unknown.join(", "));
     }
     let left_out = witnesses_left_out(run);
     if !left_out.is_empty() {
@@ -97,15 +97,11 @@ fn witnesses_left_out(run: &RunReport) -> Vec<&'static str> {
 pub(super) fn cut_reason(cut: Cut) -> &'static str {
     match cut {
         Cut::Memory => {
-            "out of memory: smaller bounds, or --memory with more, let it finish; until then it proves nothing"
+            "out of memory: an incomplete search proves nothing; use smaller bounds or raise --memory"
         }
-        Cut::Time => {
-            "out of time: smaller bounds, or --time with more, let it finish; until then it proves nothing"
-        }
-        Cut::Interrupted => "interrupted: what was searched until then proves nothing",
-        Cut::PeerLost => {
-            "a process that shared the search was lost: what was searched until then proves nothing"
-        }
+        Cut::Time => "out of time: an incomplete search proves nothing; use smaller bounds or raise --time",
+        Cut::Interrupted => "interrupted: an incomplete search proves nothing",
+        Cut::PeerLost => "a process that shared the search was lost: an incomplete search proves nothing",
     }
 }
 

@@ -90,7 +90,7 @@ fn read_corpus(path: &Path) -> Result<Vec<Scenario>, Failure> {
         ))
     };
     if path == Path::new("-") {
-        return Err(refused(&"a corpus is read and then written"));
+        return Err(refused(&"a corpus must be a file, since it is both read and written"));
     }
     match input::read(path, input::LARGE) {
         Err(_) if matches!(path.try_exists(), Ok(false)) => Ok(Vec::new()),

@@ -33,7 +33,7 @@ pub(super) fn run(arguments: &InitArguments) -> Result<Exit, Failure> {
         SystemKind::RaftLibrary => Starter::raft_library(language()?),
         _ if arguments.language.is_some() => {
             return Err(Failure::usage(
-                "--language: servers are tested through a launch file, without code; leave it out",
+                "--language: servers are tested through a launch file and need no code; omit the flag",
             ));
         }
         SystemKind::KafkaBroker => Starter::kafka_broker(),
@@ -73,7 +73,7 @@ fn write(directory: &Path, starter: &Starter) -> Result<(), Failure> {
     let mut paths = starter.files.iter().map(|(path, _)| directory.join(path));
     if let Some(path) = paths.find(|path| path.symlink_metadata().is_ok()) {
         return Err(Failure::usage(format!(
-            "{} exists, so nothing was written; name a new directory: highwater conformance init DIRECTORY",
+            "{} exists, so nothing was written; choose a new directory: highwater conformance init DIRECTORY",
             path.display()
         )));
     }
@@ -102,7 +102,7 @@ fn next_steps(directory: &Path, Starter { files, build, target, .. }: &Starter) 
     let page = if adapter.is_some() { "specs/adapter.md" } else { "specs/launch.md" };
     let _ = writeln!(
         text,
-        "\nThen put your system in at the lines marked YOURS in {}. {page} has the details.",
+        "\nThen plug in your system at the lines marked YOURS in {}. {page} has the details.",
         names[0]
     );
     if adapter.is_none() && !Feature::Full.is_built() {

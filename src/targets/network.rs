@@ -17,42 +17,40 @@ pub(super) fn add_to(registry: &mut Registry) {
         "three processes of `highwater broker` on this machine",
         |wish| {
             wish.no_argument()?;
-            let program =
-                std::env::current_exe().map_err(|error| format!("where this program is: {error}"))?;
+            let program = std::env::current_exe()
+                .map_err(|error| format!("cannot find the path of this executable: {error}"))?;
             started(wish, Product::Reference { program })
         },
     ));
     registry.add(Kind::new(
         "kafka-real:LIB",
-        "three processes of the real Kafka, whose jars are in a directory",
+        "three Apache Kafka processes, run from a directory of jars",
         |wish| {
-            let lib = argument(wish, "the directory of Kafka's jars, such as kafka-real:target/kafka/lib, to which `bash -c 'source .ci/kafka-common'` fetches them")?;
+            let lib = argument(wish, "the directory of Kafka's jars, such as kafka-real:target/kafka/lib; `bash -c 'source .ci/kafka-common'` \
+                downloads them there")?;
             started(wish, Product::Kafka { java: PathBuf::from("java"), lib: PathBuf::from(lib) })
         },
     ));
-    registry.add(Kind::new(
-        "kafka:HOST:PORT,…",
-        "a cluster that is there already and speaks Kafka's protocol",
-        |wish| {
-            let bootstrap = argument(wish, "where its brokers are, such as kafka:127.0.0.1:9092")?;
-            alone(wish, move || boxed(Reached::new(&bootstrap)))
-        },
-    ));
+    registry.add(Kind::new("kafka:HOST:PORT,…", "a running cluster that speaks Kafka's protocol", |wish| {
+        let bootstrap = argument(wish, "the broker addresses, such as kafka:127.0.0.1:9092")?;
+        alone(wish, move || boxed(Reached::new(&bootstrap)))
+    }));
     registry.add(Kind::new(
         "coordination-tcp",
         "three processes of `highwater coordination` on this machine",
         |wish| {
             wish.no_argument()?;
-            let program =
-                std::env::current_exe().map_err(|error| format!("where this program is: {error}"))?;
+            let program = std::env::current_exe()
+                .map_err(|error| format!("cannot find the path of this executable: {error}"))?;
             started(wish, Product::Coordination { program })
         },
     ));
     registry.add(Kind::new(
         "zookeeper-real:LIB",
-        "three processes of the real ZooKeeper, whose jars are in a directory",
+        "three Apache ZooKeeper processes, run from a directory of jars",
         |wish| {
-            let expected = "the directory of ZooKeeper's jars, such as zookeeper-real:target/zookeeper/lib, to which `bash -c 'source .ci/zookeeper-common'` fetches them";
+            let expected = "the directory of ZooKeeper's jars, such as zookeeper-real:target/zookeeper/lib; `bash -c 'source \
+                .ci/zookeeper-common'` downloads them there";
             let lib = argument(wish, expected)?;
             wish.no_flaw()?;
             started(wish, Product::ZooKeeper { java: PathBuf::from("java"), lib: PathBuf::from(lib) })
@@ -60,15 +58,15 @@ pub(super) fn add_to(registry: &mut Registry) {
     ));
     registry.add(Kind::new(
         "zookeeper:HOST:PORT,…",
-        "a service that is there already and speaks ZooKeeper's protocol: all its servers",
+        "a running service that speaks ZooKeeper's protocol; list all its servers",
         |wish| {
-            let places = argument(wish, "where its servers are, such as zookeeper:127.0.0.1:2181")?;
+            let places = argument(wish, "the server addresses, such as zookeeper:127.0.0.1:2181")?;
             alone(wish, move || boxed(ReachedEnsemble::new(&places)))
         },
     ));
     registry.add(Kind::new(
         "launch:FILE",
-        "nodes of any broker or ZooKeeper server, started as a launch file says (specs/launch.md)",
+        "any broker or ZooKeeper server, started from a launch file (specs/launch.md)",
         |wish| {
             let file = argument(wish, "a launch file, such as launch:my-broker.toml (specs/launch.md)")?;
             wish.no_flaw()?;

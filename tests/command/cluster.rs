@@ -292,7 +292,7 @@ fn cluster_that_was_kept_has_the_same_ports_and_records() {
     assert_eq!(cluster.node(1)["process"], "stopped");
     let directory_name = cluster.directory.to_str().expect("a path").to_owned();
     let refused = ends(2, &["cluster", "--dir", &directory_name]);
-    assert!(refused.contains("another process runs this cluster"), "{refused}");
+    assert!(refused.contains("another process is running this cluster"), "{refused}");
     let addresses = cluster.addresses.clone();
     cluster.process.kill().expect("killed");
     cluster.process.wait().expect("its end");
@@ -340,7 +340,7 @@ fn node_that_cannot_start_is_told_of_with_the_end_of_its_log() {
     cluster.order(&["start", "2"]);
     until("it has failed", || (cluster.node(2)["process"] == "failed").then_some(()));
     let told = cluster.errors();
-    assert!(told.contains("node 2: ended by itself") && told.contains("meta.properties"), "{told}");
+    assert!(told.contains("node 2: exited unexpectedly") && told.contains("meta.properties"), "{told}");
 }
 
 #[test]
@@ -350,14 +350,14 @@ fn cluster_of_which_no_node_can_start_ends_and_says_why() {
     let file = directory.path().join("node-1/data/__cluster_metadata-0/quorum-state");
     std::fs::write(&file, "nonsense").expect("written");
     let told = ends(1, &["cluster", "--dir", directory.path().to_str().expect("a path")]);
-    assert!(told.contains("quorum-state") && told.contains("no node serves"), "{told}");
+    assert!(told.contains("quorum-state") && told.contains("no node is serving"), "{told}");
 }
 
 #[test]
 fn orders_that_make_no_sense_are_refused() {
     let directory = scratch();
     let place = directory.path().to_str().expect("a path");
-    assert!(ends(2, &["cluster", "status", "--dir", place]).contains("found no cluster that runs there"));
+    assert!(ends(2, &["cluster", "status", "--dir", place]).contains("no cluster is running there"));
     ends(2, &["cluster", "--nodes", "0"]);
     ends(2, &["cluster", "--nodes", "17"]);
     ends(2, &["cluster", "--property", "nonsense"]);
@@ -366,7 +366,7 @@ fn orders_that_make_no_sense_are_refused() {
     ends(2, &["cluster", "heal", "1", "--dir", place]);
     let taken = std::net::TcpListener::bind("127.0.0.1:0").expect("a port");
     let port = taken.local_addr().expect("bound").port().to_string();
-    assert!(ends(2, &["cluster", "--nodes", "1", "--port", &port]).contains("or name another with --port"));
+    assert!(ends(2, &["cluster", "--nodes", "1", "--port", &port]).contains("or choose another with --port"));
     let wrong = ends(2, &["cluster", "--nodes", "1", "--property", "broker.id=x", "--dir", place]);
     assert!(wrong.contains("broker.id"), "{wrong}");
     let cluster = Running::start(directory.path(), &["--nodes", "1"], 1);
@@ -374,7 +374,7 @@ fn orders_that_make_no_sense_are_refused() {
     assert!(refused(&["kill", "9"]).contains("found node 9, expected one of [1]"));
     assert!(refused(&["start", "1"]).contains("already"));
     assert!(refused(&["resume", "1"]).contains("not paused"));
-    assert!(refused(&["cut", "1", "1"]).contains("expected two nodes"));
+    assert!(refused(&["cut", "1", "1"]).contains("expected two different nodes"));
     drop(cluster);
 }
 

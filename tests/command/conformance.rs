@@ -88,7 +88,7 @@ fn counterexample_is_written_as_a_scenario_that_fails_on_the_model_with_the_flaw
     contains(&told, &["cannot be said in steps of scenarios"]);
     contains(
         &ends(2, &["check", "raft", "--flaw", "A01", "--scenario", utf8(&file)]),
-        &["no steps for what the model raft does"],
+        &["counterexamples of raft cannot be written as scenarios"],
     );
 }
 
@@ -106,11 +106,11 @@ fn list_names_every_case_with_what_it_needs_and_kills() {
 fn witness_of_a_case_about_a_cluster_is_told_and_drawn() {
     let page = scratch("witness").join("witness.html");
     let told = ends(0, &["conformance", "--witness", "IC-14", "--html", utf8(&page)]);
-    contains(&told, &["model isr", "IC-14: ", "1 of 1 about clusters"]);
+    contains(&told, &["model isr", "IC-14: ", "1 of 1 cluster and ensemble cases"]);
     contains(&fs::read_to_string(&page).expect("the page"), &["<html", "<svg", "IC-14"]);
     contains(
         &ends(3, &["conformance", "--witness", "CF-07", "KH-01"]),
-        &["CF-07: none: a disk is wiped", "1 about quorums", "0 of 1"],
+        &["CF-07: none: a disk is wiped", "1 quorum and candidate cases", "0 of 1"],
     );
 }
 
@@ -133,7 +133,7 @@ fn trace_of_a_replay_is_admitted_unless_the_target_has_a_flaw() {
 
 #[test]
 fn nonsense_is_refused_with_what_there_is() {
-    contains(&ends(2, &["conformance"]), &["no target to play on", "--target model"]);
+    contains(&ends(2, &["conformance"]), &["no target given", "--target model"]);
     contains(
         &ends(2, &["conformance", "--target", "kafak"]),
         &[

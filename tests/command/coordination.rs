@@ -97,7 +97,9 @@ fn what_fails_in_the_shell_is_told_and_the_next_line_is_read() {
     let (out, err, exit) = told(&server.zk(&[], "get /none\nfly /away\nls 'x\nls /\n"));
     assert_eq!((out.as_str(), exit), ("[zookeeper]\n", Some(1)));
     assert!(
-        err.contains("/none: there is no such node") && err.contains("fly") && err.contains("quote"),
+        err.contains("/none: the node or its parent does not exist")
+            && err.contains("fly")
+            && err.contains("quote"),
         "{err}"
     );
 }

@@ -34,6 +34,15 @@ fn json_goes_to_a_file_or_to_standard_output() {
 #[test]
 fn older_spellings_mean_what_they_did() {
     assert_eq!(stdout(&["flaws", "--json", "kraft"]), stdout(&["flaws", "kraft", "--json"]));
+    for flag in ["--claim", "--property"] {
+        contains(
+            &ends(2, &["check", "kraft", flag, "leader-completness"]),
+            &["no such property", "is leader-completeness"],
+        );
+    }
+    for flag in ["--grain", "--granularity"] {
+        contains(&ends(2, &["check", "kraft", flag, "finest"]), &["no such granularity", "is fine"]);
+    }
     for flag in ["--from", "--first-seed"] {
         contains(&stdout(&["simulate", "--seeds", "2", "--steps", "50", flag, "7"]), &["7 to 8"]);
     }

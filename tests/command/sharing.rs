@@ -80,7 +80,7 @@ fn search_whose_process_was_killed_goes_on_from_the_checkpoint() {
     let text = format!("{}{rest}", told(&output));
     assert_eq!(output.status.code(), Some(3), "{text}");
     assert!(text.contains("process 2 (127.0.0.1:") && text.contains("was lost"), "{text}");
-    assert!(text.contains("with --resume goes on after level"), "{text}");
+    assert!(text.contains("add --resume to the same command to continue after level"), "{text}");
 
     let alone = report(0, &[&SEARCH[..], &["--search", "safety"]].concat());
     let resumed = [&saving[..], &["--resume"]].concat();
@@ -106,8 +106,11 @@ fn checkpoint_in_the_way_is_refused() {
         }
     };
     refused(&saving, &["has a checkpoint", "--resume"]);
-    refused(&[&saving[..], &["--resume", "--records", "1"]].concat(), &["of another search", "--records"]);
-    refused(&["raft", "--checkpoint", path, "--resume", "--search", "safety"], &["of another search"]);
+    refused(
+        &[&saving[..], &["--resume", "--records", "1"]].concat(),
+        &["to a different search", "--records"],
+    );
+    refused(&["raft", "--checkpoint", path, "--resume", "--search", "safety"], &["to a different search"]);
 }
 
 #[test]
@@ -149,12 +152,12 @@ fn senseless_sharing_is_refused() {
     };
     let with = ["kraft", "--hosts", &path, "--process", "2"];
     refused("127.0.0.1:7000\n", &with, "has 1 processes");
-    refused("127.0.0.1\n", &with, "line 1: 127.0.0.1 is no HOST:PORT");
-    refused("a:7000\na:7000\n", &with, "stands twice");
-    refused("\n", &with, "names no host");
+    refused("127.0.0.1\n", &with, "line 1: 127.0.0.1 is not HOST:PORT");
+    refused("a:7000\na:7000\n", &with, "is listed twice");
+    refused("\n", &with, "lists no hosts");
     refused("", &["kraft", "--hosts", &path], "--process");
     refused("", &["--processes", "2"], "MODEL");
     refused("", &["kraft", "--processes", "2", "--search", "liveness"], "liveness");
     refused("", &["kraft", "--resume"], "--checkpoint");
-    refused("127.0.0.1:9\n127.0.0.1:0\n", &["kraft", "--hosts", &path, "--process", "0"], "is no HOST:PORT");
+    refused("127.0.0.1:9\n127.0.0.1:0\n", &["kraft", "--hosts", &path, "--process", "0"], "is not HOST:PORT");
 }

@@ -48,7 +48,8 @@ fn node_with_a_full_disk_stops_and_catches_up_once_there_is_room() {
         let room = longest_file(&nodes.data(full)) + (32 << 10);
         story.say(&format!("no file of {full}, a leader, may be longer than {room} bytes"));
         nodes.limit_files(full, room);
-        gives_up(&story, &mut nodes, &load, full, &["ledger-", ".log", "File too large", "Make room"]).await;
+        gives_up(&story, &mut nodes, &load, full, &["ledger-", ".log", "File too large", "Free up space"])
+            .await;
         story.say("there is room again");
         nodes.start(full);
         all_in_sync(&mut nodes).await;
@@ -75,11 +76,17 @@ fn node_with_a_read_only_disk_stops_and_catches_up_once_it_can_be_written() {
         let victim = before[0].leader;
         story.say(&format!("nothing in the directories of {victim}, a leader, may be written"));
         permit(&nodes.data(victim), false);
-        gives_up(&story, &mut nodes, &load, victim, &["checkpoint", "Permission denied", "Give the user"])
-            .await;
+        gives_up(
+            &story,
+            &mut nodes,
+            &load,
+            victim,
+            &["checkpoint", "Permission denied", "Give this process's user"],
+        )
+        .await;
         story.say("it is started all the same");
         nodes.start(victim);
-        gives_up(&story, &mut nodes, &load, victim, &["Permission denied", "Give the user"]).await;
+        gives_up(&story, &mut nodes, &load, victim, &["Permission denied", "Give this process's user"]).await;
         story.say("it may be written again");
         permit(&nodes.data(victim), true);
         nodes.start(victim);

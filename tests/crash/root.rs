@@ -94,10 +94,10 @@ fn node_whose_file_system_is_full_stops_and_catches_up_once_it_is_larger() {
         nodes.storage();
         nodes.serve().await;
         let load = Load::begin(&mut nodes, &[Manner::Patient, Manner::Hasty]).await;
-        gives_up(&story, &mut nodes, &load, full, &["No space left on device", "Make room"]).await;
+        gives_up(&story, &mut nodes, &load, full, &["No space left on device", "Free up space"]).await;
         story.say("it is started all the same");
         nodes.start(full);
-        gives_up(&story, &mut nodes, &load, full, &["No space left on device", "Make room"]).await;
+        gives_up(&story, &mut nodes, &load, full, &["No space left on device", "Free up space"]).await;
         story.say("there is room");
         mounted.remount("size=1g");
         nodes.start(full);
@@ -128,7 +128,8 @@ fn node_whose_file_system_becomes_read_only_stops_and_catches_up_once_it_is_not(
         mounted.remount("ro");
         story.say("it is started all the same");
         nodes.start(victim);
-        gives_up(&story, &mut nodes, &load, victim, &["Read-only file system", "Give the user"]).await;
+        gives_up(&story, &mut nodes, &load, victim, &["Read-only file system", "Give this process's user"])
+            .await;
         mounted.remount("rw");
         story.say("it can be written");
         nodes.start(victim);

@@ -25,7 +25,7 @@ impl FromStr for Client {
     fn from_str(text: &str) -> Result<Self, String> {
         let number = text.strip_prefix('c').and_then(|digits| digits.parse().ok());
         let number = number.filter(|number| (1..=99).contains(number));
-        number.map(Self).ok_or_else(|| format!("found {text:?}, expected the name of a client: c1 to c99"))
+        number.map(Self).ok_or_else(|| format!("found {text:?}, expected a client name: c1 to c99"))
     }
 }
 
@@ -242,11 +242,11 @@ impl Rumour {
     /// Whether it makes sense.
     pub(super) fn check(&self) -> Result<(), String> {
         if self.from == self.to {
-            return Err(format!("found {} twice, expected two servers", self.from));
+            return Err(format!("found {} twice, expected two different servers", self.from));
         }
         let wrong = self.terms().find(|(_, term)| !matches!(term.base, Base::Zero | Base::Current));
         wrong.map_or(Ok(()), |(key, term)| {
-            Err(format!("found {key}={term}, expected current, with +N or -N behind it, or a number"))
+            Err(format!("found {key}={term}, expected a number, current, current+N or current-N"))
         })
     }
 }

@@ -22,7 +22,7 @@ impl std::str::FromStr for Member {
     fn from_str(text: &str) -> Result<Self, String> {
         let number = text.strip_prefix('n').and_then(|digits| digits.parse().ok());
         let number = number.filter(|number| (1..=9).contains(number));
-        number.map(Self).ok_or_else(|| format!("found {text:?}, expected the name of a node: n1 to n9"))
+        number.map(Self).ok_or_else(|| format!("found {text:?}, expected a node name: n1 to n9"))
     }
 }
 

@@ -90,10 +90,7 @@ pub fn read(text: &str) -> Result<Scenario, ParseError> {
     }
     let scenario: Scenario = serde_json::from_str(text).map_err(|error| ParseError {
         line: error.line(),
-        because: format!(
-            "column {}: {error}; specs/scenario.schema.json says what is expected",
-            error.column()
-        ),
+        because: format!("column {}: {error}; see specs/scenario.schema.json for the format", error.column()),
     })?;
     text::check(&scenario).map_err(|(line, because)| ParseError {
         line: line.filter(|line| *line > 0).unwrap_or(1),

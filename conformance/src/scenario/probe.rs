@@ -122,7 +122,7 @@ impl FromStr for Term {
                 Some(value) => Base::Of(value.to_owned()),
                 None => {
                     return Err(format!(
-                        "found {text:?}, expected a number, or current, of:VALUE, start or end, with +N or -N behind it"
+                        "found {text:?}, expected a number, or current, of:VALUE, start or end, optionally followed by +N or -N"
                     ));
                 }
             },

@@ -53,7 +53,7 @@ impl Watch {
         if self.finishing.load(Relaxed) {
             self.deserted.store(true, Relaxed);
         } else {
-            let how = "it ended the search; what it said itself tells why".to_owned();
+            let how = "it ended the search; see its own output for the reason".to_owned();
             self.left.get_or_init(|| (process, how));
         }
     }
@@ -120,7 +120,7 @@ impl Read for Link {
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
         while !self.gone && !self.place.ended {
             match self.socket.read(buffer) {
-                Ok(0) => self.lose("it closed the connection without a word, as one that was killed"),
+                Ok(0) => self.lose("it closed the connection unexpectedly, and may have been killed"),
                 Ok(length) => {
                     self.place.follow(&buffer[..length]);
                     if self.place.ended {

@@ -78,7 +78,7 @@ pub fn meet(meeting: Meeting<'_>) -> Result<Flow, String> {
     };
     let links = sockets.into_iter().enumerate().map(link).collect();
     Flow::new(index, addresses.to_vec(), links, Arc::clone(&watch))
-        .map_err(|error| format!("cannot begin to talk to the other processes: {error}"))
+        .map_err(|error| format!("cannot set up communication with the other processes: {error}"))
 }
 
 fn connect(meeting: &Meeting<'_>, introduction: &Introduction) -> Result<Vec<Option<TcpStream>>, String> {
@@ -90,7 +90,7 @@ fn connect(meeting: &Meeting<'_>, introduction: &Introduction) -> Result<Vec<Opt
     };
     let listener = listen().and_then(|listener| listener.set_nonblocking(true).map(|()| listener));
     let listener = listener.map_err(|error| {
-        format!("cannot listen at {own}, the address of process {index}: {error}; is --process {index} on this machine?")
+        format!("cannot listen on {own}, the address of process {index}: {error}; is --process {index} on this machine?")
     })?;
     let mut sockets: Vec<Option<TcpStream>> = addresses.iter().map(|_| None).collect();
     let began = Instant::now();
@@ -138,12 +138,12 @@ fn connect(meeting: &Meeting<'_>, introduction: &Introduction) -> Result<Vec<Opt
         }
         if began.elapsed() >= meeting.patience {
             return Err(format!(
-                "did not come within {:.0?}: {names}; start every process with the same arguments but for --process",
+                "did not connect within {:.0?}: {names}; start every process with the same arguments, except for --process",
                 meeting.patience
             ));
         }
         if told.elapsed() >= TOLD_INTERVAL {
-            (meeting.tell)(&format!("process {index} waits for {names}"));
+            (meeting.tell)(&format!("process {index} is waiting for {names}"));
             told = Instant::now();
         }
         std::thread::sleep(Duration::from_millis(20));
@@ -153,7 +153,7 @@ fn connect(meeting: &Meeting<'_>, introduction: &Introduction) -> Result<Vec<Opt
 }
 
 fn call(address: &str) -> io::Result<TcpStream> {
-    let mut problem = io::Error::new(io::ErrorKind::NotFound, "the name has no address");
+    let mut problem = io::Error::new(io::ErrorKind::NotFound, "the host name does not resolve");
     for address in address.to_socket_addrs()? {
         match TcpStream::connect_timeout(&address, Duration::from_secs(1)) {
             Ok(socket) => return Ok(socket),
@@ -190,11 +190,11 @@ fn introduce(
         Ok(introduction)
     };
     let Ok(other) = exchange() else { return Ok(None) };
-    let address = meeting.addresses.get(other.index).map_or("of no known address", String::as_str);
+    let address = meeting.addresses.get(other.index).map_or("address unknown", String::as_str);
     if let Some((what, here, there)) = own.charter.difference(&other.charter) {
         return Err(format!(
-            "process {} ({address}) searches something else: {what} is {there} there and {here} here; \
-             start every process with the same version and arguments, but for --process",
+            "process {} ({address}) is running a different search: {what} is {there} there and {here} here; start \
+             every process with the same version and arguments, except for --process",
             other.index
         ));
     }
@@ -207,8 +207,8 @@ fn introduce(
 
 fn not_as_listed(index: usize) -> String {
     format!(
-        "two processes say that they are process {index}, or their lists of hosts differ; give each machine the same list, and its \
-         own number with --process"
+        "two processes claim to be process {index}, or their host lists differ; give each machine the same list and \
+         its own --process number"
     )
 }
 
@@ -237,7 +237,7 @@ fn has_ended(socket: &TcpStream) -> bool {
 }
 
 fn left(process: usize, address: &str) -> String {
-    format!("process {process} ({address}) ended before the search began; what it said itself tells why")
+    format!("process {process} ({address}) exited before the search began; see its own output for the reason")
 }
 
 /// Waits until everybody has everybody.
@@ -253,9 +253,7 @@ fn all_ready(meeting: &Meeting<'_>, sockets: &mut [Option<TcpStream>], began: In
             match socket.read(&mut byte) {
                 Ok(1) if byte[0] == READY => break,
                 Err(error) if matches!(error.kind(), io::ErrorKind::WouldBlock | io::ErrorKind::TimedOut) => {
-                    let late = || {
-                        (began.elapsed() >= meeting.patience).then(|| "the time to wait is over".to_owned())
-                    };
+                    let late = || (began.elapsed() >= meeting.patience).then(|| "timed out".to_owned());
                     if let Some(reason) = (meeting.given_up)().or_else(late) {
                         let address = &meeting.addresses[other];
                         return Err(format!("{reason}, while process {other} ({address}) waited for others"));

@@ -187,7 +187,7 @@ impl<M: Spec> Graph<M> {
             }
         }
         let number = self.states.len() as u32;
-        assert!(number != NOWHERE, "a graph of 2^32 states is beyond liveness");
+        assert!(number != NOWHERE, "the liveness search supports fewer than 2^32 states");
         self.slots[slot] = number;
         self.states.push(state);
         self.parents.push(parent);

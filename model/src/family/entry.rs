@@ -289,14 +289,14 @@ fn goal<F: Family>(request: &Request, resolved: &Resolved<F>) -> Result<Option<G
     }
     let found = claims.iter().find(|claim| claim.name == named).ok_or_else(|| {
         let names = claims.iter().map(|claim| claim.name).collect::<Vec<_>>();
-        Usage(unknown(&format!("--claim {named}: {} makes no such claim", F::NAME), named, &names))
+        Usage(unknown(&format!("--property {named}: {} has no such property", F::NAME), named, &names))
     })?;
     let search = if found.kind.is_live() { SearchKind::Liveness } else { SearchKind::Safety };
     let bounds = if found.kind.is_live() { resolved.liveness } else { resolved.safety };
     if !F::new(bounds, resolved.rules).claims().iter().any(|claim| claim.name == found.name) {
         let grains = F::grains().iter().map(|grain| grain.name).collect::<Vec<_>>().join(", ");
         return Err(Usage(format!(
-            "--claim {named}: {} does not claim it at these bounds; choose larger ones, or another --grain ({grains})",
+            "--property {named}: {} does not check it at these bounds; use larger bounds, or another --granularity ({grains})",
             F::NAME
         )));
     }
@@ -314,7 +314,7 @@ fn wanted_searches<F: Family>(request: &Request, goal: Option<Goal>) -> Result<V
         };
         if asked != kind {
             return Err(Usage(format!(
-                "--search {}: {} is decided by the {} search; leave --search out",
+                "--search {}: {} is decided by the {} search; omit --search",
                 asked.name(),
                 goal.claim,
                 kind.name()
@@ -323,9 +323,10 @@ fn wanted_searches<F: Family>(request: &Request, goal: Option<Goal>) -> Result<V
         return Ok(vec![kind]);
     }
     match request.searches {
-        Searches::Liveness if !live => {
-            Err(Usage(format!("--search liveness: {} makes no liveness claim; use --search safety", F::NAME)))
-        }
+        Searches::Liveness if !live => Err(Usage(format!(
+            "--search liveness: {} has no liveness property; use --search safety",
+            F::NAME
+        ))),
         Searches::Liveness => Ok(vec![SearchKind::Liveness]),
         Searches::Both if live && request.from.is_none() => {
             Ok(vec![SearchKind::Safety, SearchKind::Liveness])
@@ -421,7 +422,7 @@ impl<F: Compiled> Planned for Run<F> {
     ) -> Result<RunReport, Usage> {
         if self.kind == SearchKind::Liveness {
             return Err(Usage(
-                "the search for liveness keeps the whole graph in one process, and has no checkpoints; use --search safety"
+                "the liveness search keeps the whole graph in one process and has no checkpoints; use --search safety"
                     .to_owned(),
             ));
         }

@@ -104,7 +104,7 @@ pub(super) fn resolve<F: Family>(request: &Request) -> Result<Resolved<F>, Usage
             for name in names {
                 let rule = find_rule::<F>(name)?;
                 if off.contains(&rule.name) {
-                    return Err(Usage(format!("--without {name} stands twice; once is enough")));
+                    return Err(Usage(format!("--without {name} is given twice; remove one")));
                 }
                 (rule.off)(&mut rules);
                 off.push(rule.name);
@@ -195,7 +195,7 @@ fn find_flaw<F: Family>(id: &str) -> Result<&'static Flaw<F::Bounds, F::Rules>, 
         let owners = super::catalogue::models_with_flaw(id);
         if !owners.is_empty() {
             let elsewhere = owners.join(" or ");
-            return Usage(format!("--flaw {id}: {} has no such flaw, it belongs to {elsewhere}", F::NAME));
+            return Usage(format!("--flaw {id}: {} has no such flaw; it belongs to {elsewhere}", F::NAME));
         }
         let ids = flaws.iter().map(|flaw| flaw.id).collect::<Vec<_>>();
         Usage(unknown(&format!("--flaw {id}: {} has no such flaw", F::NAME), id, &ids))
@@ -225,7 +225,7 @@ fn find_grain<F: Family>(name: &str) -> Result<Option<&'static Grain<F::Bounds>>
     let grains = F::grains();
     grains.iter().find(|grain| grain.name == name).map(Some).ok_or_else(|| {
         let names: Vec<_> = std::iter::once(FINE).chain(grains.iter().map(|grain| grain.name)).collect();
-        Usage(unknown(&format!("--grain {name}: {} has no such grain", F::NAME), name, &names))
+        Usage(unknown(&format!("--granularity {name}: {} has no such granularity", F::NAME), name, &names))
     })
 }
 

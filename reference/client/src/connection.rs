@@ -90,7 +90,7 @@ struct Line {
 
 impl Drop for Line {
     fn drop(&mut self) {
-        self.shared.end("the connection was given up");
+        self.shared.end("the connection was dropped");
     }
 }
 
@@ -157,7 +157,9 @@ impl Connection {
         match opened {
             Ok(Ok(connection)) => Ok(connection),
             Ok(Err(because)) => Err(unreachable(because)),
-            Err(_) => Err(unreachable(format!("no answer within {} ms", config.connect_timeout.as_millis()))),
+            Err(_) => {
+                Err(unreachable(format!("no response within {} ms", config.connect_timeout.as_millis())))
+            }
         }
     }
 
@@ -199,7 +201,7 @@ impl Connection {
             response(newest, frame)?
         };
         if understood.error_code != 0 {
-            return Err(format!("ApiVersions was answered with {}", ErrorCode(understood.error_code)));
+            return Err(format!("ApiVersions failed with {}", ErrorCode(understood.error_code)));
         }
         let versions =
             understood.api_keys.iter().map(|api| (api.api_key, (api.min_version, api.max_version)));
@@ -218,7 +220,7 @@ impl Connection {
 
     /// Ends it, for all clones. Requests without an answer are in doubt.
     pub fn close(&self) {
-        self.line.shared.end("the connection was closed here");
+        self.line.shared.end("the connection was closed locally");
     }
 
     /// The APIs that the other side speaks: number, lowest and highest version.
@@ -285,7 +287,7 @@ impl Connection {
 fn response(version: i16, frame: Bytes) -> Result<ApiVersionsResponse, String> {
     // Its header is the correlation alone, in every version (KIP-511).
     ApiVersionsResponse::decode_lenient(version, frame.slice(4..))
-        .map_err(|error| format!("the answer to ApiVersions cannot be read: it {error}"))
+        .map_err(|error| format!("cannot decode the ApiVersions response: it {error}"))
 }
 
 impl Line {
@@ -319,7 +321,7 @@ impl Line {
             |because: String| ClientError::Unsent { place: self.place.clone(), api: R::API.name(), because };
         let correlation = self.next.fetch_add(1, Ordering::Relaxed);
         let frame = Frame::request(request, version, correlation, Some(self.config.client_id.clone()))
-            .map_err(|error| unsent(format!("it cannot be said in version {version}: {error}")))?;
+            .map_err(|error| unsent(format!("it cannot be encoded in version {version}: {error}")))?;
         let outgoing = Outgoing { frame, correlation, state: Arc::clone(state), reply, written };
         if self.shared.ended.load(Ordering::SeqCst) || self.queue.send(outgoing).await.is_err() {
             return Err(unsent(self.shared.why()));
@@ -356,13 +358,13 @@ impl<R: Request> Answer<R> {
     pub async fn within(mut self, wait: Duration) -> Result<R::Response, ClientError> {
         match timeout(wait, &mut self.receiver).await {
             Ok(Ok(frame)) => decode_response::<R>(self.version, frame).map_err(|error| {
-                let because = format!("the answer cannot be read: it {error}");
+                let because = format!("cannot decode the response: it {error}");
                 self.line.shared.end(because.clone());
                 self.line.failure(self.api, &self.state, &because)
             }),
             Ok(Err(_)) => Err(self.line.failure(self.api, &self.state, &self.line.shared.why())),
             Err(_) => {
-                let because = format!("no answer within {} ms", wait.as_millis());
+                let because = format!("no response within {} ms", wait.as_millis());
                 self.line.shared.end(because.clone());
                 Err(self.line.failure(self.api, &self.state, &because))
             }
@@ -430,7 +432,7 @@ async fn send(mut outgoing: mpsc::Receiver<Outgoing>, mut write: OwnedWriteHalf,
             let _ = written.send(());
         }
     }
-    "nobody uses the connection any more".to_owned()
+    "the connection is no longer in use".to_owned()
 }
 
 async fn receive(mut read: OwnedReadHalf, shared: &Shared, frame_bytes_max: usize) -> String {
@@ -440,7 +442,7 @@ async fn receive(mut read: OwnedReadHalf, shared: &Shared, frame_bytes_max: usiz
             let length = i32::from_be_bytes(*length);
             let Some(length) = usize::try_from(length).ok().filter(|length| *length <= frame_bytes_max)
             else {
-                return format!("an answer of {length} bytes, expected at most {frame_bytes_max}");
+                return format!("a response of {length} bytes, expected at most {frame_bytes_max}");
             };
             if buffer.len() - 4 < length {
                 // What is to come is reserved for in steps, as it comes.
@@ -449,7 +451,7 @@ async fn receive(mut read: OwnedReadHalf, shared: &Shared, frame_bytes_max: usiz
             }
             let frame = buffer.split_to(4 + length).freeze().slice(4..);
             let Ok(correlation) = correlation_of(&frame) else {
-                return "an answer without a header".to_owned();
+                return "a response without a header".to_owned();
             };
             let next = lock(&shared.waiting).pop_front();
             match next {
@@ -458,9 +460,9 @@ async fn receive(mut read: OwnedReadHalf, shared: &Shared, frame_bytes_max: usiz
                     let _ = reply.send(frame);
                 }
                 Some((expected, _)) => {
-                    return format!("an answer to request {correlation}, expected one to {expected}");
+                    return format!("a response to request {correlation}, expected one to {expected}");
                 }
-                None => return format!("an answer to request {correlation}, which nobody asked"),
+                None => return format!("a response to request {correlation}, which was never sent"),
             }
         }
         if buffer.capacity() - buffer.len() < 4 << 10 {

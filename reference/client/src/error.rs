@@ -162,27 +162,30 @@ impl fmt::Display for ClientError {
                 write!(f, "{place} cannot be reached: {because}. Is a broker listening there?")
             }
             Self::Unsent { place, api, because } => {
-                write!(f, "{api} was not sent to {place}: {because}. It was not done.")
+                write!(f, "{api} was not sent to {place}: {because}. It had no effect.")
             }
             Self::InDoubt { place, api, because } => {
-                write!(f, "{api} was sent to {place}, but not answered: {because}. It may have been done.")
+                write!(
+                    f,
+                    "{api} was sent to {place}, but got no response: {because}. It may have taken effect."
+                )
             }
             Self::Unsupported { place, api } => {
-                write!(f, "{place} has no version of {api} that is known here")
+                write!(f, "{place} supports no version of {api} that this client knows")
             }
             Self::Broker { api, about, code, message } => {
                 write!(f, "{api} of {about}: {code}")?;
                 message.as_ref().map_or(Ok(()), |message| write!(f, ": {message}"))
             }
             Self::TimedOut { what, after, last } => {
-                write!(f, "{what}: not done within {} ms", after.as_millis())?;
-                last.as_ref().map_or(Ok(()), |last| write!(f, "; at last: {last}"))
+                write!(f, "{what}: timed out after {} ms", after.as_millis())?;
+                last.as_ref().map_or(Ok(()), |last| write!(f, "; last error: {last}"))
             }
             Self::Records { about, offset, because } => {
-                write!(f, "{about} at offset {offset}: what the broker sent cannot be read: {because}")
+                write!(f, "{about} at offset {offset}: cannot decode the broker's response: {because}")
             }
             Self::Invalid(sentence) => write!(f, "{sentence}"),
-            Self::Closed => write!(f, "closed already: nothing was sent"),
+            Self::Closed => write!(f, "already closed: nothing was sent"),
         }
     }
 }

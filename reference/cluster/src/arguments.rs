@@ -21,33 +21,33 @@ pub struct ClusterArguments {
 /// How a cluster is run.
 #[derive(Debug, Clone, Args)]
 pub(crate) struct RunArguments {
-    /// How many nodes; of brokers, with --controllers. Those that are in DIR already, or 3
+    /// The number of nodes, or of brokers with --controllers; by default as many as DIR has, or 3
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u16).range(1..=i64::from(NODES_MAX)))]
     pub(crate) nodes: Option<u16>,
-    /// So many controllers that are no brokers; without, each node is both
+    /// Run M dedicated controllers; by default each node is both broker and controller
     #[arg(long, value_name = "M", value_parser = clap::value_parser!(u16).range(1..=i64::from(NODES_MAX)))]
     pub(crate) controllers: Option<u16>,
-    /// Without a quorum: controllers are elected by the ZooKeeper there, several servers with commas between; without an address each broker
-    /// hosts a server of one
+    /// Elect the controller through ZooKeeper instead of KRaft. Give a comma-separated list of servers, or no value to run
+    /// a ZooKeeper server in each broker
     #[arg(long, value_name = "HOST:PORT", num_args = 0..=1, default_missing_value = "", conflicts_with = "controllers",
         value_parser = zookeeper)]
     pub(crate) zookeeper: Option<String>,
-    /// So many servers of that ZooKeeper that are no brokers; without, each broker hosts one
+    /// Run M dedicated ZooKeeper servers; by default each broker hosts one
     #[arg(long, value_name = "M", requires = "zookeeper", value_parser = clap::value_parser!(u16).range(1..=i64::from(NODES_MAX)))]
     pub(crate) ensemble: Option<u16>,
-    /// Clients find the first broker at this port, the second at the next, and so on; without, at ports that are free
+    /// The first broker's client port; the others use the following ports. Free ports by default
     #[arg(long, value_name = "PORT", value_parser = clap::value_parser!(u16).range(1..=i64::from(u16::MAX - NODES_MAX)))]
     pub(crate) port: Option<u16>,
-    /// Where logs and data are kept for the next start; without, they are removed at the end
+    /// Keep logs and data in this directory for the next start; by default they are deleted on exit
     #[arg(long, value_name = "DIR")]
     pub(crate) dir: Option<PathBuf>,
-    /// Sets a property of all nodes; may be repeated
+    /// Set a property on all nodes; may be repeated
     #[arg(long = "property", value_name = "KEY=VALUE", value_parser = parse_override)]
     pub(crate) properties: Vec<(String, String)>,
-    /// Nodes reach each other without doors between them: a little faster, and no link can be cut
+    /// Connect nodes directly instead of through proxies: slightly faster, but links cannot be cut
     #[arg(long)]
     pub(crate) direct: bool,
-    /// Lines of events, on a terminal too
+    /// Print events line by line instead of the live view
     #[arg(long)]
     pub(crate) plain: bool,
 }
@@ -60,22 +60,20 @@ fn zookeeper(text: &str) -> Result<String, String> {
     };
     match text.is_empty() || servers.split(',').all(is_server) {
         true => Ok(text.to_owned()),
-        false => Err(
-            "expected HOST:PORT, such as 127.0.0.1:2181; or nothing, for a ZooKeeper of the cluster's own"
-                .to_owned(),
-        ),
+        false => Err("expected HOST:PORT, such as 127.0.0.1:2181, or no value to use the built-in ZooKeeper"
+            .to_owned()),
     }
 }
 
-/// Where an order goes.
+/// The cluster that a command goes to.
 #[derive(Debug, Clone, Args)]
 pub(crate) struct Place {
-    /// The directory of the cluster
+    /// The cluster's directory
     #[arg(long, value_name = "DIR")]
     pub(crate) dir: PathBuf,
 }
 
-/// An order, and to which node.
+/// The node that a command applies to.
 #[derive(Debug, Clone, Args)]
 pub(crate) struct ToNode {
     /// The node's id
@@ -85,28 +83,28 @@ pub(crate) struct ToNode {
     pub(crate) place: Place,
 }
 
-/// Orders to a cluster that runs.
+/// Commands for a running cluster.
 #[derive(Debug, Clone, Subcommand)]
 pub(crate) enum OrderArguments {
     /// Kill a node with SIGKILL
     Kill(ToNode),
-    /// Stop a node in good order, and wait for that
+    /// Shut a node down cleanly, and wait until it exits
     Stop(ToNode),
-    /// Start a node that does not run
+    /// Start a stopped node
     Start(ToNode),
     /// Pause a node with SIGSTOP
     Pause(ToNode),
-    /// Let a paused node go on
+    /// Resume a paused node
     Resume(ToNode),
     /// Cut the link between two nodes; with --sender, one way
     Cut {
-        /// A node
+        /// The node at one end
         #[arg(value_name = "A")]
         node: i32,
-        /// Another
+        /// The node at the other end
         #[arg(value_name = "B", required_unless_present = "from")]
         other: Option<i32>,
-        /// One way: A hears nothing of B any more
+        /// Cut one way only: drop traffic from B to A
         #[arg(long = "sender", alias = "from", value_name = "B", conflicts_with = "other")]
         from: Option<i32>,
         #[command(flatten)]
@@ -116,16 +114,16 @@ pub(crate) enum OrderArguments {
     Isolate(ToNode),
     /// Heal the link between two nodes, both ways; all links if none are named
     Heal {
-        /// A node
+        /// The node at one end
         #[arg(value_name = "A", requires = "other")]
         node: Option<i32>,
-        /// Another
+        /// The node at the other end
         #[arg(value_name = "B")]
         other: Option<i32>,
         #[command(flatten)]
         place: Place,
     },
-    /// Say how the cluster is
+    /// Show the cluster's status
     Status {
         /// Write the status as JSON; to standard output without FILE or with `-`
         #[arg(long, value_name = "FILE", num_args = 0..=1, default_missing_value = "-")]

@@ -130,7 +130,7 @@ pub(crate) fn listen(directory: &Path) -> Result<UnixListener, ClusterError> {
     let path = socket(directory);
     let failed = |error: &io::Error| {
         ClusterError::Refused(format!(
-            "{}: cannot listen for orders there: {error}. Name a directory with --dir that can be written and has a short path.",
+            "{}: cannot listen for commands: {error}. Give --dir a writable directory with a short path.",
             path.display()
         ))
     };
@@ -164,14 +164,14 @@ async fn converse(stream: UnixStream, orders: mpsc::Sender<Order>) -> io::Result
         let done = match serde_json::from_slice(&line) {
             Ok(command) => {
                 let (reply, answer) = oneshot::channel();
-                let stopped = || Done::refused("the cluster stops".to_owned());
+                let stopped = || Done::refused("the cluster is stopping".to_owned());
                 match orders.send(Order { command, reply }).await {
                     Ok(()) => answer.await.unwrap_or_else(|_| stopped()),
                     Err(_) => stopped(),
                 }
             }
             Err(error) => Done::refused(format!(
-                "found {:?} ({error}), expected an order such as {{\"command\":\"kill\",\"node\":1}}",
+                "found {:?} ({error}), expected a command such as {{\"command\":\"kill\",\"node\":1}}",
                 String::from_utf8_lossy(&line).trim_end()
             )),
         };
@@ -194,11 +194,11 @@ pub fn order(directory: &Path, command: &Command) -> Result<Done, ClusterError> 
     let path = socket(directory);
     let stream = StdUnixStream::connect(&path).map_err(|error| {
         ClusterError::Refused(format!(
-            "{}: found no cluster that runs there ({error}). Start it with `highwater cluster --dir {place}`.",
+            "{}: no cluster is running there ({error}). Start it with `highwater cluster --dir {place}`.",
             path.display()
         ))
     })?;
-    let failed = |error: io::Error| ClusterError::Failed(format!("{}: no answer: {error}", path.display()));
+    let failed = |error: io::Error| ClusterError::Failed(format!("{}: no response: {error}", path.display()));
     stream.set_read_timeout(Some(ANSWER_MAX)).map_err(failed)?;
     let mut line = serde_json::to_vec(command).map_err(|error| failed(error.into()))?;
     line.push(b'\n');

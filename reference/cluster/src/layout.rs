@@ -197,10 +197,10 @@ impl Layout {
             Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
             Err(error) => return Err(ClusterError::file(&path, "could not be read", &error)),
         };
-        let cure = "Name another directory, or remove this one if its data are of no worth.";
+        let cure = "Use another directory, or remove this one if you do not need its data.";
         let wrong = |found: String| {
             ClusterError::Refused(format!(
-                "{}: found {found}, expected what `highwater cluster` wrote. {cure}",
+                "{}: found {found}, expected a file written by `highwater cluster`. {cure}",
                 path.display()
             ))
         };
@@ -517,11 +517,12 @@ pub(crate) fn log(directory: &Path, id: i32) -> PathBuf {
 /// Holds a directory, so that no other process runs its cluster.
 pub(crate) fn hold(directory: &Path) -> Result<File, ClusterError> {
     let path = directory.join("lock");
-    let file = File::create(&path).map_err(|error| ClusterError::file(&path, "could not be made", &error))?;
+    let file =
+        File::create(&path).map_err(|error| ClusterError::file(&path, "could not be created", &error))?;
     match file.try_lock() {
         Ok(()) => Ok(file),
         Err(fs::TryLockError::WouldBlock) => Err(ClusterError::Refused(format!(
-            "{}: another process runs this cluster. Stop it, or name another directory.",
+            "{}: another process is running this cluster. Stop it, or use another directory.",
             directory.display()
         ))),
         Err(fs::TryLockError::Error(error)) => Err(ClusterError::file(&path, "could not be locked", &error)),

@@ -20,8 +20,8 @@ impl Ports {
     pub(crate) fn take(&mut self, port: u16) -> Result<u16, ClusterError> {
         probe(port).map_err(|error| {
             ClusterError::Refused(format!(
-                "127.0.0.1:{port}: {error}. Stop what listens there, or name another with --port; each broker takes the port after the \
-                 one before it."
+                "127.0.0.1:{port}: {error}. Stop the process that uses the port, or choose another with --port; \
+                 brokers use consecutive ports."
             ))
         })?;
         self.0.try_reserve(port).map_err(refused)?;

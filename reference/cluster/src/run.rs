@@ -52,7 +52,7 @@ pub fn run(
         None => {
             let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(2).enable_all().build();
             let runtime = runtime.map_err(|error| {
-                ClusterError::Failed(format!("the threads for sockets cannot be started: {error}"))
+                ClusterError::Failed(format!("cannot start the network threads: {error}"))
             })?;
             let ended = runtime.block_on(start(&arguments.run, program, out, err));
             runtime.shutdown_background();
@@ -109,13 +109,13 @@ impl Home {
         let (path, temporary) = match directory {
             Some(path) => {
                 fs::create_dir_all(path)
-                    .map_err(|error| ClusterError::file(path, "could not be made", &error))?;
+                    .map_err(|error| ClusterError::file(path, "could not be created", &error))?;
                 (path.to_owned(), None)
             }
             None => {
                 let made = tempfile::Builder::new().prefix("highwater-").tempdir();
                 let made = made.map_err(|error| {
-                    ClusterError::file(&std::env::temp_dir(), "no directory could be made in it", &error)
+                    ClusterError::file(&std::env::temp_dir(), "cannot create a directory in it", &error)
                 })?;
                 (made.path().to_owned(), Some(made))
             }
@@ -132,8 +132,8 @@ fn electorate(arguments: &RunArguments) -> Result<Option<Electorate>, ClusterErr
         (Some(""), servers) => Ok(Some(Electorate::Ensemble(servers.unwrap_or(0)))),
         (Some(servers), None) => Ok(Some(Electorate::ZooKeeper(servers.to_owned()))),
         (Some(servers), Some(_)) => Err(ClusterError::Refused(format!(
-            "found --ensemble beside --zookeeper {servers}, expected one of them: take the address out for a ZooKeeper of the cluster's own, or \
-             --ensemble for that one"
+            "--ensemble conflicts with --zookeeper {servers}: remove the address to use the built-in ZooKeeper, or \
+             remove --ensemble to use yours"
         ))),
     }
 }
@@ -154,7 +154,7 @@ fn lay_out(arguments: &RunArguments, directory: &Path, ports: &mut Ports) -> Res
             let nodes = arguments.nodes.unwrap_or(shape.nodes);
             let expected = asked.as_ref().unwrap_or(&shape.electorate);
             return Err(ClusterError::Refused(format!(
-                "{}: found a cluster with --nodes {} {}, expected --nodes {nodes} {}. Leave these out, or name another directory.",
+                "{}: found a cluster with --nodes {} {}, expected --nodes {nodes} {}. Omit these flags, or use another directory.",
                 directory.display(),
                 shape.nodes,
                 shape.electorate,
@@ -163,7 +163,7 @@ fn lay_out(arguments: &RunArguments, directory: &Path, ports: &mut Ports) -> Res
         }
         if arguments.direct && !shape.direct {
             return Err(ClusterError::Refused(format!(
-                "{}: found a cluster that was made without --direct. Leave it out, or name another directory.",
+                "{}: found a cluster that was created without --direct. Omit the flag, or use another directory.",
                 directory.display()
             )));
         }
@@ -171,7 +171,7 @@ fn lay_out(arguments: &RunArguments, directory: &Path, ports: &mut Ports) -> Res
             && asked != port
         {
             return Err(ClusterError::Refused(format!(
-                "{}: found a cluster with --port {port}, expected --port {asked}. Leave it out, or name another directory.",
+                "{}: found a cluster with --port {port}, expected --port {asked}. Omit the flag, or use another directory.",
                 directory.display()
             )));
         }
@@ -230,7 +230,8 @@ pub(crate) async fn open_doors(
     for (port, way) in ways {
         let listener = TcpListener::bind(loopback(port)).await.map_err(|error| {
             ClusterError::Refused(format!(
-                "listening at 127.0.0.1:{port}, a door to node {}: {error}. Stop what has the port, or name another directory.",
+                "cannot listen on 127.0.0.1:{port}, the proxy for node {}: {error}. Stop the process that uses the \
+                 port, or use another directory.",
                 way.to
             ))
         })?;
@@ -327,7 +328,7 @@ async fn live(
         face.show(supervisor)?;
         if face.live.is_none() && supervisor.is_stillborn() {
             return Err(ClusterError::Failed(
-                "no node serves: each ended by itself, and said why above. Mend that, and start the cluster again.".to_owned(),
+                "no node is serving: all of them exited with the errors above. Fix those and start the cluster again.".to_owned(),
             ));
         }
         tokio::select! {
@@ -364,7 +365,7 @@ async fn stop(supervisor: &mut Supervisor, inbox: &mut Inbox, face: &mut Face<'_
                 () = inbox.signals.next() => supervisor.kill_all(),
                 () = sleep_until(deadline), if !is_over => {
                     is_over = true;
-                    supervisor.tell(format!("what did not stop within {} s is killed", grace.as_secs()));
+                    supervisor.tell(format!("killing the nodes that did not stop within {} s", grace.as_secs()));
                     supervisor.kill_all();
                 }
                 Some(news) = inbox.news.recv() => supervisor.hear(news),
@@ -393,7 +394,7 @@ impl<'a> Face<'a> {
         let live = match is_terminal && !arguments.plain {
             true => {
                 let live = Live::take().map_err(|error| {
-                    ClusterError::Failed(format!("the terminal cannot be drawn on: {error}. Try --plain."))
+                    ClusterError::Failed(format!("cannot draw on the terminal: {error}. Try --plain."))
                 })?;
                 Some((live, view::keys()))
             }

@@ -316,7 +316,7 @@ impl ClusterState {
             }
             self.quorum = Some(quorum);
         } else if self.quorum.take().is_some() {
-            told.push("quorum: nobody says that it leads".to_owned());
+            told.push("quorum: no node reports that it leads".to_owned());
         }
         if let Some(partitions) = seen.partitions {
             for partition in &partitions {
@@ -422,7 +422,7 @@ mod tests {
         let seen = Observation { quorum: Some(quorum), ..Observation::default() };
         assert_eq!(state.observe(seen.clone()), ["quorum: node 2 leads in epoch 7"]);
         assert!(state.observe(seen).is_empty());
-        assert_eq!(state.observe(Observation::default()), ["quorum: nobody says that it leads"]);
+        assert_eq!(state.observe(Observation::default()), ["quorum: no node reports that it leads"]);
         assert_eq!(state.quorum, None);
     }
 

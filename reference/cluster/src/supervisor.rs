@@ -101,7 +101,7 @@ impl Supervisor {
         if let (true, Some(broker)) = (self.served.is_empty(), broker) {
             let log = layout::log(&self.directory, broker.id);
             self.tell(format!(
-                "no broker serves after {} s; {} says what it waits for",
+                "no broker is serving after {} s; see {} for what it is waiting for",
                 after.as_secs(),
                 log.display()
             ));
@@ -176,7 +176,7 @@ impl Supervisor {
             }
             Command::Pause { node } => {
                 if self.process_of(node)? == ProcessState::Paused {
-                    return Err(format!("node {node} is paused already"));
+                    return Err(format!("node {node} is already paused"));
                 }
                 self.running_mut(node)?.process.signal(Signal::STOP);
                 self.set(node, ProcessState::Paused);
@@ -236,7 +236,7 @@ impl Supervisor {
 
     fn links_can_be_cut(&self) -> Result<(), String> {
         match self.layout.is_direct() && self.layout.nodes.len() > 1 {
-            true => Err("nodes reach each other directly, expected doors between them. Make the cluster without --direct.".to_owned()),
+            true => Err("links cannot be cut, because the nodes connect directly. Create the cluster without --direct.".to_owned()),
             false => Ok(()),
         }
     }
@@ -245,7 +245,7 @@ impl Supervisor {
         self.process_of(one)?;
         self.process_of(other)?;
         if one == other {
-            return Err(format!("found node {one} twice, expected two nodes"));
+            return Err(format!("found node {one} twice, expected two different nodes"));
         }
         self.links_can_be_cut()
     }
@@ -255,7 +255,7 @@ impl Supervisor {
         self.running
             .get_mut(&id)
             .filter(|running| running.expected.is_none())
-            .ok_or_else(|| format!("node {id} is {process}; expected one that runs. Start it first."))
+            .ok_or_else(|| format!("node {id} is {process}, not running. Start it first."))
     }
 
     /// Starts a node that has no process.
@@ -263,8 +263,8 @@ impl Supervisor {
         let process = self.process_of(id)?;
         if let Some(running) = self.running.get(&id) {
             return Err(match running.expected {
-                Some(_) => format!("node {id} is {process}, and its process has not ended yet. Try again."),
-                None => format!("node {id} is {process} already"),
+                Some(_) => format!("node {id} is {process}, but its process has not exited yet. Try again."),
+                None => format!("node {id} is already {process}"),
             });
         }
         self.generations += 1;
@@ -334,7 +334,7 @@ impl Supervisor {
                 if let Some(running) = self.running.get(&id) {
                     running.process.signal(Signal::KILL);
                 }
-                self.tell(format!("node {id}: did not stop within {} s, and is killed", GRACE.as_secs()));
+                self.tell(format!("node {id}: did not stop within {} s; killing it", GRACE.as_secs()));
             }
             What::Ended(status) => {
                 let Some(running) = self.running.remove(&id) else { return };
@@ -344,7 +344,7 @@ impl Supervisor {
                 };
                 let told = match running.expected {
                     Some(ProcessState::Stopped) => format!("node {id}: stopped ({status})"),
-                    Some(_) => format!("node {id}: its process has ended ({status})"),
+                    Some(_) => format!("node {id}: its process exited ({status})"),
                     None => self.obituary(id, &status),
                 };
                 self.set(id, running.expected.unwrap_or(ProcessState::Failed));
@@ -362,11 +362,11 @@ impl Supervisor {
         let log = layout::log(&self.directory, id);
         match tail(&log) {
             Ok(tail) => format!(
-                "node {id}: ended by itself ({status}); the end of {}:\n  {}",
+                "node {id}: exited unexpectedly ({status}); last lines of {}:\n  {}",
                 log.display(),
                 tail.replace('\n', "\n  ")
             ),
-            Err(error) => format!("node {id}: ended by itself ({status}); {}: {error}", log.display()),
+            Err(error) => format!("node {id}: exited unexpectedly ({status}); {}: {error}", log.display()),
         }
     }
 

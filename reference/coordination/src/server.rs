@@ -145,7 +145,7 @@ impl Server {
         let ended = self.ended.wait_for(Option::is_some).await.map(|ended| ended.clone());
         match ended {
             Ok(ended) => ended.unwrap_or(Ok(())).map_err(|why| self.placed(&why)),
-            Err(_) => Err("the replica ended without a word".to_owned()),
+            Err(_) => Err("the replica exited unexpectedly".to_owned()),
         }
     }
 
@@ -168,14 +168,14 @@ impl Server {
             }
         };
         if timeout(DRAIN_MAX, answered).await.is_err() {
-            tracing::warn!("not all requests could be answered within {DRAIN_MAX:?}");
+            tracing::warn!("some requests were still pending after {DRAIN_MAX:?}");
         }
         // It may have ended by itself.
         let _ = replica.tell(Job::Stop).await;
         let doors = doors.clone();
         let ended = self.ended().await;
         if timeout(DRAIN_MAX, doors.empty()).await.is_err() {
-            tracing::warn!("{} clients did not take their answers in time", doors.count());
+            tracing::warn!("{} clients did not read their responses in time", doors.count());
         }
         tracing::info!("stopped");
         ended
@@ -188,8 +188,8 @@ fn open_port(host: &str, port: u16, backlog: u32, key: &str) -> Result<TcpListen
         bind(host, port, backlog).and_then(|listener: StdListener| TcpListener::from_std(listener));
     listener.map_err(|error| {
         StartError(format!(
-            "{key}: listening at {}:{port}: {error}. Another process may have the port: stop it, or name another. If the host is \
-             known to others only, set quorumListenOnAllIPs=true.",
+            "{key}: cannot listen on {}:{port}: {error}. If another process uses the port, stop it or choose another \
+             port. If the address is not local, set quorumListenOnAllIPs=true.",
             bracketed(host)
         ))
     })

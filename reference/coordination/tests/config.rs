@@ -73,7 +73,7 @@ fn all_faults_are_told_at_once_by_line() {
         "TLS",
         "a whole number",
         "0 to 255",
-        "no second port",
+        "no election port",
     ] {
         assert!(told.contains(said), "{said}: {told}");
     }
@@ -154,7 +154,7 @@ fn members_may_be_in_a_dynamic_file() {
 fn tls_and_sasl_are_refused_even_behind_a_byte_order_mark() {
     for (line, reason) in [
         ("secureClientPort=2281", "TLS is not supported"),
-        ("sslquorum=true", "Is it sslQuorum"),
+        ("sslquorum=true", "Did you mean sslQuorum"),
         ("sslQuorum=True", "TLS is not supported"),
         ("requireClientAuthScheme=sasl", "SASL is not supported"),
         ("zookeeper.sessionRequireClientSASLAuth=true", "SASL is not supported"),

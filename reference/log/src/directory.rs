@@ -87,7 +87,7 @@ impl<D: Disk> DataDirectory<D> {
         let Some(properties) = meta_properties::load(disk)? else {
             let cure = "Format the directory first, or mount the right one: a node that starts on an empty disk may have \
                         forgotten its votes.";
-            return Err(Damage::new(meta_properties::NAME, "no such file", "that of this node", cure).into());
+            return Err(Damage::new(meta_properties::NAME, "no such file", "this node's file", cure).into());
         };
         check(&properties, cluster_id, node_id)?;
         let recovery_points = offsets::load(disk, RECOVERY_POINTS)?;
@@ -162,9 +162,9 @@ impl<D: Disk> DataDirectory<D> {
                 continue;
             }
             let Some((topic, partition)) = parse_name(&name) else {
-                let cure = "Move it out of the data directory, which holds logs only.";
+                let cure = "Move it out of the data directory, which may hold only logs.";
                 return Err(
-                    Damage::new(&name, "a directory that is no log's", "TOPIC-PARTITION", cure).into()
+                    Damage::new(&name, "a directory that is not a log", "TOPIC-PARTITION", cure).into()
                 );
             };
             let topic_id = partition_metadata::load(&self.disk, &name)?;
@@ -184,14 +184,14 @@ impl<D: Disk> DataDirectory<D> {
             Some(found) if found == topic_id => return Ok(false),
             Some(found) => {
                 let found = format!("topic_id {}", crate::files::uuid::format(found));
-                let expected = format!("that of the topic now: {}", crate::files::uuid::format(topic_id));
-                let cure = "The topic was deleted and made anew: remove the directory.";
+                let expected = format!("the topic's current id, {}", crate::files::uuid::format(topic_id));
+                let cure = "The topic was deleted and recreated: remove the directory.";
                 return Err(Damage::new(&name, found, expected, cure).into());
             }
             // Whoever removed the directory by hand, as an error may tell to, left what was recorded about the log.
             None => self.forget(&[&name])?,
         }
-        self.disk.create_directory(&name).map_err(LogError::io(&name, "make the directory"))?;
+        self.disk.create_directory(&name).map_err(LogError::io(&name, "create the directory"))?;
         partition_metadata::save(&self.disk, &name, topic_id)?;
         Ok(true)
     }
@@ -287,7 +287,7 @@ fn record<D: Disk>(
 
 pub(crate) fn check(found: &MetaProperties, cluster_id: &str, node_id: NodeId) -> Result<(), LogError> {
     let differs = |property: &str, found: String, expected: String| {
-        let cure = "This is another's data directory: mount the right one, or correct the configuration.";
+        let cure = "This data directory belongs to another node or cluster: mount the right one, or correct the configuration.";
         let (found, expected) = (format!("{property}={found}"), format!("{property}={expected}"));
         Err(Damage::new(meta_properties::NAME, found, expected, cure).into())
     };

@@ -76,13 +76,13 @@ pub fn cure(error: &io::Error) -> &'static str {
     use io::ErrorKind;
     match error.kind() {
         ErrorKind::StorageFull | ErrorKind::FileTooLarge | ErrorKind::QuotaExceeded => {
-            "Make room there, or raise the limit, and start again."
+            "Free up space or raise the limit, then restart."
         }
         ErrorKind::PermissionDenied | ErrorKind::ReadOnlyFilesystem => {
-            "Give the user that this runs as the right to it, and start again."
+            "Give this process's user access to it, then restart."
         }
-        ErrorKind::NotFound => "Look whether it was moved or removed.",
-        _ => "Look after the disk, of which the system's own log may say more, and start again.",
+        ErrorKind::NotFound => "Check whether it was moved or removed.",
+        _ => "Check the disk and the system log, then restart.",
     }
 }
 
@@ -138,7 +138,7 @@ impl fmt::Display for LogError {
                 write!(f, "{file}: could not {doing}: {error}. {}", cure(error))
             }
             Self::Damaged(damage) => write!(f, "{damage}"),
-            Self::Poisoned { because } => write!(f, "the log is of no more use: {because}"),
+            Self::Poisoned { because } => write!(f, "the log is unusable: {because}"),
             Self::Batch(error) => write!(f, "{error}"),
             Self::OutOfOrder(OutOfOrder { extent, end, last_epoch }) => write!(
                 f,
@@ -149,9 +149,12 @@ impl fmt::Display for LogError {
                 write!(f, "offset {offset} is not in the log, which holds {start} to {end}")
             }
             Self::NoBoundary { wanted, end } => {
-                write!(f, "it was to be truncated to {wanted}, where no batch begins: it ends at {end} now")
+                write!(
+                    f,
+                    "cannot truncate to {wanted}, which is not a batch boundary: the log now ends at {end}"
+                )
             }
-            Self::Truncated => write!(f, "what was to be read was truncated meanwhile"),
+            Self::Truncated => write!(f, "the log was truncated during the read"),
         }
     }
 }
@@ -179,10 +182,9 @@ mod tests {
             LogError::io("orders-0/0.log", "write it")(io::Error::from_raw_os_error(number)).to_string()
         };
         // ENOSPC, EROFS and EIO of Linux.
-        let full =
-            "No space left on device (os error 28). Make room there, or raise the limit, and start again.";
+        let full = "No space left on device (os error 28). Free up space or raise the limit, then restart.";
         assert_eq!(told(28), format!("orders-0/0.log: could not write it: {full}"));
-        assert!(told(30).ends_with("Give the user that this runs as the right to it, and start again."));
-        assert!(told(5).contains("Look after the disk"));
+        assert!(told(30).ends_with("Give this process's user access to it, then restart."));
+        assert!(told(5).contains("Check the disk"));
     }
 }

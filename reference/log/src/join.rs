@@ -33,7 +33,7 @@ pub fn join_directories(
             || identity.directory_id == Some(id)
         {
             return Err(in_directory(disk)(
-                "its directory.id is also another's. Format each directory; do not copy meta.properties.",
+                "another directory has the same directory.id. Format each directory; do not copy meta.properties.",
             ));
         }
         let is_new = !known.members.contains_key(&id);
@@ -45,9 +45,9 @@ pub fn join_directories(
     }
     if let Some((id, path)) = known.members.iter().find(|(id, _)| !now.members.contains_key(id)) {
         return Err(format!(
-            "the log directory {path} (directory.id {}) is missing. Mount it and name it, the main directory first in log.dirs or in \
-             metadata.log.dir. If its partitions were moved \
-             to the others, delete its `member` line from {}. If it is lost, format the whole node anew to copy from other replicas.",
+            "the log directory {path} (directory.id {}) is missing. Mount it and list it in log.dirs; the main \
+             directory goes first, or in metadata.log.dir. If its partitions were moved to the others, delete its \
+             `member` line from {}. If it is lost, reformat the whole node to copy from other replicas.",
             uuid::format(*id),
             main.path().join(log_directories::NAME).display()
         ));
@@ -82,17 +82,17 @@ fn check(disk: &RealDisk, found: &MetaProperties, identity: &MetaProperties) -> 
         .map_err(|error| error.to_string())?;
     if disk.path().join(METADATA).exists() {
         return Err(format!(
-            "found {METADATA} here. Name this directory in metadata.log.dir, or first in log.dirs."
+            "found {METADATA} here. Set metadata.log.dir to this directory, or list it first in log.dirs."
         ));
     }
     let known = log_directories::load(disk).map_err(|error| error.to_string())?;
     if let Some((_, path)) = known.members.iter().find(|(id, _)| identity.directory_id != Some(**id)) {
         return Err(format!(
-            "its main directory {path} is missing. Mount that, and name it in metadata.log.dir or first in log.dirs. If it is lost, \
-             format the whole node anew to copy from other replicas."
+            "its main directory {path} is missing. Mount it, and set metadata.log.dir to it or list it first in \
+             log.dirs. If it is lost, reformat the whole node to copy from other replicas."
         ));
     }
-    let cure = "Add the line directory.id= and what `highwater storage random-uuid` says.";
+    let cure = "Add the line directory.id= with an id from `highwater storage random-uuid`.";
     found.directory_id.ok_or_else(|| format!("meta.properties has no directory.id. {cure}"))
 }
 

@@ -295,9 +295,9 @@ impl<D: Disk> SegmentFile<D> {
             ScanError::Batch(error) => Damage::new(
                 &self.path,
                 error.to_string(),
-                "a sound batch",
-                "Records that were flushed are damaged: restore the file, or remove this replica's directory and let it \
-                 be replicated anew.",
+                "a valid batch",
+                "Flushed records are damaged: restore the file, or remove this replica's directory so that it is \
+                 copied from the leader again.",
             )
             .at(position)
             .into(),

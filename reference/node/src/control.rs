@@ -51,7 +51,7 @@ impl Control {
 pub(crate) fn too_many() -> ControllerError {
     /// Kafka's `REQUEST_TIMED_OUT`, of its errors that which says best what happens.
     const REQUEST_TIMED_OUT: i16 = 7;
-    let message = "too many requests wait already; try again later".to_owned();
+    let message = "too many requests are pending; try again later".to_owned();
     ControllerError { code: REQUEST_TIMED_OUT, message }
 }
 

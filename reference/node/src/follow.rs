@@ -99,7 +99,7 @@ impl<D: Disk> Broker<D> {
                 Some(told) => self.take(ports, config, leader, &told.fetch, answer)?,
                 None => {
                     let what = store::told(leader, id.topic, id.partition);
-                    ports.report(format!("dropped {what}: it was not asked for"));
+                    ports.report(format!("dropped {what}: it was not requested"));
                     self.fetchers.begin_anew(leader);
                     self.fetchers.pause(leader, ports.now + config.replica_fetch_backoff, ports);
                 }

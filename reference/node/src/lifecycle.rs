@@ -223,7 +223,7 @@ impl Lifecycle {
                 self.pause(ports, Duration::ZERO);
             }
             Err(error) if error.code == code::INCONSISTENT_CLUSTER_ID => {
-                return Err(Fatal::new("the controller refuses this broker", error.message));
+                return Err(Fatal::new("the controller rejected this broker", error.message));
             }
             Err(error) => {
                 self.report(ports, "registration", &error);

@@ -136,7 +136,7 @@ impl<D: Disk> Node<D> {
             if self.metadata.applied == from {
                 return Err(Fatal::new(
                     "applying the metadata log",
-                    format!("nothing is there at {from}, committed up to {to}"),
+                    format!("no record at {from}, although the log is committed up to {to}"),
                 ));
             }
         }

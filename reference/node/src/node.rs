@@ -237,7 +237,7 @@ impl<D: Disk> Node<D> {
             (asked, _) => {
                 let to = sent.to;
                 self.ports
-                    .report(format!("dropped what {to} answered: not the kind of answer that was asked for"));
+                    .report(format!("dropped a response from {to}: it does not match the request type"));
                 self.unanswered(correlation, to, asked)
             }
         }

@@ -93,13 +93,13 @@ fn check(config: &NodeConfig) -> Result<(), OpenError> {
         (true, false) => refuse(
             "process.roles",
             format!(
-                "found controller, but node {id} is none of controller.quorum.voters; add it there, or be a broker only"
+                "found controller, but node {id} is not in controller.quorum.voters; add it there, or make the node a broker only"
             ),
         ),
         (false, true) => refuse(
             "process.roles",
             format!(
-                "found broker only, but node {id} is one of controller.quorum.voters; take it out there, or be a controller too"
+                "found broker only, but node {id} is in controller.quorum.voters; remove it there, or add the controller role"
             ),
         ),
         _ => Ok(()),
@@ -119,8 +119,7 @@ fn open_metadata<D: Disk>(
     crate::overwritten::set_records_aside(directory.disk(), ports)?;
     let log = store::open_metadata_log(directory, config, latest, ports)?;
     if config.zookeeper && (latest.is_some() || log.view().end() > 0) {
-        let message = "found the metadata of a cluster with a quorum, expected none in a cluster on ZooKeeper. Name another directory in log.dirs, \
-                       or set process.roles as it was";
+        let message = "found KRaft metadata, but this broker is configured for ZooKeeper. Set log.dirs to another directory, or restore process.roles";
         return Err(OpenError { place: METADATA.to_owned(), message: message.to_owned() });
     }
     let dice = Dice::new(ports.dice.roll());

@@ -132,7 +132,7 @@ impl<D: Disk> Broker<D> {
         };
         let place = open.parts.len();
         if open.index.contains_key(&id) {
-            let message = "found the partition twice, expected it once in a request".into();
+            let message = "the partition appears twice in the request".into();
             let refusal = Refusal { error: PartitionError::InvalidRequest, message: Some(message) };
             return Ok(Part::Decided(Err(refusal)));
         }

@@ -99,8 +99,8 @@ fn check_directory_id<D: Disk>(config: &NodeConfig, disk: &D) -> Result<(), Open
         Some(found) if found != config.directory_id => {
             let (found, expected) = (uuid::format(found), uuid::format(config.directory_id));
             let message = format!(
-                "found directory.id={found}, expected directory.id={expected}. This is another disk than \
-                 controller.quorum.voters knows this node by: mount the right one, or correct the configuration."
+                "found directory.id={found}, expected directory.id={expected}. controller.quorum.voters lists a \
+                 different disk for this node: mount the right one, or correct the configuration."
             );
             Err(OpenError { place: meta_properties::NAME.to_owned(), message })
         }
@@ -173,7 +173,9 @@ pub(crate) fn open_replicas<D: Disk>(
 fn report(directory: &str, recovery: &Recovery, ports: &mut Ports) {
     if let Some(cut) = &recovery.cut {
         let (file, position, bytes, found) = (&cut.file, cut.position, cut.bytes, cut.found);
-        ports.report(format!("{directory}: cut {bytes} bytes off {file} from byte {position} on: {found}"));
+        ports.report(format!(
+            "{directory}: truncated {bytes} bytes from {file}, starting at byte {position}: {found}"
+        ));
     }
 }
 
@@ -261,5 +263,5 @@ fn apply(image: &mut Image, record: &Record<'_>) -> Result<(), String> {
 
 /// A node and a topic id as people read them.
 pub(crate) fn told(leader: NodeId, topic: Uuid, partition: i32) -> String {
-    format!("what {leader} answered on partition {partition} of {}", uuid::format(topic))
+    format!("the response from {leader} for partition {partition} of {}", uuid::format(topic))
 }

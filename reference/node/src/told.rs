@@ -31,7 +31,10 @@ impl<D: Disk> Node<D> {
     /// Takes over what a controller tells.
     pub(crate) fn take_told(&mut self, told: &Told) -> Result<(), Fatal> {
         if !self.config.zookeeper {
-            return Err(Fatal::new("the driver told metadata", "this node has them from a quorum"));
+            return Err(Fatal::new(
+                "the driver supplied metadata",
+                "this node gets its metadata from the quorum",
+            ));
         }
         if told.controller.is_some() {
             self.metadata.elected = told.controller;
@@ -81,7 +84,7 @@ impl<D: Disk> Node<D> {
 
     fn learn(&mut self, record: MetadataRecord) -> Result<(), Fatal> {
         let applied = self.metadata.image.apply(&record);
-        let change = applied.map_err(|error| Fatal::new("applying what the controller told", error))?;
+        let change = applied.map_err(|error| Fatal::new("applying the controller's update", error))?;
         if let Some(broker) = &mut self.broker {
             broker.dirty.note(change);
         }

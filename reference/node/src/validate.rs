@@ -97,7 +97,7 @@ fn one_batch(sent: &[u8]) -> Result<RecordBatch<'_>, Refusal> {
         None | Some(Err(BatchError::Truncated { .. })) => Ok(batch),
         Some(Err(error)) => Err(unsound(error)),
         Some(Ok(_)) => {
-            Err(refused(PartitionError::InvalidRecord, "found several batches, expected one for a partition"))
+            Err(refused(PartitionError::InvalidRecord, "found several batches, expected one per partition"))
         }
     }
 }
@@ -124,15 +124,15 @@ fn check_header(header: &BatchHeader) -> Result<(), Refusal> {
         }));
     }
     if header.base_offset != 0 {
-        let message = format!("found base offset {}, expected 0 of a producer", header.base_offset);
+        let message = format!("found base offset {}, expected 0 from a producer", header.base_offset);
         return Err(refused(PartitionError::InvalidRecord, message));
     }
     if header.is_transactional() {
-        let message = "found a batch of a transaction, expected none: transactions are not supported";
+        let message = "found a transactional batch, but transactions are not supported";
         return Err(refused(PartitionError::InvalidTxnState, message));
     }
     if header.timestamp_type() == TimestampType::LogAppendTime {
-        let message = "found timestamp type LogAppendTime, expected CreateTime of a producer";
+        let message = "found timestamp type LogAppendTime, expected CreateTime from a producer";
         return Err(refused(PartitionError::InvalidTimestamp, message));
     }
     Ok(())

@@ -42,7 +42,7 @@ impl Bootstrap {
     /// A sentence, if the file is damaged or says what this version cannot be.
     pub fn load(directory: &Path) -> Result<Self, String> {
         let path = directory.join(Self::FILE);
-        let cure = "Restore it from another node of the cluster, or format the directory anew if it holds nothing of worth.";
+        let cure = "Restore it from another node of the cluster, or reformat the directory if you do not need its data.";
         let place = path.display();
         let bytes = match highwater_text::read_bytes(&path, SIZE_MAX) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(Self::default()),

@@ -84,7 +84,7 @@ fn quorum_trace_file(values: &mut Values, on_zookeeper: bool) -> Option<PathBuf>
     const KEY: &str = "highwater.quorum.trace.file";
     let path = PathBuf::from(values.some_text(KEY)?);
     if on_zookeeper {
-        values.refuse(KEY, "a trace of the quorum", format!("none beside {ZOOKEEPER}"), "Take it out.");
+        values.refuse(KEY, "a quorum trace file", format!("none when {ZOOKEEPER} is set"), "Remove it.");
     }
     Some(path)
 }
@@ -92,8 +92,8 @@ fn quorum_trace_file(values: &mut Values, on_zookeeper: bool) -> Option<PathBuf>
 /// Without a quorum nobody votes.
 fn no_voters(values: &mut Values) -> Vec<VoterAddress> {
     if values.some_text(VOTERS).is_some() {
-        let cure = format!("Take it out; or set {ROLES}, and take {ZOOKEEPER} out.");
-        values.refuse(VOTERS, "a quorum", format!("none beside {ZOOKEEPER}"), cure);
+        let cure = format!("Remove it; or set {ROLES} and remove {ZOOKEEPER}.");
+        values.refuse(VOTERS, "a quorum", format!("none when {ZOOKEEPER} is set"), cure);
     }
     Vec::new()
 }
@@ -104,14 +104,14 @@ fn roles(values: &mut Values) -> Option<Roles> {
         let cure = "Set process.roles=broker,controller, node.id and controller.quorum.voters; or, for a broker on ZooKeeper, \
                     zookeeper.connect.";
         let expected = "broker, controller or both";
-        values.refuse(ROLES, "nothing, which stands for a broker on ZooKeeper", expected, cure);
+        values.refuse(ROLES, "nothing, which means ZooKeeper mode", expected, cure);
         return None;
     }
     let list = values.list(ROLES);
     let has = |role: &str| list.iter().any(|found| found.eq_ignore_ascii_case(role));
     let roles = Roles { broker: has("broker"), controller: has("controller") };
     if list.len() != usize::from(roles.broker) + usize::from(roles.controller) {
-        values.refuse(ROLES, list.join(","), "each role once", "Take out what is there twice.");
+        values.refuse(ROLES, list.join(","), "each role once", "Remove the duplicate.");
     }
     if values.given(ROLES).is_some() && list.is_empty() {
         let cure = "Set process.roles=broker,controller, or one of them.";
@@ -125,8 +125,8 @@ fn node_id(values: &mut Values) -> NodeId {
     let old = values.some_number("broker.id").filter(|id| *id != -1);
     let id = match (values.some_number(NODE_ID), old) {
         (Some(id), Some(old)) if id != old => {
-            let cure = "Take broker.id out: it is the old name of node.id.";
-            values.refuse("broker.id", old.to_string(), format!("{id}, as node.id has it"), cure);
+            let cure = "Remove broker.id: it is the old name of node.id.";
+            values.refuse("broker.id", old.to_string(), format!("{id}, the same as node.id"), cure);
             id
         }
         (Some(id), _) => id,
@@ -160,13 +160,13 @@ fn voters(values: &mut Values, own: NodeId) -> Vec<VoterAddress> {
             is_address.then(|| VoterAddress { id: NodeId(id), host: host.to_owned(), port })
         });
         let Some(voter) = parsed else {
-            let expected = "ID@HOST:PORT, with commas between";
-            values.refuse(VOTERS, shown(element), expected, "Write for example 1@127.0.0.1:9093.");
+            let expected = "a comma-separated list of ID@HOST:PORT";
+            values.refuse(VOTERS, shown(element), expected, "Use a value such as 1@127.0.0.1:9093.");
             continue;
         };
         if is_wildcard(&voter.host) {
             let expected = "an address that other nodes can connect to";
-            values.refuse(VOTERS, shown(element), expected, "Name the controller's host.");
+            values.refuse(VOTERS, shown(element), expected, "Use the controller's host name or address.");
             continue;
         }
         if let Some(other) = voters.iter().find(|other| other.id == voter.id) {
@@ -174,7 +174,7 @@ fn voters(values: &mut Values, own: NodeId) -> Vec<VoterAddress> {
                 "voter {} twice, at {}:{} and {}:{}",
                 voter.id.0, other.host, other.port, voter.host, voter.port
             );
-            values.refuse(VOTERS, found, "each voter once", "Take one of them out.");
+            values.refuse(VOTERS, found, "each voter once", "Remove one of them.");
             continue;
         }
         voters.push(voter);
@@ -185,11 +185,11 @@ fn voters(values: &mut Values, own: NodeId) -> Vec<VoterAddress> {
             VOTERS,
             found,
             format!("at most {VOTERS_MAX}"),
-            "Take some out; three or five are enough.",
+            "Remove some; three or five are enough.",
         );
     }
     if list.is_empty() && !(values.is_tried(VOTERS) && values.given(VOTERS).is_none()) {
-        let cure = format!("Set {VOTERS}=ID@HOST:PORT, with every controller of the cluster.");
+        let cure = format!("Set {VOTERS}=ID@HOST:PORT, listing every controller of the cluster.");
         values.refuse(VOTERS, "nothing", "the controllers of the cluster", cure);
     }
     voters.sort();
@@ -205,19 +205,19 @@ fn check_voters(values: &mut Values, id: NodeId, roles: Roles, voters: &[VoterAd
     let ids: Vec<String> = voters.iter().map(|voter| voter.id.0.to_string()).collect();
     let found = format!("voters {}", ids.join(", "));
     if roles.controller && !votes {
-        let cure = format!("Add {}@HOST:PORT, or take controller out of {ROLES}.", id.0);
+        let cure = format!("Add {}@HOST:PORT, or remove controller from {ROLES}.", id.0);
         values.refuse(
             VOTERS,
             found,
-            format!("this node, {}, among them, since it is a controller", id.0),
+            format!("a list that includes this node, {}, since it is a controller", id.0),
             cure,
         );
     } else if !roles.controller && votes {
-        let cure = format!("Take {} out, or add controller to {ROLES}.", id.0);
+        let cure = format!("Remove {}, or add controller to {ROLES}.", id.0);
         values.refuse(
             VOTERS,
             found,
-            format!("that this node, {}, is none, since it is no controller", id.0),
+            format!("a list without this node, {}, since it is not a controller", id.0),
             cure,
         );
     }
@@ -228,7 +228,7 @@ fn log_directories(values: &mut Values) -> (PathBuf, Vec<PathBuf>) {
     let key = if values.some_text("log.dirs").is_some() { "log.dirs" } else { "log.dir" };
     let directories: Vec<PathBuf> = values.list(key).into_iter().map(PathBuf::from).collect();
     if directories.is_empty() {
-        values.refuse(key, "nothing", "directories, with commas between", "Name one at least.");
+        values.refuse(key, "nothing", "a comma-separated list of directories", "List at least one.");
     }
     let main =
         values.some_text("metadata.log.dir").map(PathBuf::from).or_else(|| directories.first().cloned());
@@ -238,7 +238,7 @@ fn log_directories(values: &mut Values) -> (PathBuf, Vec<PathBuf>) {
             key,
             format!("{} twice", twice.display()),
             "each directory once",
-            "Take one of them out.",
+            "Remove one of them.",
         );
     }
     (main.unwrap_or_default(), directories)
@@ -273,7 +273,7 @@ fn node(values: &mut Values, id: NodeId, roles: Roles, voters: &[VoterAddress]) 
     if node.broker_heartbeat_interval >= node.broker_session_timeout {
         let (heartbeat, session) = (node.broker_heartbeat_interval, node.broker_session_timeout);
         let expected = format!("less than broker.session.timeout.ms, {}", session.as_millis());
-        let cure = "Set it to a quarter of that, so that one may get lost.";
+        let cure = "Set it to a quarter of that, so that a lost heartbeat does no harm.";
         values.refuse("broker.heartbeat.interval.ms", heartbeat.as_millis().to_string(), expected, cure);
     }
 
@@ -287,7 +287,7 @@ fn node(values: &mut Values, id: NodeId, roles: Roles, voters: &[VoterAddress]) 
     node.high_watermark_checkpoint_interval =
         values.milliseconds("replica.high.watermark.checkpoint.interval.ms", 1);
     let bounds = [
-        ("replica.socket.timeout.ms", node.replica_socket_timeout, "answers would come after their time"),
+        ("replica.socket.timeout.ms", node.replica_socket_timeout, "fetches would time out"),
         (
             "replica.lag.time.max.ms",
             node.replica_lag_time_max,
@@ -298,7 +298,12 @@ fn node(values: &mut Values, id: NodeId, roles: Roles, voters: &[VoterAddress]) 
         if node.replica_fetch_wait_max > bound {
             let wait = node.replica_fetch_wait_max.as_millis().to_string();
             let expected = format!("at most {key}, {}, since {reason}", bound.as_millis());
-            values.refuse("replica.fetch.wait.max.ms", wait, expected, "Lower it, or raise the other.");
+            values.refuse(
+                "replica.fetch.wait.max.ms",
+                wait,
+                expected,
+                "Lower it, or raise the other setting.",
+            );
         }
     }
 
@@ -306,7 +311,7 @@ fn node(values: &mut Values, id: NodeId, roles: Roles, voters: &[VoterAddress]) 
     node.unclean_leader_election_enable = values.is_on("unclean.leader.election.enable");
     node.default_replication_factor = values.count("default.replication.factor");
     if node.default_replication_factor == 0 {
-        let cure = "Correct it, or take it out for the default, 1.";
+        let cure = "Correct it, or remove it to use the default, 1.";
         values.refuse("default.replication.factor", "0", "1 or more", cure);
     }
     node.num_partitions = values.count("num.partitions");
@@ -331,17 +336,12 @@ fn topic_defaults(values: &mut Values) -> BTreeMap<String, String> {
     for key in ["log.flush.interval.ms", "log.roll.ms"] {
         let least = if key == "log.roll.ms" { 1 } else { 0 };
         if let Some(found) = values.some_number(key).filter(|number| *number < least) {
-            values.refuse(
-                key,
-                found.to_string(),
-                format!("{least} ms or more"),
-                "Correct it, or take it out.",
-            );
+            values.refuse(key, found.to_string(), format!("{least} ms or more"), "Correct it, or remove it.");
         }
     }
     let policy = values.list("log.cleanup.policy");
     if policy.iter().any(|policy| policy == "compact") {
-        let message = "logs are not compacted here: one that is to be keeps every record";
+        let message = "compaction is not supported: compacted logs keep every record";
         values.warn(values.place("log.cleanup.policy"), "log.cleanup.policy", message);
     }
     let set = values.set().filter(|(key, _)| topic_config_of_broker(key).is_some());
@@ -351,7 +351,7 @@ fn topic_defaults(values: &mut Values) -> BTreeMap<String, String> {
 fn retention_bytes(values: &mut Values) -> Option<u64> {
     let bytes = values.number("log.retention.bytes");
     if bytes < -1 {
-        let cure = "Correct it, or take it out for the default, -1.";
+        let cure = "Correct it, or remove it to use the default, -1.";
         values.refuse("log.retention.bytes", bytes.to_string(), "0 or more, or -1 for no limit", cure);
     }
     u64::try_from(bytes).ok()
@@ -367,7 +367,7 @@ fn retention(values: &mut Values) -> Option<Duration> {
         -1 => None,
         1.. => Some(Duration::from_millis(number.unsigned_abs().saturating_mul(unit))),
         _ => {
-            let cure = "Correct it, or take it out.";
+            let cure = "Correct it, or remove it.";
             values.refuse(key, number.to_string(), "1 or more, or -1 for no limit", cure);
             None
         }
@@ -378,7 +378,7 @@ fn limits(values: &mut Values) -> Limits {
     let overrides = per_ip_overrides(values);
     let per_ip: usize = values.count("max.connections.per.ip");
     if per_ip == 0 && overrides.is_empty() {
-        let cure = "Allow some, or name who may connect in max.connections.per.ip.overrides.";
+        let cure = "Raise it, or list the allowed hosts in max.connections.per.ip.overrides.";
         values.refuse("max.connections.per.ip", "0, which lets nobody connect", "1 or more", cure);
     }
     let idle = values.number("connections.max.idle.ms");
@@ -403,8 +403,8 @@ fn buffer(values: &mut Values, key: &'static str) -> Option<usize> {
         -1 => None,
         size @ 1.. => usize::try_from(size).ok(),
         other => {
-            let cure = "Correct it, or take it out for the default, 102400.";
-            values.refuse(key, other.to_string(), "1 or more, or -1 for the system's own", cure);
+            let cure = "Correct it, or remove it to use the default, 102400.";
+            values.refuse(key, other.to_string(), "1 or more, or -1 for the system default", cure);
             None
         }
     }
@@ -425,8 +425,8 @@ fn per_ip_overrides(values: &mut Values) -> BTreeMap<String, usize> {
                 overrides.insert(host, count);
             }
             None => {
-                let cure = "Write for example 127.0.0.1:200.";
-                values.refuse(KEY, shown(&element), "HOST:COUNT, with commas between", cure);
+                let cure = "Use a value such as 127.0.0.1:200.";
+                values.refuse(KEY, shown(&element), "a comma-separated list of HOST:COUNT", cure);
             }
         }
     }
@@ -462,12 +462,12 @@ fn groups(values: &mut Values) -> Groups {
         let key = "group.min.session.timeout.ms";
         let (found, most) = (groups.session_timeout_min.as_millis(), groups.session_timeout_max.as_millis());
         let key = if values.place(key) == Place::Unset { "group.max.session.timeout.ms" } else { key };
-        let expected = "that group.min.session.timeout.ms is at most group.max.session.timeout.ms";
+        let expected = "group.min.session.timeout.ms to be at most group.max.session.timeout.ms";
         values.refuse(
             key,
-            format!("{found} as least and {most} as most"),
+            format!("minimum {found} and maximum {most}"),
             expected,
-            "Lower the one or raise the other.",
+            "Lower the minimum or raise the maximum.",
         );
     }
     groups

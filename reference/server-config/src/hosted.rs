@@ -17,12 +17,12 @@ pub(super) fn hosted(values: &mut Values, is_on_zookeeper: bool) -> Option<Servi
     let keys = std::mem::take(&mut values.hosted);
     let (first, key) = keys.iter().map(|(place, key, _)| (*place, format!("{PREFIX}{key}"))).min()?;
     if !is_on_zookeeper && values.is_tried(ROLES) {
-        let cure = format!("Take all {PREFIX}* out; or take {ROLES} out, and set zookeeper.connect.");
+        let cure = format!("Remove all {PREFIX}* keys; or remove {ROLES} and set zookeeper.connect.");
         values.fault(
             first,
             &key,
             "a coordination server",
-            format!("none beside {ROLES}: the quorum elects"),
+            format!("none when {ROLES} is set, since KRaft does not use one"),
             cure,
         );
     }

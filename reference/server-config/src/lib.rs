@@ -257,14 +257,14 @@ impl ServerConfig {
         let place = self.log_directory.display();
         if found != expected {
             return Err(format!(
-                "{place}/meta.properties: found node.id {found}, expected {expected}, which the property file says. Name \
-                 this node's directory in log.dirs, or correct node.id."
+                "{place}/meta.properties: found node.id {found}, expected {expected} as in the properties file. Set \
+                 log.dirs to this node's directory, or correct node.id."
             ));
         }
         let Some(directory_id) = directory.directory_id else {
             return Err(format!(
-                "{place}/meta.properties: found no directory.id, expected one. Format the directory anew with \
-                 `highwater storage format`, or add the line directory.id= and what `highwater storage random-uuid` says."
+                "{place}/meta.properties: found no directory.id. Reformat the directory with `highwater storage \
+                 format`, or add the line directory.id= with an id from `highwater storage random-uuid`."
             ));
         };
         let endpoint = |listener: &Listener| Endpoint {

@@ -20,7 +20,7 @@ const INTER_BROKER: &str = "inter.broker.listener.name";
 const INTER_BROKER_PROTOCOL: &str = "security.inter.broker.protocol";
 const METRICS: &str = "highwater.metrics.listener";
 
-const FORM: &str = "NAME://HOST:PORT, with commas between";
+const FORM: &str = "a comma-separated list of NAME://HOST:PORT";
 
 /// A listener, or what clients are told of it.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
@@ -123,22 +123,22 @@ impl Listeners {
                 continue;
             }
             told.push(name);
-            let plain = "the protocol PLAINTEXT, the only one that there is here";
+            let plain = "PLAINTEXT, the only supported protocol";
             match mapped.get(name).map(String::as_str) {
                 Some("PLAINTEXT") => {}
                 // What a protocol map says of it is told where that stands.
                 Some(_) if values.given(PROTOCOLS).is_some() => {}
                 Some(protocol) => {
-                    let found = format!("the listener {name}, which stands for {protocol}");
+                    let found = format!("the listener {name}, which uses {protocol}");
                     let cure = "Use PLAINTEXT, and put TLS and authentication in front of the broker.";
                     values.refuse(key, found, plain, cure);
                 }
                 // As in Kafka: without a map of its own a controller's listener is PLAINTEXT.
                 None if values.given(PROTOCOLS).is_none() && self.is_controllers(name) => {}
                 None => {
-                    let found = format!("the listener {name}, which {PROTOCOLS} does not have");
+                    let found = format!("the listener {name}, which is not in {PROTOCOLS}");
                     let cure =
-                        format!("Add {name}:PLAINTEXT to {PROTOCOLS}, with those of all other listeners.");
+                        format!("Add {name}:PLAINTEXT to {PROTOCOLS}, along with all other listeners.");
                     values.refuse(key, found, plain, cure);
                 }
             }
@@ -148,7 +148,7 @@ impl Listeners {
     fn check_controllers(&self, values: &mut Values, roles: Roles) {
         if self.controller_names.is_empty() {
             if !values.is_tried(CONTROLLERS) || values.given(CONTROLLERS).is_some() {
-                let expected = "the name of the listener that controllers are reached at";
+                let expected = "the name of the controller listener";
                 values.refuse(CONTROLLERS, "nothing", expected, format!("Set {CONTROLLERS}=CONTROLLER."));
             }
             return;
@@ -162,33 +162,27 @@ impl Listeners {
         if !roles.controller {
             for listener in here {
                 let cure = format!(
-                    "Take it out of {LISTENERS}; or add controller to process.roles, and this node to \
-                     controller.quorum.voters."
+                    "Remove it from {LISTENERS}; or add controller to process.roles, and this node to controller.quorum.voters."
                 );
-                let found = format!("the controllers' listener {listener}");
-                values.refuse(LISTENERS, found, "listeners for brokers only on a broker", cure);
+                let found = format!("the controller listener {listener}");
+                values.refuse(LISTENERS, found, "only broker listeners on a broker-only node", cure);
             }
             return;
         }
         for name in &self.controller_names {
             if !self.bound.iter().any(|listener| listener.name == *name) {
-                let expected = format!("names that {LISTENERS} has");
+                let expected = format!("names that are in {LISTENERS}");
                 let cure = format!("Add {name}://HOST:PORT to {LISTENERS}.");
-                values.refuse(
-                    CONTROLLERS,
-                    format!("{name}, which {LISTENERS} does not have"),
-                    expected,
-                    cure,
-                );
+                values.refuse(CONTROLLERS, format!("{name}, which is not in {LISTENERS}"), expected, cure);
             }
         }
         if !roles.broker {
             for listener in self.bound.iter().filter(|each| !self.is_controllers(&each.name)) {
                 let cure = format!(
-                    "Take it out of {LISTENERS}, name it in {CONTROLLERS}, or add broker to process.roles."
+                    "Remove it from {LISTENERS}, add it to {CONTROLLERS}, or add broker to process.roles."
                 );
                 let found = format!("the listener {listener}");
-                values.refuse(LISTENERS, found, "listeners for controllers only on a controller", cure);
+                values.refuse(LISTENERS, found, "only controller listeners on a controller-only node", cure);
             }
         }
     }
@@ -206,9 +200,9 @@ impl Listeners {
                 continue;
             }
             let Some(bound) = self.bound.iter().find(|bound| bound.name == listener.name) else {
-                let found = format!("{listener}, where {LISTENERS} has no {}", listener.name);
-                let cure = format!("Add {} to {LISTENERS}, or take it out here.", listener.name);
-                values.refuse(key, found, format!("names that {LISTENERS} has"), cure);
+                let found = format!("{listener}, but {LISTENERS} has no {}", listener.name);
+                let cure = format!("Add {} to {LISTENERS}, or remove it here.", listener.name);
+                values.refuse(key, found, format!("names that are in {LISTENERS}"), cure);
                 continue;
             };
             if listener.host.is_empty() {
@@ -217,7 +211,7 @@ impl Listeners {
             if is_wildcard(&listener.host) {
                 let cure = format!("Set {ADVERTISED}={}://HOST:{}.", listener.name, listener.port);
                 let expected = "a host that clients can connect to";
-                values.refuse(key, format!("{listener} as what clients are told"), expected, cure);
+                values.refuse(key, format!("{listener} as the advertised address"), expected, cure);
                 continue;
             }
             advertised.push(listener);
@@ -225,8 +219,8 @@ impl Listeners {
         if advertised.is_empty() && !values.findings.has_faults() {
             let cure = format!("Add PLAINTEXT://HOST:PORT to {LISTENERS}.");
             let expected =
-                format!("one at least that {CONTROLLERS} does not name, for clients and other brokers");
-            values.refuse(LISTENERS, "listeners for controllers only", expected, cure);
+                format!("at least one that is not in {CONTROLLERS}, for clients and other brokers");
+            values.refuse(LISTENERS, "only controller listeners", expected, cure);
         }
         advertised
     }
@@ -234,7 +228,7 @@ impl Listeners {
     fn read_inter_broker(&self, values: &mut Values) -> Option<String> {
         let by_protocol = values.text(INTER_BROKER_PROTOCOL).unwrap_or_default().to_ascii_uppercase();
         if by_protocol != "PLAINTEXT" {
-            let cure = "Take it out: there is only PLAINTEXT here; put TLS in front of the broker.";
+            let cure = "Remove it: only PLAINTEXT is supported; put TLS in front of the broker.";
             values.refuse(INTER_BROKER_PROTOCOL, by_protocol, "PLAINTEXT", cure);
             return None;
         }
@@ -245,7 +239,7 @@ impl Listeners {
         };
         if key == INTER_BROKER && values.given(INTER_BROKER_PROTOCOL).is_some() {
             let expected = format!("only one of {INTER_BROKER} and {INTER_BROKER_PROTOCOL}");
-            values.refuse(INTER_BROKER_PROTOCOL, "both", expected, "Take it out.");
+            values.refuse(INTER_BROKER_PROTOCOL, "both", expected, "Remove it.");
         }
         if self.advertised.iter().any(|listener| listener.name == name) {
             return Some(name);
@@ -255,7 +249,7 @@ impl Listeners {
             let names: Vec<&str> = self.advertised.iter().map(|listener| listener.name.as_str()).collect();
             let cure = format!("Set {INTER_BROKER} to one of them.");
             let expected = format!("one that is advertised: {}", names.join(", "));
-            values.refuse(INTER_BROKER, format!("the listener {name} for brokers"), expected, cure);
+            values.refuse(INTER_BROKER, format!("the inter-broker listener {name}"), expected, cure);
         }
         None
     }
@@ -265,7 +259,7 @@ impl Listeners {
         let Some(text) = values.given(ADVERTISED).map(str::to_owned) else { return };
         for listener in parse(values, ADVERTISED, &text) {
             if is_wildcard(&listener.host) {
-                let cure = "Name a host that others can connect to, or take it out.";
+                let cure = "Use a host that others can connect to, or remove it.";
                 values.refuse(ADVERTISED, listener.to_string(), "a host that others can connect to", cure);
             }
         }
@@ -277,13 +271,13 @@ fn parse(values: &mut Values, key: &'static str, text: &str) -> Vec<Listener> {
     let mut listeners: Vec<Listener> = Vec::new();
     for element in elements(text) {
         let Some(listener) = listener(element) else {
-            let cure = "Write for example PLAINTEXT://127.0.0.1:9092.";
+            let cure = "Use a value such as PLAINTEXT://127.0.0.1:9092.";
             values.refuse(key, shown(element), FORM, cure);
             continue;
         };
         if let Some(other) = listeners.iter().find(|other| other.name == listener.name) {
             let found = format!("{} twice, {other} and {listener}", listener.name);
-            values.refuse(key, found, "each name once", "Give one of them another name.");
+            values.refuse(key, found, "each name once", "Rename one of them.");
             continue;
         }
         listeners.push(listener);
@@ -304,12 +298,12 @@ fn bound(values: &mut Values) -> Vec<Listener> {
     for (index, one) in listeners.iter().enumerate() {
         let same = |other: &&Listener| other.port == one.port && other.port != 0 && other.host == one.host;
         if let Some(other) = listeners[..index].iter().find(same) {
-            let found = format!("{other} and {one} at one port");
-            values.refuse(LISTENERS, found, "a port for each", "Give one of them another port.");
+            let found = format!("{other} and {one} on the same port");
+            values.refuse(LISTENERS, found, "a separate port for each", "Change one of the ports.");
         }
     }
     if listeners.is_empty() && values.place(LISTENERS) != Place::Unset && elements(&text).next().is_none() {
-        values.refuse(LISTENERS, "nothing", FORM, "Name a listener, or take it out for the default.");
+        values.refuse(LISTENERS, "nothing", FORM, "List a listener, or remove the key to use the default.");
     }
     listeners
 }
@@ -351,15 +345,15 @@ fn protocols(values: &mut Values) -> BTreeMap<String, String> {
     let is_given = values.given(PROTOCOLS).is_some();
     for element in elements(&text) {
         let Some((name, protocol)) = element.split_once(':') else {
-            let expected = "NAME:PROTOCOL, with commas between";
-            values.refuse(PROTOCOLS, shown(element), expected, "Write for example CONTROLLER:PLAINTEXT.");
+            let expected = "a comma-separated list of NAME:PROTOCOL";
+            values.refuse(PROTOCOLS, shown(element), expected, "Use a value such as CONTROLLER:PLAINTEXT.");
             continue;
         };
         let (name, protocol) = (name.trim().to_ascii_uppercase(), protocol.trim().to_ascii_uppercase());
         // Templates map more names than they use.
         if is_given && protocol != "PLAINTEXT" && is_used(values, &name) {
             let cure = format!(
-                "Write {name}:PLAINTEXT, and put TLS and authentication in front of the broker; or take it out."
+                "Write {name}:PLAINTEXT, and put TLS and authentication in front of the broker; or remove it."
             );
             values.refuse(PROTOCOLS, format!("{name}:{protocol}"), "the protocol PLAINTEXT", cure);
         }
@@ -385,7 +379,7 @@ fn metrics(values: &mut Values) -> Option<(String, u16)> {
         Some(("", port)) => Some((LOOPBACK.to_owned(), port)),
         Some((host, port)) => Some((host.to_owned(), port)),
         None => {
-            let cure = "Write for example 127.0.0.1:9404, or take it out for no metrics.";
+            let cure = "Use a value such as 127.0.0.1:9404, or remove it to turn metrics off.";
             values.refuse(METRICS, shown(&text), "HOST:PORT or PORT", cure);
             None
         }

@@ -49,7 +49,7 @@ impl Values {
                     Ok(value) => values.take(place, &name, value.trim()),
                     Err(why) => {
                         values.spoilt.extend(key.map(|key| key.name));
-                        let cure = "Correct that, or write the value itself.";
+                        let cure = "Correct the reference, or write the value directly.";
                         values.fault(place, &name, why, "a reference that can be resolved", cure);
                     }
                 },
@@ -71,7 +71,7 @@ impl Values {
         if !key.kind.takes(value) {
             self.spoilt.push(key.name);
             let (cure, found) = match key.kind {
-                Kind::Password => ("Correct it, or take it out.".to_owned(), "a secret".to_owned()),
+                Kind::Password => ("Correct it, or remove it.".to_owned(), "a secret".to_owned()),
                 _ => (default_cure(key), shown(value)),
             };
             return self.fault(place, name, found, key.kind.expected(), cure);
@@ -85,7 +85,7 @@ impl Values {
                 self.spoilt.push(key.name);
                 let found = if key.kind == Kind::Password { "a secret".to_owned() } else { shown(value) };
                 let expected = match key.default {
-                    None | Some("") => "that it is not set".to_owned(),
+                    None | Some("") => "no value".to_owned(),
                     Some(default) => format!("the default, {default}"),
                 };
                 return self.fault(place, name, found, expected, cure);
@@ -100,7 +100,7 @@ impl Values {
 
     pub(super) fn take_unknown(&mut self, place: Place, name: &str) {
         if let Some(removed) = table::find_removed(name) {
-            let message = format!("has no effect, Kafka has it no more: {}", removed.cure);
+            let message = format!("has no effect, because Kafka no longer has it: {}", removed.cure);
             return self.warn(place, name, message);
         }
         let of_listener = name.strip_prefix("listener.name.").and_then(|rest| rest.split_once('.'));
@@ -108,13 +108,13 @@ impl Values {
             let reason = match table::find(suffix).map(|key| key.support) {
                 Some(Support::Full) => format!("set {suffix} for all listeners together"),
                 Some(Support::NoEffect(reason)) => reason.to_owned(),
-                _ => "settings for a single listener are not supported".to_owned(),
+                _ => "per-listener settings are not supported".to_owned(),
             };
             return self.warn(place, name, format!("has no effect: {reason}"));
         }
         let message = match table::nearest(name) {
-            Some(key) => format!("is not known and has no effect; is it {} that was meant?", key.name),
-            None => "is not known and has no effect".to_owned(),
+            Some(key) => format!("is an unknown key and has no effect; did you mean {}?", key.name),
+            None => "is an unknown key and has no effect".to_owned(),
         };
         self.warn(place, name, message);
     }
@@ -192,7 +192,7 @@ impl Values {
     pub(super) fn count<T: TryFrom<i64> + Default>(&mut self, key: &'static str) -> T {
         let number = self.number(key);
         T::try_from(number).unwrap_or_else(|_| {
-            self.refuse(key, number.to_string(), "0 or more", "Correct it, or take it out.");
+            self.refuse(key, number.to_string(), "0 or more", "Correct it, or remove it.");
             T::default()
         })
     }
@@ -222,9 +222,9 @@ impl Values {
 fn default_cure(key: &table::Key) -> String {
     match key.default {
         Some(default) if !default.is_empty() => {
-            format!("Correct it, or take it out for the default, {default}.")
+            format!("Correct it, or remove it to use the default, {default}.")
         }
         _ if key.is_required => "Correct it.".to_owned(),
-        _ => "Correct it, or take it out.".to_owned(),
+        _ => "Correct it, or remove it.".to_owned(),
     }
 }

@@ -36,14 +36,14 @@ pub(super) fn read(values: &mut Values) -> Option<ZooKeeper> {
     let is_server =
         |server: &String| host_and_port(server).is_some_and(|(host, port)| !host.is_empty() && port > 0);
     if servers.is_empty() || !servers.iter().all(is_server) {
-        let cure = "Write for example 127.0.0.1:2181, or 127.0.0.1:2181/kafka.";
-        values.refuse(ZOOKEEPER, shown(&given), "HOST:PORT, with commas between", cure);
+        let cure = "Use a value such as 127.0.0.1:2181 or 127.0.0.1:2181/kafka.";
+        values.refuse(ZOOKEEPER, shown(&given), "a comma-separated list of HOST:PORT", cure);
     }
     for (key, cure) in [
-        (TLS, "TLS to ZooKeeper is not supported: take it out, and name a plaintext port."),
+        (TLS, "TLS to ZooKeeper is not supported: remove it, and use a plaintext port."),
         (
             ACLS,
-            "SASL to ZooKeeper is not supported, so anybody could change the broker's nodes: take it out to accept that.",
+            "SASL to ZooKeeper is not supported, so anyone could change the broker's znodes. Remove it to accept that.",
         ),
     ] {
         if values.is_on(key) {
@@ -56,7 +56,8 @@ pub(super) fn read(values: &mut Values) -> Option<ZooKeeper> {
 
 fn warn_beside_quorum(values: &mut Values) {
     if values.some_text(ZOOKEEPER).is_some() {
-        let message = format!("has no effect beside {ROLES}: the metadata are in the quorum; take it out");
+        let message =
+            format!("has no effect when {ROLES} is set, since the quorum holds the metadata; remove it");
         values.warn(values.place(ZOOKEEPER), ZOOKEEPER, message);
     }
     for key in KEYS {
@@ -75,7 +76,7 @@ pub(super) fn generated_ids_above(values: &mut Values) -> Option<i32> {
     let Some(text) = values.given(RESERVED_IDS).map(str::to_owned) else { return Some(DEFAULT_RESERVED_IDS) };
     let reserved = text.parse().ok().filter(|reserved| *reserved >= 0);
     if reserved.is_none() {
-        values.refuse(RESERVED_IDS, shown(&text), "a whole number, 0 or more", "Correct it, or take it out.");
+        values.refuse(RESERVED_IDS, shown(&text), "a whole number, 0 or more", "Correct it, or remove it.");
     }
     reserved.or(Some(DEFAULT_RESERVED_IDS))
 }

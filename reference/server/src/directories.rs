@@ -29,8 +29,7 @@ pub(crate) fn format_if_new(directory: &Path, node_id: NodeId, cluster_id: &str)
             return Ok(());
         }
         return Err(told(format!(
-            "found the cluster id {}, expected {cluster_id}, which ZooKeeper says. Name another directory in log.dirs, or the right \
-             zookeeper.connect.",
+            "found the cluster id {}, but ZooKeeper has {cluster_id}. Set log.dirs to another directory, or correct zookeeper.connect.",
             found.cluster_id
         )));
     }
@@ -45,7 +44,7 @@ pub(crate) fn format_if_new(directory: &Path, node_id: NodeId, cluster_id: &str)
 /// Opens one directory, which must be formatted.
 fn open_one(directory: &Path) -> Result<(RealDisk, MetaProperties), String> {
     let place = directory.display();
-    let format = "Format it with `highwater storage format`, or name another directory in log.dirs.";
+    let format = "Format it with `highwater storage format`, or set log.dirs to another directory.";
     if !directory.join(meta_properties::NAME).exists() {
         return Err(format!(
             "{place}: found no {}, expected a formatted directory. {format}",

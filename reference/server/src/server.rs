@@ -154,8 +154,7 @@ impl Server {
                 Some(socket) => socket,
                 None => bind(&listener.host, listener.port, config.limits.listen_backlog).map_err(|error| {
                     StartError(format!(
-                        "listening at {listener}: {error}. Another process may have the port: stop it, or name another in \
-                         listeners."
+                        "cannot listen on {listener}: {error}. If another process uses the port, stop it or change listeners."
                     ))
                 })?,
             };
@@ -267,7 +266,7 @@ impl Server {
             tokio::select! {
                 ended = node_ended(&mut self.node, &self.context.config) => ended,
                 () = nobody_answers(&node, &config) => {
-                    tracing::warn!("there is no controller that could move leaderships: stopping without");
+                    tracing::warn!("no controller is available to move leaderships: stopping without a controlled shutdown");
                     let _ = node.tell(Input::ShutDown).await;
                     node_ended(&mut self.node, &self.context.config).await
                 }
@@ -312,7 +311,7 @@ async fn node_ended(node: &mut NodeTask, config: &ServerConfig) -> Result<(), St
     let ended = node.ended.wait_for(Option::is_some).await.map(|ended| ended.clone());
     match ended {
         Ok(ended) => ended.unwrap_or(Ok(())).map_err(|why| placed(config, &why)),
-        Err(_) => Err("the node ended without a word".to_owned()),
+        Err(_) => Err("the node exited unexpectedly".to_owned()),
     }
 }
 

@@ -170,12 +170,12 @@ fn mistakes_are_told_with_line_key_value_and_cure() {
         (
             COMBINED,
             "num.partitions=0",
-            "s.properties:6: num.partitions: found \"0\", expected a whole number from 1 to 2147483647. Correct it, or take it out for the default, 1.",
+            "s.properties:6: num.partitions: found \"0\", expected a whole number from 1 to 2147483647. Correct it, or remove it to use the default, 1.",
         ),
         (
             COMBINED,
             "delete.topic.enable=yes",
-            "s.properties:6: delete.topic.enable: found \"yes\", expected true or false. Correct it, or take it out for the default, true.",
+            "s.properties:6: delete.topic.enable: found \"yes\", expected true or false. Correct it, or remove it to use the default, true.",
         ),
         (
             COMBINED,
@@ -185,7 +185,7 @@ fn mistakes_are_told_with_line_key_value_and_cure() {
         (
             COMBINED,
             "broker.id=3",
-            "s.properties:6: broker.id: found 3, expected 1, as node.id has it. Take broker.id out: it is the old name of node.id.",
+            "s.properties:6: broker.id: found 3, expected 1, the same as node.id. Remove broker.id: it is the old name of node.id.",
         ),
         (
             COMBINED,
@@ -195,167 +195,167 @@ fn mistakes_are_told_with_line_key_value_and_cure() {
         (
             COMBINED,
             "controller.quorum.voters=2@127.0.0.1:9093",
-            "s.properties:3: controller.quorum.voters: found voters 2, expected this node, 1, among them, since it is a controller. Add 1@HOST:PORT, or take controller out of process.roles.",
+            "s.properties:3: controller.quorum.voters: found voters 2, expected a list that includes this node, 1, since it is a controller. Add 1@HOST:PORT, or remove controller from process.roles.",
         ),
         (
             BROKER,
             "controller.quorum.voters=2@127.0.0.1:9093",
-            "s.properties:3: controller.quorum.voters: found voters 2, expected that this node, 2, is none, since it is no controller. Take 2 out, or add controller to process.roles.",
+            "s.properties:3: controller.quorum.voters: found voters 2, expected a list without this node, 2, since it is not a controller. Remove 2, or add controller to process.roles.",
         ),
         (
             BROKER,
             "controller.quorum.voters=1@127.0.0.1",
-            "s.properties:3: controller.quorum.voters: found \"1@127.0.0.1\", expected ID@HOST:PORT, with commas between. Write for example 1@127.0.0.1:9093.",
+            "s.properties:3: controller.quorum.voters: found \"1@127.0.0.1\", expected a comma-separated list of ID@HOST:PORT. Use a value such as 1@127.0.0.1:9093.",
         ),
         (
             BROKER,
             "controller.quorum.voters=1@0.0.0.0:9093",
-            "s.properties:3: controller.quorum.voters: found \"1@0.0.0.0:9093\", expected an address that other nodes can connect to. Name the controller's host.",
+            "s.properties:3: controller.quorum.voters: found \"1@0.0.0.0:9093\", expected an address that other nodes can connect to. Use the controller's host name or address.",
         ),
         (
             BROKER,
             "controller.quorum.voters=1@a:1,1@b:2",
-            "s.properties:3: controller.quorum.voters: found voter 1 twice, at a:1 and b:2, expected each voter once. Take one of them out.",
+            "s.properties:3: controller.quorum.voters: found voter 1 twice, at a:1 and b:2, expected each voter once. Remove one of them.",
         ),
         (
             BROKER,
             "controller.quorum.bootstrap.servers=a:9093",
-            "s.properties:6: controller.quorum.bootstrap.servers: found \"a:9093\", expected that it is not set. Take it out, and list all voters in controller.quorum.voters: voters are static here.",
+            "s.properties:6: controller.quorum.bootstrap.servers: found \"a:9093\", expected no value. Remove it, and list all voters in controller.quorum.voters: only static voters are supported.",
         ),
         (
             BROKER,
             "controller.quorum.voters=",
-            "s.properties:3: controller.quorum.voters: found nothing, expected the controllers of the cluster. Set controller.quorum.voters=ID@HOST:PORT, with every controller of the cluster.",
+            "s.properties:3: controller.quorum.voters: found nothing, expected the controllers of the cluster. Set controller.quorum.voters=ID@HOST:PORT, listing every controller of the cluster.",
         ),
         (
             COMBINED,
             "listeners=PLAINTEXT://h:9092",
-            "s.properties:5: controller.listener.names: found CONTROLLER, which listeners does not have, expected names that listeners has. Add CONTROLLER://HOST:PORT to listeners.",
+            "s.properties:5: controller.listener.names: found CONTROLLER, which is not in listeners, expected names that are in listeners. Add CONTROLLER://HOST:PORT to listeners.",
         ),
         (
             COMBINED,
             "listeners=CONTROLLER://h:9093",
-            "s.properties:4: listeners: found listeners for controllers only, expected one at least that controller.listener.names does not name, for clients and other brokers. Add PLAINTEXT://HOST:PORT to listeners.",
+            "s.properties:4: listeners: found only controller listeners, expected at least one that is not in controller.listener.names, for clients and other brokers. Add PLAINTEXT://HOST:PORT to listeners.",
         ),
         (
             COMBINED,
             "listeners=PLAINTEXT://h:1,CONTROLLER://h:1",
-            "s.properties:4: listeners: found PLAINTEXT://h:1 and CONTROLLER://h:1 at one port, expected a port for each. Give one of them another port.",
+            "s.properties:4: listeners: found PLAINTEXT://h:1 and CONTROLLER://h:1 on the same port, expected a separate port for each. Change one of the ports.",
         ),
         (
             BROKER,
             "listeners=PLAINTEXT:9092",
-            "s.properties:4: listeners: found \"PLAINTEXT:9092\", expected NAME://HOST:PORT, with commas between. Write for example PLAINTEXT://127.0.0.1:9092.",
+            "s.properties:4: listeners: found \"PLAINTEXT:9092\", expected a comma-separated list of NAME://HOST:PORT. Use a value such as PLAINTEXT://127.0.0.1:9092.",
         ),
         (
             BROKER,
             "listeners=PLAINTEXT://a:1,PLAINTEXT://b:2",
-            "s.properties:4: listeners: found PLAINTEXT twice, PLAINTEXT://a:1 and PLAINTEXT://b:2, expected each name once. Give one of them another name.",
+            "s.properties:4: listeners: found PLAINTEXT twice, PLAINTEXT://a:1 and PLAINTEXT://b:2, expected each name once. Rename one of them.",
         ),
         (
             BROKER,
             "listeners=SSL://a:1\ninter.broker.listener.name=SSL",
-            "s.properties:4: listeners: found the listener SSL, which stands for SSL, expected the protocol PLAINTEXT, the only one that there is here. Use PLAINTEXT, and put TLS and authentication in front of the broker.",
+            "s.properties:4: listeners: found the listener SSL, which uses SSL, expected PLAINTEXT, the only supported protocol. Use PLAINTEXT, and put TLS and authentication in front of the broker.",
         ),
         (
             BROKER,
             "listeners=PLAINTEXT://a:1,INSIDE://a:2",
-            "s.properties:4: listeners: found the listener INSIDE, which listener.security.protocol.map does not have, expected the protocol PLAINTEXT, the only one that there is here. Add INSIDE:PLAINTEXT to listener.security.protocol.map, with those of all other listeners.",
+            "s.properties:4: listeners: found the listener INSIDE, which is not in listener.security.protocol.map, expected PLAINTEXT, the only supported protocol. Add INSIDE:PLAINTEXT to listener.security.protocol.map, along with all other listeners.",
         ),
         (
             BROKER,
             "listeners=PLAINTEXT://a:1,CONTROLLER://a:2",
-            "s.properties:4: listeners: found the controllers' listener CONTROLLER://a:2, expected listeners for brokers only on a broker. Take it out of listeners; or add controller to process.roles, and this node to controller.quorum.voters.",
+            "s.properties:4: listeners: found the controller listener CONTROLLER://a:2, expected only broker listeners on a broker-only node. Remove it from listeners; or add controller to process.roles, and this node to controller.quorum.voters.",
         ),
         (
             CONTROLLER,
             "listeners=CONTROLLER://a:1,PLAINTEXT://a:2",
-            "s.properties:4: listeners: found the listener PLAINTEXT://a:2, expected listeners for controllers only on a controller. Take it out of listeners, name it in controller.listener.names, or add broker to process.roles.",
+            "s.properties:4: listeners: found the listener PLAINTEXT://a:2, expected only controller listeners on a controller-only node. Remove it from listeners, add it to controller.listener.names, or add broker to process.roles.",
         ),
         (
             BROKER,
             "listener.security.protocol.map=PLAINTEXT:SASL_SSL,CONTROLLER:PLAINTEXT",
-            "s.properties:6: listener.security.protocol.map: found PLAINTEXT:SASL_SSL, expected the protocol PLAINTEXT. Write PLAINTEXT:PLAINTEXT, and put TLS and authentication in front of the broker; or take it out.",
+            "s.properties:6: listener.security.protocol.map: found PLAINTEXT:SASL_SSL, expected the protocol PLAINTEXT. Write PLAINTEXT:PLAINTEXT, and put TLS and authentication in front of the broker; or remove it.",
         ),
         (
             BROKER,
             "security.inter.broker.protocol=SASL_PLAINTEXT",
-            "s.properties:6: security.inter.broker.protocol: found SASL_PLAINTEXT, expected PLAINTEXT. Take it out: there is only PLAINTEXT here; put TLS in front of the broker.",
+            "s.properties:6: security.inter.broker.protocol: found SASL_PLAINTEXT, expected PLAINTEXT. Remove it: only PLAINTEXT is supported; put TLS in front of the broker.",
         ),
         (
             BROKER,
             "inter.broker.listener.name=INSIDE",
-            "s.properties:6: inter.broker.listener.name: found the listener INSIDE for brokers, expected one that is advertised: PLAINTEXT. Set inter.broker.listener.name to one of them.",
+            "s.properties:6: inter.broker.listener.name: found the inter-broker listener INSIDE, expected one that is advertised: PLAINTEXT. Set inter.broker.listener.name to one of them.",
         ),
         (
             BROKER,
             "advertised.listeners=PLAINTEXT://0.0.0.0:9092",
-            "s.properties:6: advertised.listeners: found PLAINTEXT://0.0.0.0:9092 as what clients are told, expected a host that clients can connect to. Set advertised.listeners=PLAINTEXT://HOST:9092.",
+            "s.properties:6: advertised.listeners: found PLAINTEXT://0.0.0.0:9092 as the advertised address, expected a host that clients can connect to. Set advertised.listeners=PLAINTEXT://HOST:9092.",
         ),
         (
             BROKER,
             "listeners=PLAINTEXT://[::]:9092",
-            "s.properties:4: listeners: found PLAINTEXT://[::]:9092 as what clients are told, expected a host that clients can connect to. Set advertised.listeners=PLAINTEXT://HOST:9092.",
+            "s.properties:4: listeners: found PLAINTEXT://[::]:9092 as the advertised address, expected a host that clients can connect to. Set advertised.listeners=PLAINTEXT://HOST:9092.",
         ),
         (
             BROKER,
             "controller.listener.names=",
-            "s.properties:5: controller.listener.names: found nothing, expected the name of the listener that controllers are reached at. Set controller.listener.names=CONTROLLER.",
+            "s.properties:5: controller.listener.names: found nothing, expected the name of the controller listener. Set controller.listener.names=CONTROLLER.",
         ),
         (
             BROKER,
             "log.dirs=/a,/a/",
-            "s.properties:6: log.dirs: found /a/ twice, expected each directory once. Take one of them out.",
+            "s.properties:6: log.dirs: found /a/ twice, expected each directory once. Remove one of them.",
         ),
         (
             BROKER,
             "broker.heartbeat.interval.ms=9000",
-            "s.properties:6: broker.heartbeat.interval.ms: found 9000, expected less than broker.session.timeout.ms, 9000. Set it to a quarter of that, so that one may get lost.",
+            "s.properties:6: broker.heartbeat.interval.ms: found 9000, expected less than broker.session.timeout.ms, 9000. Set it to a quarter of that, so that a lost heartbeat does no harm.",
         ),
         (
             BROKER,
             "replica.fetch.wait.max.ms=30001\nreplica.socket.timeout.ms=40000",
-            "s.properties:6: replica.fetch.wait.max.ms: found 30001, expected at most replica.lag.time.max.ms, 30000, since followers would leave the ISR while they wait. Lower it, or raise the other.",
+            "s.properties:6: replica.fetch.wait.max.ms: found 30001, expected at most replica.lag.time.max.ms, 30000, since followers would leave the ISR while they wait. Lower it, or raise the other setting.",
         ),
         (
             BROKER,
             "group.min.session.timeout.ms=1800001",
-            "s.properties:6: group.min.session.timeout.ms: found 1800001 as least and 1800000 as most, expected that group.min.session.timeout.ms is at most group.max.session.timeout.ms. Lower the one or raise the other.",
+            "s.properties:6: group.min.session.timeout.ms: found minimum 1800001 and maximum 1800000, expected group.min.session.timeout.ms to be at most group.max.session.timeout.ms. Lower the minimum or raise the maximum.",
         ),
         (
             BROKER,
             "max.connections.per.ip=0",
-            "s.properties:6: max.connections.per.ip: found 0, which lets nobody connect, expected 1 or more. Allow some, or name who may connect in max.connections.per.ip.overrides.",
+            "s.properties:6: max.connections.per.ip: found 0, which lets nobody connect, expected 1 or more. Raise it, or list the allowed hosts in max.connections.per.ip.overrides.",
         ),
         (
             BROKER,
             "max.connections.per.ip.overrides=a",
-            "s.properties:6: max.connections.per.ip.overrides: found \"a\", expected HOST:COUNT, with commas between. Write for example 127.0.0.1:200.",
+            "s.properties:6: max.connections.per.ip.overrides: found \"a\", expected a comma-separated list of HOST:COUNT. Use a value such as 127.0.0.1:200.",
         ),
         (
             BROKER,
             "log.retention.ms=0",
-            "s.properties:6: log.retention.ms: found 0, expected 1 or more, or -1 for no limit. Correct it, or take it out.",
+            "s.properties:6: log.retention.ms: found 0, expected 1 or more, or -1 for no limit. Correct it, or remove it.",
         ),
         (
             BROKER,
             "socket.send.buffer.bytes=0",
-            "s.properties:6: socket.send.buffer.bytes: found 0, expected 1 or more, or -1 for the system's own. Correct it, or take it out for the default, 102400.",
+            "s.properties:6: socket.send.buffer.bytes: found 0, expected 1 or more, or -1 for the system default. Correct it, or remove it to use the default, 102400.",
         ),
         (
             BROKER,
             "remote.log.storage.system.enable=true",
-            "s.properties:6: remote.log.storage.system.enable: found \"true\", expected the default, false. Take it out: there is no tiered storage here.",
+            "s.properties:6: remote.log.storage.system.enable: found \"true\", expected the default, false. Remove it: tiered storage is not supported.",
         ),
         (
             BROKER,
             "highwater.metrics.listener=a:b",
-            "s.properties:6: highwater.metrics.listener: found \"a:b\", expected HOST:PORT or PORT. Write for example 127.0.0.1:9404, or take it out for no metrics.",
+            "s.properties:6: highwater.metrics.listener: found \"a:b\", expected HOST:PORT or PORT. Use a value such as 127.0.0.1:9404, or remove it to turn metrics off.",
         ),
         (
             BROKER,
             "broker.rack=\\u12",
-            "s.properties:6: found \"\\\\u12\", expected \\u and four hexadecimal digits. Write a backslash that is meant as one twice.",
+            "s.properties:6: found \"\\\\u12\", expected \\u and four hexadecimal digits. Write a literal backslash twice.",
         ),
     ];
     for (base, lines, expected) in cases {
@@ -395,10 +395,10 @@ fn file_without_roles_is_one_of_zookeeper() {
 #[test]
 fn file_without_roles_and_zookeeper_is_none() {
     let told = errors("broker.id=1\n");
-    assert!(told.contains("process.roles: found nothing, which stands for a broker on ZooKeeper"), "{told}");
+    assert!(told.contains("process.roles: found nothing, which means ZooKeeper mode"), "{told}");
     assert!(told.contains("zookeeper.connect"), "{told}");
     let told = errors("broker.id=1\nzookeeper.connect=localhost:x\n");
-    assert!(told.contains("Write for example 127.0.0.1:2181"), "{told}");
+    assert!(told.contains("Use a value such as 127.0.0.1:2181"), "{told}");
 }
 
 #[test]
@@ -407,11 +407,11 @@ fn keys_that_do_nothing_are_warned_of_by_line() {
     assert_eq!(
         warnings(&format!("{COMBINED}{lines}")),
         [
-            "s.properties:6: num.partition: is not known and has no effect; is it num.partitions that was meant?",
-            "s.properties:7: num.io.threads: is set again in line 8, which holds",
-            "s.properties:8: num.io.threads: has no effect: the node is one task, on the threads of num.network.threads",
-            "s.properties:9: zookeeper.connect: has no effect beside process.roles: the metadata are in the quorum; take it out",
-            "s.properties:10: xyzzy: is not known and has no effect",
+            "s.properties:6: num.partition: is an unknown key and has no effect; did you mean num.partitions?",
+            "s.properties:7: num.io.threads: is set again in line 8, which takes precedence",
+            "s.properties:8: num.io.threads: has no effect: the node runs as one task on the num.network.threads pool",
+            "s.properties:9: zookeeper.connect: has no effect when process.roles is set, since the quorum holds the metadata; remove it",
+            "s.properties:10: xyzzy: is an unknown key and has no effect",
         ]
     );
 }
@@ -421,9 +421,7 @@ fn compaction_is_warned_of() {
     let told = warnings(&with(BROKER, "log.cleanup.policy=compact,delete"));
     assert_eq!(
         told,
-        [
-            "s.properties:6: log.cleanup.policy: logs are not compacted here: one that is to be keeps every record"
-        ]
+        ["s.properties:6: log.cleanup.policy: compaction is not supported: compacted logs keep every record"]
     );
 }
 
@@ -583,12 +581,12 @@ fn mistakes_of_a_hosted_server_are_told_with_all_others() {
     assert_eq!(
         lines,
         [
-            "s.properties:3: num.partitions: found \"0\", expected a whole number from 1 to 2147483647. Correct it, or take it out for the \
-             default, 1.",
+            "s.properties:3: num.partitions: found \"0\", expected a whole number from 1 to 2147483647. Correct it, \
+             or remove it to use the default, 1.",
             "s.properties:4: highwater.coordination.clientPort: found \"x\", expected a whole number from 0 to 65535. Correct it.",
-            "s.properties:5: highwater.coordination.tickTme: found an unknown key, expected one of ZooKeeper 3.9. Is it tickTime that was \
-             meant?",
-            "s.properties: highwater.coordination.dataDir: found nothing, expected a directory. Say where the data are to be.",
+            "s.properties:5: highwater.coordination.tickTme: found an unknown key, expected a ZooKeeper 3.9 key. Did \
+             you mean tickTime?",
+            "s.properties: highwater.coordination.dataDir: found nothing, expected a directory. Set it to the data directory.",
         ]
     );
 }
@@ -600,7 +598,9 @@ fn server_of_zookeeper_is_refused_beside_a_quorum() {
         "highwater.coordination.clientPort=2181\nhighwater.coordination.dataDir=/tmp/x",
     ));
     assert!(
-        told.contains("highwater.coordination.clientPort: found a coordination server, expected none beside process.roles"),
+        told.contains(
+            "highwater.coordination.clientPort: found a coordination server, expected none when process.roles"
+        ),
         "{told}"
     );
 }

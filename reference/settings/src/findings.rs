@@ -42,9 +42,9 @@ pub fn load(path: &Path) -> Result<(String, Vec<u8>), ConfigError> {
     };
     let bytes = highwater_text::read_bytes(path, FILE_SIZE_MAX).map_err(|error| {
         let cure = match error.kind() {
-            ErrorKind::NotFound => "Name the file that there is.",
-            ErrorKind::FileTooLarge => "Name the right file.",
-            _ => "Name a file that can be read.",
+            ErrorKind::NotFound => "Check the path.",
+            ErrorKind::FileTooLarge => "Check that it is the right file.",
+            _ => "Give a readable file.",
         };
         refuse(error.to_string(), cure)
     })?;
@@ -93,7 +93,7 @@ impl Findings {
             self.warn(Place::Line(each.line), &each.key, message);
         }
         for each in malformed {
-            let cure = "Write a backslash that is meant as one twice.";
+            let cure = "Write a literal backslash twice.";
             let expected = "\\u and four hexadecimal digits";
             self.fault(Place::Line(each.line), "", shown(&each.found), expected, cure);
         }
@@ -113,8 +113,10 @@ impl Findings {
 
     fn warn_of_earlier(&mut self, key: &str, earlier: Place, later: Place) {
         let message = match (earlier, later) {
-            (Place::Line(_), Place::Line(later)) => format!("is set again in line {later}, which holds"),
-            (Place::Override(_), Place::Override(_)) => "is given twice; the last holds".to_owned(),
+            (Place::Line(_), Place::Line(later)) => {
+                format!("is set again in line {later}, which takes precedence")
+            }
+            (Place::Override(_), Place::Override(_)) => "is given twice; the last value is used".to_owned(),
             // What an override is for.
             _ => return,
         };
@@ -178,7 +180,10 @@ mod tests {
         let warnings: Vec<String> = findings.finish().unwrap().iter().map(ToString::to_string).collect();
         assert_eq!(
             warnings,
-            ["x:1: a: is set again in line 3, which holds", "--override: a: is given twice; the last holds"]
+            [
+                "x:1: a: is set again in line 3, which takes precedence",
+                "--override: a: is given twice; the last value is used"
+            ]
         );
     }
 
@@ -210,7 +215,7 @@ mod tests {
     fn file_that_is_none_is_refused() {
         let error = load(Path::new("/nowhere/at/all")).unwrap_err().to_string();
         assert!(
-            error.starts_with("/nowhere/at/all: found ") && error.ends_with("Name the file that there is."),
+            error.starts_with("/nowhere/at/all: found ") && error.ends_with("Check the path."),
             "{error}"
         );
         let directory = tempfile::tempdir().unwrap();

@@ -31,16 +31,16 @@ pub struct ConfigsArgs {
     /// Describe configuration
     #[arg(long)]
     describe: bool,
-    /// With --describe: defaults too
+    /// With --describe: include defaults
     #[arg(long, requires = "describe")]
     all: bool,
-    /// Of what
+    /// The type of entity
     #[arg(long, value_enum, required_unless_present_any = ["topic", "broker", "broker_defaults", "group"])]
     entity_type: Option<EntityType>,
-    /// Which one; a broker by its id
+    /// The entity's name, or a broker's id
     #[arg(long, value_name = "NAME", requires = "entity_type")]
     entity_name: Option<String>,
-    /// What all brokers share
+    /// The cluster-wide broker defaults
     #[arg(long, requires = "entity_type", conflicts_with = "entity_name")]
     entity_default: bool,
     /// This topic: short for --entity-type topics --entity-name
@@ -49,7 +49,7 @@ pub struct ConfigsArgs {
     /// This broker: short for --entity-type brokers --entity-name
     #[arg(long, value_name = "ID", conflicts_with = "entity_type")]
     broker: Option<String>,
-    /// What all brokers share: short for --entity-type brokers --entity-default
+    /// The cluster-wide broker defaults: short for --entity-type brokers --entity-default
     #[arg(long, conflicts_with = "entity_type")]
     broker_defaults: bool,
     /// This group: short for --entity-type groups --entity-name

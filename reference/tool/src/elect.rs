@@ -22,19 +22,19 @@ use crate::{ExitKind, ToolError, input};
 pub struct ElectArgs {
     #[command(flatten)]
     place: Place,
-    /// Which leader: the preferred one, or any that lives (acknowledged records may be lost)
+    /// Elect the preferred replica, or any live one (which may lose acknowledged records)
     #[arg(long, value_enum, ignore_case = true)]
     election_type: Election,
-    /// Of this topic
+    /// The topic
     #[arg(long, value_name = "NAME", requires = "partition")]
     topic: Option<String>,
-    /// This partition of the topic
+    /// The partition of that topic
     #[arg(long, value_name = "N", requires = "topic")]
     partition: Option<i32>,
-    /// Of all partitions
+    /// Elect leaders for all partitions
     #[arg(long)]
     all_topic_partitions: bool,
-    /// Of the partitions in this file: {"partitions": [{"topic": "t", "partition": 0}]}
+    /// Elect leaders for the partitions in this file: {"partitions": [{"topic": "t", "partition": 0}]}
     #[arg(long, value_name = "FILE")]
     path_to_json_file: Option<PathBuf>,
 }
@@ -115,8 +115,9 @@ fn listed(path: &Path) -> Result<Vec<TopicPartition>, ToolError> {
         ))
     };
     let text = input::read(path, input::LIST_BYTES_MAX)?;
-    let json: Value = serde_json::from_str(&text).map_err(|error| wrong(&format!("no JSON ({error})")))?;
-    let list = json["partitions"].as_array().ok_or_else(|| wrong("no list \"partitions\""))?;
+    let json: Value =
+        serde_json::from_str(&text).map_err(|error| wrong(&format!("invalid JSON ({error})")))?;
+    let list = json["partitions"].as_array().ok_or_else(|| wrong("no \"partitions\" list"))?;
     let (mut partitions, mut seen) = (Vec::new(), HashSet::new());
     for item in list {
         let partition = item["partition"].as_i64().and_then(|partition| i32::try_from(partition).ok());
@@ -125,7 +126,7 @@ fn listed(path: &Path) -> Result<Vec<TopicPartition>, ToolError> {
         };
         let partition = TopicPartition::new(topic, partition);
         if !seen.insert(partition.clone()) {
-            return Err(wrong(&format!("{partition} stands there twice")));
+            return Err(wrong(&format!("{partition} is listed twice")));
         }
         partitions.push(partition);
     }

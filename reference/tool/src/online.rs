@@ -13,10 +13,10 @@ use crate::settings::Settings;
 /// Where the cluster is.
 #[derive(Debug, Clone, Args)]
 pub struct Place {
-    /// Brokers to ask first, as HOST:PORT with commas between them
+    /// The brokers to connect to, as a comma-separated list of HOST:PORT
     #[arg(long, value_name = "HOST:PORT,…")]
     pub bootstrap_server: String,
-    /// A property file with settings of the client, such as request.timeout.ms
+    /// A file of client properties, such as request.timeout.ms
     #[arg(long, alias = "admin.config", value_name = "FILE")]
     pub command_config: Option<PathBuf>,
 }
@@ -37,8 +37,8 @@ impl Place {
 /// standard input or output.
 pub(crate) fn block_on<T>(call: impl Future<Output = Result<T, ToolError>>) -> Result<T, ToolError> {
     let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(1).enable_all().build();
-    let runtime =
-        runtime.map_err(|error| ToolError::Refused(format!("sockets cannot be had: {error}. Try again.")))?;
+    let runtime = runtime
+        .map_err(|error| ToolError::Refused(format!("cannot set up networking: {error}. Try again.")))?;
     let result = runtime.block_on(call);
     // A name lookup that hangs must not hold up the exit.
     runtime.shutdown_background();
@@ -56,9 +56,11 @@ pub(crate) fn pair(text: &str) -> Result<(String, String), String> {
 /// A number of partitions and the like: `0`, or `0,2`.
 pub(crate) fn numbers(text: &str) -> Result<Vec<i32>, ToolError> {
     let number = |text: &str| {
-        text.trim().parse::<i32>().ok().filter(|number| *number >= 0).ok_or_else(|| {
-            ToolError::Usage(format!("found '{text}', expected a number that is not negative"))
-        })
+        text.trim()
+            .parse::<i32>()
+            .ok()
+            .filter(|number| *number >= 0)
+            .ok_or_else(|| ToolError::Usage(format!("found '{text}', expected a non-negative number")))
     };
     text.split(',').map(number).collect()
 }
@@ -67,5 +69,5 @@ pub(crate) fn numbers(text: &str) -> Result<Vec<i32>, ToolError> {
 pub(crate) fn names(pattern: &str) -> Result<regex::Regex, ToolError> {
     let pattern = pattern.trim_matches(['"', '\'']).replace(' ', "").replace(',', "|");
     regex::Regex::new(&format!("^(?:{pattern})$"))
-        .map_err(|error| ToolError::Usage(format!("'{pattern}' is no regular expression: {error}")))
+        .map_err(|error| ToolError::Usage(format!("'{pattern}' is not a valid regular expression: {error}")))
 }

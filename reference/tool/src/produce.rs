@@ -37,28 +37,28 @@ const DELIVERIES_MAX: usize = 10_000;
 #[derive(Debug, Clone, Args)]
 #[command(infer_long_args = true)]
 pub struct ProduceArgs {
-    /// Brokers to ask first, as HOST:PORT with commas between them
+    /// The brokers to connect to, as a comma-separated list of HOST:PORT
     #[arg(long, alias = "broker-list", value_name = "HOST:PORT,…")]
     bootstrap_server: String,
     /// The topic
     #[arg(long, value_name = "NAME")]
     topic: String,
-    /// How lines are read, as parse.key=true; may be repeated
+    /// A line reader property, such as parse.key=true; may be repeated
     #[arg(long = "reader-property", visible_alias = "property", value_name = "KEY=VALUE", value_parser = pair)]
     reader_property: Vec<(String, String)>,
-    /// A property file of how lines are read
+    /// A file of line reader properties
     #[arg(long, value_name = "FILE")]
     reader_config: Option<PathBuf>,
-    /// A setting of the producer, as linger.ms=10; may be repeated
+    /// A producer property, such as linger.ms=10; may be repeated
     #[arg(long = "command-property", visible_alias = "producer-property", value_name = "KEY=VALUE", value_parser = pair)]
     command_property: Vec<(String, String)>,
-    /// A property file with settings of the producer
+    /// A file of producer properties
     #[arg(long = "command-config", visible_alias = "producer.config", value_name = "FILE")]
     command_config: Option<PathBuf>,
-    /// none, gzip, snappy, lz4 or zstd; gzip if nothing follows
+    /// none, gzip, snappy, lz4 or zstd; gzip if given without a value
     #[arg(long, value_name = "CODEC", num_args = 0..=1, default_missing_value = "gzip")]
     compression_codec: Option<String>,
-    /// When a record counts as written: 0, 1, -1 or all
+    /// The required acknowledgements: 0, 1, -1 or all
     #[arg(
         long = "request-required-acks",
         visible_alias = "acks",
@@ -66,31 +66,31 @@ pub struct ProduceArgs {
         allow_hyphen_values = true
     )]
     acks: Option<String>,
-    /// Each line is sent once the one before is written
+    /// Wait for each record to be acknowledged before sending the next
     #[arg(long)]
     sync: bool,
-    /// How many bytes a batch may take
+    /// The maximum batch size, in bytes
     #[arg(long, visible_alias = "max-partition-memory-bytes", value_name = "BYTES")]
     batch_size: Option<usize>,
-    /// How long a batch waits to become full, in ms
+    /// How long to wait for a batch to fill, in ms
     #[arg(long, visible_alias = "linger-ms", value_name = "MS")]
     timeout: Option<u64>,
-    /// How long an answer may take, in ms
+    /// How long to wait for a response, in ms
     #[arg(long, value_name = "MS")]
     request_timeout_ms: Option<u64>,
-    /// How long a record waits for room and for its topic, in ms
+    /// How long to wait for buffer space and topic metadata, in ms
     #[arg(long, value_name = "MS")]
     max_block_ms: Option<u64>,
-    /// How many bytes may be on their way
+    /// The size of the producer's buffer, in bytes
     #[arg(long, value_name = "BYTES")]
     max_memory_bytes: Option<usize>,
-    /// How often a batch is sent again
+    /// The maximum number of retries per batch
     #[arg(long, value_name = "N")]
     message_send_max_retries: Option<u32>,
-    /// How long before a batch is sent again, in ms
+    /// The delay before a retry, in ms
     #[arg(long, value_name = "MS")]
     retry_backoff_ms: Option<u64>,
-    /// How old metadata may get, in ms
+    /// The maximum age of metadata, in ms
     #[arg(long, value_name = "MS")]
     metadata_expiry_ms: Option<u64>,
 }
@@ -226,7 +226,7 @@ impl ProduceArgs {
         }
         if settings.text("transactional.id").is_some() {
             return Err(ToolError::Usage(
-                "transactional.id: there are no transactions here; leave it out".into(),
+                "transactional.id: transactions are not supported; remove it".into(),
             ));
         }
         Ok(config)
@@ -320,7 +320,7 @@ impl LineReader {
                     ));
                 }
             };
-            let key = std::str::from_utf8(key).map_err(|_| "the name of a header is not UTF-8".to_owned())?;
+            let key = std::str::from_utf8(key).map_err(|_| "a header name is not valid UTF-8".to_owned())?;
             headers.push((Str::from(key), value));
         }
         Ok(headers)

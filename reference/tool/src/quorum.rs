@@ -28,13 +28,13 @@ use crate::{ExitKind, ToolError};
 #[command(group(clap::ArgGroup::new("where").required(true).multiple(false).args(["bootstrap_server", "bootstrap_controller"])))]
 #[command(infer_long_args = true)]
 pub struct QuorumArgs {
-    /// Brokers to ask, as HOST:PORT with commas between them
+    /// The brokers to connect to, as a comma-separated list of HOST:PORT
     #[arg(long, value_name = "HOST:PORT,…")]
     bootstrap_server: Option<String>,
-    /// Controllers to ask, as HOST:PORT with commas between them
+    /// The controllers to connect to, as a comma-separated list of HOST:PORT
     #[arg(long, value_name = "HOST:PORT,…")]
     bootstrap_controller: Option<String>,
-    /// A property file with settings of the client, such as request.timeout.ms
+    /// A file of client properties, such as request.timeout.ms
     #[arg(long, value_name = "FILE")]
     command_config: Option<PathBuf>,
     #[command(subcommand)]
@@ -52,13 +52,13 @@ pub enum QuorumCommand {
 #[derive(Debug, Clone, Args)]
 #[command(group(clap::ArgGroup::new("what").required(true).multiple(false).args(["status", "replication"])))]
 pub struct DescribeArgs {
-    /// Leader, epoch, high watermark, voters
+    /// Show the leader, epoch, high watermark and voters
     #[arg(long)]
     status: bool,
-    /// Each voter and observer: how far it is, and when it last fetched
+    /// Show the log end offset and last fetch time of each voter and observer
     #[arg(long)]
     replication: bool,
-    /// Times as milliseconds ago
+    /// Show times as milliseconds ago
     #[arg(long, requires = "replication")]
     human_readable: bool,
 }
@@ -74,7 +74,7 @@ pub fn run(args: &QuorumArgs, out: &mut dyn Write, err: &mut dyn Write) -> Resul
     let replica =
         |replicas: &[ReplicaState]| replicas.iter().find(|replica| replica.replica_id == leader).cloned();
     let leader = replica(&answer.quorum.current_voters).ok_or_else(|| {
-        ToolError::Refused(format!("the leader {leader} is no voter of the quorum as it describes itself"))
+        ToolError::Refused(format!("the quorum reports leader {leader}, which is not among its voters"))
     })?;
     match what.replication {
         true => replication(&answer, &leader, what.human_readable, out)?,

@@ -102,7 +102,7 @@ impl Settings {
         bootstrap: &str,
         err: &mut dyn Write,
     ) -> Result<ClusterConfig, ToolError> {
-        self.only("security.protocol", "PLAINTEXT", "Name a listener without TLS and SASL.")?;
+        self.only("security.protocol", "PLAINTEXT", "Use a listener without TLS or SASL.")?;
         let mut config = ClusterConfig::new(bootstrap)?;
         if let Some(id) = self.text("client.id") {
             config.connection.client_id = Str::from(id);

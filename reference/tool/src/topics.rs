@@ -48,7 +48,7 @@ pub struct TopicsArgs {
     /// Delete topics
     #[arg(long, requires = "topic")]
     delete: bool,
-    /// Give topics more partitions
+    /// Add partitions to topics
     #[arg(long, requires = "topic", requires = "partitions")]
     alter: bool,
     /// Describe topics
@@ -57,43 +57,43 @@ pub struct TopicsArgs {
     /// List topics
     #[arg(long)]
     list: bool,
-    /// The topic; with all but --create a regular expression
+    /// The topic; a regular expression, except with --create
     #[arg(long, value_name = "NAME")]
     topic: Option<String>,
-    /// How many partitions
+    /// The number of partitions
     #[arg(long, value_name = "N")]
     partitions: Option<i32>,
-    /// How many replicas of each partition
+    /// The number of replicas per partition
     #[arg(long, value_name = "N")]
     replication_factor: Option<i16>,
-    /// Replicas of each partition, as 1:2:3,2:3:1
+    /// The replicas of each partition, such as 1:2:3,2:3:1
     #[arg(long, value_name = "LIST", conflicts_with = "replication_factor")]
     replica_assignment: Option<String>,
     /// Configuration of the new topic; may be repeated
     #[arg(long, value_name = "KEY=VALUE", value_parser = pair, requires = "create")]
     config: Vec<(String, String)>,
-    /// No error if the topic is not there
+    /// Do not fail if the topic does not exist
     #[arg(long)]
     if_exists: bool,
-    /// No error if the topic is there already
+    /// Do not fail if the topic already exists
     #[arg(long, requires = "create")]
     if_not_exists: bool,
-    /// Leave out the broker's own topics
+    /// Exclude internal topics
     #[arg(long)]
     exclude_internal: bool,
-    /// Only partitions whose ISR is not all of their replicas
+    /// Only partitions with a replica outside the ISR
     #[arg(long, requires = "describe")]
     under_replicated_partitions: bool,
     /// Only partitions without a leader
     #[arg(long, requires = "describe")]
     unavailable_partitions: bool,
-    /// Only partitions whose ISR is less than min.insync.replicas
+    /// Only partitions whose ISR is smaller than min.insync.replicas
     #[arg(long, requires = "describe")]
     under_min_isr_partitions: bool,
-    /// Only partitions whose ISR is min.insync.replicas
+    /// Only partitions whose ISR size equals min.insync.replicas
     #[arg(long, requires = "describe")]
     at_min_isr_partitions: bool,
-    /// Only topics with configuration of their own
+    /// Only topics with configuration overrides
     #[arg(long, requires = "describe")]
     topics_with_overrides: bool,
 }
@@ -153,12 +153,12 @@ fn replicas(text: &str) -> Result<Vec<Vec<i32>>, ToolError> {
         let brokers = online::numbers(&list.replace(':', ","))?;
         if brokers.iter().enumerate().any(|(at, broker)| brokers[..at].contains(broker)) {
             return Err(ToolError::Usage(format!(
-                "--replica-assignment: partition {partition} names a broker twice ({list}); name each once"
+                "--replica-assignment: partition {partition} lists a broker twice ({list}); list each once"
             )));
         }
         if all.first().is_some_and(|first| first.len() != brokers.len()) {
             return Err(ToolError::Usage(format!(
-                "--replica-assignment: partition {partition} has {} replicas, expected {} as partition 0 has",
+                "--replica-assignment: partition {partition} has {} replicas, expected {} like partition 0",
                 brokers.len(),
                 all[0].len()
             )));

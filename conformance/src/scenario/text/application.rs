@@ -9,8 +9,8 @@ use super::words::Words;
 /// What follows `send`, `retry`, `join`, `locate` or `commit`.
 pub(super) fn step(verb: &str, words: &mut Words<'_>) -> Result<Step, String> {
     let is_of_group = matches!(verb, "join" | "locate" | "commit");
-    let group = if is_of_group { words.word("the name of a group")? } else { "" }.to_owned();
-    let topic = words.word("the name of a topic")?.to_owned();
+    let group = if is_of_group { words.word("a group name")? } else { "" }.to_owned();
+    let topic = words.word("a topic name")?.to_owned();
     let action = match verb {
         "join" => Action::Join(group),
         "locate" => Action::Locate(group),
@@ -34,7 +34,7 @@ pub(super) fn expectation(all: &mut Words<'_>) -> Result<Option<Step>, String> {
     let Some(topic) = words.maybe().map(str::to_owned) else { return Ok(None) };
     let group = |words: &mut Words<'_>, before: &str| {
         words.exactly(before)?;
-        words.word("the name of a group").map(str::to_owned)
+        words.word("a group name").map(str::to_owned)
     };
     let action = match words.maybe() {
         Some("served") => Action::Served,
@@ -57,14 +57,14 @@ pub(super) fn check(scenario: &Scenario) -> Result<(), Wrong> {
     for Line { line, step } in &scenario.steps {
         let wrong = |because: String| Err((Some(*line), because));
         if !has_topic && step.who().contains(&Who::Leader) {
-            return wrong("found leader, expected a topic before it".to_owned());
+            return wrong("found leader, but no topic exists yet; create one first".to_owned());
         }
         has_topic |= matches!(step, Step::Create(_));
         let Some(Usage { topic, action }) = step.usage() else { continue };
         let with_topic = |name: &String| (topic.clone(), name.clone());
         match &action {
             Action::Send { values, .. } | Action::Retry(values) if values.is_empty() => {
-                return wrong("found no record, expected a value or more".to_owned());
+                return wrong("found no record, expected at least one value".to_owned());
             }
             Action::Send { fate: Fate::Refused(_), .. } => {
                 return wrong("found refused, expected fails or anyhow".to_owned());
@@ -72,7 +72,7 @@ pub(super) fn check(scenario: &Scenario) -> Result<(), Wrong> {
             Action::Send { values, .. } => sent.extend(values.iter().map(with_topic)),
             Action::Retry(values) => {
                 if let Some(value) = values.iter().find(|value| !sent.contains(&with_topic(value))) {
-                    return wrong(format!("found {value}, expected a record of an earlier `send {topic}`"));
+                    return wrong(format!("found {value}, expected a value from an earlier `send {topic}`"));
                 }
             }
             Action::Join(group) => drop(joined.insert(with_topic(group))),

@@ -14,12 +14,15 @@ pub(in super::super) type Wrong = (Option<usize>, String);
 /// Refuses what makes no sense as a whole.
 pub(in super::super) fn check(scenario: &Scenario) -> Result<(), Wrong> {
     if scenario.title.is_empty() {
-        return Err((None, "no title; say in a sentence what the scenario shows: title: …".to_owned()));
+        return Err((
+            None,
+            "no title; add one sentence that says what the scenario shows: title: …".to_owned(),
+        ));
     }
     if scenario.members().is_empty() {
         return Err((
             None,
-            "no nodes; name them before the first step: quorum: n1 n2 n3, or cluster: or ensemble: with them"
+            "no nodes; list them before the first step, as in quorum: n1 n2 n3 (or cluster: or ensemble:)"
                 .to_owned(),
         ));
     }
@@ -27,16 +30,16 @@ pub(in super::super) fn check(scenario: &Scenario) -> Result<(), Wrong> {
         [("quorum", &scenario.quorum), ("cluster", &scenario.cluster), ("ensemble", &scenario.ensemble)];
     let mut named = named.iter().filter(|(_, nodes)| !nodes.is_empty()).map(|(key, _)| *key);
     if let (Some(one), Some(other)) = (named.next(), named.next()) {
-        return Err((None, format!("found both {one}: and {other}:, expected one of them")));
+        return Err((None, format!("found both {one}: and {other}:, expected only one")));
     }
     if scenario.about() != About::Ensemble && !scenario.observers.is_empty() {
-        return Err((None, "found observers:, expected ensemble: with them".to_owned()));
+        return Err((None, "found observers:, which needs ensemble:".to_owned()));
     }
     for line in &scenario.steps {
         if !scenario.is_live() && matches!(&line.step, Step::Produce(produce) if produce.topic.is_empty()) {
             return Err((
                 Some(line.line),
-                "found propose, expected quorum: and needs: live with it".to_owned(),
+                "found propose, which needs both quorum: and needs: live".to_owned(),
             ));
         }
         if let Step::Ask(ask) = &line.step {
@@ -66,7 +69,7 @@ fn quorum(scenario: &Scenario) -> Result<(), Wrong> {
     if !scenario.topics.is_empty() || !scenario.loses.is_empty() || !scenario.controllers.is_empty() {
         return Err((
             None,
-            "found controllers:, topic: or loses: of a quorum, expected cluster: with them".to_owned(),
+            "found controllers:, topic: or loses: in a quorum scenario; they need cluster:".to_owned(),
         ));
     }
     let mut values: BTreeSet<&str> = BTreeSet::new();
@@ -78,7 +81,7 @@ fn quorum(scenario: &Scenario) -> Result<(), Wrong> {
         if step.is_of_clusters() || !named {
             return Err((
                 Some(*line),
-                format!("found {step:?}, a step of clusters, expected one of quorums; or name the nodes by cluster:")
+                format!("found {step:?}, a cluster step, in a quorum scenario; use a quorum step, or list the nodes with cluster:")
                     .replace(&format!("{step:?}"), &format!("\"{step}\"")),
             ));
         }
@@ -96,11 +99,11 @@ fn quorum(scenario: &Scenario) -> Result<(), Wrong> {
 fn forged(leader: Member, follower: Member, records: &[Forged]) -> Result<(), String> {
     if leader == follower {
         return Err(format!(
-            "found {leader} twice, expected a leader and another node, which fetches from it"
+            "found {leader} twice, expected a leader and a different node that fetches from it"
         ));
     }
     if records.is_empty() {
-        return Err("found no record, expected one or more, such as x@current".to_owned());
+        return Err("found no record, expected at least one, such as x@current".to_owned());
     }
     let wrong = records.iter().find(|record| !matches!(record.epoch.base, Base::Zero | Base::Current));
     wrong.map_or(Ok(()), |record| {
@@ -112,11 +115,11 @@ fn ensemble(scenario: &Scenario) -> Result<(), Wrong> {
     if !scenario.topics.is_empty() || !scenario.loses.is_empty() || !scenario.controllers.is_empty() {
         return Err((
             None,
-            "found controllers:, topic: or loses: of an ensemble, expected cluster: with them".to_owned(),
+            "found controllers:, topic: or loses: in an ensemble scenario; they need cluster:".to_owned(),
         ));
     }
     if scenario.pre_vote.is_some() {
-        return Err((None, "found pre-vote: of an ensemble, expected quorum: with it".to_owned()));
+        return Err((None, "found pre-vote: in an ensemble scenario; it needs quorum:".to_owned()));
     }
     scenario
         .observers
@@ -124,12 +127,12 @@ fn ensemble(scenario: &Scenario) -> Result<(), Wrong> {
         .try_for_each(|member| known(&scenario.ensemble, *member))
         .map_err(|because| (None, because))?;
     if scenario.observers.len() >= scenario.ensemble.len() {
-        return Err((None, "found observers alone, expected a server that votes, too".to_owned()));
+        return Err((None, "found only observers, expected at least one voting server".to_owned()));
     }
     for Line { line, step } in &scenario.steps {
         if !step.is_for_ensembles() {
             let because = format!(
-                "found \"{step}\", expected a step of ensembles; or name the nodes by quorum: or cluster:"
+                "found \"{step}\", expected an ensemble step; or list the nodes with quorum: or cluster:"
             );
             return Err((Some(*line), because));
         }
@@ -172,13 +175,13 @@ fn cluster(scenario: &Scenario) -> Result<(), Wrong> {
         }
         if step.is_of_quorums() && (*step != Step::Settle || scenario.judge.is_steps()) {
             return Err(at(format!(
-                "found \"{step}\", a step of quorums, expected one of clusters; or name the nodes by quorum:"
+                "found \"{step}\", a quorum step, in a cluster scenario; use a cluster step, or list the nodes with quorum:"
             )));
         }
         if let Step::Create(topic) = step {
             if gone.contains(&topic.name) {
                 return Err(at(format!(
-                    "found the topic {} again; give the new one another name",
+                    "found the topic {} again; give the new one a different name",
                     topic.name
                 )));
             }
@@ -191,9 +194,9 @@ fn cluster(scenario: &Scenario) -> Result<(), Wrong> {
         {
             let known: Vec<&str> = topics.iter().copied().collect();
             return Err(at(format!(
-                "found the topic {topic:?}, expected one of those that there are by then: {}",
+                "found the topic {topic:?}, expected one that exists at this step: {}",
                 if known.is_empty() {
-                    "none; name it in the head: topic: …".to_owned()
+                    "none; declare it in the header: topic: …".to_owned()
                 } else {
                     known.join(" ")
                 }
@@ -216,13 +219,13 @@ fn cluster(scenario: &Scenario) -> Result<(), Wrong> {
             let sent = values.entry(topic).or_default();
             if let Some(twice) = new.iter().find(|value| !sent.insert(value)) {
                 return Err(at(format!(
-                    "found {twice} a second time in {topic}; give each record a value of its own"
+                    "found {twice} a second time in {topic}; give each record a unique value"
                 )));
             }
         }
     }
     if let Some(unknown) = scenario.loses.iter().find(|topic| !topics.contains(topic.as_str())) {
-        return Err((None, format!("found loses: {unknown}, expected the names of topics")));
+        return Err((None, format!("found loses: {unknown}, expected topic names")));
     }
     Ok(())
 }
@@ -231,7 +234,7 @@ fn cluster(scenario: &Scenario) -> Result<(), Wrong> {
 fn of_known(ask: &Ask, is_known: impl Fn(&str) -> bool) -> Result<(), String> {
     let unknown = ask.values().into_iter().find(|value| !is_known(value));
     unknown.map_or(Ok(()), |value| {
-        Err(format!("found of:{value}, expected a record that was written to that log by then"))
+        Err(format!("found of:{value}, expected a record already written to that log"))
     })
 }
 
@@ -242,10 +245,10 @@ fn new_topic<'a>(
 ) -> Result<(), String> {
     topic.replicas.iter().try_for_each(|member| known(&scenario.cluster, *member))?;
     if topic.replicas.iter().collect::<BTreeSet<_>>().len() != topic.replicas.len() {
-        return Err(format!("found a node twice in the topic {}; name each once", topic.name));
+        return Err(format!("found a node twice in the topic {}; list each once", topic.name));
     }
     if !topics.insert(&topic.name) {
-        return Err(format!("found the topic {} a second time; give each a name of its own", topic.name));
+        return Err(format!("found the topic {} a second time; give each topic a unique name", topic.name));
     }
     Ok(())
 }

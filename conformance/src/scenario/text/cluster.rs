@@ -6,14 +6,14 @@ use crate::target::cluster::{Acks, Election, Topic};
 
 /// `NAME on n1 n2 n3 [min-isr N] [unclean on|off]`.
 pub(super) fn topic(words: &mut Words<'_>) -> Result<Topic, String> {
-    let name = words.word("the name of a topic")?.to_owned();
+    let name = words.word("a topic name")?.to_owned();
     words.exactly("on")?;
     let replicas = words.nodes(&["min-isr", "unclean"])?;
     if replicas.is_empty() {
-        return Err("found no node behind on, expected those that have the topic".to_owned());
+        return Err("found no node after on, expected the nodes that host the topic".to_owned());
     }
     let min_isr =
-        if words.flag("min-isr") { words.number("how many replicas are in sync at least")? } else { 1 };
+        if words.flag("min-isr") { words.number("the minimum number of in-sync replicas")? } else { 1 };
     let unclean = words.flag("unclean").then(|| switch(words)).transpose()?;
     Ok(Topic { name, replicas, min_isr, unclean })
 }
@@ -35,13 +35,13 @@ pub(super) fn seconds(word: &str) -> Result<u32, String> {
 /// `key=value`.
 pub(super) fn setting(word: &str) -> Result<(String, String), String> {
     let (key, value) =
-        word.split_once('=').ok_or_else(|| format!("found {word:?}, expected KEY=VALUE without blanks"))?;
+        word.split_once('=').ok_or_else(|| format!("found {word:?}, expected KEY=VALUE without spaces"))?;
     Ok((key.to_owned(), value.to_owned()))
 }
 
 /// `TOPIC [to NODE] [acks 0|1|all] VALUE… [fails|refused [NAME]|anyhow]`.
 pub(super) fn produce(words: &mut Words<'_>) -> Result<Produce, String> {
-    let topic = words.word("the name of a topic")?.to_owned();
+    let topic = words.word("a topic name")?.to_owned();
     let to = words.flag("to").then(|| words.who()).transpose()?;
     let acks = match words.flag("acks").then(|| words.word("0, 1 or all")).transpose()? {
         None | Some("all") => Acks::All,
@@ -51,7 +51,7 @@ pub(super) fn produce(words: &mut Words<'_>) -> Result<Produce, String> {
     };
     let values = words.values(&["fails", "refused", "anyhow"]);
     if values.is_empty() {
-        return Err("found no record, expected a value or more".to_owned());
+        return Err("found no record, expected at least one value".to_owned());
     }
     let fate = match words.maybe() {
         None => Fate::Acknowledged,
@@ -69,19 +69,19 @@ pub(super) fn elect(words: &mut Words<'_>) -> Result<Step, String> {
         "unclean" => Election::Unclean,
         other => return Err(format!("found {other:?}, expected preferred or unclean")),
     };
-    let topic = words.word("the name of a topic")?.to_owned();
+    let topic = words.word("a topic name")?.to_owned();
     Ok(Step::Elect { topic, election, refused: refusal(words)? })
 }
 
 /// `TOPIC KEY=VALUE [refused NAME]`.
 pub(super) fn configure(words: &mut Words<'_>) -> Result<Step, String> {
-    let topic = words.word("the name of a topic")?.to_owned();
+    let topic = words.word("a topic name")?.to_owned();
     let (key, value) = setting(words.word("KEY=VALUE")?)?;
     Ok(Step::Configure { topic, key, value, refused: refusal(words)? })
 }
 
 fn refusal(words: &mut Words<'_>) -> Result<Option<String>, String> {
-    words.flag("refused").then(|| words.word("Kafka's name of the error").map(str::to_owned)).transpose()
+    words.flag("refused").then(|| words.word("a Kafka error name").map(str::to_owned)).transpose()
 }
 
 /// `controller [[not] NODE]`, `held KIND NODE -> NODE`, `not held KIND NODE -> NODE [for Ns]`, or `TOPIC SIGHT [at NODE] [for Ns]`.
@@ -90,7 +90,7 @@ pub(super) fn expectation(words: &mut Words<'_>) -> Result<Expectation, String> 
         let not = words.flag("not");
         let node = words.maybe().map(str::parse::<Who>).transpose()?;
         if not && node.is_none() {
-            return Err("the step ends where the name of a node was expected".to_owned());
+            return Err("the step ends where a node name was expected".to_owned());
         }
         return Ok(Expectation::Controller { node, not });
     }
@@ -102,7 +102,7 @@ pub(super) fn expectation(words: &mut Words<'_>) -> Result<Expectation, String> 
         let post = super::steps::post(words, About::Cluster)?;
         return Ok(Expectation::NotHeld { post, for_seconds: how_long(words)? });
     }
-    let topic = words.word("controller, held, not held or the name of a topic")?.to_owned();
+    let topic = words.word("controller, held, not held or a topic name")?.to_owned();
     let sight = sight(words)?;
     let at = words.flag("at").then(|| words.node()).transpose()?;
     Ok(Expectation::Topic(OfTopic { topic, sight, at, for_seconds: how_long(words)? }))
@@ -110,12 +110,12 @@ pub(super) fn expectation(words: &mut Words<'_>) -> Result<Expectation, String> 
 
 /// `[for Ns]`.
 pub(super) fn how_long(words: &mut Words<'_>) -> Result<Option<u32>, String> {
-    words.flag("for").then(|| seconds(words.word("how long")?)).transpose()
+    words.flag("for").then(|| seconds(words.word("a duration")?)).transpose()
 }
 
 fn sight(words: &mut Words<'_>) -> Result<Sight, String> {
     const ENDS: [&str; 2] = ["at", "for"];
-    Ok(match words.word("what is seen of it")? {
+    Ok(match words.word("a condition on the topic")? {
         "leader" if words.flag("not") => Sight::LeaderNot(words.who()?),
         "leader" => Sight::Leader(words.who()?),
         "no" => words.exactly("leader").map(|()| Sight::NoLeader)?,

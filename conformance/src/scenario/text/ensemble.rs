@@ -55,17 +55,13 @@ pub(super) fn step(verb: &str, words: &mut Words<'_>) -> Result<Option<Step>, St
 fn change(verb: &str, words: &mut Words<'_>) -> Result<Change, String> {
     const AFTER: [&str; 7] = ["ephemeral", "sequential", "version", AND, "fails", "refused", "anyhow"];
     let path = path(words)?;
-    let version = |words: &mut Words<'_>| {
-        words.flag("version").then(|| words.number("the number of a version")).transpose()
-    };
+    let version =
+        |words: &mut Words<'_>| words.flag("version").then(|| words.number("a version number")).transpose();
     Ok(match verb {
         "create" => {
             let value = words.values(&AFTER);
             if value.len() > 1 {
-                return Err(format!(
-                    "found {:?} behind the node's data, expected one word of data",
-                    value[1]
-                ));
+                return Err(format!("found {:?} after the node's data, expected one word of data", value[1]));
             }
             let ephemeral = words.flag("ephemeral");
             let sequential = words.flag("sequential");
@@ -83,19 +79,19 @@ fn change(verb: &str, words: &mut Words<'_>) -> Result<Change, String> {
         "delete" => Change::Delete { path, version: version(words)? },
         "check" => {
             words.exactly("version")?;
-            Change::Check { path, version: words.number("the number of a version")? }
+            Change::Check { path, version: words.number("a version number")? }
         }
         other => return Err(format!("found {other:?}, expected create, set, delete or check")),
     })
 }
 
 fn path(words: &mut Words<'_>) -> Result<String, String> {
-    let path = words.word("the path of a node")?;
+    let path = words.word("a node path")?;
     let is_path = path.len() > 1 && path.starts_with('/') && !path.ends_with('/') && !path.contains("//");
     if is_path {
         Ok(path.to_owned())
     } else {
-        Err(format!("found {path:?}, expected the path of a node, such as /a/b"))
+        Err(format!("found {path:?}, expected a node path, such as /a/b"))
     }
 }
 
@@ -140,12 +136,12 @@ fn is_post(words: &Words<'_>) -> bool {
 
 /// `KIND CLIENT`.
 fn letter(words: &mut Words<'_>) -> Result<Letter, String> {
-    let word = words.word("the kind of a message")?;
+    let word = words.word("a message kind")?;
     let kind = Call::ALL.into_iter().find(|kind| kind.word() == word).ok_or_else(|| {
         let known: Vec<&str> = Call::ALL.into_iter().map(Call::word).collect();
         let posts = Kind::ALL.into_iter().filter(|kind| kind.is_of(About::Ensemble)).map(Kind::word);
         format!(
-            "found {word:?}, expected the kind of a client's message: {}, or of one between servers: {}",
+            "found {word:?}, expected a client message kind: {}, or a server message kind: {}",
             known.join(", "),
             posts.collect::<Vec<_>>().join(", ")
         )
@@ -184,9 +180,9 @@ fn expectation(words: &mut Words<'_>) -> Result<Expectation, String> {
         }
         Prospect::Held(letter(words)?)
     } else if words.flag("accepted-epoch") {
-        Prospect::Accepted(words.number("the number of an epoch")?)
+        Prospect::Accepted(words.number("an epoch number")?)
     } else if words.flag("current-epoch") {
-        Prospect::Current(words.number("the number of an epoch")?)
+        Prospect::Current(words.number("an epoch number")?)
     } else if words.flag("elected") {
         Prospect::Elected(words.who()?)
     } else if words.flag("looking") {

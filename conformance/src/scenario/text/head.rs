@@ -108,6 +108,6 @@ fn nodes(text: &str) -> Result<Vec<Member>, String> {
     if sorted.len() == nodes.len() {
         Ok(nodes)
     } else {
-        Err(format!("found a node twice in {text:?}; name each once"))
+        Err(format!("found a node twice in {text:?}; list each once"))
     }
 }

@@ -17,7 +17,7 @@ pub(super) fn proposal(words: &mut Words<'_>) -> Result<Produce, String> {
     let to = words.flag("to").then(|| words.who()).transpose()?;
     let values = words.values(&["fails", "anyhow"]);
     if values.is_empty() {
-        return Err("found no record, expected a value or more".to_owned());
+        return Err("found no record, expected at least one value".to_owned());
     }
     let fate = match words.maybe() {
         None => Fate::Acknowledged,

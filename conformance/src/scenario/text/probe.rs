@@ -26,7 +26,7 @@ const REQUESTS: [(&str, &str); 11] = [
 ];
 
 /// How an answer is written.
-const ANSWERS: &str = "Kafka's name of an error, records VALUE…, nothing, diverging epoch=E end=O, snapshot, epoch=E end=O, epoch=E offset=O, \
+const ANSWERS: &str = "a Kafka error name, records VALUE…, nothing, diverging epoch=E end=O, snapshot, epoch=E end=O, epoch=E offset=O, \
     leader=NODE epoch=E, granted, denied or done";
 
 /// `NODE REQUEST … -> ANSWER`.
@@ -83,14 +83,14 @@ impl Fields {
     fn none_left(self) -> Result<(), String> {
         match self.0.into_keys().next() {
             None => Ok(()),
-            Some(unknown) => Err(format!("found {unknown}=, which it has not")),
+            Some(unknown) => Err(format!("found {unknown}=, which is not a valid key here")),
         }
     }
 }
 
 fn question(request: &str, words: &mut Words<'_>) -> Result<Question<Term>, String> {
     let of_quorum = matches!(request, "vote" | "pre-vote" | "quorum-fetch" | "begin-epoch" | "end-epoch");
-    let topic = if of_quorum { String::new() } else { words.word("the name of a topic")?.to_owned() };
+    let topic = if of_quorum { String::new() } else { words.word("a topic name")?.to_owned() };
     let mut fields = Fields::read(&words.values(&["->"]))?;
     let question = match request {
         "fetch" => Question::Fetch {
@@ -172,11 +172,11 @@ impl FromStr for Edge {
 fn answer(words: &mut Words<'_>) -> Result<Answer<Term>, String> {
     let all = words.values(&[]);
     let Some((first, rest)) = all.split_first() else {
-        return Err("the step ends where an answer was expected".to_owned());
+        return Err("the step ends where a response was expected".to_owned());
     };
     if let "records" = first.as_str() {
         return match rest {
-            [] => Err("found nothing behind records, expected a value or more".to_owned()),
+            [] => Err("found nothing after records, expected at least one value".to_owned()),
             values => Ok(Answer::Records { values: values.to_vec() }),
         };
     }

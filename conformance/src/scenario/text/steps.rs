@@ -80,7 +80,7 @@ pub fn verbs() -> impl Iterator<Item = (&'static str, &'static str)> {
 /// The steps of a line's part: two for a word that stands for two.
 pub(super) fn read(words: &mut Words<'_>, about: About) -> Result<Vec<Step>, String> {
     let Some(verb) = words.maybe() else {
-        return Err("found nothing before or behind a ';', expected a step".to_owned());
+        return Err("found nothing before or after a ';', expected a step".to_owned());
     };
     let Some((_, usage)) = verbs().find(|(known, _)| *known == verb) else {
         let mut known: Vec<&str> = verbs().map(|(verb, _)| verb).collect();
@@ -164,7 +164,7 @@ fn steps_of(verb: &str, words: &mut Words<'_>, about: About) -> Result<Vec<Step>
         "produce" => Step::Produce(cluster::produce(words)?),
         "elect" => cluster::elect(words)?,
         "configure" => cluster::configure(words)?,
-        "delete" => Step::Delete { topic: words.word("the name of a topic")?.to_owned() },
+        "delete" => Step::Delete { topic: words.word("a topic name")?.to_owned() },
         "ask" => Step::Ask(Box::new(probe::ask(words)?)),
         "send" | "retry" | "join" | "commit" | "locate" => application::step(verb, words)?,
         "expect" if about == About::Cluster => match application::expectation(words)? {
@@ -174,7 +174,7 @@ fn steps_of(verb: &str, words: &mut Words<'_>, about: About) -> Result<Vec<Step>
         "expect" => Step::Expect(expectation(words)?),
         _ => {
             return Err(format!(
-                "found {verb}, a step of ensembles, expected one of quorums or clusters; or name the nodes by ensemble:"
+                "found {verb}, an ensemble step, expected a quorum or cluster step; or list the nodes with ensemble:"
             ));
         }
     };
@@ -193,11 +193,11 @@ fn forged(word: &str) -> Result<Forged, String> {
 
 /// `KIND NODE -> NODE`.
 pub(super) fn post(words: &mut Words<'_>, about: About) -> Result<Post, String> {
-    let word = words.word("the kind of a message")?;
+    let word = words.word("a message kind")?;
     let kinds = || Kind::ALL.into_iter().filter(|kind| kind.is_of(about));
     let kind = kinds().find(|kind| kind.word() == word).ok_or_else(|| {
         let known: Vec<&str> = kinds().map(Kind::word).collect();
-        format!("found {word:?}, expected the kind of a message: {}", known.join(", "))
+        format!("found {word:?}, expected a message kind: {}", known.join(", "))
     })?;
     let (from, to) = words.arrow()?;
     Ok(Post { kind, from, to })
@@ -212,12 +212,12 @@ pub(super) fn expectation(words: &mut Words<'_>) -> Result<Expectation, String> 
     }
     let node = words.node()?;
     let not = words.flag("not");
-    let word = words.word("what is expected of it")?;
+    let word = words.word("a condition on the node")?;
     if let Some(role) = Role::ALL.into_iter().find(|role| role.word() == word) {
         return Ok(Expectation::Role { node, role, not });
     }
     if not {
-        return Err(format!("found not {word}, expected a role behind not"));
+        return Err(format!("found not {word}, expected a role after not"));
     }
     Ok(match word {
         "follows" => Expectation::Follows { node, leader: words.node()? },

@@ -40,23 +40,18 @@ fn errors_name_line_and_cure() {
          drop, elect, exchange, expect, expire, forge, heal, hold, isolate, join, kill, locate, multi, offer, pause, produce, propose, replicate, resign, restart, \
          resume, retry, send, set, settle, start, stop, wipe"
     );
-    assert_eq!(
-        error("\nkill"),
-        "line 4: the step ends where the name of a node was expected; write: kill NODE"
-    );
+    assert_eq!(error("\nkill"), "line 4: the step ends where a node name was expected; write: kill NODE");
     assert_eq!(error("kill n1 n2"), "line 3: found \"n2\", expected the end of the step; write: kill NODE");
     assert_eq!(error("kill n4"), "line 3: found n4, expected one of n1 n2 n3");
-    assert!(
-        error("deliver letter n1 -> n2").contains("found \"letter\", expected the kind of a message: vote,")
-    );
-    assert!(error("expect n1 log has").contains("found nothing behind has, expected a value or more"));
+    assert!(error("deliver letter n1 -> n2").contains("found \"letter\", expected a message kind: vote,"));
+    assert!(error("expect n1 log has").contains("found nothing after has, expected at least one value"));
     assert!(error("expect n1 log epochs 1 x").contains("found \"x\" among epochs, expected a number"));
     assert!(
         error("forge n1 -> n2 x")
             .contains("found \"x\", expected a record with its epoch, such as x@current")
     );
-    assert!(error("forge n1 -> n2").contains("line 3: found no record, expected one or more"));
-    assert!(error("forge n1 -> n1 x@1").contains("found n1 twice, expected a leader and another node"));
+    assert!(error("forge n1 -> n2").contains("line 3: found no record, expected at least one"));
+    assert!(error("forge n1 -> n1 x@1").contains("found n1 twice, expected a leader and a different node"));
     assert!(
         error("forge n1 -> n2 x@end")
             .contains("found the epoch end, expected current, current+N or a number")
@@ -65,7 +60,7 @@ fn errors_name_line_and_cure() {
     let bad = |text: &str| parse(text).expect_err("it makes no sense").to_string();
     assert!(bad("quorum: n1\nsettle\n").contains("line 2: no title"));
     assert!(bad("title: t\nquorum: n1 n1\n").contains("line 2: found a node twice"));
-    assert!(bad("title: t\nsettle\n").contains("no nodes; name them"));
+    assert!(bad("title: t\nsettle\n").contains("no nodes; list them"));
     assert!(bad("titel: t\n").contains("line 1: found titel:, expected title, clauses"));
 }
 
@@ -103,19 +98,19 @@ fn errors_of_clusters_name_line_and_cure() {
     let error = |steps: &str| parse(&format!("{CLUSTER}{steps}")).expect_err("it makes no sense").to_string();
     assert_eq!(
         error("settle"),
-        "line 4: found \"settle\", a step of quorums, expected one of clusters; or name the nodes by quorum:"
+        "line 4: found \"settle\", a quorum step, in a cluster scenario; use a cluster step, or list the nodes with quorum:"
     );
     assert_eq!(error("kill n4"), "line 4: found n4, expected one of n1 n2 n3");
     assert_eq!(
         error("expect u led"),
-        "line 4: found the topic \"u\", expected one of those that there are by then: t"
+        "line 4: found the topic \"u\", expected one that exists at this step: t"
     );
     assert_eq!(
         error("produce t a; produce t b a"),
-        "line 4: found a a second time in t; give each record a value of its own"
+        "line 4: found a a second time in t; give each record a unique value"
     );
     assert!(error("produce t acks 2 a").contains("found acks 2, expected 0, 1 or all; write: produce TOPIC"));
-    assert!(error("produce t fails").contains("found no record, expected a value or more"));
+    assert!(error("produce t fails").contains("found no record, expected at least one value"));
     assert!(error("expect t follows n1").contains("found \"follows\", expected leader, no leader, led,"));
     assert!(error("expect not led").contains("found \"led\", expected \"held\""));
     assert!(error("expect t led for 5").contains("found \"5\", expected whole seconds, such as 5s"));
@@ -129,15 +124,13 @@ fn errors_of_clusters_name_line_and_cure() {
             .contains("line 3: found \"n1\", expected \"on\"; write: topic:")
     );
     assert!(bad("title: t\ncluster: n1\ntopic: t on n2\n").contains("found n2, expected one of n1"));
-    assert!(
-        bad("title: t\ncluster: n1\nloses: u\n").contains("found loses: u, expected the names of topics")
-    );
+    assert!(bad("title: t\ncluster: n1\nloses: u\n").contains("found loses: u, expected topic names"));
     assert!(
         bad("title: t\nquorum: n1\nkill controller\n")
-            .contains("line 3: found \"kill controller\", a step of clusters")
+            .contains("line 3: found \"kill controller\", a cluster step")
     );
-    assert!(bad("title: t\nquorum: n1\ntopic: t on n1\n").contains("expected cluster: with them"));
-    assert!(bad("title: t\nquorum: n1\ncontrollers: n1\n").contains("expected cluster: with them"));
+    assert!(bad("title: t\nquorum: n1\ntopic: t on n1\n").contains("they need cluster:"));
+    assert!(bad("title: t\nquorum: n1\ncontrollers: n1\n").contains("they need cluster:"));
     assert!(bad("title: t\ncluster: n1\ncontrollers: n2\n").contains("found n2, expected one of n1"));
 }
 
@@ -145,20 +138,18 @@ fn errors_of_clusters_name_line_and_cure() {
 fn kinds_of_messages_are_those_of_a_quorum_or_those_of_a_cluster() {
     let of_quorum = error("hold fetch n1 -> n2");
     assert!(
-        of_quorum.contains("found \"fetch\", expected the kind of a message: vote,")
+        of_quorum.contains("found \"fetch\", expected a message kind: vote,")
             && !of_quorum.contains("alter-partition")
     );
     let of_cluster = parse(&format!("{CLUSTER}hold vote n1 -> n2\n")).expect_err("a quorum's").to_string();
-    assert!(
-        of_cluster.contains("found \"vote\", expected the kind of a message: fetch, fetch-answer, alter-")
-    );
+    assert!(of_cluster.contains("found \"vote\", expected a message kind: fetch, fetch-answer, alter-"));
     let json = |nodes: &str, step: &str| {
         let text = format!(r#"{{"title": "t", {nodes}: ["n1", "n2"], "steps": [{step}]}}"#);
         super::super::read(&text).expect_err("not of these").to_string()
     };
     let hold = |kind: &str| format!(r#"{{"do": "hold", "kind": "{kind}", "from": "n1", "to": "n2"}}"#);
-    assert!(json("\"quorum\"", &hold("fetch")).contains("\"hold fetch n1 -> n2\", a step of clusters"));
-    assert!(json("\"cluster\"", &hold("vote")).contains("\"hold vote n1 -> n2\", a step of quorums"));
+    assert!(json("\"quorum\"", &hold("fetch")).contains("\"hold fetch n1 -> n2\", a cluster step"));
+    assert!(json("\"cluster\"", &hold("vote")).contains("\"hold vote n1 -> n2\", a quorum step"));
 }
 
 #[test]
@@ -192,7 +183,8 @@ fn errors_of_probes_name_line_and_cure() {
         of_cluster("ask n1 fetch t -> nothing").contains("found no offset=; write: fetch TOPIC [as=NODE]")
     );
     assert!(
-        of_cluster("ask n1 fetch t offset=0 ofset=1 -> nothing").contains("found ofset=, which it has not")
+        of_cluster("ask n1 fetch t offset=0 ofset=1 -> nothing")
+            .contains("found ofset=, which is not a valid key here")
     );
     assert!(of_cluster("ask n1 fetch t offset=0 offset=1 -> nothing").contains("expected each key once"));
     assert!(
@@ -206,7 +198,7 @@ fn errors_of_probes_name_line_and_cure() {
     assert!(of_cluster("ask n1 fetch t offset=0").contains("the step ends where -> was expected"));
     assert!(
         of_cluster("ask n1 fetch t offset=0 ->")
-            .contains("the step ends where an answer was expected; write: Kafka's name")
+            .contains("the step ends where a response was expected; write: a Kafka error name")
     );
     assert!(
         of_cluster("ask n1 fetch t offset=0 -> granted twice")
@@ -214,15 +206,13 @@ fn errors_of_probes_name_line_and_cure() {
     );
     assert!(
         of_cluster("ask n1 fetch t offset=of:z -> nothing")
-            .contains("line 4: found of:z, expected a record that was written to that log by then")
+            .contains("line 4: found of:z, expected a record already written to that log")
     );
     assert!(
         of_cluster("ask n1 fetch t as=n4 offset=0 -> nothing").contains("found n4, expected one of n1 n2 n3")
     );
     assert!(of_cluster("ask n1 fetch u offset=0 -> nothing").contains("found the topic \"u\""));
-    assert!(
-        error("ask n1 fetch t offset=0 -> nothing").contains("a step of clusters, expected one of quorums")
-    );
+    assert!(error("ask n1 fetch t offset=0 -> nothing").contains("a cluster step, in a quorum scenario"));
     assert!(
         error("ask n1 vote epoch=current last-epoch=of:x end=0 -> denied")
             .contains("found of:x, expected a record")
@@ -255,43 +245,39 @@ fn errors_in_scenarios_of_ensembles_name_line_and_cure() {
     };
     assert_eq!(
         error("offer n1"),
-        "line 3: found \"n1\", expected the name of a client: c1 to c99; write: offer CLIENT"
+        "line 3: found \"n1\", expected a client name: c1 to c99; write: offer CLIENT"
     );
-    assert!(error("create c1 a").contains("found \"a\", expected the path of a node, such as /a/b"));
-    assert!(error("multi c1 create /a; settle").contains("found \"settle\", expected a step of ensembles"));
+    assert!(error("create c1 a").contains("found \"a\", expected a node path, such as /a/b"));
+    assert!(error("multi c1 create /a; settle").contains("found \"settle\", expected an ensemble step"));
     assert!(error("pause c1").contains("found c1 in \"pause c1\", expected a server"));
     assert!(error("kill controller").contains("expected a server: n1, n2, …, leader or former"));
-    assert!(
-        error("hold letter c1").contains("expected the kind of a client's message: create, create-answer,")
-    );
-    assert!(error("hold letter c1").contains("or of one between servers: flush, notification,"));
-    assert!(
-        error("hold fetch n1 -> n2").contains("found \"fetch\", expected the kind of a client's message")
-    );
+    assert!(error("hold letter c1").contains("expected a client message kind: create, create-answer,"));
+    assert!(error("hold letter c1").contains("or a server message kind: flush, notification,"));
+    assert!(error("hold fetch n1 -> n2").contains("found \"fetch\", expected a client message kind"));
     assert!(
         error("copy proposal n3 -> n1")
-            .contains("line 3: found \"copy proposal n3 -> n1\", expected a step of")
+            .contains("line 3: found \"copy proposal n3 -> n1\", expected an ensemble step")
     );
     assert!(
         error("forge notification n1 -> n2 leads n1")
             .contains("found \"leads\", expected looking, following or")
     );
-    assert!(error("forge notification n1 -> n1 leading n1").contains("found n1 twice, expected two servers"));
+    assert!(
+        error("forge notification n1 -> n1 leading n1")
+            .contains("found n1 twice, expected two different servers")
+    );
     assert!(
         error("forge notification n1 -> n2 leading n1 round=end")
-            .contains("found round=end, expected current,")
+            .contains("found round=end, expected a number, current,")
     );
     let bad = |text: &str| parse(text).expect_err("it makes no sense").to_string();
-    assert!(
-        bad("title: t\nquorum: n1\nobservers: n1\n")
-            .contains("found observers:, expected ensemble: with them")
-    );
+    assert!(bad("title: t\nquorum: n1\nobservers: n1\n").contains("found observers:, which needs ensemble:"));
     assert!(bad("title: t\nensemble: n1\nobservers: n2\n").contains("found n2, expected one of n1"));
-    assert!(bad("title: t\nensemble: n1\nobservers: n1\n").contains("found observers alone"));
+    assert!(bad("title: t\nensemble: n1\nobservers: n1\n").contains("found only observers"));
     assert!(error("expect c1 sleeps").contains("found \"sleeps\", expected leads or waits"));
     let elsewhere =
         |steps: &str| parse(&format!("{HEAD}{steps}")).expect_err("it makes no sense").to_string();
-    assert!(elsewhere("offer c1").contains("found offer, a step of ensembles"), "{}", elsewhere("offer c1"));
+    assert!(elsewhere("offer c1").contains("found offer, an ensemble step"), "{}", elsewhere("offer c1"));
     assert!(
         elsewhere("kill leader").contains("line 3: found \"kill leader\""),
         "{}",

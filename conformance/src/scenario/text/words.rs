@@ -26,7 +26,7 @@ impl<'a> Words<'a> {
     }
 
     pub(super) fn client(&mut self) -> Result<Client, String> {
-        self.word("the name of a client")?.parse()
+        self.word("a client name")?.parse()
     }
 
     pub(super) fn word(&mut self, what: &str) -> Result<&'a str, String> {
@@ -34,12 +34,12 @@ impl<'a> Words<'a> {
     }
 
     pub(super) fn node(&mut self) -> Result<Member, String> {
-        self.word("the name of a node")?.parse()
+        self.word("a node name")?.parse()
     }
 
     /// A node by its name or by what it is.
     pub(super) fn who(&mut self) -> Result<Who, String> {
-        self.word("the name of a node")?.parse()
+        self.word("a node name")?.parse()
     }
 
     pub(super) fn number<N: std::str::FromStr>(&mut self, what: &str) -> Result<N, String> {
@@ -82,7 +82,7 @@ impl<'a> Words<'a> {
         match word {
             "is" => Ok(Content::Is(values)),
             "has" | "lacks" if values.is_empty() => {
-                Err(format!("found nothing behind {word}, expected a value or more"))
+                Err(format!("found nothing after {word}, expected at least one value"))
             }
             "has" => Ok(Content::Has(values)),
             "lacks" => Ok(Content::Lacks(values)),

@@ -53,7 +53,8 @@ pub(crate) fn load<M: Spec>(
     if !checkpoints.resume {
         let there = (level > 0).then(|| {
             format!(
-                "{}: has a checkpoint after level {level} already; --resume goes on from it, another directory begins anew",
+                "{}: already has a checkpoint after level {level}; add --resume to continue from it, or use another \
+                 directory to start over",
                 directory.display()
             )
         });
@@ -61,7 +62,7 @@ pub(crate) fn load<M: Spec>(
     }
     if newest_level == 0 {
         return Err(format!(
-            "{}: has no checkpoint to go on from; without --resume the search begins anew",
+            "{}: has no checkpoint to resume from; omit --resume to start a new search",
             directory.display()
         )
         .into());
@@ -70,7 +71,7 @@ pub(crate) fn load<M: Spec>(
         Ok(Some((level, path))) if u64::from(level) == newest_level => {
             let read = fs::read(&path).map_err(|error| format!("cannot be read: {error}"));
             let whole = read.and_then(|text| {
-                if text.is_empty() { Err("is empty: it is torn".to_owned()) } else { Ok(text) }
+                if text.is_empty() { Err("is empty: the write was torn".to_owned()) } else { Ok(text) }
             });
             whole.map_err(|problem| format!("{}: {problem}", path.display()))
         }
@@ -84,7 +85,7 @@ pub(crate) fn load<M: Spec>(
         .map_err(|problem| format!("{}: is damaged: {problem}", name.display()))?;
     if let Some((what, here, there)) = charter.difference(&manifest.charter) {
         return Err(format!(
-            "{}: is of another search: {what} is {there} there and {here} here; ask for the same, or for another directory",
+            "{}: belongs to a different search: {what} is {there} there and {here} here; use the same arguments, or another directory",
             name.display()
         )
         .into());
@@ -144,9 +145,10 @@ fn readers<S>(
         if holders.is_empty() {
             let torn = said.iter().map(|said| said[position]).find(|has| *has > WHOLE);
             let problem = match torn {
-                Some(has) => format!("has {} bytes and should have {}: it is torn", has - 2, file.bytes),
+                Some(has) => format!("has {} bytes, expected {}: the write was torn", has - 2, file.bytes),
                 None => {
-                    "is in no process's directory; put it back, from the machine that wrote it".to_owned()
+                    "is missing from every process's directory; restore it from the machine that wrote it"
+                        .to_owned()
                 }
             };
             return Err(format!("{}: {problem}", directory.join(&file.name).display()).into());
@@ -189,7 +191,7 @@ impl<M: Spec> Dealer<'_, '_, '_, '_, M> {
         }
         if self.cut.is_none() && crc32c != file.crc32c {
             return Err(format!(
-                "{}: has the checksum {crc32c:08x} and should have {:08x}: it is damaged; go on from a copy, or begin anew",
+                "{}: has checksum {crc32c:08x}, expected {:08x}: it is damaged; resume from a backup, or start over",
                 path.display(),
                 file.crc32c
             ));

@@ -82,7 +82,7 @@ impl Manifest {
             .ok_or("its last line, with its checksum, is missing")?;
         let found = format!("{:08x}", crc32c::crc32c(json.as_bytes()));
         if found != sum {
-            return Err(format!("its checksum is {found}, and should be {sum}"));
+            return Err(format!("its checksum is {found}, expected {sum}"));
         }
         // Another format may have other fields.
         let value: serde_json::Value = serde_json::from_str(json).map_err(|error| error.to_string())?;

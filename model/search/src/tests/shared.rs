@@ -278,7 +278,8 @@ fn damaged_checkpoint_is_refused_by_name() {
             fs::remove_file(&path).expect("the file");
             let refusal = resumed(&directory, count);
             assert!(
-                refusal.contains("is in no process's directory") || refusal.contains("has no checkpoint"),
+                refusal.contains("is missing from every process's directory")
+                    || refusal.contains("has no checkpoint"),
                 "{refusal}"
             );
             fs::remove_dir_all(&directory).expect("the directory");

@@ -214,7 +214,7 @@ impl Admin {
             if cursor.as_ref().is_some_and(|cursor| {
                 (&cursor.topic_name, cursor.partition_index) >= (&next.topic_name, next.partition_index)
             }) {
-                let because = "the next page is not behind this one".to_owned();
+                let because = "the next page does not come after this one".to_owned();
                 return Err(ClientError::Records { about: next.topic_name.to_string(), offset: -1, because });
             }
             cursor = Some(next);

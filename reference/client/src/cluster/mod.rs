@@ -82,7 +82,7 @@ impl ClusterConfig {
         });
         if places.is_empty() || wrong.is_some() {
             return Err(ClientError::Invalid(format!(
-                "found '{bootstrap}', expected brokers as host:port, with commas between them"
+                "found '{bootstrap}', expected a comma-separated list of brokers as host:port"
             )));
         }
         Ok(Self {
@@ -101,7 +101,7 @@ fn without_scheme(place: &str) -> Result<&str, ClientError> {
     let Some((scheme, address)) = place.split_once("://") else { return Ok(place) };
     if ["SSL", "SASL_SSL", "SASL_PLAINTEXT"].iter().any(|secure| scheme.eq_ignore_ascii_case(secure)) {
         return Err(ClientError::Invalid(format!(
-            "found '{place}', but TLS and SASL are not supported; name a PLAINTEXT listener"
+            "found '{place}', but TLS and SASL are not supported; use a PLAINTEXT listener"
         )));
     }
     Ok(address)
@@ -274,7 +274,7 @@ impl Cluster {
                 self.refresh(Some(&[])).await?;
                 self.view().brokers.get(&id).map(Broker::place).ok_or_else(|| ClientError::Unreachable {
                     place: format!("broker {id}"),
-                    because: "the cluster does not name it at the moment".to_owned(),
+                    because: "it is not in the cluster's current metadata".to_owned(),
                 })?
             }
         };
@@ -348,7 +348,7 @@ impl Cluster {
 
     fn nowhere(&self) -> ClientError {
         let place = self.inner.config.bootstrap.join(",");
-        ClientError::Unreachable { place, because: "no place is known".to_owned() }
+        ClientError::Unreachable { place, because: "no broker address is known".to_owned() }
     }
 
     /// Where there may be a broker, each place once: those that are known, from another one on each time, then the bootstrap servers.

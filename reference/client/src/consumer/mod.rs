@@ -165,13 +165,13 @@ impl Consumer {
         };
         if let Some(topic) = topics.iter().find(|topic| topic.len() > TOPIC_NAME_MAX) {
             return Err(ClientError::Invalid(format!(
-                "found a topic's name of {} bytes, expected at most {TOPIC_NAME_MAX}",
+                "found a topic name of {} bytes, expected at most {TOPIC_NAME_MAX}",
                 topic.len()
             )));
         }
         if self.membership.is_none() && !self.readings.is_empty() {
             return Err(ClientError::Invalid(
-                "partitions were assigned by hand; use another consumer".into(),
+                "this consumer has manually assigned partitions; use another consumer".into(),
             ));
         }
         self.topics = topics;
@@ -189,7 +189,9 @@ impl Consumer {
     /// [`ClientError::Invalid`] if it subscribes to topics.
     pub fn assign(&mut self, partitions: Vec<TopicPartition>) -> Result<(), ClientError> {
         if self.membership.is_some() {
-            return Err(ClientError::Invalid("topics are subscribed to; use another consumer".into()));
+            return Err(ClientError::Invalid(
+                "this consumer is subscribed to topics; use another consumer".into(),
+            ));
         }
         let mut before = std::mem::take(&mut self.readings);
         let kept = |partition: TopicPartition| {
@@ -629,7 +631,7 @@ impl Consumer {
         let member = self.membership.take();
         if let Some(member) = &member {
             // If the coordinator does not hear of it, the session ends.
-            let _ = member.group.leave("the consumer is being closed").await;
+            let _ = member.group.leave("the consumer is closing").await;
         }
         result
     }

@@ -230,12 +230,12 @@ impl Producer {
         }
         if config.idempotence && config.in_flight_max > 5 {
             return invalid(
-                "enable.idempotence allows 5 requests under way; set max.in.flight.requests.per.connection to 5 or less",
+                "enable.idempotence allows 5 requests in flight; set max.in.flight.requests.per.connection to 5 or less",
             );
         }
         if config.in_flight_max == 0 || config.batch_bytes > i32::MAX as usize / 2 {
             return invalid(
-                "max.in.flight.requests.per.connection must be at least 1, batch.size below 1 GiB",
+                "max.in.flight.requests.per.connection must be at least 1, and batch.size below 1 GiB",
             );
         }
         let room = config.buffer_memory.min(Semaphore::MAX_PERMITS).min(u32::MAX as usize);
@@ -280,7 +280,7 @@ impl Producer {
             Ok(Ok(permit)) => permit.forget(),
             Ok(Err(_)) => return Err(ClientError::Closed),
             Err(_) => {
-                let what = "room in the producer's buffers".to_owned();
+                let what = "waiting for space in the producer's buffer".to_owned();
                 return Err(ClientError::TimedOut { what, after: max_block, last: None });
             }
         }

@@ -242,7 +242,7 @@ fn hear(shared: &Arc<Shared>, landed: Landed, under_way: &mut HashMap<i32, usize
             (None, None) => Err(ClientError::InDoubt {
                 place: format!("broker {broker}"),
                 api: "Produce",
-                because: format!("the answer says nothing of {partition}"),
+                because: format!("the response does not include {partition}"),
             }),
         };
         if result.is_err() {
@@ -322,7 +322,7 @@ fn settle(shared: &Shared, mut batch: Closed, result: Result<(i64, i64), ClientE
     let error = match (&batch.in_doubt, error.is_in_doubt()) {
         (Some(doubt), false) => ClientError::TimedOut {
             what: format!(
-                "Produce of {} records to {}, at last refused ({error})",
+                "Produce of {} records to {}, refused on the last attempt ({error})",
                 batch.count, batch.partition
             ),
             after: shared.config.delivery_timeout,

@@ -10,22 +10,22 @@ const PARTITIONS_MAX: i64 = 10_000;
 /// What is measured.
 #[derive(Debug, Clone, Args)]
 pub struct CompareArguments {
-    /// Numbers of partitions, with commas between; 10,100,1000,10000 if nothing is said
+    /// Comma-separated partition counts; 10,100,1000,10000 by default
     #[arg(long, value_name = "N,N", value_delimiter = ',', value_parser = clap::value_parser!(u32).range(1..=PARTITIONS_MAX))]
     pub partitions: Vec<u32>,
-    /// How many brokers
+    /// The number of brokers
     #[arg(long, value_name = "N", default_value_t = 3, value_parser = clap::value_parser!(u16).range(3..=9))]
     pub nodes: u16,
-    /// How often each is done; the medians are shown. 3 if nothing is said
+    /// Rounds per measurement, of which the median is shown; 3 by default
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u16).range(1..=99))]
     pub rounds: Option<u16>,
-    /// After how long a broker counts as dead, in both modes
+    /// The broker session timeout, in both modes
     #[arg(long, value_name = "TIME", default_value = "4s", value_parser = time)]
     pub session_timeout: Duration,
-    /// How long who leads is paused; 0s leaves it out
+    /// How long to pause the leader; 0s skips this measurement
     #[arg(long, value_name = "TIME", default_value = "5s", value_parser = humantime::parse_duration)]
     pub pause: Duration,
-    /// A first impression in a minute: 10 and 100 partitions, one round
+    /// A rough result in a minute: 10 and 100 partitions, one round
     #[arg(long)]
     pub quick: bool,
 }

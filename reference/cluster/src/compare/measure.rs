@@ -79,7 +79,7 @@ impl<'a> Measure<'a> {
     pub(super) fn new(arguments: &'a CompareArguments, program: &'a Path) -> Result<Self, ClusterError> {
         let directory = tempfile::Builder::new().prefix("highwater-").tempdir();
         let directory = directory.map_err(|error| {
-            ClusterError::file(&std::env::temp_dir(), "no directory could be made in it", &error)
+            ClusterError::file(&std::env::temp_dir(), "cannot create a directory in it", &error)
         })?;
         Ok(Self { arguments, program, directory, clusters: 0 })
     }
@@ -93,7 +93,8 @@ impl<'a> Measure<'a> {
                 for (place, mode) in Mode::ALL.into_iter().enumerate() {
                     let death = self.death_of_a_controller(mode, partitions, tell).await?;
                     tell(&format!(
-                        "{mode}, {partitions} partitions, round {round}: session over after {:.0} ms, the last leader {:.0} ms later",
+                        "{mode}, {partitions} partitions, round {round}: session expired after {:.0} ms, last leader \
+                         elected {:.0} ms later",
                         death.session_over_ms,
                         death.work_ms()
                     ));
@@ -115,7 +116,7 @@ impl<'a> Measure<'a> {
                 for round in 1..=self.arguments.repetitions() {
                     let pause = self.pause(mode, partitions).await?;
                     tell(&format!(
-                        "{mode}, who leads is paused, round {round}: {} sessions lost, {} partitions moved",
+                        "{mode}, leader paused, round {round}: {} sessions lost, {} partitions moved",
                         pause.sessions_lost, pause.partitions_moved
                     ));
                     rounds.push(pause);
@@ -180,13 +181,13 @@ impl<'a> Measure<'a> {
                 return Ok(death);
             }
             tell(&format!(
-                "{mode}, {partitions} partitions: the controller had lost its office before it was killed: this round does not count"
+                "{mode}, {partitions} partitions: the controller changed before it was killed; discarding this round"
             ));
         }
         let why = format!(
-            "the controller lost its office before it was killed, {TRIES} times. Leave the machine alone meanwhile, or try a longer --session-timeout"
+            "the controller changed before it was killed, {TRIES} times. Keep the machine idle, or try a longer --session-timeout"
         );
-        Err(failed("keeping a cluster calm", &why))
+        Err(failed("waiting for a stable cluster", &why))
     }
 
     /// Kills the controller, which leads every partition. Nothing if the logs do not tell of its death.
@@ -212,7 +213,7 @@ impl<'a> Measure<'a> {
         };
         create(&stage.admin().await?, partitions, replicas).await?;
         stage
-            .until("the controller leads all partitions, and others follow", &brokers, |seen| {
+            .until("the controller leads all partitions and has followers", &brokers, |seen| {
                 let victim = seen.get(&victim)?;
                 (victim.leads == partitions && victim.under_replicated == 0).then_some(())
             })
@@ -229,8 +230,8 @@ impl<'a> Measure<'a> {
             let led = timeout_at(deadline, eyes.next()).await;
             let led = led.map_err(|_| {
                 failed(
-                    "after the controller's death",
-                    &format!("no leaders for all {partitions} partitions in time"),
+                    "after killing the controller",
+                    &format!("timed out waiting for leaders of all {partitions} partitions"),
                 )
             })?;
             if led.partitions > 0 {
@@ -295,7 +296,7 @@ impl<'a> Measure<'a> {
         })
         .await?;
         stage
-            .until("all partitions are led, and followed", &brokers, |seen| {
+            .until("all partitions have a leader and followers", &brokers, |seen| {
                 let leads: u32 = seen.values().map(|seen| seen.leads).sum();
                 let lacks: u32 = seen.values().map(|seen| seen.under_replicated).sum();
                 (leads == partitions && lacks == 0).then_some(())
@@ -398,7 +399,8 @@ async fn create(
 
 /// The leader epoch of each partition.
 async fn leaders(admin: &Admin) -> Result<BTreeMap<(String, i32), i32>, ClusterError> {
-    let topics = admin.topics(None).await.map_err(|error| failed("asking for leaders", &error))?.topics;
+    let topics =
+        admin.topics(None).await.map_err(|error| failed("looking up partition leaders", &error))?.topics;
     let leaders = topics.iter().flat_map(|topic| {
         let name = topic.name.as_ref().map(ToString::to_string).unwrap_or_default();
         topic
@@ -411,7 +413,7 @@ async fn leaders(admin: &Admin) -> Result<BTreeMap<(String, i32), i32>, ClusterE
 
 /// Who leads the quorum, or the ensemble.
 async fn leader(stage: &Stage, mode: Mode) -> Result<i32, ClusterError> {
-    let none = || failed("looking for who leads", &"nobody says so");
+    let none = || failed("looking for the leader", &"no node reports that it leads");
     match mode {
         Mode::KRaft => {
             let controllers = stage.layout.nodes.iter().filter(|node| node.controller.is_some());

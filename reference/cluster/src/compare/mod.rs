@@ -49,9 +49,8 @@ pub fn run(
     tell: &mut dyn FnMut(&str),
 ) -> Result<Report, ClusterError> {
     let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(2).enable_all().build();
-    let runtime = runtime.map_err(|error| {
-        ClusterError::Failed(format!("the threads for sockets cannot be started: {error}"))
-    })?;
+    let runtime = runtime
+        .map_err(|error| ClusterError::Failed(format!("cannot start the network threads: {error}")))?;
     let report = runtime.block_on(Measure::new(arguments, program)?.run(tell));
     runtime.shutdown_background();
     report

@@ -54,7 +54,7 @@ impl Stage {
         properties: &[(String, String)],
     ) -> Result<Self, ClusterError> {
         std::fs::create_dir_all(&directory)
-            .map_err(|error| ClusterError::file(&directory, "could not be made", &error))?;
+            .map_err(|error| ClusterError::file(&directory, "cannot be created", &error))?;
         let mut ports = Ports::default();
         let layout = Layout::reserving(shape, &mut ports)?;
         let mut metrics = BTreeMap::new();
@@ -101,7 +101,7 @@ impl Stage {
             if has_failed || Instant::now() > deadline {
                 let events: Vec<String> = state.events.iter().map(ToString::to_string).collect();
                 return Err(ClusterError::Failed(format!(
-                    "the cluster does not start:\n{}",
+                    "the cluster did not start:\n{}",
                     events.join("\n")
                 )));
             }
@@ -117,7 +117,7 @@ impl Stage {
             Ok(()) => answer.await.ok(),
             Err(_) => None,
         };
-        let done = done.ok_or_else(|| ClusterError::Failed("the cluster has ended".to_owned()))?;
+        let done = done.ok_or_else(|| ClusterError::Failed("the cluster has exited".to_owned()))?;
         match done.error {
             Some(why) => Err(ClusterError::Failed(why)),
             None => Ok(done),
@@ -156,7 +156,7 @@ impl Stage {
             }
             if Instant::now() > deadline {
                 return Err(ClusterError::Failed(format!(
-                    "in vain waited {} s until {what}: the nodes say {seen:?}",
+                    "timed out after {} s waiting until {what}: the nodes report {seen:?}",
                     PATIENCE.as_secs()
                 )));
             }

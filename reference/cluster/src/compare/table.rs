@@ -37,13 +37,13 @@ fn write_text(text: &mut String, report: &Report) -> std::fmt::Result {
     let session = time(*session_timeout_ms as f64);
     writeln!(
         text,
-        "{nodes} brokers. A broker counts as dead after {session} without a sign, in both modes; ZooKeeper rounds up to ticks of {}.",
+        "{nodes} brokers. A broker counts as dead after {session} without a heartbeat in both modes; ZooKeeper rounds up to ticks of {}.",
         time(*tick_ms as f64)
     )?;
     if let Some(Case { rounds, .. }) = report.deaths.first() {
         writeln!(
             text,
-            "\nThe controller, which leads every partition, is killed (kill -9). Times from the kill on; medians, rounds each: {}.\n",
+            "\nThe controller, which leads every partition, is killed (kill -9). Median times since the kill; rounds: {}.\n",
             rounds.len()
         )?;
         writeln!(
@@ -66,14 +66,16 @@ fn write_text(text: &mut String, report: &Report) -> std::fmt::Result {
         }
         writeln!(
             text,
-            "\nUp to \"session over\" it is waiting for the time-out; what is after it is work. Bytes are all that went between processes, both ways, from the\n\
-             kill to the last leader: replication, heartbeats, metadata, orders to brokers, ZooKeeper's own."
+            "\nThe time up to \"session over\" is spent waiting for the timeout; the rest is work. Bytes count all \
+             traffic between processes, both ways, from\nthe kill to the last leader: replication, heartbeats, \
+             metadata, controller requests and ZooKeeper's own messages."
         )?;
     }
     if let Some(PauseCase { pause_ms, partitions, .. }) = report.pauses.first() {
         writeln!(
             text,
-            "\nWho leads the quorum, or ZooKeeper's ensemble, is paused for {} (SIGSTOP); {partitions} partitions, all brokers live. Each round:\n",
+            "\nThe leader of the quorum or ensemble is paused for {} (SIGSTOP); {partitions} partitions, all brokers \
+             alive. Each round:\n",
             time(*pause_ms as f64)
         )?;
         writeln!(
@@ -88,8 +90,8 @@ fn write_text(text: &mut String, report: &Report) -> std::fmt::Result {
     }
     writeln!(
         text,
-        "\nThe figures are of this implementation. It reads ZooKeeper's nodes all at once and writes up to 1,000 in a transaction, where Kafka's controller wrote\n\
-         one node for each partition: Kafka's own was slower."
+        "\nThese figures are for this implementation. It reads all ZooKeeper nodes at once and writes up to 1,000 per \
+         transaction. Kafka's controller wrote\none node per partition, and was slower."
     )
 }
 

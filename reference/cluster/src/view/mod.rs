@@ -227,11 +227,11 @@ fn foot(state: &ClusterState, choice: &Choice) -> Paragraph<'static> {
         (Some(cut), _) => {
             let (node, other) = (id(choice.node), id(cut.other));
             let what = if cut.one_way {
-                format!("what goes from {other} to {node}")
+                format!("traffic from {other} to {node}")
             } else {
                 format!("the link between {node} and {other}")
             };
-            format!("cut {what}?  ↑↓ 1-9 another · Enter cut · Esc leave it")
+            format!("cut {what}?  ↑↓ 1-9 other node · Enter cut · Esc cancel")
         }
         (None, Some(refusal)) => refusal.clone(),
         (None, None) => HELP.to_owned(),

@@ -6,7 +6,7 @@ use highwater_core::ServerId;
 
 /// What a line says.
 pub(super) const FORM: &str =
-    "HOST:PORT:ELECTION-PORT, each port from 1 to 65535, with :participant or :observer behind it if need be";
+    "HOST:PORT:ELECTION-PORT with ports from 1 to 65535, optionally followed by :participant or :observer";
 
 /// A server of the ensemble.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -40,15 +40,15 @@ impl Member {
         if server.contains('|') {
             return Err("several addresses for one server".to_owned());
         }
-        let (host, rest) = split_host(server).ok_or("no ports behind the host")?;
+        let (host, rest) = split_host(server).ok_or("no ports after the host")?;
         let mut parts = rest.split(':');
         let port = parts.next().map_or(Err("no port".to_owned()), read_port)?;
         let election_port = match parts.next() {
             Some(text) => read_port(text)?,
-            None => return Err("no second port, for elections".to_owned()),
+            None => return Err("no election port".to_owned()),
         };
         if port == election_port {
-            return Err(format!("{port} twice, for learners and for elections"));
+            return Err(format!("{port} as both the quorum port and the election port"));
         }
         let is_observer = match parts.next().map(str::to_ascii_lowercase).as_deref() {
             None | Some("participant") => false,
@@ -56,7 +56,7 @@ impl Member {
             Some(other) => return Err(format!("the role {other:?}")),
         };
         if let Some(more) = parts.next() {
-            return Err(format!("{more:?} behind the role"));
+            return Err(format!("{more:?} after the role"));
         }
         let client = client.map(|client| match split_host(client) {
             Some((host, port)) => Ok((host.to_owned(), read_port(port)?)),
@@ -124,9 +124,9 @@ mod tests {
     fn what_is_wrong_with_a_line_is_said() {
         for (text, said) in [
             ("a", "no ports"),
-            ("a:2888", "no second port"),
+            ("a:2888", "no election port"),
             ("a:2888:x", "\"x\""),
-            ("a:2888:2888", "twice"),
+            ("a:2888:2888", "2888 as both"),
             ("a:2888:0", "\"0\""),
             ("a:2888:3888:boss", "\"boss\""),
             ("a:2888:3888:observer:4", "\"4\""),

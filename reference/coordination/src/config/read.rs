@@ -88,10 +88,10 @@ impl Reader {
     fn take(&mut self, place: Place, name: String, mut value: String) {
         let Some(key) = table::find(&name) else {
             let cure = match table::nearest(&name) {
-                Some(near) => format!("Is it {near} that was meant?"),
-                None => "Take it out.".to_owned(),
+                Some(near) => format!("Did you mean {near}?"),
+                None => "Remove it.".to_owned(),
             };
-            return self.fault(place, &name, "an unknown key", "one of ZooKeeper 3.9", cure);
+            return self.fault(place, &name, "an unknown key", "a ZooKeeper 3.9 key", cure);
         };
         if let Err(expected) = key.kind.check(&value) {
             self.fault(place, &name, shown(&value), expected, "Correct it.");
@@ -107,7 +107,7 @@ impl Reader {
             Support::Full => {}
             Support::NoEffect(why) => self.warn(place, &name, format!("has no effect: {why}")),
             Support::Only(only, cure) if !value.eq_ignore_ascii_case(only) => {
-                let expected = if only.is_empty() { "that it is not set" } else { only };
+                let expected = if only.is_empty() { "no value" } else { only };
                 self.fault(place, &name, shown(&value), expected, cure);
             }
             Support::Only(..) => {}
@@ -159,7 +159,7 @@ impl Reader {
     fn build(&mut self) -> ServiceConfig {
         let data_directory = PathBuf::from(self.text("dataDir").unwrap_or_default());
         if self.is_missing("dataDir") {
-            self.fault(Place::Unset, "dataDir", "nothing", "a directory", "Say where the data are to be.");
+            self.fault(Place::Unset, "dataDir", "nothing", "a directory", "Set it to the data directory.");
         }
         let log_directory = self.text("dataLogDir").map_or_else(|| data_directory.clone(), PathBuf::from);
         self.take_dynamic_file();
@@ -251,14 +251,20 @@ impl Reader {
             match Member::parse(ServerId(id), &value) {
                 Ok(member) => members.push(member),
                 Err(found) => {
-                    self.fault(place, &key, found, FORM, "Write for example 10.0.0.1:2888:3888.");
+                    self.fault(place, &key, found, FORM, "Use a value such as 10.0.0.1:2888:3888.");
                 }
             }
         }
         members.sort_by_key(|member| member.id);
         let voters = members.iter().filter(|member| !member.is_observer).count();
         if voters == 0 && !members.is_empty() {
-            self.fault(Place::Unset, "server.N", "observers only", "servers that vote", "Name those, too.");
+            self.fault(
+                Place::Unset,
+                "server.N",
+                "observers only",
+                "at least one voting server",
+                "Add the voting servers.",
+            );
         }
         members
     }
@@ -272,7 +278,7 @@ impl Reader {
         self.warn(
             self.place(&key),
             &key,
-            "is the only one: the server runs alone, without the ports of an ensemble",
+            "is the only server: running standalone, without the ensemble ports",
         );
         members.pop()
     }
@@ -280,8 +286,14 @@ impl Reader {
     fn require_ensemble_limits(&mut self) {
         for (key, usual) in [("initLimit", 10), ("syncLimit", 5)] {
             if self.is_missing(key) {
-                let expected = "a number of ticks, since there is an ensemble";
-                self.fault(Place::Unset, key, "nothing", expected, format!("Usual is {key}={usual}."));
+                let expected = "a number of ticks, which an ensemble requires";
+                self.fault(
+                    Place::Unset,
+                    key,
+                    "nothing",
+                    expected,
+                    format!("A typical value is {key}={usual}."),
+                );
             }
         }
     }
@@ -293,7 +305,7 @@ impl Reader {
         let problem = match self.text(KEY) {
             Some(value) if Kind::Flag.check(value).is_err() => "it is neither true nor false",
             _ if !self.is_on(KEY, false) => return false,
-            _ if has_last_id => "they need server numbers below 255",
+            _ if has_last_id => "they need server ids below 255",
             _ => return true,
         };
         self.warn(self.place(KEY), KEY, format!("TTL nodes stay off: {problem}"));
@@ -304,7 +316,7 @@ impl Reader {
     fn own_id(&mut self, data_directory: &Path, members: &[Member]) -> ServerId {
         let path = data_directory.join("myid");
         let numbers: Vec<String> = members.iter().map(|member| member.id.0.to_string()).collect();
-        let expected = format!("the number of this server, one of {}", numbers.join(", "));
+        let expected = format!("this server's id, one of {}", numbers.join(", "));
         let cure = format!("Write it there: echo {} > {}", numbers.join("|"), path.display());
         let found = match read_myid(data_directory) {
             Ok(id) if members.iter().any(|member| member.id == id) => return id,
@@ -328,20 +340,20 @@ impl Reader {
         if let (Some(port), Some((_, other))) = (port, &in_line)
             && port != *other
         {
-            let expected = format!("{other}, which this server's own line says");
+            let expected = format!("{other}, as in this server's server.N line");
             let place = self.place("clientPort");
-            self.fault(place, "clientPort", port.to_string(), expected, "Leave one of them out.");
+            self.fault(place, "clientPort", port.to_string(), expected, "Remove one of them.");
         }
         let Some(port) = port.or(in_line.as_ref().map(|(_, port)| *port)) else {
             if self.is_missing("clientPort") {
-                let cure = "Usual is clientPort=2181.";
-                self.fault(Place::Unset, "clientPort", "nothing", "the port for clients", cure);
+                let cure = "A typical value is clientPort=2181.";
+                self.fault(Place::Unset, "clientPort", "nothing", "the client port", cure);
             }
             return (LOOPBACK.to_owned(), 0);
         };
         let host = address.or(in_line.map(|(host, _)| host).filter(|host| !host.is_empty()));
         if host.is_none() && own.is_some_and(|own| !is_loopback(&own.host)) {
-            let message = "clients are served on 127.0.0.1 only; for others set clientPortAddress, to 0.0.0.0 for every address of this machine";
+            let message = "serving clients on 127.0.0.1 only; to accept others, set clientPortAddress (0.0.0.0 for all addresses)";
             self.warn(self.place("clientPort"), "clientPort", message);
         }
         (host.unwrap_or_else(|| LOOPBACK.to_owned()), port)
@@ -360,7 +372,8 @@ impl Reader {
                 words.insert(name.to_owned());
             } else {
                 let known: Vec<&str> = Word::ALL.iter().map(|word| word.name()).collect();
-                let message = format!("{name} is not answered; there are {}", known.join(", "));
+                let message =
+                    format!("{name} is not supported; the supported commands are {}", known.join(", "));
                 self.warn(place, "4lw.commands.whitelist", message);
             }
         }
@@ -408,7 +421,7 @@ impl Reader {
             let kept = self.number("autopurge.snapRetainCount").unwrap_or(SNAPSHOTS_MIN);
             if kept < SNAPSHOTS_MIN {
                 let key = "autopurge.snapRetainCount";
-                self.warn(self.place(key), key, format!("is too few: {SNAPSHOTS_MIN} are kept"));
+                self.warn(self.place(key), key, format!("is too low: keeping {SNAPSHOTS_MIN}"));
             }
             config.snapshots_kept = usize::try_from(kept.max(SNAPSHOTS_MIN)).ok();
         }

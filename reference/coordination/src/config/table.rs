@@ -59,21 +59,18 @@ const PORT: Kind = Kind::Number(0, 65_535);
 /// A time in milliseconds, where -1 stands for the default.
 const TIMEOUT: Kind = Kind::Number(-1, i32::MAX as i64);
 
-const NO_TLS: &str =
-    "TLS is not supported: take it out, and keep the ports on a network that is to be trusted.";
-const NO_SASL: &str =
-    "SASL is not supported: take it out, and keep the ports on a network that is to be trusted.";
+const NO_TLS: &str = "TLS is not supported: remove it, and keep the ports on a trusted network.";
+const NO_SASL: &str = "SASL is not supported: remove it, and keep the ports on a trusted network.";
 const NO_GROUPS: &str =
-    "Quorums are majorities here, each server with one vote: take groups and weights out.";
+    "Only majority quorums with one vote per server are supported: remove groups and weights.";
 
-const OF_JAVA: &str = "it tunes parts of the Java server that are not here";
-const NO_WATCH_MANAGER: &str = "watches are kept in one way only";
-const NO_THROTTLE: &str = "who connects is limited by maxCnxns and maxClientCnxns";
-const NO_REQUEST_THROTTLE: &str =
-    "each client may have 1,000 requests under way, and is read from no further";
-const NO_ADMIN: &str = "there is no HTTP server; the four-letter words tell the same";
-const NO_TLS_TO_TUNE: &str = "there is no TLS here to be tuned";
-const NO_SASL_TO_TUNE: &str = "there is no SASL here to be tuned";
+const OF_JAVA: &str = "it applies only to the Java server";
+const NO_WATCH_MANAGER: &str = "there is only one watch manager";
+const NO_THROTTLE: &str = "connections are limited by maxCnxns and maxClientCnxns";
+const NO_REQUEST_THROTTLE: &str = "the server stops reading from a client that has 1,000 requests in flight";
+const NO_ADMIN: &str = "there is no HTTP admin server; use the four-letter words";
+const NO_TLS_TO_TUNE: &str = "TLS is not supported";
+const NO_SASL_TO_TUNE: &str = "SASL is not supported";
 
 /// All of them.
 pub(super) const KEYS: &[Key] = &[
@@ -109,55 +106,55 @@ pub(super) const KEYS: &[Key] = &[
     full("peerType", Kind::Text),
     only("group.", "", NO_GROUPS),
     only("weight.", "", NO_GROUPS),
-    only("oraclePath", "", "No oracle is asked in an election: take it out."),
+    only("oraclePath", "", "Oracle quorums are not supported: remove it."),
     full("dynamicConfigFile", Kind::Any),
-    idle("multiAddress.", "a server has one address here"),
-    idle("reconfigEnabled", "ensembles are static: change the files, and start the servers anew, one by one"),
-    idle("syncEnabled", "an observer always writes to its disk"),
-    idle("observerMasterPort", "observers follow the leader itself"),
-    idle("observerMaster.sizeLimit", "observers follow the leader itself"),
-    idle("observer.", "an observer connects again at once"),
-    idle("connectToLearnerMasterLimit", "initLimit holds for it"),
-    idle("leaderServes", "the leader serves clients, too"),
+    idle("multiAddress.", "each server has one address"),
+    idle("reconfigEnabled", "ensembles are static: edit the files and restart the servers one by one"),
+    idle("syncEnabled", "observers always write to disk"),
+    idle("observerMasterPort", "observers always follow the leader directly"),
+    idle("observerMaster.sizeLimit", "observers always follow the leader directly"),
+    idle("observer.", "observers reconnect immediately"),
+    idle("connectToLearnerMasterLimit", "initLimit applies instead"),
+    idle("leaderServes", "the leader always serves clients"),
     idle("leaderConnectDelayDuringRetryMs", OF_JAVA),
     idle("leader.", OF_JAVA),
     idle("learner.", OF_JAVA),
     idle("follower.", OF_JAVA),
     idle("fastleader.", OF_JAVA),
-    idle("cnxTimeout", "a connection to another server may take 5 s"),
-    idle("quorumCnxnTimeoutMs", "a connection of the election may be silent for ever"),
-    idle("electionPortBindRetry", "a port that is taken ends the start at once"),
-    idle("maxTimeToWaitForEpoch", "initLimit holds for it"),
-    idle("forceSnapshotSync", "a learner gets a snapshot where that is less than what it lacks of the log"),
+    idle("cnxTimeout", "the timeout for connecting to another server is 5 s"),
+    idle("quorumCnxnTimeoutMs", "election connections have no read timeout"),
+    idle("electionPortBindRetry", "startup fails immediately if a port is in use"),
+    idle("maxTimeToWaitForEpoch", "initLimit applies instead"),
+    idle("forceSnapshotSync", "a learner gets a snapshot when that is smaller than the log it is missing"),
     idle("maxConcurrentSnapSyncs", OF_JAVA),
     idle("maxConcurrentDiffSyncs", OF_JAVA),
     idle("quorum.cnxn.threads.size", OF_JAVA),
-    idle("localSessionsEnabled", "every session is known to the whole ensemble"),
-    idle("localSessionsUpgradingEnabled", "every session is known to the whole ensemble"),
-    idle("readonlymode.enabled", "a server without a leader serves nobody"),
+    idle("localSessionsEnabled", "all sessions are global"),
+    idle("localSessionsUpgradingEnabled", "all sessions are global"),
+    idle("readonlymode.enabled", "a server without a leader serves no clients"),
     // What is written, and how.
-    idle("txnLogSizeLimitInKb", "snapSizeLimitInKb begins a new file, too"),
-    idle("forceSync", "nothing is acknowledged before it is on the disk"),
+    idle("txnLogSizeLimitInKb", "snapSizeLimitInKb also rolls the log"),
+    idle("forceSync", "every write is flushed before it is acknowledged"),
     idle("fsync.warningthresholdms", OF_JAVA),
-    idle("flushDelay", "what comes together is flushed together, without a delay"),
-    idle("maxWriteQueuePollTime", "what comes together is flushed together, without a delay"),
-    idle("maxBatchSize", "what comes together is flushed together, without a delay"),
-    idle("snapshot.trust.empty", "a log without a snapshot is read from its beginning"),
+    idle("flushDelay", "writes that arrive together are flushed together, without delay"),
+    idle("maxWriteQueuePollTime", "writes that arrive together are flushed together, without delay"),
+    idle("maxBatchSize", "writes that arrive together are flushed together, without delay"),
+    idle("snapshot.trust.empty", "a log without a snapshot is replayed from the start"),
     idle("snapshot.compression.method", "snapshots are not compressed"),
-    idle("db.autocreate", "a blank directory is an empty tree"),
-    idle("datadir.autocreate", "a directory that is missing is made"),
-    idle("digest.enabled", "the digest of the tree is neither made nor checked"),
+    idle("db.autocreate", "an empty directory starts an empty tree"),
+    idle("datadir.autocreate", "missing directories are always created"),
+    idle("digest.enabled", "the tree digest is neither computed nor checked"),
     idle("serializeLastProcessedZxid.enabled", OF_JAVA),
     idle("closeSessionTxn.enabled", OF_JAVA),
     // What clients may do.
-    idle("skipACL", "ACLs hold, always"),
+    idle("skipACL", "ACLs are always enforced"),
     idle("enableEagerACLCheck", "ACLs are checked once, at the leader"),
-    idle("enforceQuota", "quotas are nodes like others here"),
+    idle("enforceQuota", "quotas are not enforced"),
     full("extendedTypesEnabled", Kind::Any),
-    idle("emulate353TTLNodes", "nodes with a time to live are as in 3.9"),
+    idle("emulate353TTLNodes", "TTL nodes behave as in 3.9"),
     idle(
         "znode.container.",
-        "expired nodes are looked for once a minute, or every tick with extendedTypesEnabled",
+        "expired nodes are checked once a minute, or every tick with extendedTypesEnabled",
     ),
     idle("globalOutstandingLimit", NO_REQUEST_THROTTLE),
     idle("requestThrottleLimit", NO_REQUEST_THROTTLE),
@@ -193,8 +190,8 @@ pub(super) const KEYS: &[Key] = &[
     idle("connection_throttle_global_session_weight", NO_THROTTLE),
     idle("connection_throttle_local_session_weight", NO_THROTTLE),
     idle("connection_throttle_renew_session_weight", NO_THROTTLE),
-    idle("tcpKeepAlive", "silent connections are asked for, always"),
-    idle("clientTcpKeepAlive", "silent connections are asked for, always"),
+    idle("tcpKeepAlive", "TCP keepalive is always on"),
+    idle("clientTcpKeepAlive", "TCP keepalive is always on"),
     idle("jute.maxbuffer.extrasize", OF_JAVA),
     // Who somebody is.
     only("sslQuorum", "false", NO_TLS),
@@ -213,25 +210,17 @@ pub(super) const KEYS: &[Key] = &[
     only("requireClientAuthScheme", "", NO_SASL),
     idle("jaasLoginRenew", NO_SASL_TO_TUNE),
     only("sessionRequireClientSASLAuth", "false", NO_SASL),
-    only(
-        "enforce.auth.enabled",
-        "false",
-        "Clients need not say who they are here: take it out, and set ACLs.",
-    ),
-    idle("enforce.auth.schemes", "clients need not say who they are here"),
+    only("enforce.auth.enabled", "false", "Authentication cannot be enforced: remove it, and set ACLs."),
+    idle("enforce.auth.schemes", "authentication cannot be enforced"),
     idle("allowSaslFailedClients", NO_SASL_TO_TUNE),
     idle("kerberos.", NO_SASL_TO_TUNE),
-    only(
-        "authProvider.",
-        "",
-        "Clients are known by the schemes world, ip and digest, no other: take it out.",
-    ),
+    only("authProvider.", "", "Only the world, ip and digest schemes are supported: remove it."),
     full("DigestAuthenticationProvider.superDigest", Kind::Text),
-    idle("DigestAuthenticationProvider.", "the scheme digest is there, with SHA-1"),
-    idle("IPAuthenticationProvider.usexforwardedfor", "a client is where its connection comes from"),
-    idle("X509AuthenticationProvider.superUser", "the superuser is that of the scheme digest"),
-    idle("superUser", "the superuser is that of the scheme digest"),
-    idle("ensembleAuthName", "an ensemble has no name"),
+    idle("DigestAuthenticationProvider.", "the digest scheme is always on and uses SHA-1"),
+    idle("IPAuthenticationProvider.usexforwardedfor", "a client's address is always that of its connection"),
+    idle("X509AuthenticationProvider.superUser", "only the digest scheme has a superuser"),
+    idle("superUser", "only the digest scheme has a superuser"),
+    idle("ensembleAuthName", "ensemble names are not supported"),
     // Parts of the Java server.
     idle("serverCnxnFactory", OF_JAVA),
     idle("nio.", OF_JAVA),
@@ -253,7 +242,7 @@ pub(super) const KEYS: &[Key] = &[
     idle("watcherCleanIntervalInSeconds", NO_WATCH_MANAGER),
     idle("maxInProcessingDeadWatchers", NO_WATCH_MANAGER),
     idle("bitHashCacheSize", NO_WATCH_MANAGER),
-    idle("metricsProvider.", "the four-letter word mntr tells what there is"),
+    idle("metricsProvider.", "use the four-letter word mntr for metrics"),
     idle("admin.", NO_ADMIN),
     idle("audit.", "there is no audit log"),
 ];
@@ -299,7 +288,7 @@ impl Kind {
             Self::Clamped(..) => integer(value).map(drop).ok_or_else(|| "a whole number".to_owned()),
             Self::Number(least, most) => match integer(value) {
                 Some(number) if (least..=most).contains(&number) => Ok(()),
-                _ if self == OPTIONAL => Err("a whole number of 32 bits".to_owned()),
+                _ if self == OPTIONAL => Err("a 32-bit whole number".to_owned()),
                 _ if least == most => Err(format!("{least}")),
                 _ if most >= i64::from(i32::MAX) => Err(format!("a whole number, {least} or more")),
                 _ => Err(format!("a whole number from {least} to {most}")),

@@ -33,7 +33,7 @@ pub(crate) enum Stage {
 
 /// Binds a listener. Connections that come before somebody accepts them wait.
 pub(crate) fn bind(host: &str, port: u16, backlog: u32) -> io::Result<StdListener> {
-    let mut last = io::Error::new(io::ErrorKind::NotFound, "the name has no address");
+    let mut last = io::Error::new(io::ErrorKind::NotFound, "the host name does not resolve");
     for address in (host, port).to_socket_addrs()? {
         match bind_to(address, backlog) {
             Ok(listener) => return Ok(listener),
@@ -115,7 +115,7 @@ impl Doors {
     }
 
     fn closed(&self, address: SocketAddr, reason: &dyn fmt::Display) {
-        self.reasons.tell(&format_args!("closed the connection of {address}: {reason}"));
+        self.reasons.tell(&format_args!("closed the connection from {address}: {reason}"));
     }
 
     pub(super) fn know(self: &Arc<Self>, client: Arc<Client>) -> Presence {
@@ -127,7 +127,7 @@ impl Doors {
     fn enter(self: &Arc<Self>, ip: IpAddr) -> Result<Entry, String> {
         let mut open = self.open();
         if open.all >= self.max {
-            return Err(format!("there are {} already, as many as maxCnxns allows", open.all));
+            return Err(format!("{} connections are already open, the limit of maxCnxns", open.all));
         }
         let of_ip = open.by_ip.entry(ip).or_default();
         if *of_ip >= self.per_ip_max {

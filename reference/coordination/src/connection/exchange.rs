@@ -68,7 +68,7 @@ pub(super) async fn run(
         Ok(Ok(Some(prefix))) => prefix,
         Ok(Ok(None)) => return End::Closed,
         Ok(Err(error)) => return End::broken("reading", &error),
-        Err(_) => return End::Because(format!("it said nothing for {FIRST_TIMEOUT:?}")),
+        Err(_) => return End::Because(format!("it sent nothing for {FIRST_TIMEOUT:?}")),
     };
     match Word::find(prefix) {
         Some(word) => tell(context, stream, word).await,
@@ -121,7 +121,7 @@ async fn serve(
         end = read(context, &client, reader, incoming, stage) => end,
         end = writing => match end {
             WriteEnd::Closed => End::Closed,
-            WriteEnd::Stalled => End::Because("it does not read".to_owned()),
+            WriteEnd::Stalled => End::Because("it is not reading its responses".to_owned()),
             WriteEnd::Broken(error) => End::broken("writing", &error),
         },
     };

@@ -29,7 +29,7 @@ impl Reasons {
         let window = window.get_or_insert(Window { began: now, logged: 0, kept: 0 });
         if now.duration_since(window.began) >= WINDOW {
             if window.kept > 0 {
-                tracing::warn!("{} more such lines were left out in the minute before", window.kept);
+                tracing::warn!("suppressed {} similar lines in the last minute", window.kept);
             }
             *window = Window { began: now, logged: 0, kept: 0 };
         }

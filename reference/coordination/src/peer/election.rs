@@ -113,14 +113,12 @@ async fn accept(
                 tokio::spawn(async move {
                     let greeted = timeout(CONNECT_TIMEOUT, greeted(stream, own, &lanes)).await;
                     if let Err(error) = greeted.unwrap_or_else(|_| Err(io::ErrorKind::TimedOut.into())) {
-                        reasons.tell(&format_args!(
-                            "closed a connection of the election, of {address}: {error}"
-                        ));
+                        reasons.tell(&format_args!("closed an election connection from {address}: {error}"));
                     }
                 });
             }
             Err(error) => {
-                tracing::error!("accepting a connection of the election: {error}");
+                tracing::error!("accepting an election connection: {error}");
                 tokio::time::sleep(ACCEPT_PAUSE).await;
             }
         }
@@ -138,7 +136,7 @@ async fn greeted(
     let lane = u8::try_from(number).ok().and_then(|id| Some((id, lanes.get(&ServerId(id))?)));
     let Some((id, lane)) = lane else {
         let found = format!(
-            "it says that it is server {number}, expected another one of this ensemble; look at myid there"
+            "it claims to be server {number}, expected another member of this ensemble; check its myid"
         );
         return Err(io::Error::new(io::ErrorKind::InvalidData, found));
     };
@@ -162,7 +160,7 @@ async fn read_greeting(stream: &mut TcpStream) -> io::Result<i64> {
             stream.read_exact(&mut address).await?;
             Ok(number)
         }
-        version => invalid(format!("version {version} of the greeting, expected {VERSION_1} or {VERSION_2}")),
+        version => invalid(format!("handshake version {version}, expected {VERSION_1} or {VERSION_2}")),
     }
 }
 
@@ -235,7 +233,7 @@ impl Lane {
                 && let Err(error) = write(&mut stream, frame).await
             {
                 self.is_unsaid = true;
-                tracing::debug!("telling server {}: {error}", self.peer.id.0);
+                tracing::debug!("sending to server {}: {error}", self.peer.id.0);
                 return Next::Wait;
             }
             tokio::select! {

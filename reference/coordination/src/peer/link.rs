@@ -34,7 +34,7 @@ pub(super) async fn accept(listener: TcpListener, replica: Handle) {
                 let replica = replica.clone();
                 tokio::spawn(async move {
                     if let Err(error) = prepare(&stream) {
-                        return tracing::warn!(%address, "closed a connection of a learner: {error}");
+                        return tracing::warn!(%address, "closed a learner's connection: {error}");
                     }
                     run(stream, None, &replica).await;
                 });
@@ -63,7 +63,7 @@ pub(super) async fn dial(config: Arc<ServiceConfig>, to: ServerId, replica: Hand
     match connected {
         Ok(stream) => run(stream, Some(to), &replica).await,
         Err(error) => {
-            tracing::info!("server {} at {}:{} cannot be followed: {error}", to.0, member.host, member.port);
+            tracing::info!("cannot follow server {} at {}:{}: {error}", to.0, member.host, member.port);
             // If the replica has stopped, nobody waits.
             let _ = replica.tell(Job::Input(Input::DialFailed { to })).await;
         }
@@ -94,7 +94,7 @@ async fn run(mut stream: TcpStream, dialled: Option<ServerId>, replica: &Handle)
         },
         end = writing => match end {
             WriteEnd::Closed => {}
-            WriteEnd::Stalled => tracing::warn!("closed a connection to a server that takes nothing"),
+            WriteEnd::Stalled => tracing::warn!("closed a connection to a server that is not reading"),
             WriteEnd::Broken(error) => tracing::info!("a connection between servers broke: {error}"),
         },
     }

@@ -31,7 +31,7 @@ impl<D: Disk> Flushers<D> {
             Some(work) => work,
             None => self.work.insert(start(self.done.clone())?),
         };
-        work.send(flusher).map_err(|_| io::Error::other("the thread that flushes has ended"))
+        work.send(flusher).map_err(|_| io::Error::other("the flush thread has exited"))
     }
 }
 

@@ -198,7 +198,7 @@ impl Driver {
                 Output::ClientSend { client, bytes, answered } => {
                     let Some(known) = self.clients.get(&client) else { continue };
                     if known.answer(bytes, answered) > CLIENT_UNWRITTEN_MAX && answered == 0 {
-                        known.cut("it does not read: more than 64 MiB wait for it");
+                        known.cut("it is not reading: more than 64 MiB are queued for it");
                         self.clients.remove(&client);
                         self.replica.handle(now(self.origin), Input::ClientClosed { client });
                     }
@@ -217,7 +217,7 @@ impl Driver {
                     }
                     if outbox.push(bytes) > LINK_UNWRITTEN_MAX {
                         tracing::warn!(
-                            "closed a connection to another server: more than 256 MiB wait for it"
+                            "closed a connection to another server: more than 256 MiB are queued for it"
                         );
                         outbox.cut();
                         self.links.remove(&link);

@@ -51,7 +51,7 @@ fn nested(disks: &[RealDisk]) -> io::Result<Vec<String>> {
         {
             if is_partition(folder) {
                 return Err(io::Error::other(format!(
-                    "{folder} would be taken for a partition of {}; rename it or move it out",
+                    "{folder} would be mistaken for a partition of {}; rename it or move it out",
                     outer.display()
                 )));
             }

@@ -7,7 +7,7 @@ const VERSION: &str = "0";
 
 /// The lines of the entries, checked against their count; or what was found instead.
 pub(super) fn parse(bytes: &[u8]) -> Result<Vec<&str>, String> {
-    let text = std::str::from_utf8(bytes).map_err(|_| "bytes that are no UTF-8".to_owned())?;
+    let text = std::str::from_utf8(bytes).map_err(|_| "invalid UTF-8".to_owned())?;
     // A file that was made and never written: Kafka reads it as one without entries.
     if text.is_empty() {
         return Ok(Vec::new());
@@ -18,7 +18,7 @@ pub(super) fn parse(bytes: &[u8]) -> Result<Vec<&str>, String> {
         return Err(format!("version {version:?}"));
     }
     let count_line = lines.next().unwrap_or_default();
-    let count: usize = count_line.parse().map_err(|_| format!("{count_line:?} as count of entries"))?;
+    let count: usize = count_line.parse().map_err(|_| format!("{count_line:?} as the entry count"))?;
     let entries: Vec<&str> = lines.collect();
     if entries.len() == count {
         Ok(entries)
@@ -37,7 +37,7 @@ pub(super) fn format(entries: impl ExactSizeIterator<Item = String>) -> Vec<u8> 
 }
 
 /// What the format is, for who finds something else.
-pub(super) const EXPECTED: &str = "a checkpoint: version 0, the count of entries, and a line for each";
+pub(super) const EXPECTED: &str = "a checkpoint: version 0, the entry count, and one line per entry";
 
 /// No checkpoint is larger.
 pub(super) const SIZE_MAX: u64 = 64 << 20;

@@ -21,7 +21,7 @@ pub fn decode(bytes: &[u8]) -> Result<EpochCache, String> {
         })();
         starts.push(entry.ok_or_else(|| format!("the line {line:?}"))?);
     }
-    EpochCache::from_starts(starts).ok_or_else(|| "epochs or offsets that do not grow".to_owned())
+    EpochCache::from_starts(starts).ok_or_else(|| "epochs or offsets that do not increase".to_owned())
 }
 
 /// The bytes of the file.

@@ -30,7 +30,7 @@ pub fn decode(bytes: &[u8]) -> Result<LogDirectories, String> {
     let text = String::from_utf8_lossy(bytes);
     let mut lines = text.lines().filter(|line| !line.trim().is_empty());
     if lines.next() != Some(VERSION) {
-        return Err("another first line".to_owned());
+        return Err("a different first line".to_owned());
     }
     let mut found = LogDirectories::default();
     for line in lines {
@@ -61,7 +61,7 @@ pub fn load<D: Disk>(disk: &D) -> Result<LogDirectories, LogError> {
     let bytes = read_whole(disk, NAME, SIZE_MAX).map_err(LogError::io(NAME, "read it"))?;
     let Some(bytes) = bytes else { return Ok(LogDirectories::default()) };
     let expected = "version 1, then lines `member ID PATH` or `adopted ID`";
-    let cure = "Correct it; or check that log.dirs names every directory of this node, and remove it.";
+    let cure = "Correct it; or check that log.dirs lists every directory of this node, and remove it.";
     Ok(decode(&bytes).map_err(|found| Damage::new(NAME, found, expected, cure))?)
 }
 

@@ -11,7 +11,7 @@ use crate::{Damage, LogError};
 /// The file's name, in the data directory.
 pub const NAME: &str = "meta.properties";
 
-const EXPECTED: &str = "version=1, cluster.id and node.id, one property a line";
+const EXPECTED: &str = "version=1, cluster.id and node.id, one property per line";
 
 /// What the file says, version 1.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
@@ -26,7 +26,7 @@ pub struct MetaProperties {
 
 /// Reads the bytes of the file; what was found instead, if they are none.
 pub fn decode(bytes: &[u8]) -> Result<MetaProperties, String> {
-    let text = std::str::from_utf8(bytes).map_err(|_| "bytes that are no UTF-8".to_owned())?;
+    let text = std::str::from_utf8(bytes).map_err(|_| "invalid UTF-8".to_owned())?;
     let mut properties = BTreeMap::new();
     for line in text.lines().map(str::trim_start) {
         if line.is_empty() || line.starts_with(['#', '!']) {
@@ -38,7 +38,7 @@ pub fn decode(bytes: &[u8]) -> Result<MetaProperties, String> {
     let property = |name: &str| properties.get(name).ok_or_else(|| format!("no {name}"));
     match properties.get("version").map_or("0", String::as_str) {
         "1" => {}
-        "0" => return Err("version 0, of a broker that is not in KRaft mode".to_owned()),
+        "0" => return Err("version 0, from a broker that is not in KRaft mode".to_owned()),
         other => return Err(format!("version {other:?}")),
     }
     let node = property("node.id")?;
@@ -120,7 +120,7 @@ pub fn load<D: Disk>(disk: &D) -> Result<Option<MetaProperties>, LogError> {
     let Some(bytes) = bytes else { return Ok(None) };
     let decoded = decode(&bytes).map_err(|found| {
         let cure =
-            "If this is the right directory, restore the file; if it holds nothing of worth, format another.";
+            "If this is the right directory, restore the file; if you do not need its data, format a new one.";
         Damage::new(NAME, found, EXPECTED, cure)
     })?;
     Ok(Some(decoded))

@@ -51,7 +51,7 @@ pub fn encode(offsets: &OffsetMap) -> Vec<u8> {
 pub fn load<D: Disk>(disk: &D, name: &str) -> Result<OffsetMap, LogError> {
     let bytes = read_whole(disk, name, checkpoint::SIZE_MAX).map_err(LogError::io(name, "read it"))?;
     decode(&bytes.unwrap_or_default()).map_err(|found| {
-        let cure = "Remove it: logs are then looked through from their last segment on, and high watermarks are found anew.";
+        let cure = "Remove it: recovery then scans each log from its last segment, and high watermarks are recomputed.";
         Damage::new(name, found, checkpoint::EXPECTED, cure).into()
     })
 }

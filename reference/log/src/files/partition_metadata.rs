@@ -11,7 +11,7 @@ pub const NAME: &str = "partition.metadata";
 
 /// Reads the bytes of the file; what was found instead, if they are none.
 pub fn decode(bytes: &[u8]) -> Result<Uuid, String> {
-    let text = std::str::from_utf8(bytes).map_err(|_| "bytes that are no UTF-8".to_owned())?;
+    let text = std::str::from_utf8(bytes).map_err(|_| "invalid UTF-8".to_owned())?;
     let mut lines = text.lines();
     let mut field = |name: &str| {
         let line = lines.next().unwrap_or_default();
@@ -54,7 +54,8 @@ pub fn load<D: Disk>(disk: &D, directory: &str) -> Result<Option<Uuid>, LogError
     let bytes = read_whole(disk, &path, SIZE_MAX).map_err(LogError::io(&path, "read it"))?;
     let Some(bytes) = bytes.filter(|bytes| !is_torn(bytes)) else { return Ok(None) };
     let decoded = decode(&bytes).map_err(|found| {
-        let cure = "Restore the file, or remove the directory and let the replica be replicated anew.";
+        let cure =
+            "Restore the file, or remove the directory so that the replica is copied from the leader again.";
         Damage::new(&path, found, "version: 0 and the topic_id", cure)
     })?;
     Ok(Some(decoded))

@@ -14,7 +14,7 @@ const SUFFIX: &str = ".snapshot";
 /// No snapshot is larger: 46 bytes for each of a million producers are less.
 const SIZE_MAX: u64 = 64 << 20;
 
-const CURE: &str = "Remove it: an older one and the log have what is needed.";
+const CURE: &str = "Remove it: the state is rebuilt from an older snapshot and the log.";
 
 /// The name of the file.
 pub fn name(offset: Offset) -> String {

@@ -30,7 +30,7 @@ struct Content {
 /// Reads the bytes of the file, version 0 or 1; what was found instead, if they are none.
 pub fn decode(bytes: &[u8]) -> Result<ElectionState, String> {
     let content: Content =
-        serde_json::from_slice(bytes).map_err(|error| format!("other than that: {error}"))?;
+        serde_json::from_slice(bytes).map_err(|error| format!("something else: {error}"))?;
     if !(0..=VERSION_MAX).contains(&content.data_version) {
         return Err(format!("data_version {}", content.data_version));
     }
@@ -88,8 +88,8 @@ pub fn load<D: Disk>(disk: &D, directory: &str) -> Result<Option<ElectionState>,
     let bytes = read_whole(disk, &path, SIZE_MAX).map_err(LogError::io(&path, "read it"))?;
     let Some(bytes) = bytes else { return Ok(None) };
     let decoded = decode(&bytes).map_err(|found| {
-        let cure = "Restore the file. Without it this voter has forgotten its vote and must not take part: as a last resort \
-                    remove the whole directory, and let it come back as a new voter.";
+        let cure = "Restore the file. Without it this voter has forgotten its vote and must not take part. As a last resort, \
+            remove the whole directory and let the node rejoin as a new voter.";
         Damage::new(&path, found, EXPECTED, cure)
     })?;
     Ok(Some(decoded))

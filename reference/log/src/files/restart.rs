@@ -32,7 +32,7 @@ pub(crate) fn begun<D: Disk>(disk: &D, directory: &str) -> Result<Option<Offset>
     match text.trim_end().parse() {
         Ok(start) if start >= 0 => Ok(Some(start)),
         _ => {
-            let cure = "Remove the log's directory, and let the replica be replicated anew.";
+            let cure = "Remove the log's directory so that the replica is copied from the leader again.";
             Err(Damage::new(&path, format!("{text:?}"), "an offset", cure).into())
         }
     }

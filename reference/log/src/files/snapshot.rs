@@ -15,7 +15,7 @@ const PART: &str = ".checkpoint.part";
 /// A batch of a snapshot takes about so many bytes.
 const BATCH_SIZE: usize = 1 << 16;
 
-const CURE: &str = "Remove it: an older snapshot and the log, or the leader, have what is needed.";
+const CURE: &str = "Remove it: the state is rebuilt from an older snapshot and the log, or from the leader.";
 
 /// The name of a snapshot's file.
 pub fn name(id: SnapshotId) -> String {
@@ -73,7 +73,7 @@ pub fn decode(bytes: &[u8], mut take: impl FnMut(&Record<'_>)) -> Result<i64, (u
         let Some(batch) = batches.next() else { break };
         let batch = batch.map_err(|error| fault(&error))?;
         if footer {
-            return Err(fault(&"a batch behind the footer"));
+            return Err(fault(&"a batch after the footer"));
         }
         let is_control = batch.header().is_control();
         if last_contained.is_none() && !is_control {
@@ -82,7 +82,7 @@ pub fn decode(bytes: &[u8], mut take: impl FnMut(&Record<'_>)) -> Result<i64, (u
         for (index, record) in (0..).zip(batch.records().map_err(|error| fault(&error))?) {
             let record = record.map_err(|error| fault(&BatchError::Record { index, error }))?;
             if footer {
-                return Err(fault(&"a record behind the footer"));
+                return Err(fault(&"a record after the footer"));
             }
             if !is_control {
                 take(&record);
@@ -228,7 +228,7 @@ impl<D: Disk> SnapshotWriter<D> {
 fn check(path: &str, bytes: &[u8], take: impl FnMut(&Record<'_>)) -> Result<i64, LogError> {
     decode(bytes, take).map_err(|(position, found)| {
         let expected =
-            if bytes.len() < HEADER_SIZE { "batches" } else { "sound batches from a header to a footer" };
+            if bytes.len() < HEADER_SIZE { "batches" } else { "valid batches between a header and a footer" };
         Damage::new(path, found, expected, CURE).at(position).into()
     })
 }

@@ -440,9 +440,11 @@ impl<D: Disk> Log<D> {
         let Some(ms) = self.config.retention.ms else { return Ok(false) };
         let latest = match self.latest_of(segment)?.filter(|latest| *latest >= 0) {
             Some(latest) => Some(latest),
-            None => {
-                segment.log.file.modified_ms().map_err(LogError::io(&segment.log.path, "read its time"))?
-            }
+            None => segment
+                .log
+                .file
+                .modified_ms()
+                .map_err(LogError::io(&segment.log.path, "read its modification time"))?,
         };
         Ok(latest.is_some_and(|latest| i128::from(now_ms) - i128::from(latest) > i128::from(ms)))
     }

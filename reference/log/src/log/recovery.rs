@@ -197,9 +197,9 @@ impl Names {
             let path = join(directory, &name);
             match parse_name(&name) {
                 _ if name.ends_with(".swap") => {
-                    let cure = "A compaction was cut off, which only Kafka can end: start Kafka once on this directory, or \
-                                remove the directory and let the replica be replicated anew.";
-                    return Err(Damage::new(&path, "a file of a compaction", "segments only", cure).into());
+                    let cure = "Only Kafka can finish this interrupted compaction: start Kafka once on this directory, or remove \
+                        the directory so that the replica is copied from the leader again.";
+                    return Err(Damage::new(&path, "a compaction file", "segments only", cure).into());
                 }
                 _ if [TEMPORARY, ".deleted", ".cleaned"].iter().any(|suffix| name.ends_with(suffix)) => {
                     found.leftovers.push(path)
@@ -245,7 +245,7 @@ impl<D: Disk> Looker<'_, D> {
         let file_size = file.size().map_err(LogError::io(&path, "read its size"))?;
         let log = SegmentFile::new(base, path, file);
         if file_size > SIZE_MAX {
-            let cure = "No segment is that large: it was not written by a broker. Remove it.";
+            let cure = "No broker writes a segment this large. Remove it.";
             let found = format!("{file_size} bytes");
             return Err(Damage::new(&log.path, found, "at most 2^31 - 1 bytes", cure).into());
         }
@@ -352,7 +352,7 @@ impl<D: Disk> Looker<'_, D> {
                 Err(error) => return Err(log.fault(error, position)),
             };
             if is_of_old_kafka(log, error, position, bounds.file_size)? {
-                let cure = "These records are intact, but only Kafka reads them. Copy them to a new topic with Kafka first.";
+                let cure = "These records are intact, but only Kafka can read them. Copy them to a new topic with Kafka first.";
                 let expected = "record batch format 2 with a leader epoch";
                 return Err(Damage::new(&log.path, error.to_string(), expected, cure).at(position).into());
             }
@@ -415,11 +415,11 @@ impl<D: Disk> Looker<'_, D> {
         match saved.epoch_at(base) {
             Some(expected) if expected != found && base < self.recorded.recovery_point => {
                 let cure = format!(
-                    "One of both is damaged. If it is {}, remove that: it is made anew from the batches.",
+                    "One of the two is damaged. If it is {}, remove that file: it is rebuilt from the batches.",
                     self.path_of(epochs::NAME)
                 );
                 let (found, expected) =
-                    (format!("leader epoch {found}"), format!("{expected}, by the checkpoint"));
+                    (format!("leader epoch {found}"), format!("{expected}, according to the checkpoint"));
                 Err(Damage::new(&log.path, found, expected, cure).at(position).into())
             }
             _ => Ok(()),
@@ -625,7 +625,7 @@ fn sound_behind<D: Disk>(
 
 /// Removes what is of no use, and makes the directory if there is none.
 fn mend<D: Disk>(disk: &D, directory: &str, names: &Names, recovery: &mut Recovery) -> Result<(), LogError> {
-    disk.create_directory(directory).map_err(LogError::io(directory, "make the directory"))?;
+    disk.create_directory(directory).map_err(LogError::io(directory, "create the directory"))?;
     for path in &names.leftovers {
         disk.remove(path).map_err(LogError::io(path, "remove it"))?;
         recovery.removed.push(path.clone());
@@ -673,8 +673,8 @@ fn view<D: Disk>(
         .and_then(|cache| LogView::recovered(start, end, base_epoch, cache))
         .ok_or_else(|| {
             let found = format!("leader epochs {epochs:?} in a log from {start} to {end} after epoch {base_epoch}");
-            let cure = "Remove leader-epoch-checkpoint: it is made anew from the batches. If there is a snapshot that ends \
-                        where the log starts, one of both is foreign.";
-            Damage::new(directory, found, "epochs that fit the log", cure).into()
+            let cure = "Remove leader-epoch-checkpoint: it is rebuilt from the batches. If a snapshot ends where the log starts, \
+                one of the two belongs to another log.";
+            Damage::new(directory, found, "epochs that match the log", cure).into()
         })
 }

@@ -75,8 +75,8 @@ on_both_disks! {
         let told = told(DataDirectory::open(disk, "other", NodeId(3)));
         assert_eq!(
             told,
-            "meta.properties: found cluster.id=J8aAPcfLQt2bqs1JT_rMgQ, expected cluster.id=other. This is another's data \
-             directory: mount the right one, or correct the configuration."
+            "meta.properties: found cluster.id=J8aAPcfLQt2bqs1JT_rMgQ, expected cluster.id=other. This data directory \
+             belongs to another node or cluster: mount the right one, or correct the configuration."
         );
     }
 }
@@ -92,7 +92,7 @@ on_both_disks! {
 on_both_disks! {
     fn directory_that_was_never_formatted_is_refused(disk) {
         let told = told(DataDirectory::open(disk, "x", NodeId(3)));
-        assert!(told.starts_with("meta.properties: found no such file, expected that of this node. Format"), "{told}");
+        assert!(told.starts_with("meta.properties: found no such file, expected this node's file. Format"), "{told}");
     }
 }
 
@@ -101,7 +101,7 @@ on_both_disks! {
         DataDirectory::format(disk, &properties()).expect("formatted");
         disk.create_directory("pictures").expect("made");
         let told = told(DataDirectory::open(disk, &properties().cluster_id, NodeId(3)));
-        assert!(told.starts_with("pictures: found a directory that is no log's, expected TOPIC-PARTITION. "), "{told}");
+        assert!(told.starts_with("pictures: found a directory that is not a log, expected TOPIC-PARTITION. "), "{told}");
     }
 }
 
@@ -128,7 +128,7 @@ on_both_disks! {
         directory.create("topic", 0, Uuid(6)).expect("made");
         directory.create("topic", 0, Uuid(6)).expect("already there");
         let told = told(directory.create("topic", 0, Uuid(7)));
-        assert!(told.contains("The topic was deleted and made anew"), "{told}");
+        assert!(told.contains("The topic was deleted and recreated"), "{told}");
     }
 }
 
@@ -154,7 +154,7 @@ fn meta_properties_reads_what_java_writes() {
 #[test]
 fn meta_properties_of_version_0_is_refused_by_name() {
     let refused = meta_properties::decode(b"version=0\nbroker.id=1\n").expect_err("refused");
-    assert_eq!(refused, "version 0, of a broker that is not in KRaft mode");
+    assert_eq!(refused, "version 0, from a broker that is not in KRaft mode");
 }
 
 #[test]
@@ -174,7 +174,7 @@ fn epochs_are_written_as_kafka_writes_them() {
 fn checkpoint_with_another_count_is_refused() {
     assert_eq!(epochs::decode(b"0\n3\n0 0\n"), Err("1 entries where the count says 3".into()));
     assert_eq!(epochs::decode(b"1\n0\n"), Err("version \"1\"".into()));
-    assert_eq!(epochs::decode(b"0\n2\n4 9\n5 8\n"), Err("epochs or offsets that do not grow".into()));
+    assert_eq!(epochs::decode(b"0\n2\n4 9\n5 8\n"), Err("epochs or offsets that do not increase".into()));
 }
 
 #[test]

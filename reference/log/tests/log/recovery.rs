@@ -144,9 +144,9 @@ fn damage_before_the_last_segment_is_refused_and_left_alone() {
     disk.flip_bit(&path(bases[1], ".log"), 300, 0);
     let before = disk.files();
     let damage = damage(Log::open(&disk, "topic-0", small(), Recorded::default()));
-    assert_eq!((damage.file, damage.expected.as_str()), (path(bases[1], ".log"), "a sound batch"));
+    assert_eq!((damage.file, damage.expected.as_str()), (path(bases[1], ".log"), "a valid batch"));
     assert!(damage.position.is_some() && damage.found.contains("checksum"), "{}", damage.found);
-    assert!(damage.cure.contains("replicated anew"));
+    assert!(damage.cure.contains("copied from the leader again"));
     assert_eq!(disk.files(), before);
 }
 
@@ -178,7 +178,10 @@ fn epoch_that_flipped_below_the_recovery_point_is_refused() {
     disk.flip_bit(LAST, ends[1] as u64 + 15, 2);
     let recorded = Recorded { recovery_point: 12, ..Recorded::default() };
     let damage = damage(Log::open(&disk, "topic-0", small(), recorded));
-    assert_eq!((damage.found.as_str(), damage.expected.as_str()), ("leader epoch 4", "0, by the checkpoint"));
+    assert_eq!(
+        (damage.found.as_str(), damage.expected.as_str()),
+        ("leader epoch 4", "0, according to the checkpoint")
+    );
 }
 
 #[test]
@@ -196,7 +199,7 @@ fn files_of_a_compaction_are_refused() {
     many_segments(&disk);
     disk.create(&path(0, ".log.swap")).expect("made");
     let damage = damage(Log::open(&disk, "topic-0", small(), Recorded::default()));
-    assert_eq!((damage.file, damage.found.as_str()), (path(0, ".log.swap"), "a file of a compaction"));
+    assert_eq!((damage.file, damage.found.as_str()), (path(0, ".log.swap"), "a compaction file"));
 }
 
 on_both_disks! {

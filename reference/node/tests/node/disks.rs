@@ -228,7 +228,11 @@ fn torn_end_of_a_log_is_cut_and_reported() {
     cluster.restart(1).expect("a torn end is no reason to refuse");
     assert_eq!(disk.files().get(name).map(Vec::len), size);
     cluster.settle();
-    assert!(cluster.reports.iter().any(|(_, what)| what.contains("cut 100 bytes")), "{:?}", cluster.reports);
+    assert!(
+        cluster.reports.iter().any(|(_, what)| what.contains("truncated 100 bytes")),
+        "{:?}",
+        cluster.reports
+    );
 }
 
 #[test]

@@ -6,47 +6,47 @@ const NONE: Option<&str> = None;
 const EMPTY: &str = "";
 
 // Why a key has no effect.
-const TRANSACTIONS: &str = "there are no transactions here";
-const CONSUMER_GROUPS: &str = "there are classic groups only, and one thread that coordinates them";
-const SHARE_GROUPS: &str = "there are no share groups here";
-const STREAMS_GROUPS: &str = "there are no streams groups here";
-const TIERED: &str = "there is no tiered storage here";
-const COMPACTION: &str = "logs are not compacted here";
-const QUOTAS: &str = "there are no quotas here";
-const THREADS: &str = "the node is one task, on the threads of num.network.threads";
-const PURGATORY: &str = "requests that were answered are forgotten at once";
-const METRICS: &str = "metrics are read at highwater.metrics.listener, in the format of Prometheus";
-const CODECS: &str = "lz4 and zstd have one level here, and coordinators do not compress";
-const TOKENS: &str = "there are no delegation tokens here";
-const METADATA_LOG: &str =
-    "the metadata log is cut at each snapshot, and a snapshot is taken for its size only";
-const AT_ONCE: &str = "this is done at once here";
-const CHECKPOINTS: &str = "offsets are recorded when they must be";
-const FETCHER: &str = "sockets to other brokers have socket.receive.buffer.bytes";
-const WITH_RETENTION: &str = "producers are looked at as often as retention, log.retention.check.interval.ms";
-const NO_JITTER: &str = "segments end without a random delay";
-const NO_PREALLOCATION: &str = "files grow as they are written";
-const REGISTERS: &str = "a broker tries until it is registered";
-const LISTENERS_AT_ONCE: &str = "all listeners start at once";
-const DISK_STOPS: &str = "a node stops at once when a log directory fails";
-const OFFSETS_LOAD: &str = "offsets are read in pieces of their own size";
-const CONTROLLER_CORE: &str = "the controller acts when something happens, not at intervals";
-const NO_AUTHENTICATION: &str = "there is no authentication that could fail";
-const CONNECTS_ONCE: &str = "socket.connection.setup.timeout.ms holds for every try";
+const TRANSACTIONS: &str = "transactions are not supported";
+const CONSUMER_GROUPS: &str = "only classic groups are supported, and one thread coordinates them";
+const SHARE_GROUPS: &str = "share groups are not supported";
+const STREAMS_GROUPS: &str = "streams groups are not supported";
+const TIERED: &str = "tiered storage is not supported";
+const COMPACTION: &str = "log compaction is not supported";
+const QUOTAS: &str = "quotas are not supported";
+const THREADS: &str = "the node runs as one task on the num.network.threads pool";
+const PURGATORY: &str = "completed requests are purged immediately";
+const METRICS: &str = "metrics are served in Prometheus format at highwater.metrics.listener";
+const CODECS: &str = "lz4 and zstd have a fixed level, and coordinators do not compress";
+const TOKENS: &str = "delegation tokens are not supported";
+const METADATA_LOG: &str = "snapshots are triggered by size only, and each one trims the metadata log";
+const AT_ONCE: &str = "this happens immediately";
+const CHECKPOINTS: &str = "offsets are checkpointed when needed";
+const FETCHER: &str = "connections to other brokers use socket.receive.buffer.bytes";
+const WITH_RETENTION: &str =
+    "producers are checked along with retention, every log.retention.check.interval.ms";
+const NO_JITTER: &str = "segments roll without jitter";
+const NO_PREALLOCATION: &str = "files are not preallocated";
+const REGISTERS: &str = "a broker retries until it is registered";
+const LISTENERS_AT_ONCE: &str = "all listeners start together";
+const DISK_STOPS: &str = "a node stops immediately when a log directory fails";
+const OFFSETS_LOAD: &str = "offsets are loaded with a built-in buffer size";
+const CONTROLLER_CORE: &str = "the controller reacts to events instead of checking at intervals";
+const NO_AUTHENTICATION: &str = "authentication is not supported";
+const CONNECTS_ONCE: &str = "socket.connection.setup.timeout.ms applies to every attempt";
 const PLAINTEXT_ONLY: &str = "every listener is PLAINTEXT, without TLS or authentication";
 const NO_CREATION_RATE: &str = "connections are limited by max.connections only";
-const BOUND_BY_COUNT: &str = "the bound is queued.max.requests times socket.request.max.bytes";
-const STABLE_ONLY: &str = "only stable versions are spoken here";
+const BOUND_BY_COUNT: &str = "the limit is queued.max.requests times socket.request.max.bytes";
+const STABLE_ONLY: &str = "only stable versions are supported";
 const LEADER_READS: &str = "consumers are never redirected to a follower";
 
 // What to do where only the default is accepted.
-const NO_PLUGINS: &str = "Take it out: no Java classes are loaded here.";
+const NO_PLUGINS: &str = "Remove it: Java classes cannot be loaded.";
 const NO_AUTHORIZER: &str =
-    "Take it out: there is no access control here; bind to loopback or a network of your own.";
-const NO_TIERED: &str = "Take it out: there is no tiered storage here.";
+    "Remove it: access control is not supported; bind to loopback or a private network.";
+const NO_TIERED: &str = "Remove it: tiered storage is not supported.";
 const STATIC_VOTERS: &str =
-    "Take it out, and list all voters in controller.quorum.voters: voters are static here.";
-const NO_CORDONS: &str = "Take it out: every log directory takes new replicas.";
+    "Remove it, and list all voters in controller.quorum.voters: only static voters are supported.";
+const NO_CORDONS: &str = "Remove it: every log directory accepts new replicas.";
 
 /// Kafka's keys in the order of names, and ours.
 #[rustfmt::skip]

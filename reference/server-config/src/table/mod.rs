@@ -101,7 +101,7 @@ pub struct Removed {
     pub cure: &'static str,
 }
 
-const WITH_ZOOKEEPER: &str = "it went with ZooKeeper in Kafka 4.0; take it out";
+const WITH_ZOOKEEPER: &str = "it was dropped along with ZooKeeper in Kafka 4.0; remove it";
 
 /// Keys that Kafka had once, and has no more.
 pub const REMOVED: &[Removed] = &[
@@ -118,21 +118,24 @@ pub const REMOVED: &[Removed] = &[
     Removed { name: "advertised.port", cure: "set advertised.listeners" },
     Removed {
         name: "inter.broker.protocol.version",
-        cure: "the level is that of the feature metadata.version; take it out",
+        cure: "the metadata.version feature replaces it; remove it",
     },
-    Removed { name: "log.message.format.version", cure: "there is one message format only; take it out" },
+    Removed { name: "log.message.format.version", cure: "there is only one message format; remove it" },
     Removed {
         name: "log.message.timestamp.difference.max.ms",
         cure: "it was split into log.message.timestamp.before.max.ms and log.message.timestamp.after.max.ms",
     },
     Removed {
         name: "log.message.downconversion.enable",
-        cure: "there is one message format only; take it out",
+        cure: "there is only one message format; remove it",
     },
-    Removed { name: "offsets.commit.required.acks", cure: "commits wait for the whole ISR; take it out" },
-    Removed { name: "delegation.token.master.key", cure: "it became delegation.token.secret.key" },
-    Removed { name: "auto.include.jmx.reporter", cure: "it became metric.reporters" },
-    Removed { name: "group.coordinator.new.enable", cure: "it became group.coordinator.rebalance.protocols" },
+    Removed { name: "offsets.commit.required.acks", cure: "commits wait for the whole ISR; remove it" },
+    Removed { name: "delegation.token.master.key", cure: "it was replaced by delegation.token.secret.key" },
+    Removed { name: "auto.include.jmx.reporter", cure: "it was replaced by metric.reporters" },
+    Removed {
+        name: "group.coordinator.new.enable",
+        cure: "it was replaced by group.coordinator.rebalance.protocols",
+    },
 ];
 
 /// All keys, in the order of names.
@@ -191,9 +194,9 @@ impl Kind {
             Self::Double => "a number".to_owned(),
             Self::Text { choices: [] } => "text".to_owned(),
             Self::Text { choices } => format!("one of {}", choices.join(", ")),
-            Self::List { choices: [] } => "a list with commas between".to_owned(),
+            Self::List { choices: [] } => "a comma-separated list".to_owned(),
             Self::List { choices } => format!("a list of {}", choices.join(", ")),
-            Self::Class => "the name of a class".to_owned(),
+            Self::Class => "a class name".to_owned(),
             Self::Password => "a secret".to_owned(),
         }
     }

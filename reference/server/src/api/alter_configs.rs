@@ -84,7 +84,7 @@ fn replacement(image: &Image, wanted: &older::AlterConfigsResource) -> Wanted {
     let mut changes = Vec::with_capacity(wanted.configs.len());
     for config in &wanted.configs {
         let Some(value) = &config.value else {
-            let message = format!("{} has no value; leave it out to have the default", config.name);
+            let message = format!("{} has no value; omit it to use the default", config.name);
             return Err(ControllerError { code: ErrorCode::INVALID_CONFIG.0, message });
         };
         changes.push(ConfigChange {
@@ -152,7 +152,7 @@ fn check(resource: &ConfigResource, changes: &[ConfigChange]) -> Result<(), Cont
         let code =
             if name.is_empty() { ErrorCode::INVALID_REQUEST } else { ErrorCode::INVALID_TOPIC_EXCEPTION };
         let message =
-            "a topic's name has 1 to 249 ASCII letters, digits, '.', '_' and '-', and is not \".\" or \"..\""
+            "a topic name must have 1 to 249 ASCII letters, digits, '.', '_' and '-', and cannot be \".\" or \"..\""
                 .to_owned();
         return Err(ControllerError { code: code.0, message });
     }
@@ -165,12 +165,13 @@ fn check(resource: &ConfigResource, changes: &[ConfigChange]) -> Result<(), Cont
                 (None, _) => {
                     return refused(
                         ErrorCode::INVALID_CONFIG,
-                        format!("no configuration of brokers is called {key:?}"),
+                        format!("unknown broker configuration {key:?}"),
                     );
                 }
                 (Some(_), _) => {
-                    let message =
-                        format!("{key} cannot change while a broker runs: set it in the broker's file");
+                    let message = format!(
+                        "{key} cannot be changed while the broker is running: set it in the broker's properties file"
+                    );
                     return refused(ErrorCode::INVALID_REQUEST, message);
                 }
             }

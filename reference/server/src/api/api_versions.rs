@@ -72,7 +72,7 @@ pub(super) fn unsupported(kind: ListenerKind, correlation: i32) -> Begun {
     let response = ApiVersionsResponse { error_code, api_keys, ..Default::default() };
     match Frame::response::<ApiVersionsRequest>(&response, 0, correlation) {
         Ok(frame) => Begun::Ready(frame),
-        Err(error) => Begun::Close(format!("the answer to ApiVersions has {error}")),
+        Err(error) => Begun::Close(format!("the ApiVersions response has {error}")),
     }
 }
 

@@ -38,5 +38,5 @@ pub(super) fn repeats<K: Eq + Hash>(api: Api, entries: impl Iterator<Item = K> +
     {
         return Ok(());
     }
-    Err(Begun::Close(format!("{} repeats more than {REPEATS_MAX} entries; name each once", api.name())))
+    Err(Begun::Close(format!("{} repeats more than {REPEATS_MAX} entries; list each once", api.name())))
 }

@@ -44,7 +44,7 @@ pub(super) fn check_parts(count: usize) -> Result<(), ControllerError> {
     if count <= PARTS_MAX {
         return Ok(());
     }
-    let message = format!("{count} topics or resources in one request, at most {PARTS_MAX} may be");
+    let message = format!("{count} topics or resources in one request; the limit is {PARTS_MAX}");
     Err(ControllerError { code: ErrorCode::POLICY_VIOLATION.0, message })
 }
 
@@ -58,7 +58,7 @@ pub(super) fn named_once<K: Eq + Hash>(
         if !repeated.contains(name) {
             return Ok(());
         }
-        let message = "it is named twice in the request; name it once".to_owned();
+        let message = "it appears twice in the request; list it once".to_owned();
         Err(ControllerError { code: ErrorCode::INVALID_REQUEST.0, message })
     }
 }
@@ -85,7 +85,9 @@ pub(super) async fn ask(
         let answer = context.node.serve(NOBODY, PeerRequest::Controller(request.clone()));
         return match tokio::time::timeout_at(deadline, answer).await {
             Ok(Ok(PeerResponse::Controller(response))) => Ok(response),
-            Ok(Ok(_)) => Ok(refuse(ErrorCode::UNKNOWN_SERVER_ERROR, "the node gave another kind of answer")),
+            Ok(Ok(_)) => {
+                Ok(refuse(ErrorCode::UNKNOWN_SERVER_ERROR, "the node returned the wrong type of response"))
+            }
             Ok(Err(stopped)) => Err(stopped),
             Err(_) => Ok(refuse(ErrorCode::REQUEST_TIMED_OUT, "the controller did not decide in time")),
         };
@@ -97,7 +99,7 @@ pub(super) async fn ask(
             Ok(Ok(_)) => {}
             Ok(Err(stopped)) => return Err(stopped),
             Err(_) => {
-                let message = "the controller did not decide in time; whether it still does is not known";
+                let message = "the controller did not decide in time; the request may still take effect";
                 return Ok(refuse(ErrorCode::REQUEST_TIMED_OUT, message));
             }
         }

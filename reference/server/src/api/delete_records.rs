@@ -44,7 +44,7 @@ pub(super) async fn begin(
     let timeout_ms = request.timeout_ms.max(0).unsigned_abs();
     let asked = ClientRequest::DeleteRecords(DeleteRecords { timeout_ms, partitions: asked });
     let ClientResponse::DeleteRecords(results) = context.node.ask(asked).await? else {
-        return Err(Begun::Close("the node gave another kind of answer".to_owned()));
+        return Err(Begun::Close("the node returned the wrong type of response".to_owned()));
     };
     let mut results = results.into_iter().map(|(_, result)| result);
     let topics = request.topics.iter().zip(ids).map(|(topic, id)| {

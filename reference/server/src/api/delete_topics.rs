@@ -41,7 +41,7 @@ pub(super) async fn begin(
         // Since version 3 clients know what that is; before, that it cannot be.
         let code =
             if header.version >= 3 { ErrorCode::TOPIC_DELETION_DISABLED } else { ErrorCode::INVALID_REQUEST };
-        let message = "delete.topic.enable=false in the file of this broker".to_owned();
+        let message = "this broker is configured with delete.topic.enable=false".to_owned();
         vec![Err(ControllerError { code: code.0, message }); references.len()]
     } else if references.is_empty() {
         Vec::new()
@@ -99,7 +99,7 @@ fn refuse_repeated(asked: &mut [Asked]) {
     let mut seen = HashSet::new();
     for asked in asked.iter_mut().filter(|asked| asked.id != Uuid::ZERO) {
         if !seen.insert(asked.id) {
-            let message = "the topic stands in the request twice".to_owned();
+            let message = "the topic appears twice in the request".to_owned();
             asked.reference = Err(ControllerError { code: ErrorCode::INVALID_REQUEST.0, message });
         }
     }

@@ -33,7 +33,7 @@ pub(super) async fn begin(
             _ => ErrorCode::UNSUPPORTED_ENDPOINT_TYPE,
         };
         let message = format!(
-            "this endpoint is of type {served}, the request is about those of type {} (1: brokers, 2: controllers)",
+            "this endpoint has type {served}, but the request is for type {} (1: brokers, 2: controllers)",
             request.endpoint_type
         );
         let response = DescribeClusterResponse {

@@ -106,7 +106,7 @@ fn entries(
     let image = node.image();
     match configs::resource(wanted.resource_type, &wanted.resource_name)? {
         ConfigResource::Topic(name) if !cluster::is_valid_name(&name) => {
-            refused(ErrorCode::INVALID_TOPIC_EXCEPTION, format!("no topic can be called {name:?}"))
+            refused(ErrorCode::INVALID_TOPIC_EXCEPTION, format!("{name:?} is not a valid topic name"))
         }
         ConfigResource::Topic(name) if image.topic_id(&name).is_none() => {
             refused(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION, format!("there is no topic {name}"))
@@ -120,7 +120,7 @@ fn entries(
             .collect()),
         ConfigResource::Broker(Some(id)) => {
             let message = format!(
-                "broker {} describes itself and all brokers (\"\"), not broker {}",
+                "broker {} can describe only itself and the cluster-wide defaults (\"\"), not broker {}",
                 node.id().0,
                 id.0
             );

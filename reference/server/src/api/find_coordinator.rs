@@ -23,7 +23,7 @@ use crate::runtime::OFFSETS_TOPIC;
 
 /// What is said to whoever wants a transaction.
 pub(super) const NO_TRANSACTIONS: &str =
-    "transactions are not supported by this broker: leave transactional.id out";
+    "transactions are not supported by this broker: remove transactional.id";
 
 /// From here on a request has several keys.
 const SEVERAL_SINCE: i16 = 4;
@@ -50,7 +50,7 @@ pub(super) async fn begin(
         }
         kind => {
             let refused = |key| {
-                let message = format!("no coordinator has the type {kind}: 0 is that of groups");
+                let message = format!("unknown coordinator type {kind}: use 0 for groups");
                 refused(key, ErrorCode::INVALID_REQUEST, message)
             };
             keys.into_iter().map(refused).collect::<Vec<_>>()
@@ -109,7 +109,7 @@ fn of_group(image: &Image, listener: &str, key: Str) -> Coordinator {
             Coordinator { key, node_id: id, host, port, error_message: None, ..Default::default() }
         }
         None => {
-            let message = format!("the partition of {OFFSETS_TOPIC} that has the group has no leader now");
+            let message = format!("the group's partition of {OFFSETS_TOPIC} currently has no leader");
             refused(key, ErrorCode::COORDINATOR_NOT_AVAILABLE, message)
         }
     }

@@ -40,7 +40,7 @@ pub(super) async fn ask<R: Request>(
     version: i16,
 ) -> Result<R::Response, Unreachable> {
     let Some(voter) = context.config.voters.iter().find(|voter| voter.id == to) else {
-        return Err(Unreachable(format!("controller {} is none of controller.quorum.voters", to.0)));
+        return Err(Unreachable(format!("controller {} is not in controller.quorum.voters", to.0)));
     };
     let place = format!("controller {} at {}:{}", to.0, voter.host, voter.port);
     let frame = Frame::request(request, version, 0, Some("highwater-broker".into()))
@@ -49,10 +49,10 @@ pub(super) async fn ask<R: Request>(
     let answer = match tokio::time::timeout(PATIENCE, exchange).await {
         Ok(Ok(answer)) => answer,
         Ok(Err(error)) => return Err(Unreachable(format!("{place}: {error}"))),
-        Err(_) => return Err(Unreachable(format!("{place} did not answer within {PATIENCE:?}"))),
+        Err(_) => return Err(Unreachable(format!("{place} did not respond within {PATIENCE:?}"))),
     };
     decode_response::<R>(version, answer)
-        .map_err(|error| Unreachable(format!("{place}: its answer to {} {error}", R::NAME)))
+        .map_err(|error| Unreachable(format!("{place}: its response to {} {error}", R::NAME)))
 }
 
 async fn exchange(address: (&str, u16), frame: &Frame) -> io::Result<Bytes> {
@@ -60,7 +60,7 @@ async fn exchange(address: (&str, u16), frame: &Frame) -> io::Result<Bytes> {
     stream.write_all(&frame.to_bytes()).await?;
     let length = stream.read_u32().await?;
     if length > ANSWER_MAX {
-        return Err(io::Error::other(format!("an answer of {length} bytes, expected {ANSWER_MAX} at most")));
+        return Err(io::Error::other(format!("a response of {length} bytes, expected at most {ANSWER_MAX}")));
     }
     let mut answer = vec![0; length as usize];
     stream.read_exact(&mut answer).await?;

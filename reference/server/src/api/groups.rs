@@ -11,7 +11,7 @@ use crate::group::Reply;
 use crate::runtime::Stopped;
 
 /// The coordinator gave another kind of answer than it was asked for.
-const OTHER: &str = "the coordinator gave another kind of answer";
+const OTHER: &str = "the coordinator returned the wrong type of response";
 
 /// Hands a request to the coordinator of a group.
 pub(super) async fn ask(context: &Context, group: &str, request: GroupRequest) -> Reply {

@@ -96,7 +96,7 @@ pub(super) async fn begin(
     };
     let asked = ClientRequest::ListOffsets(ListOffsets { reader, partitions: queries });
     let ClientResponse::ListOffsets(mut found) = context.node.ask(asked).await? else {
-        return Err(Begun::Close("the node gave another kind of answer".to_owned()));
+        return Err(Begun::Close("the node returned the wrong type of response".to_owned()));
     };
     for ((partition, found), at) in found.iter_mut().zip(ats) {
         if let Ok(Some(found)) = found {

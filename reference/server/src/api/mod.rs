@@ -238,7 +238,7 @@ pub async fn answer(context: &Arc<Context>, client: &mut Client, frame: Bytes) -
 pub async fn begin(context: &Arc<Context>, client: &mut Client, header: RequestHeader, body: Bytes) -> Begun {
     if !is_served(client.kind, header.api) {
         return Begun::Close(format!(
-            "{} is not served at the listener {}",
+            "{} is not served on the listener {}",
             header.api.name(),
             client.listener
         ));
@@ -380,7 +380,7 @@ pub(crate) fn decode<R: Request>(header: &RequestHeader, body: Bytes) -> Result<
 /// The frame of a response to a request.
 pub(crate) fn frame<R: Request>(header: &RequestHeader, response: &R::Response) -> Result<Frame, Begun> {
     Frame::response::<R>(response, header.version, header.correlation).map_err(|error| {
-        Begun::Close(format!("the answer to {} v{} has {error}", header.api.name(), header.version))
+        Begun::Close(format!("the response to {} v{} has {error}", header.api.name(), header.version))
     })
 }
 
@@ -394,7 +394,7 @@ pub(crate) fn answered<R: Request>(header: &RequestHeader, response: &R::Respons
     match Frame::response::<R>(response, header.version, header.correlation) {
         Ok(frame) => Answer::Frame(frame),
         Err(error) => {
-            Answer::Close(format!("the answer to {} v{} has {error}", header.api.name(), header.version))
+            Answer::Close(format!("the response to {} v{} has {error}", header.api.name(), header.version))
         }
     }
 }

@@ -32,7 +32,7 @@ pub(super) async fn begin(
     });
     let asked = ClientRequest::OffsetsForLeaderEpoch(queries.collect());
     let ClientResponse::OffsetsForLeaderEpoch(ends) = context.node.ask(asked).await? else {
-        return Err(Begun::Close("the node gave another kind of answer".to_owned()));
+        return Err(Begun::Close("the node returned the wrong type of response".to_owned()));
     };
     let mut ends = ends.into_iter().map(|(_, end)| end);
     let topics = request.topics.iter().zip(ids).map(|(topic, id)| {

@@ -96,7 +96,7 @@ pub(super) async fn begin(
         0 => Acks::None,
         1 => Acks::Leader,
         -1 => Acks::All,
-        _ => return refuse(header, &request, ErrorCode::INVALID_REQUIRED_ACKS, "acks are 0, 1 or -1"),
+        _ => return refuse(header, &request, ErrorCode::INVALID_REQUIRED_ACKS, "acks must be 0, 1 or -1"),
     };
     let ids = topic_ids(context, header.version, &request.topic_data).await?;
     let catalog = context.node.catalog();
@@ -170,7 +170,7 @@ fn refuse(
     message: &'static str,
 ) -> Result<Begun, Begun> {
     if request.acks == 0 {
-        return Err(Begun::Close(format!("a producer without acknowledgements is refused: {message}")));
+        return Err(Begun::Close(format!("rejected a producer with acks=0: {message}")));
     }
     let topics = request.topic_data.iter().map(|topic| TopicProduceResponse {
         name: topic.name.clone(),
@@ -199,7 +199,7 @@ impl Open {
     async fn answer(self, pending: Pending) -> Answer {
         let results = match pending.await {
             Ok(ClientResponse::Produce(results)) => results,
-            Ok(_) => return Answer::Close("the node gave another kind of answer".to_owned()),
+            Ok(_) => return Answer::Close("the node returned the wrong type of response".to_owned()),
             Err(stopped) => return stopped.into(),
         };
         if self.acks == Acks::None {
@@ -256,9 +256,7 @@ impl Open {
             refusal.message.as_ref().map_or(error.to_string(), |message| format!("{error}: {message}"))
         });
         match refused.or(failed) {
-            Some(reason) => Answer::Close(format!(
-                "records of a producer without acknowledgements were refused: {reason}"
-            )),
+            Some(reason) => Answer::Close(format!("rejected records from a producer with acks=0: {reason}")),
             None => Answer::Silent,
         }
     }

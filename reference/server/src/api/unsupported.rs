@@ -42,7 +42,7 @@ pub(super) fn refuse(kind: ListenerKind, key: i16, version: i16, frame: &[u8]) -
     (api.refusal)(&mut out);
     Some(match out.finish_frame() {
         Ok(pieces) => Begun::Ready(Frame { pieces }),
-        Err(error) => Begun::Close(format!("the refusal of API {key} has {error}")),
+        Err(error) => Begun::Close(format!("the error response for API {key} has {error}")),
     })
 }
 

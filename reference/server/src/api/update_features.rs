@@ -68,16 +68,16 @@ fn check(update: &FeatureUpdateKey, current: i16, version: i16) -> Result<(), Co
         DOWNGRADES.contains(&update.upgrade_type)
     };
     if version >= TYPES_SINCE && !may_fall && update.upgrade_type != UPGRADE {
-        let message = format!("{feature}: upgrade type {} is none of 1, 2 and 3", update.upgrade_type);
+        let message = format!("{feature}: upgrade type {} is not 1, 2 or 3", update.upgrade_type);
         return Err(ControllerError { code: ErrorCode::INVALID_UPDATE_VERSION.0, message });
     }
     if level < current && !may_fall {
         let message =
-            format!("{feature} is at {current}: to go back to {level} must be asked for as a downgrade");
+            format!("{feature} is at {current}: going back to {level} must be requested as a downgrade");
         return Err(ControllerError { code: ErrorCode::INVALID_UPDATE_VERSION.0, message });
     }
     if level > current && version >= TYPES_SINCE && may_fall {
-        let message = format!("{feature} is at {current}: {level} is no downgrade");
+        let message = format!("{feature} is at {current}: {level} is not a downgrade");
         return Err(ControllerError { code: ErrorCode::INVALID_UPDATE_VERSION.0, message });
     }
     Ok(())

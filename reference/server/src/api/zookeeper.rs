@@ -20,7 +20,7 @@ use crate::runtime::Stopped;
 use crate::zookeeper::Handle;
 
 fn agent(context: &Context) -> Result<&Handle, Begun> {
-    context.zookeeper.as_ref().ok_or_else(|| Begun::Close("this cluster has a quorum".to_owned()))
+    context.zookeeper.as_ref().ok_or_else(|| Begun::Close("this cluster runs in KRaft mode".to_owned()))
 }
 
 async fn obey(context: &Context, order: Order) -> Result<ErrorCode, Begun> {

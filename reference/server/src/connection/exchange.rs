@@ -220,7 +220,9 @@ async fn read(
         });
         let Some(filled) = filled.await else { return End::Closed };
         match filled {
-            Ok(0) if incoming.has_begun() => return End::Because("it ended within a request".to_owned()),
+            Ok(0) if incoming.has_begun() => {
+                return End::Because("it ended in the middle of a request".to_owned());
+            }
             Ok(0) => return End::Closed,
             Ok(_) => clock.lock().unwrap_or_else(PoisonError::into_inner).heard(),
             Err(error) => return End::broken("reading", &error),
@@ -270,7 +272,9 @@ impl Writing<'_> {
                     clock.stalled();
                     return Poll::Pending;
                 }
-                Poll::Ready(Ok(0)) => return Poll::Ready(Err(End::Because("writing: nothing".to_owned()))),
+                Poll::Ready(Ok(0)) => {
+                    return Poll::Ready(Err(End::Because("a write accepted no bytes".to_owned())));
+                }
                 Poll::Ready(Ok(written)) => {
                     clock.written();
                     self.out.advance(written);
@@ -369,7 +373,7 @@ fn overdue(
         ready!(sleep.as_mut().poll(poller));
         let now = Instant::now();
         if clock.stalled.is_some_and(|stalled| stalled + WRITE_TIMEOUT <= now) {
-            return Poll::Ready(End::Because(format!("it took nothing for {WRITE_TIMEOUT:?}")));
+            return Poll::Ready(End::Because(format!("it read nothing for {WRITE_TIMEOUT:?}")));
         }
         if waiting {
             // Whoever waits for an answer may be silent.

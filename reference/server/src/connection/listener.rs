@@ -26,7 +26,7 @@ const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
 
 /// Binds a listener. Connections that come before [`listen`] is called wait.
 pub(crate) fn bind(host: &str, port: u16, backlog: u32) -> io::Result<StdListener> {
-    let mut last = io::Error::new(io::ErrorKind::NotFound, "the name has no address");
+    let mut last = io::Error::new(io::ErrorKind::NotFound, "the host name does not resolve");
     for address in (host, port).to_socket_addrs()? {
         match bind_to(address, backlog) {
             Ok(listener) => return Ok(listener),
@@ -99,7 +99,7 @@ impl Doors {
         let mut open = self.open.lock().unwrap_or_else(PoisonError::into_inner);
         let (all, all_max) = (open.all, self.limits.connections_max);
         if all >= all_max {
-            return Err(format!("there are {all} already, as many as max.connections allows"));
+            return Err(format!("{all} connections are already open, the limit of max.connections"));
         }
         let overridden = self.limits.connections_per_ip_overrides.get(&ip.to_string());
         let of_ip_max = overridden.copied().unwrap_or(self.limits.connections_per_ip_max);
@@ -107,7 +107,7 @@ impl Doors {
         if *of_ip >= of_ip_max {
             let of_ip = *of_ip;
             return Err(format!(
-                "there are {of_ip} from this address already, as many as max.connections.per.ip allows"
+                "{of_ip} connections from this address are already open, the limit of max.connections.per.ip"
             ));
         }
         *of_ip += 1;
@@ -197,7 +197,7 @@ fn leaves_descriptors(stream: &TcpStream) -> Result<(), String> {
     let used = u64::from(stream.as_raw_fd().unsigned_abs());
     match getrlimit(Resource::Nofile).current {
         Some(limit) if used >= limit - limit / 8 => Err(format!(
-            "{used} of {limit} file descriptors are in use, and the rest are kept for logs: raise ulimit -n"
+            "{used} of {limit} file descriptors are in use, and the rest are reserved for logs: raise ulimit -n"
         )),
         _ => Ok(()),
     }

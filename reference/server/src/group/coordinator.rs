@@ -174,7 +174,7 @@ impl Coordinator {
         self.errands = JoinSet::new();
         self.stage = Stage::Idle;
         let Some(term) = self.term else {
-            tracing::info!(partition = self.partition, "coordinates no groups of this partition any more");
+            tracing::info!(partition = self.partition, "no longer coordinating the groups of this partition");
             return;
         };
         self.core.begin_load(now);
@@ -194,7 +194,7 @@ impl Coordinator {
     /// The log cannot be loaded: nothing is served of it in this term.
     fn give_up(&mut self, why: &str) {
         tracing::error!(
-            "__consumer_offsets-{} cannot be loaded, its groups are not coordinated: {why}",
+            "__consumer_offsets-{} cannot be loaded, so its groups have no coordinator: {why}",
             self.partition
         );
         let now = self.now();
@@ -264,7 +264,7 @@ impl Coordinator {
         tracing::info!(partition = self.partition, epoch = term.epoch, records, ?took, "coordinates groups");
         if !loaded.passed_over.is_empty() {
             tracing::warn!(
-                "__consumer_offsets-{}: records of types that are not known here were passed over: {:?}",
+                "__consumer_offsets-{}: skipped records of unknown types: {:?}",
                 self.partition,
                 loaded.passed_over
             );

@@ -110,7 +110,7 @@ pub(super) fn load(
         if let Err(why) = load_batch(core, &batch, from, total) {
             let base = header.base_offset;
             tracing::warn!(
-                "{OFFSETS_TOPIC}-{partition}: skipped what no coordinator wrote in the batch at offset {base}: {why}"
+                "{OFFSETS_TOPIC}-{partition}: skipped data not written by a coordinator, in the batch at offset {base}: {why}"
             );
         }
     }

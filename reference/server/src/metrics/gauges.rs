@@ -42,8 +42,8 @@ gauges! {
     connections: "kafka_server_socketservermetrics_connection_count", "Open connections of clients and nodes";
     partitions: "kafka_server_replicamanager_partitioncount", "Replicas of this broker";
     leaders: "kafka_server_replicamanager_leadercount", "Partitions that this broker leads";
-    under_replicated: "kafka_server_replicamanager_underreplicatedpartitions", "Partitions led here whose ISR lacks replicas";
-    under_min_isr: "kafka_server_replicamanager_underminisrpartitioncount", "Partitions led here with fewer in the ISR than min.insync.replicas";
+    under_replicated: "kafka_server_replicamanager_underreplicatedpartitions", "Under-replicated partitions that this broker leads";
+    under_min_isr: "kafka_server_replicamanager_underminisrpartitioncount", "Partitions that this broker leads with an ISR smaller than min.insync.replicas";
     active: "kafka_controller_kafkacontroller_activecontrollercount", "1 if this node is the active controller";
     active_brokers: "kafka_controller_kafkacontroller_activebrokercount", "Brokers that are not fenced";
     fenced_brokers: "kafka_controller_kafkacontroller_fencedbrokercount", "Brokers that are fenced";
@@ -53,7 +53,7 @@ gauges! {
     imbalanced: "kafka_controller_kafkacontroller_preferredreplicaimbalancecount", "Partitions whose leader is not the preferred one";
     quorum_leader: "kafka_server_raftmetrics_current_leader", "The leader of the metadata quorum; -1 if not known";
     quorum_epoch: "kafka_server_raftmetrics_current_epoch", "The epoch of the metadata quorum";
-    quorum_vote: "kafka_server_raftmetrics_current_vote", "For whom this node voted in the epoch; -1 for nobody";
+    quorum_vote: "kafka_server_raftmetrics_current_vote", "The node that this node voted for in the epoch; -1 if none";
     quorum_high_watermark: "kafka_server_raftmetrics_high_watermark", "The high watermark of the metadata log; -1 if not known";
     quorum_end: "kafka_server_raftmetrics_log_end_offset", "The end of the metadata log";
     quorum_end_epoch: "kafka_server_raftmetrics_log_end_epoch", "The epoch of the last record of the metadata log";

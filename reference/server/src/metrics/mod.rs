@@ -72,16 +72,14 @@ impl Metrics {
             counter
         };
         let topics = "kafka_server_brokertopicmetrics";
-        let messages_in = counter(&format!("{topics}_messagesin"), "Records that producers had appended");
-        let bytes_in = counter(&format!("{topics}_bytesin"), "Bytes of records that producers had appended");
-        let bytes_out = counter(&format!("{topics}_bytesout"), "Bytes of records that consumers were sent");
-        let failed_produces = counter(
-            &format!("{topics}_failedproducerequests"),
-            "Partitions of Produce requests that were refused",
-        );
+        let messages_in = counter(&format!("{topics}_messagesin"), "Records appended by producers");
+        let bytes_in = counter(&format!("{topics}_bytesin"), "Bytes of records appended by producers");
+        let bytes_out = counter(&format!("{topics}_bytesout"), "Bytes of records sent to consumers");
+        let failed_produces =
+            counter(&format!("{topics}_failedproducerequests"), "Partitions rejected in Produce requests");
         let connections_closed = counter(
             "kafka_network_socketserver_connectionsclosed",
-            "Connections that were closed for what they sent, or did not take",
+            "Connections closed for sending bad requests or not reading responses",
         );
         let apis = Self::of_apis(&mut registry);
         let gauges = Gauges::new(&mut registry);
@@ -110,7 +108,7 @@ impl Metrics {
         );
         registry.register(
             "kafka_network_requestmetrics_totaltimems",
-            "Milliseconds from a request until its answer was ready",
+            "Milliseconds from a request until its response was ready",
             times.clone(),
         );
         let mut apis = Vec::new();

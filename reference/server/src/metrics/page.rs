@@ -33,7 +33,7 @@ pub(crate) async fn serve(listener: TcpListener, metrics: Arc<Metrics>, node: No
         let stream = match listener.accept().await {
             Ok((stream, _)) => stream,
             Err(error) => {
-                tracing::error!("accepting a reader of metrics: {error}");
+                tracing::error!("accepting a metrics connection: {error}");
                 tokio::time::sleep(Duration::from_millis(100)).await;
                 continue;
             }
@@ -42,7 +42,7 @@ pub(crate) async fn serve(listener: TcpListener, metrics: Arc<Metrics>, node: No
         tokio::spawn(async move {
             let answered = timeout(READER_TIMEOUT, answer(stream, &metrics, &node, &doors)).await;
             if let Ok(Err(error)) = answered {
-                tracing::debug!("a reader of metrics: {error}");
+                tracing::debug!("a metrics connection: {error}");
             }
             drop(reader);
         });

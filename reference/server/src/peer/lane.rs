@@ -106,7 +106,7 @@ async fn connect(shared: &Shared, to: NodeId, lane: Lane) -> Result<TcpStream, S
         Ok(connected) => connected.map_err(|error| format!("connecting to {host}:{port}: {error}"))?,
         Err(_) => {
             let within = shared.connection_setup_timeout;
-            return Err(format!("connecting to {host}:{port}: no answer within {within:?}"));
+            return Err(format!("connecting to {host}:{port}: no response within {within:?}"));
         }
     };
     stream.set_nodelay(true).map_err(|error| format!("setting TCP_NODELAY: {error}"))?;
@@ -117,7 +117,7 @@ async fn address(shared: &Shared, to: NodeId, lane: Lane) -> Result<(String, u16
     // Without a quorum controllers are brokers, too.
     if lane != Lane::ReplicaFetch && !shared.voters.is_empty() {
         let voter = shared.voters.get(&to).cloned();
-        return voter.ok_or_else(|| format!("node {} is none of controller.quorum.voters", to.0));
+        return voter.ok_or_else(|| format!("node {} is not in controller.quorum.voters", to.0));
     }
     let name = shared.inter_broker.clone().unwrap_or_default();
     let found = shared.node.look(move |node| {
@@ -126,7 +126,7 @@ async fn address(shared: &Shared, to: NodeId, lane: Lane) -> Result<(String, u16
         Some((endpoint.host.clone(), endpoint.port))
     });
     let found = found.await.map_err(|stopped| stopped.to_string())?;
-    found.ok_or_else(|| format!("broker {} has registered no listener that brokers use", to.0))
+    found.ok_or_else(|| format!("broker {} has not registered an inter-broker listener", to.0))
 }
 
 /// What is under way on a connection.
@@ -168,7 +168,7 @@ impl Connection {
                     }
                 }
                 () = until(patience), if patience.is_some() => {
-                    return Err(Broken::Because("no answer in time".to_owned()));
+                    return Err(Broken::Because("no response in time".to_owned()));
                 }
             }
         }
@@ -179,7 +179,7 @@ impl Connection {
         match written {
             Ok(Ok(())) => Ok(()),
             Ok(Err(error)) => Err(Broken::Because(format!("writing: {error}"))),
-            Err(_) => Err(Broken::Because("the last requests were not taken in time".to_owned())),
+            Err(_) => Err(Broken::Because("timed out sending the last requests".to_owned())),
         }
     }
 
@@ -204,17 +204,17 @@ impl Connection {
     /// Takes an answer, which is that to the oldest request.
     async fn receive(&mut self, shared: &Shared, frame: Bytes) -> Result<(), Broken> {
         let Some(sent) = self.sent.pop_front() else {
-            return Err(Broken::Because("an answer that nobody asked for".to_owned()));
+            return Err(Broken::Because("an unsolicited response".to_owned()));
         };
         let found = correlation_of(&frame);
         if found != Ok(sent.number) {
             fail(shared, sent.correlation).await?;
-            return Err(Broken::Because("an answer to something else".to_owned()));
+            return Err(Broken::Because("a response to a different request".to_owned()));
         }
         let input = match translate::decode(&sent.request, frame) {
             Ok(response) => Input::Response { correlation: sent.correlation, response },
             Err(error) => {
-                tracing::warn!("dropped an answer of another node: {error}");
+                tracing::warn!("dropped a response from another node: {error}");
                 Input::Failed { correlation: sent.correlation }
             }
         };

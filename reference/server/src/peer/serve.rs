@@ -33,12 +33,12 @@ fn later<R: Asks>(
     Begun::Later(Box::pin(async move {
         let response = match pending.await.map(say) {
             Ok(Some(response)) => response,
-            Ok(None) => return Answer::Close("the node gave another kind of answer".to_owned()),
+            Ok(None) => return Answer::Close("the node returned the wrong type of response".to_owned()),
             Err(stopped) => return stopped.into(),
         };
         match Frame::response::<R>(&response, version, correlation) {
             Ok(frame) => Answer::Frame(frame),
-            Err(error) => Answer::Close(format!("the answer to {} v{version} has {error}", R::NAME)),
+            Err(error) => Answer::Close(format!("the response to {} v{version} has {error}", R::NAME)),
         }
     }))
 }
@@ -69,7 +69,7 @@ pub(crate) async fn quorum(
                 Ok(frame) => Answer::Frame(frame),
                 Err(error) => Answer::Close(error.to_string()),
             },
-            Ok(_) => Answer::Close("the node gave another kind of answer".to_owned()),
+            Ok(_) => Answer::Close("the node returned the wrong type of response".to_owned()),
             Err(stopped) => stopped.into(),
         }
     })))

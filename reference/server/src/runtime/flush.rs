@@ -46,7 +46,7 @@ impl Flushers {
             Some(queue) => queue,
             None => queue.insert(start(threads, &self.done)?),
         };
-        queue.send((log, flusher)).map_err(|_| io::Error::other("the threads that flush have ended"))
+        queue.send((log, flusher)).map_err(|_| io::Error::other("the flush threads have exited"))
     }
 }
 

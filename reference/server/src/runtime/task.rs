@@ -143,7 +143,7 @@ impl<P: Peers> Driver<P> {
                 }
             };
             if received == 0 {
-                return Err("nobody is there any more who could reach the node".to_owned());
+                return Err("all handles to the node were dropped".to_owned());
             }
             for job in batch.drain(..) {
                 if let Job::Abandon = job {

@@ -112,7 +112,7 @@ fn resume(path: &Path, header: &str) -> io::Result<File> {
     let mut start = Vec::new();
     (&file).take(length.min(header.len() as u64)).read_to_end(&mut start)?;
     if !header.as_bytes().starts_with(&start) {
-        return Err(io::Error::other("it is not a trace of this node and quorum. Name another file."));
+        return Err(io::Error::other("it is not a trace of this node and quorum. Use another file."));
     }
     while length > 0 {
         let mut byte = [0];

@@ -317,7 +317,7 @@ pub(crate) fn altered(
     for (topic, index, ask) in asked {
         let result = if ask.broker_epoch == newest {
             found.remove(&(*topic, *index)).ok_or_else(|| {
-                Untranslatable(format!("the answer to AlterPartition lacks partition {index} of a topic"))
+                Untranslatable(format!("the AlterPartition response lacks partition {index} of a topic"))
             })?
         } else {
             Err(PartitionError::StaleBrokerEpoch)

@@ -34,9 +34,7 @@ pub(crate) fn resource(kind: i8, name: &str) -> Result<ConfigResource, Controlle
         ConfigKey::BROKER if name.is_empty() => Ok(ConfigResource::Broker(None)),
         ConfigKey::BROKER => match name.parse() {
             Ok(id) if id >= 0 => Ok(ConfigResource::Broker(Some(NodeId(id)))),
-            _ => {
-                refused(format!("a broker is named by its id, or by nothing for all brokers: found {name:?}"))
-            }
+            _ => refused(format!("expected a broker id, or an empty name for all brokers: found {name:?}")),
         },
         kind => refused(format!(
             "resources of type {kind} cannot be configured here, only topics ({}) and brokers ({})",
@@ -82,7 +80,7 @@ pub(crate) fn changes(
             Some(value) => Ok(value.to_string()),
             None => Err(ControllerError {
                 code: ControllerError::INVALID_CONFIG,
-                message: format!("{} has no value; delete it to have the default", config.name),
+                message: format!("{} has no value; delete it to use the default", config.name),
             }),
         };
         let operation = match config.config_operation {
@@ -91,7 +89,7 @@ pub(crate) fn changes(
             APPEND => ConfigOperation::Append(value()?),
             SUBTRACT => ConfigOperation::Subtract(value()?),
             unknown => {
-                let message = format!("{}: operation {unknown} is none of 0 to 3", config.name);
+                let message = format!("{}: operation {unknown} is not in the range 0 to 3", config.name);
                 return Err(ControllerError { code: ControllerError::INVALID_REQUEST, message });
             }
         };

@@ -47,7 +47,7 @@ pub(crate) fn election_kind(number: i8) -> Result<ElectionKind, ControllerError>
         1 => Ok(ElectionKind::Unclean),
         number => Err(ControllerError {
             code: ControllerError::INVALID_REQUEST,
-            message: format!("no election has the type {number}: 0 is preferred, 1 unclean"),
+            message: format!("unknown election type {number}: 0 is preferred, 1 is unclean"),
         }),
     }
 }

@@ -73,7 +73,7 @@ fn forgotten(partitions: &[TopicPartition]) -> Vec<ForgottenTopic> {
 /// Is asked, by whom.
 pub(crate) fn replica_asked(request: fetch::FetchRequest) -> Result<(NodeId, ReplicaFetch), Untranslatable> {
     let (from, broker_epoch) =
-        fetcher(&request).ok_or_else(|| Untranslatable("Fetch does not say who fetches".to_owned()))?;
+        fetcher(&request).ok_or_else(|| Untranslatable("the Fetch request has no replica id".to_owned()))?;
     let mut partitions = Vec::with_capacity(request.topics.iter().map(|topic| topic.partitions.len()).sum());
     for topic in request.topics {
         for asked in topic.partitions {

@@ -182,14 +182,14 @@ pub(crate) const FETCH_OF_KAFKA_3: i16 = 17;
 /// The answer to an `R` of its newest version.
 fn answer<R: Request>(frame: Bytes) -> Result<R::Response, Untranslatable> {
     decode_response::<R>(*R::VERSIONS.end(), frame)
-        .map_err(|error| Untranslatable(format!("the answer to {} {error}", R::NAME)))
+        .map_err(|error| Untranslatable(format!("the response to {} {error}", R::NAME)))
 }
 
 /// The controller's refusal, if this code is one.
 pub(crate) fn refusal(code: i16) -> Option<ControllerError> {
     let code = ErrorCode(code);
     code.is_error()
-        .then(|| ControllerError { code: code.0, message: format!("the controller answered {code}") })
+        .then(|| ControllerError { code: code.0, message: format!("the controller returned {code}") })
 }
 
 /// The error about a partition that this code is; none for 0.
@@ -199,7 +199,7 @@ pub(crate) fn partition_error(code: i16) -> Result<Option<PartitionError>, Untra
     }
     match PARTITION_ERRORS.iter().find(|error| **error as i16 == code) {
         Some(error) => Ok(Some(*error)),
-        None => untranslatable(format!("{}, which no partition says", ErrorCode(code))),
+        None => untranslatable(format!("{}, which is not a partition error", ErrorCode(code))),
     }
 }
 

@@ -55,7 +55,7 @@ pub(crate) fn new_topic(topic: &topics_request::CreatableTopic) -> Result<NewTop
     by_index.sort_by_key(|(index, _)| *index);
     if let Some((wanted, (found, _))) = (0..).zip(&by_index).find(|(wanted, (index, _))| wanted != index) {
         let message = format!(
-            "the partitions of an assignment count from 0 without a gap: found {found}, expected {wanted}"
+            "the partitions of an assignment must count from 0 without a gap: found {found}, expected {wanted}"
         );
         return Err(ControllerError { code: ControllerError::INVALID_REPLICA_ASSIGNMENT, message });
     }
@@ -63,7 +63,7 @@ pub(crate) fn new_topic(topic: &topics_request::CreatableTopic) -> Result<NewTop
         Some(value) => Ok((config.name.to_string(), value.to_string())),
         None => Err(ControllerError {
             code: ControllerError::INVALID_CONFIG,
-            message: format!("{} has no value; leave it out to have the default", config.name),
+            message: format!("{} has no value; omit it to use the default", config.name),
         }),
     };
     Ok(NewTopic {
@@ -185,9 +185,9 @@ pub(crate) fn topic_reference(
     };
     match (&topic.name, topic.topic_id) {
         (Some(name), Uuid::ZERO) => Ok(TopicReference::Name(name.to_string())),
-        (None, Uuid::ZERO) => refused("neither a name nor an id of the topic is given"),
+        (None, Uuid::ZERO) => refused("neither a topic name nor a topic id is given"),
         (None, id) => Ok(TopicReference::Id(id)),
-        (Some(_), _) => refused("both a name and an id of the topic are given; give one of them"),
+        (Some(_), _) => refused("both a topic name and a topic id are given; give only one"),
     }
 }
 

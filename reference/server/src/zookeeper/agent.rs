@@ -305,7 +305,7 @@ impl Driver {
             }
         };
         if tokio::time::timeout(LEAVE_MAX, leave).await.is_err() {
-            tracing::warn!("ZooKeeper does not answer: this broker's nodes go with its session");
+            tracing::warn!("ZooKeeper is not responding: this broker's znodes will expire with its session");
         }
         // A session that was ended is over at once, if there is time left to say so.
         let mut state = client.state_watcher();

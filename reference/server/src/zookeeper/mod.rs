@@ -148,7 +148,7 @@ pub(crate) async fn join(config: &ZooKeeper, known: Option<String>) -> Result<(C
         };
         if tokio::time::Instant::now() >= deadline {
             return Err(format!(
-                "zookeeper.connect={connect}: no answer within {patience:?}{why}. Start ZooKeeper, or correct the address."
+                "zookeeper.connect={connect}: no response within {patience:?}{why}. Start ZooKeeper, or correct the address."
             ));
         }
         tokio::time::sleep(RETRY).await;
@@ -160,8 +160,7 @@ pub(crate) async fn join(config: &ZooKeeper, known: Option<String>) -> Result<(C
 /// # Errors
 /// A sentence, if ZooKeeper refuses or the ids are used up.
 pub(crate) async fn generate_id(client: &Client, reserved: i32) -> Result<NodeId, String> {
-    let failed =
-        |why: String| format!("could not generate a broker id: {why}. Start again, or set broker.id.");
+    let failed = |why: String| format!("could not generate a broker id: {why}. Restart, or set broker.id.");
     let stat =
         client.set_data("/brokers/seqid", &[], None).await.map_err(|error| failed(error.to_string()))?;
     reserved
@@ -185,7 +184,8 @@ async fn open(config: &ZooKeeper) -> Result<Client, Error> {
     };
     if root.len() > 1 {
         client.mkdir(root, &CreateMode::Persistent.with_acls(Acls::anyone_all())).await?;
-        client = client.chroot(root.to_owned()).map_err(|_| Error::BadArguments(&"the path is none"))?;
+        client =
+            client.chroot(root.to_owned()).map_err(|_| Error::BadArguments(&"the chroot path is invalid"))?;
     }
     for path in tree::PERSISTENT {
         create(&client, path, &[]).await?;
@@ -202,7 +202,7 @@ async fn connect(servers: String, session_timeout: Duration) -> Result<Client, E
             .thread_name("zookeeper")
             .enable_all()
             .build();
-        threads.inspect_err(|error| tracing::warn!("no thread for sessions with ZooKeeper: {error}")).ok()
+        threads.inspect_err(|error| tracing::warn!("cannot start the ZooKeeper session thread: {error}")).ok()
     });
     let connecting = async move {
         let connector = Client::connector().with_session_timeout(session_timeout);

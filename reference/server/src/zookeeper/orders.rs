@@ -102,14 +102,14 @@ async fn tell(
                 Ok(ErrorCode::NONE) => break,
                 // There is a successor, or another process: ZooKeeper will say so.
                 Ok(error) => {
-                    tracing::info!(broker = to.0, "an order was refused: {error}");
+                    tracing::info!(broker = to.0, "a controller request was rejected: {error}");
                     break;
                 }
                 Err(error) => error,
             };
             connection = None;
             if !std::mem::replace(&mut told, true) {
-                tracing::info!(broker = to.0, "an order is not answered: {error}");
+                tracing::info!(broker = to.0, "a controller request got no response: {error}");
             }
             tokio::time::sleep(RETRY).await;
         }
@@ -160,7 +160,7 @@ impl Connection {
         let told = |error: io::Error| format!("connecting to {host}:{port}: {error}");
         let connecting = timeout(patience.setup, TcpStream::connect((host.as_str(), *port))).await;
         let stream =
-            connecting.map_err(|_| format!("connecting to {host}:{port}: no answer"))?.map_err(told)?;
+            connecting.map_err(|_| format!("connecting to {host}:{port}: no response"))?.map_err(told)?;
         stream.set_nodelay(true).map_err(told)?;
         let client = format!("controller-{}", me.0);
         Ok(Self { stream, client, correlation: 0, patience: patience.answer })
@@ -176,7 +176,7 @@ impl Connection {
             self.stream.write_all(&frame.to_bytes()).await?;
             let length = self.stream.read_u32().await?;
             let length = usize::try_from(length).ok().filter(|length| *length <= RESPONSE_MAX);
-            let length = length.ok_or_else(|| io::Error::other("an answer that is too long"))?;
+            let length = length.ok_or_else(|| io::Error::other("a response that is too long"))?;
             // Grows with what comes, not by what was announced.
             let mut response = BytesMut::new();
             while response.len() < length {
@@ -188,8 +188,9 @@ impl Connection {
             Ok::<Bytes, io::Error>(response.copy_to_bytes(length))
         };
         let response = timeout(self.patience, exchange).await;
-        let response = response.map_err(|_| format!("{}: no answer in time", R::NAME))?;
+        let response = response.map_err(|_| format!("{}: no response in time", R::NAME))?;
         let response = response.map_err(|error| format!("{}: {error}", R::NAME))?;
-        decode_response::<R>(version, response).map_err(|error| format!("the answer to {} {error}", R::NAME))
+        decode_response::<R>(version, response)
+            .map_err(|error| format!("the response to {} {error}", R::NAME))
     }
 }

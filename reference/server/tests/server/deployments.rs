@@ -42,9 +42,9 @@ fn security_that_is_asked_for_is_never_ignored() {
         (NODE.replace("CLIENT:PLAINTEXT", "client:sasl_plaintext"), "CLIENT:SASL_PLAINTEXT"),
         (NODE.replace("9093:PLAINTEXT", "9093:SSL"), "CONTROL-9093:SSL"),
         (NODE.replace("listeners=", "listeners=unused://localhost:1,"), "UNUSED:SASL_SSL"),
-        (format!("\u{feff}authorizer.class.name=Any\n{NODE}"), "no access control"),
-        (format!("{NODE}\u{feff}authorizer.class.name=Any"), "no access control"),
-        (format!("\u{feff}listeners=SSL://:9092\n{on_zookeeper}"), "stands for SSL"),
+        (format!("\u{feff}authorizer.class.name=Any\n{NODE}"), "access control is not supported"),
+        (format!("{NODE}\u{feff}authorizer.class.name=Any"), "access control is not supported"),
+        (format!("\u{feff}listeners=SSL://:9092\n{on_zookeeper}"), "uses SSL"),
         (format!("{on_zookeeper}zookeeper.ssl.client.enable=true"), "TLS to ZooKeeper"),
         (format!("{on_zookeeper}zookeeper.set.acl=true"), "SASL to ZooKeeper"),
     ] {

@@ -44,7 +44,7 @@ const TOPIC_INTERVAL: Duration = Duration::from_millis(100);
 #[command(group(clap::ArgGroup::new("what").required(true).multiple(false).args(["topic", "include"])))]
 #[command(infer_long_args = true)]
 pub struct ConsumeArgs {
-    /// Brokers to ask first, as HOST:PORT with commas between them
+    /// The brokers to connect to, as a comma-separated list of HOST:PORT
     #[arg(long, value_name = "HOST:PORT,…")]
     bootstrap_server: String,
     /// The topic
@@ -53,49 +53,49 @@ pub struct ConsumeArgs {
     /// Topics, as a regular expression
     #[arg(long, alias = "whitelist", value_name = "PATTERN")]
     include: Option<String>,
-    /// The group to read in
+    /// The consumer group to join
     #[arg(long, value_name = "ID")]
     group: Option<String>,
-    /// Only this partition
+    /// Read only this partition
     #[arg(long, value_name = "N", requires = "topic", conflicts_with = "group")]
     partition: Option<i32>,
-    /// Where to begin: an offset, earliest or latest
+    /// Where to start: an offset, earliest or latest
     #[arg(long, value_name = "OFFSET", requires = "partition", conflicts_with = "from_beginning")]
     offset: Option<String>,
-    /// Begin with the first record that there is, where nothing is committed
+    /// Start at the earliest record if the group has no committed offset
     #[arg(long)]
     from_beginning: bool,
-    /// End after so many records; -1 for no limit
+    /// Exit after this many records; -1 for no limit
     #[arg(long, value_name = "N", allow_negative_numbers = true, value_parser = limit)]
     max_messages: Option<u64>,
-    /// End when no record came for so long, in ms; -1 for no limit
+    /// Exit if no record arrives for this many ms; -1 for no limit
     #[arg(long, value_name = "MS", allow_negative_numbers = true, value_parser = limit)]
     timeout_ms: Option<u64>,
-    /// The class of Kafka's that decodes keys, as org.apache.kafka.common.serialization.LongDeserializer
+    /// The Kafka deserializer class for keys, such as org.apache.kafka.common.serialization.LongDeserializer
     #[arg(long, value_name = "CLASS")]
     key_deserializer: Option<String>,
-    /// The class of Kafka's that decodes values
+    /// The Kafka deserializer class for values
     #[arg(long, value_name = "CLASS")]
     value_deserializer: Option<String>,
-    /// Report a record that cannot be decoded, and go on
+    /// Report a record that cannot be decoded, and continue
     #[arg(long)]
     skip_message_on_error: bool,
-    /// Only Kafka's default formatter
+    /// The formatter class; only Kafka's default is supported
     #[arg(long, hide = true, value_parser = ["org.apache.kafka.tools.consumer.DefaultMessageFormatter", "kafka.tools.DefaultMessageFormatter"])]
     formatter: Option<String>,
-    /// What is printed, as print.key=true; may be repeated
+    /// A formatter property, such as print.key=true; may be repeated
     #[arg(long = "formatter-property", visible_alias = "property", value_name = "KEY=VALUE", value_parser = pair)]
     formatter_property: Vec<(String, String)>,
-    /// A property file of what is printed
+    /// A file of formatter properties
     #[arg(long, value_name = "FILE")]
     formatter_config: Option<PathBuf>,
-    /// A setting of the consumer, as fetch.min.bytes=100; may be repeated
+    /// A consumer property, such as fetch.min.bytes=100; may be repeated
     #[arg(long = "command-property", visible_alias = "consumer-property", value_name = "KEY=VALUE", value_parser = pair)]
     command_property: Vec<(String, String)>,
-    /// A property file with settings of the consumer
+    /// A file of consumer properties
     #[arg(long = "command-config", visible_alias = "consumer.config", value_name = "FILE")]
     command_config: Option<PathBuf>,
-    /// read_uncommitted is all there is
+    /// Only read_uncommitted is supported
     #[arg(long, value_name = "LEVEL", default_value = "read_uncommitted", ignore_case = true, value_parser = ["read_uncommitted"])]
     isolation_level: String,
 }
@@ -307,12 +307,8 @@ impl ConsumeArgs {
 
     fn consumer(&self, settings: &mut Settings) -> Result<ConsumerConfig, ToolError> {
         let mut config = ConsumerConfig::default();
-        settings.only(
-            "isolation.level",
-            "read_uncommitted",
-            "Transactions are not supported: leave it out.",
-        )?;
-        settings.only("group.protocol", "classic", "Only classic groups are supported: leave it out.")?;
+        settings.only("isolation.level", "read_uncommitted", "Transactions are not supported: remove it.")?;
+        settings.only("group.protocol", "classic", "Only classic groups are supported: remove it.")?;
         config.create_topics = settings.flag("allow.auto.create.topics")?.unwrap_or(config.create_topics);
         let group = self.group.clone().or(settings.text("group.id"));
         config.group_id = group.map(Str::from);

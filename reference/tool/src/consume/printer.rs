@@ -87,7 +87,7 @@ impl Printer {
             None => Ok(or_null(bytes)),
             Some(bytes) => decoder(bytes).ok_or_else(|| {
                 ToolError::Refused(format!(
-                    "offset {} of {}: {} bytes do not fit the deserializer; choose another one",
+                    "offset {} of {}: the deserializer cannot decode {} bytes; choose another one",
                     record.offset,
                     record.partition,
                     bytes.len()

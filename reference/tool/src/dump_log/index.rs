@@ -15,7 +15,7 @@ const OFFSET_ENTRY: usize = 8;
 const TIME_ENTRY: usize = 12;
 const TRANSACTION_ENTRY: usize = 34;
 
-const REBUILD: &str = "Remove it while the broker is stopped: it is made anew from the log";
+const REBUILD: &str = "Remove it while the broker is stopped: it is rebuilt from the log";
 
 /// What does not fit in indexes of times.
 #[derive(Debug, Default)]
@@ -105,8 +105,7 @@ pub(super) fn dump_offsets(path: &Path, options: &Options, report: &mut Report<'
             }
             Ok(Found::End | Found::Foreign(_)) => {
                 let told = format!(
-                    "entry {index}: found position {position} for offset {offset}, where {} has no batch, expected the \
-                     position of one. {REBUILD}.",
+                    "entry {index}: found position {position} for offset {offset}, but no batch of {} starts there. {REBUILD}.",
                     log_path.display()
                 );
                 return report.fail(path, &told);
@@ -199,11 +198,11 @@ fn tell_sanity(
     report: &mut Report<'_>,
 ) -> Result<(), ToolError> {
     let found = if rest != 0 {
-        format!("{rest} bytes behind the last entry, expected whole entries")
+        format!("{rest} bytes after the last entry, expected whole entries")
     } else if last < base {
-        format!("the offset {last} in the last entry, expected {base} or more, where the segment begins")
+        format!("the offset {last} in the last entry, expected at least the segment's base offset, {base}")
     } else if let Some((first, latest)) = times.filter(|(first, latest)| latest < first) {
-        format!("the timestamp {latest} in the last entry, expected {first} or more, which the first has")
+        format!("the timestamp {latest} in the last entry, expected at least the first entry's, {first}")
     } else {
         return Ok(writeln!(report.out, "{} passed sanity check.", path.display())?);
     };
@@ -228,7 +227,7 @@ pub(super) fn dump_transactions(path: &Path, report: &mut Report<'_>) -> Result<
     if !rest.is_empty() {
         return report.fail(
             path,
-            &format!("found {} bytes behind the last entry, expected whole entries.", rest.len()),
+            &format!("found {} bytes after the last entry, expected whole entries.", rest.len()),
         );
     }
     Ok(())
@@ -237,6 +236,6 @@ pub(super) fn dump_transactions(path: &Path, report: &mut Report<'_>) -> Result<
 fn unnamed(path: &Path, report: &mut Report<'_>) -> Result<(), ToolError> {
     report.fail(
         path,
-        &"found a name that begins with no offset, expected for example 00000000000000000000.index.",
+        &"found a file name that does not start with an offset, expected one like 00000000000000000000.index.",
     )
 }

@@ -45,40 +45,40 @@ const SNAPSHOT_SIZE_MAX: u64 = 64 << 20;
 #[derive(Debug, Clone, Args)]
 #[command(infer_long_args = true)]
 pub struct DumpLogArgs {
-    /// The data and index files to dump, with commas between
+    /// A comma-separated list of data and index files to dump
     #[arg(long, value_name = "FILE", value_delimiter = ',', required = true)]
     pub files: Vec<PathBuf>,
     /// Print the records of data files; implied by decoders
     #[arg(long)]
     pub print_data_log: bool,
-    /// Look into batches, not only at them; implied by --print-data-log
+    /// Iterate over the records in each batch; implied by --print-data-log
     #[arg(long)]
     pub deep_iteration: bool,
-    /// Read data as records of the metadata log
+    /// Decode records as cluster metadata
     #[arg(long)]
     pub cluster_metadata_decoder: bool,
-    /// Read data as records of __consumer_offsets
+    /// Decode records as __consumer_offsets entries
     #[arg(long)]
     pub offsets_decoder: bool,
     /// Check indexes as a broker does when it starts, and print no entries
     #[arg(long)]
     pub index_sanity_check: bool,
-    /// Hold indexes against their log, and print no entries
+    /// Verify indexes against their log, and print no entries
     #[arg(long)]
     pub verify_index_only: bool,
-    /// How values are read
+    /// The decoder class for values
     #[arg(long, value_name = "CLASS", num_args = 0..=1, default_missing_value = records::STRING)]
     pub value_decoder_class: Option<String>,
-    /// How keys are read
+    /// The decoder class for keys
     #[arg(long, value_name = "CLASS", num_args = 0..=1, default_missing_value = records::STRING)]
     pub key_decoder_class: Option<String>,
-    /// Stop after so many bytes of each data file
+    /// Stop after this many bytes of each data file
     #[arg(long, value_name = "SIZE", default_value_t = i32::MAX.cast_unsigned())]
     pub max_bytes: u32,
-    /// The largest batch that an index is held against
+    /// The largest batch to read when verifying an index
     #[arg(long, value_name = "SIZE", default_value_t = 5 << 20)]
     pub max_message_size: u32,
-    /// Print keys and payloads of records only
+    /// Print only the keys and payloads of records
     #[arg(long)]
     pub skip_record_metadata: bool,
 }
@@ -188,7 +188,7 @@ impl Options {
             None => Ok(Decoder::Text),
             Some(name) => Decoder::named(name).ok_or_else(|| {
                 ToolError::Usage(format!(
-                    "--{flag}: found {name:?}, expected one of {}. No Java classes are loaded here.",
+                    "--{flag}: found {name:?}, expected one of {}. Java classes cannot be loaded.",
                     records::DECODERS.join(", ")
                 ))
             }),

@@ -96,7 +96,7 @@ pub(super) fn dump(path: &Path, options: &Options, report: &mut Report<'_>) -> R
     match foreign {
         // What a process that was killed leaves of a file that was made longer in advance.
         Some(error) if options.max_bytes == u64::MAX => {
-            report.fail(path, &format!("byte {position}: {error}; what follows was not read."))
+            report.fail(path, &format!("byte {position}: {error}; the rest was not read."))
         }
         _ => Ok(()),
     }
@@ -116,14 +116,13 @@ fn introduce(path: &Path, report: &mut Report<'_>) -> Result<bool, ToolError> {
         }
         let expected = "00000000000000000100-0000000001.checkpoint";
         return report
-            .fail(path, &format!("found a name that is no snapshot's, expected for example {expected}."))
+            .fail(path, &format!("found a file name that is not a snapshot's, expected one like {expected}."))
             .map(|()| false);
     }
     match base_offset(path) {
         Some(base) => writeln!(report.out, "Log starting offset: {base}")?,
         None => {
-            let told =
-                "found a name that begins with no offset, expected for example 00000000000000000000.log.";
+            let told = "found a file name that does not start with an offset, expected one like 00000000000000000000.log.";
             report.fail(path, &told)?;
             return Ok(false);
         }

@@ -40,10 +40,10 @@ pub struct GroupsArgs {
     /// Describe groups
     #[arg(long)]
     describe: bool,
-    /// Delete groups without members
+    /// Delete groups that have no members
     #[arg(long)]
     delete: bool,
-    /// Forget committed offsets of a topic
+    /// Delete a topic's committed offsets
     #[arg(long, requires = "group", requires = "topic")]
     delete_offsets: bool,
     /// Set committed offsets
@@ -55,42 +55,42 @@ pub struct GroupsArgs {
     /// All groups
     #[arg(long, conflicts_with = "group")]
     all_groups: bool,
-    /// With --describe: offsets, which is what it does anyway
+    /// With --describe: show offsets (the default)
     #[arg(long, requires = "describe", conflicts_with_all = ["members", "state"])]
     offsets: bool,
-    /// With --describe: members
+    /// With --describe: show members
     #[arg(long, requires = "describe", conflicts_with = "state")]
     members: bool,
-    /// With --members: what each has
+    /// With --members: show each member's assignment
     #[arg(long)]
     verbose: bool,
-    /// With --describe: the group's state; with --list: only groups in these, or all with theirs
+    /// With --describe: show the group's state. With --list: show states, and filter by any that are given
     #[arg(long, value_name = "STATE,…", num_args = 0..=1, default_missing_value = "")]
     state: Option<String>,
-    /// With --list: only groups of these types, or all with theirs
+    /// With --list: show group types, and filter by any that are given
     #[arg(long = "type", value_name = "TYPE,…", num_args = 0..=1, default_missing_value = "", requires = "list")]
     kind: Option<String>,
     /// The topic, or some of its partitions as NAME:0,1; may be repeated
     #[arg(long, value_name = "NAME")]
     topic: Vec<String>,
-    /// All topics that the group committed something for
+    /// All topics for which the group has committed offsets
     #[arg(long, conflicts_with = "topic")]
     all_topics: bool,
     #[command(flatten)]
     reset: reset::ResetArgs,
-    /// How long the group may take to answer, in ms
+    /// How long to wait for the group, in ms
     #[arg(long, value_name = "MS")]
     timeout: Option<u64>,
-    /// With --reset-offsets: commit
+    /// With --reset-offsets: commit the new offsets
     #[arg(long, requires = "reset_offsets", conflicts_with = "dry_run")]
     execute: bool,
-    /// With --reset-offsets: only say what would be committed
+    /// With --reset-offsets: only show the new offsets
     #[arg(long, requires = "reset_offsets")]
     dry_run: bool,
-    /// With --reset-offsets: print as CSV what would be committed, for --from-file
+    /// With --reset-offsets: print the new offsets as CSV, for --from-file
     #[arg(long, requires = "reset_offsets")]
     export: bool,
-    /// With --reset-offsets: offsets as --export printed them
+    /// With --reset-offsets: read the offsets from a CSV file written by --export
     #[arg(long, value_name = "FILE", requires = "reset_offsets")]
     from_file: Option<PathBuf>,
 }
@@ -145,7 +145,7 @@ impl GroupsArgs {
             for topic in known {
                 if topic.error_code != 0 {
                     let code = ErrorCode(topic.error_code);
-                    return Err(ToolError::Refused(format!("topic {name}: {code}. Name one that there is.")));
+                    return Err(ToolError::Refused(format!("topic {name}: {code}. Give an existing topic.")));
                 }
                 let numbers = topic.partitions.iter().map(|partition| partition.partition_index);
                 partitions.extend(numbers.map(|partition| TopicPartition::new(name.clone(), partition)));

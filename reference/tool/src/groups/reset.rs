@@ -17,25 +17,25 @@ use crate::{ExitKind, ToolError};
 #[derive(Debug, Clone, Args)]
 #[group(id = "scenario", multiple = false)]
 pub(super) struct ResetArgs {
-    /// To the first record that there is
+    /// Reset to the earliest offset
     #[arg(long, requires = "reset_offsets")]
     to_earliest: bool,
-    /// To what comes from now on
+    /// Reset to the latest offset
     #[arg(long, requires = "reset_offsets")]
     to_latest: bool,
-    /// To where they are
+    /// Reset to the current offset
     #[arg(long, requires = "reset_offsets")]
     to_current: bool,
-    /// To this offset
+    /// Reset to this offset
     #[arg(long, value_name = "OFFSET", requires = "reset_offsets", allow_negative_numbers = true)]
     to_offset: Option<i64>,
-    /// By so many records, backwards if negative
+    /// Shift by this many records; backwards if negative
     #[arg(long, value_name = "N", requires = "reset_offsets", allow_hyphen_values = true)]
     shift_by: Option<i64>,
-    /// To the first record of this time on, as 2026-01-31T12:00:00.000, in UTC unless an offset such as +05:00 follows
+    /// Reset to the first record at or after this time, such as 2026-01-31T12:00:00.000; UTC unless an offset such as +05:00 follows
     #[arg(long, value_name = "TIME", requires = "reset_offsets")]
     to_datetime: Option<String>,
-    /// To the first record of so long ago, as PT1H30M or P7D
+    /// Reset to this long ago, such as PT1H30M or P7D
     #[arg(long, value_name = "DURATION", requires = "reset_offsets")]
     by_duration: Option<String>,
 }
@@ -147,7 +147,7 @@ async fn plan(args: &GroupsArgs, admin: &Admin, group: &Str) -> Result<Plan, Too
                 (_, Some(by), Some(current)) => current.saturating_add(by),
                 (_, Some(_), None) => {
                     return Err(ToolError::Refused(format!(
-                        "group {group} has no committed offset for {of}, from which to shift; use another scenario"
+                        "group {group} has no committed offset for {of} to shift from; use another reset option"
                     )));
                 }
                 (_, None, current) => current.unwrap_or(end),

@@ -17,16 +17,17 @@ pub(super) fn instant(text: &str) -> Result<i64, ToolError> {
     // Negative times have special meanings in ListOffsets; no record is older than 0.
     time.filter(|time| time.year() >= 1970).map(|time| time.timestamp_millis().max(0)).ok_or_else(|| {
         ToolError::Usage(format!(
-            "--to-datetime: found '{text}', expected a time from 1970 on as 2026-01-31T12:00:00.000, optionally followed by \
-             Z or an offset such as +05:00"
+            "--to-datetime: found '{text}', expected a time since 1970 such as 2026-01-31T12:00:00.000, optionally \
+             followed by Z or an offset such as +05:00"
         ))
     })
 }
 
 /// A duration of ISO 8601: days, hours, minutes, seconds.
 pub(super) fn duration(text: &str) -> Result<Duration, ToolError> {
-    let wrong =
-        || ToolError::Usage(format!("--by-duration: found '{text}', expected a duration as PT1H30M or P7D"));
+    let wrong = || {
+        ToolError::Usage(format!("--by-duration: found '{text}', expected a duration such as PT1H30M or P7D"))
+    };
     let upper = text.trim().to_ascii_uppercase().replace(',', ".");
     let rest = upper.strip_prefix('P').filter(|rest| !matches!(*rest, "" | "T")).ok_or_else(wrong)?;
     let (days, time) = rest.split_once('T').unwrap_or((rest, ""));

@@ -85,7 +85,7 @@ impl Shell {
         match words(line) {
             Some(words) => self.run(&words, out),
             None => {
-                writeln!(out, "found a quote that does not end, expected a second one.")?;
+                writeln!(out, "found an unclosed quote.")?;
                 Ok(Outcome::Failed)
             }
         }
@@ -258,7 +258,7 @@ impl Shell {
             _ => {
                 writeln!(
                     out,
-                    "history: found {:?}, expected how many commands to show.",
+                    "history: found {:?}, expected the number of commands to show.",
                     arguments.join(" ")
                 )?;
                 return Ok(Outcome::Failed);
@@ -360,7 +360,7 @@ fn wants_paths(command: &str, targets: &[String], out: &mut dyn Write) -> io::Re
     if !targets.is_empty() {
         return Ok(Outcome::Done);
     }
-    writeln!(out, "{command}: found no path, expected one at least.")?;
+    writeln!(out, "{command}: found no path, expected at least one.")?;
     Ok(Outcome::Failed)
 }
 

@@ -48,7 +48,7 @@ impl Helper for Assistant {}
 pub(super) fn run(shell: Shell, out: &mut dyn Write) -> Result<ExitKind, ToolError> {
     let broken = |error: ReadlineError| {
         ToolError::Refused(format!(
-            "the terminal: {error}. Give commands by the standard input, or behind the options."
+            "the terminal: {error}. Pass commands on standard input, or after the options."
         ))
     };
     let mut editor: Editor<Assistant, DefaultHistory> = Editor::new().map_err(broken)?;

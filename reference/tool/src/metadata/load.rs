@@ -34,7 +34,7 @@ pub(super) fn directory(path: &Path) -> Result<Loaded, ToolError> {
     let directory = if below.is_dir() { below } else { path.to_owned() };
     let refuse = |found: &dyn std::fmt::Display| {
         ToolError::Refused(format!(
-            "{}: found {found}, expected a data directory, or the directory {METADATA} of one. Name one in --directory.",
+            "{}: found {found}, expected a data directory or its {METADATA} directory. Check --directory.",
             directory.display()
         ))
     };
@@ -50,7 +50,7 @@ pub(super) fn directory(path: &Path) -> Result<Loaded, ToolError> {
         .filter_map(|name| Some((name.strip_suffix(".log")?.parse().ok()?, directory.join(name))))
         .collect();
     if latest.is_none() && segments.is_empty() {
-        return Err(refuse(&"neither a snapshot nor a segment of a log"));
+        return Err(refuse(&"neither a snapshot nor a log segment"));
     }
     let mut loaded = Loaded::default();
     let from = match latest {
@@ -75,7 +75,7 @@ impl Loaded {
         let refuse =
             |found: &dyn std::fmt::Display| ToolError::Refused(format!("{}: {found}", path.display()));
         let file = BatchFile::open(path).map_err(|error| {
-            refuse(&format!("could not read it: {error}. Name a snapshot or a segment of the metadata log."))
+            refuse(&format!("could not read it: {error}. Give a snapshot or a segment of the metadata log."))
         })?;
         let mut position = 0;
         loop {
@@ -94,14 +94,12 @@ impl Loaded {
                 Found::End => break,
                 Found::Foreign(error) if position == 0 => {
                     return Err(refuse(&format!(
-                        "found no batch ({error}), expected a snapshot or a segment of the metadata log. Name one."
+                        "found no batch ({error}), expected a snapshot or a segment of the metadata log."
                     )));
                 }
                 Found::Foreign(error) => {
-                    self.warnings.push(format!(
-                        "{}: byte {position}: {error}; what follows is not shown",
-                        path.display()
-                    ));
+                    self.warnings
+                        .push(format!("{}: byte {position}: {error}; the rest is not shown", path.display()));
                     break;
                 }
             }
@@ -115,7 +113,8 @@ impl Loaded {
             return Ok(());
         }
         if !batch.is_sound {
-            return Err("found a batch with a wrong checksum, expected a sound one. Restore the file, or take another node's.".to_owned());
+            return Err("found a batch with a wrong checksum. Restore the file, or use another node's copy."
+                .to_owned());
         }
         let bytes =
             highwater_codec::readable(&batch.bytes, header.codec(), true, highwater_codec::DECOMPRESSED_MAX);
@@ -148,11 +147,10 @@ impl Loaded {
 
     fn finish(mut self) -> Self {
         if self.unknown > 0 {
-            self.warnings
-                .push(format!("{} records of kinds that are not known here were passed over", self.unknown));
+            self.warnings.push(format!("skipped {} records of unknown types", self.unknown));
         }
         if self.image.is_in_transaction() {
-            self.warnings.push("the log ends within a transaction, which does not show".to_owned());
+            self.warnings.push("the log ends inside a transaction, whose records are not shown".to_owned());
         }
         self
     }

@@ -8,7 +8,7 @@
 //!
 //! The image stands there as a tree of directories and files, under Kafka's names and with Kafka's contents (4.3.1):
 //! `/image/{acls,clientQuotas,cluster,configs,delegationToken,features,producerIds,provenance,scram,topics}` and `/local`. A command may
-//! stand behind the options; without one, commands are read from the standard input, with a line editor if that is a terminal.
+//! stand behind the options; without one, commands are read from standard input, with a line editor if that is a terminal.
 //!
 //! # Where it differs from Kafka
 //! - `--directory` takes a data directory, or that of the metadata log: its newest snapshot, and the log behind. Kafka 4.3 reads a single
@@ -45,10 +45,10 @@ pub struct MetadataArgs {
     /// A snapshot, or a segment of the metadata log that begins at offset 0
     #[arg(short, long, value_name = "FILE", required_unless_present = "directory")]
     pub snapshot: Option<PathBuf>,
-    /// A data directory, or the directory of the metadata log in it
+    /// A data directory, or the metadata log directory inside it
     #[arg(short, long, value_name = "DIR", conflicts_with = "snapshot")]
     pub directory: Option<PathBuf>,
-    /// The command to run; without one, commands are read from the standard input
+    /// The command to run; without one, commands are read from standard input
     #[arg(trailing_var_arg = true)]
     pub command: Vec<String>,
 }
@@ -81,9 +81,7 @@ fn open(args: &MetadataArgs, err: &mut dyn Write) -> Result<Shell, ToolError> {
         (Some(file), None) => load::file(file)?,
         (None, Some(directory)) => load::directory(directory)?,
         _ => {
-            return Err(ToolError::Usage(
-                "found neither or both of --snapshot and --directory, expected one.".to_owned(),
-            ));
+            return Err(ToolError::Usage("give exactly one of --snapshot and --directory.".to_owned()));
         }
     };
     for warning in &loaded.warnings {
@@ -101,7 +99,7 @@ fn run_one(mut shell: Shell, words: &[String], out: &mut dyn Write) -> Result<Ex
 
 fn run_lines(mut shell: Shell, lines: &mut dyn BufRead, out: &mut dyn Write) -> Result<ExitKind, ToolError> {
     let mut kind = ExitKind::Success;
-    let unreadable = |error| ToolError::Refused(format!("the standard input: could not read it: {error}"));
+    let unreadable = |error| ToolError::Refused(format!("cannot read standard input: {error}"));
     let mut lines = Lines::new(lines, COMMAND_BYTES_MAX);
     while let Some(line) = lines.next().map_err(unreadable)? {
         let line = highwater_text::decode(line).map_err(unreadable)?;

@@ -28,7 +28,7 @@ pub(super) fn run(
     let cluster_id = args.cluster_id.as_str();
     if cluster_id.is_empty() || cluster_id.trim() != cluster_id || cluster_id.chars().any(char::is_control) {
         return Err(ToolError::Refused(format!(
-            "--cluster-id: found {cluster_id:?}, expected an id, as `highwater storage random-uuid` prints one."
+            "--cluster-id: found {cluster_id:?}, expected an id from `highwater storage random-uuid`."
         )));
     }
     let mut blank = Vec::new();
@@ -82,18 +82,18 @@ pub(super) fn run(
 
 fn unwritable(directory: &Path, error: &dyn std::fmt::Display) -> ToolError {
     ToolError::Refused(format!(
-        "{}: could not format it: {error}. Name a directory in log.dirs that can be written, and that no broker uses.",
+        "{}: could not format it: {error}. Set log.dirs to a writable directory that no broker is using.",
         directory.display()
     ))
 }
 
 fn refuse_what_is_not_here(args: &FormatArgs) -> Result<(), ToolError> {
-    let voters = "voters are static here: list them in controller.quorum.voters, and leave it out";
+    let voters = "voters are static: list them in controller.quorum.voters, and omit the flag";
     let flags = [
         (args.standalone, "--standalone", voters),
         (args.no_initial_controllers, "--no-initial-controllers", voters),
         (args.initial_controllers.is_some(), "--initial-controllers", voters),
-        (!args.add_scram.is_empty(), "--add-scram", "there is no authentication here: leave it out"),
+        (!args.add_scram.is_empty(), "--add-scram", "there is no authentication, so omit the flag"),
     ];
     match flags.into_iter().find(|(is_given, ..)| *is_given) {
         Some((_, flag, cure)) => Err(ToolError::Usage(format!("{flag} is not supported; {cure}."))),
@@ -110,8 +110,8 @@ fn is_formatted(directory: &Path, cluster_id: &str, config: &ServerConfig) -> Re
         Err(error) if error.kind() == io::ErrorKind::NotFound => {
             return match log_in(directory) {
                 Some(log) => refuse(format!(
-                    "{}: found the log {log} and no meta.properties, expected an empty directory. Restore meta.properties if the \
-                     log is of worth; else name another directory in log.dirs, or empty this one.",
+                    "{}: found the log {log} and no meta.properties, expected an empty directory. Restore \
+                     meta.properties if you need the log; otherwise empty this directory, or set log.dirs to another.",
                     directory.display()
                 )),
                 None => Ok(false),
@@ -120,7 +120,7 @@ fn is_formatted(directory: &Path, cluster_id: &str, config: &ServerConfig) -> Re
         Err(error) => {
             let place = path.display();
             return refuse(format!(
-                "{place}: could not read it: {error}. Name a directory in log.dirs that can be read."
+                "{place}: could not read it: {error}. Set log.dirs to a readable directory."
             ));
         }
     };
@@ -128,8 +128,7 @@ fn is_formatted(directory: &Path, cluster_id: &str, config: &ServerConfig) -> Re
         Ok(found) => found,
         Err(found) => {
             return refuse(format!(
-                "{}: found {found}, expected version=1, cluster.id and node.id. Restore the file, or name another directory in \
-                 log.dirs.",
+                "{}: found {found}, expected version=1, cluster.id and node.id. Restore the file, or set log.dirs to another directory.",
                 path.display()
             ));
         }

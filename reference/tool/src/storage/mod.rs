@@ -53,9 +53,9 @@ pub struct StorageArgs {
 pub enum StorageCommand {
     /// Print a random id, for a new cluster
     RandomUuid,
-    /// Make the log directories of a property file this node's
+    /// Format the node's log directories
     Format(FormatArgs),
-    /// Say what is in the log directories of a property file
+    /// Describe the node's log directories
     Info(InfoArgs),
 }
 
@@ -63,31 +63,31 @@ pub enum StorageCommand {
 #[derive(Debug, Clone, Args)]
 #[command(infer_long_args = true)]
 pub struct FormatArgs {
-    /// The server's property file
+    /// The server's properties file
     #[arg(short, long, value_name = "FILE")]
     pub config: PathBuf,
-    /// The id of the cluster
+    /// The cluster id
     #[arg(short = 't', long, allow_hyphen_values = true, value_name = "ID")]
     pub cluster_id: String,
-    /// Leave a directory alone that is formatted already, instead of failing
+    /// Skip directories that are already formatted, instead of failing
     #[arg(short = 'g', long)]
     pub ignore_formatted: bool,
-    /// The release whose features the cluster begins with, 3.3-IV3 to 4.3-IV0 [default: 4.0-IV3]
+    /// The release that sets the cluster's initial feature levels, 3.3-IV3 to 4.3-IV0 [default: 4.0-IV3]
     #[arg(short, long, value_name = "VERSION")]
     pub release_version: Option<String>,
     /// The level of a feature, as FEATURE=LEVEL; may be repeated
     #[arg(short, long, value_name = "FEATURE=LEVEL")]
     pub feature: Vec<String>,
-    /// Refused: voters are static
+    /// Not supported: voters are static
     #[arg(short, long, hide = true)]
     pub standalone: bool,
-    /// Refused: voters are static
+    /// Not supported: voters are static
     #[arg(short = 'N', long, hide = true)]
     pub no_initial_controllers: bool,
-    /// Refused: voters are static
+    /// Not supported: voters are static
     #[arg(short = 'I', long, hide = true)]
     pub initial_controllers: Option<String>,
-    /// Refused: there is no authentication
+    /// Not supported: there is no authentication
     #[arg(short = 'S', long, hide = true)]
     pub add_scram: Vec<String>,
 }
@@ -95,7 +95,7 @@ pub struct FormatArgs {
 /// The arguments of `storage info`.
 #[derive(Debug, Clone, Args)]
 pub struct InfoArgs {
-    /// The server's property file
+    /// The server's properties file
     #[arg(short, long, value_name = "FILE")]
     pub config: PathBuf,
 }

@@ -52,9 +52,9 @@ fn broker_does_not_start_on_part_of_its_data() {
     assert!(refusal("log.dirs=HOME/a").contains("is missing"));
     assert!(refusal("log.dirs=HOME/a,HOME/blank").contains("is missing"));
     assert!(refusal("log.dirs=HOME/b,HOME/a").contains("first in log.dirs"));
-    assert!(refusal("log.dirs=HOME/b").contains("first in log.dirs"));
+    assert!(refusal("log.dirs=HOME/b").contains("the main directory goes first"));
     assert!(refusal("log.dirs=HOME/blank,HOME/b").contains("main directory"));
-    assert!(refusal("log.dirs=HOME/c,HOME/c/disk-1").contains("taken for a partition"));
+    assert!(refusal("log.dirs=HOME/c,HOME/c/disk-1").contains("mistaken for a partition"));
     for name in ["b/t-0", "b/t-1"] {
         fs::create_dir_all(home.path().join(name)).unwrap();
     }

@@ -192,9 +192,9 @@ fn index_that_does_not_fit_is_told_at_the_end() {
     assert_eq!(dumped.err, expected);
     std::fs::write(&index, [entry(1, 1), vec![0; 3]].concat()).expect("a file");
     let dumped = dump(&[], &index);
-    assert!(dumped.err.contains("entry 0: found position 1 for offset 1, where"), "{}", dumped.err);
+    assert!(dumped.err.contains("entry 0: found position 1 for offset 1, but no batch"), "{}", dumped.err);
     let dumped = dump(&["--index-sanity-check"], &index);
-    assert!(dumped.err.contains("found 3 bytes behind the last entry"), "{}", dumped.err);
+    assert!(dumped.err.contains("found 3 bytes after the last entry"), "{}", dumped.err);
     assert_eq!(dumped.kind, ExitKind::Problems);
     drop(log);
 }
@@ -277,7 +277,7 @@ fn files_of_other_kinds_and_names_are_passed_over_or_told() {
     for name in ["x.log", "x.index", "x.timeindex", "x.checkpoint"] {
         let (_directory, path) = file(name, b"");
         let dumped = dump(&[], &path);
-        assert!(dumped.err.contains("found a name that"), "{name}: {}", dumped.err);
+        assert!(dumped.err.contains("found a file name that"), "{name}: {}", dumped.err);
         assert_eq!(dumped.kind, ExitKind::Problems);
     }
     let dumped = dump(&[], Path::new("/nowhere/00000000000000000000.log"));

@@ -109,7 +109,7 @@ fn find_goes_down_from_where_it_is_told() {
 fn cat_wants_files() {
     assert_eq!(
         lines("cat /image\ncat /image/no?e\ncat"),
-        "cat: /image: Is a directory\ncat: /image/no?e: No such file or directory.\ncat: found no path, expected one at least.\n"
+        "cat: /image: Is a directory\ncat: /image/no?e: No such file or directory.\ncat: found no path, expected at least one.\n"
     );
     assert_eq!(lines("cat '/image/configs/TOPIC:orders/retention.ms'"), "1000\n");
     // Nothing lies below a file, nor beside Kafka's names.
@@ -131,7 +131,7 @@ fn history_and_manual_are_shown_and_exit_ends() {
     assert_eq!(lines("man x"), "man: unknown command x. Type help to get a list of commands.\n");
     assert!(lines("help").contains("tree PATH..."));
     assert!(lines("rm x").starts_with("invalid choice: 'rm' (choose from 'cat', 'cd', "));
-    assert_eq!(lines("cat 'x"), "found a quote that does not end, expected a second one.\n");
+    assert_eq!(lines("cat 'x"), "found an unclosed quote.\n");
 }
 
 #[test]
@@ -182,11 +182,9 @@ fn what_cannot_be_shown_is_warned_of() {
     let (_, err, _) = shell(&["-s", &path, "pwd"], "").expect("a log");
     let warnings: Vec<&str> = err.lines().collect();
     assert_eq!(warnings.len(), 3, "{err}");
-    assert!(
-        warnings[0].contains("the batch length is 0") && warnings[0].ends_with("what follows is not shown")
-    );
-    assert_eq!(warnings[1], "1 records of kinds that are not known here were passed over");
-    assert_eq!(warnings[2], "the log ends within a transaction, which does not show");
+    assert!(warnings[0].contains("the batch length is 0") && warnings[0].ends_with("the rest is not shown"));
+    assert_eq!(warnings[1], "skipped 1 records of unknown types");
+    assert_eq!(warnings[2], "the log ends inside a transaction, whose records are not shown");
 }
 
 fn refusal(name: &str, bytes: &[u8]) -> String {
@@ -210,7 +208,7 @@ fn files_that_are_none_of_metadata_are_refused() {
     assert!(error.to_string().starts_with("/nowhere/x.log: could not read it"), "{error}");
     for directory in [Path::new("/nowhere"), tempfile::tempdir().expect("a directory").path()] {
         let error = shell(&["-d", &directory.display().to_string()], "").expect_err("no log");
-        assert!(error.to_string().contains("Name one in --directory"), "{error}");
+        assert!(error.to_string().contains("Check --directory"), "{error}");
     }
 }
 

@@ -75,7 +75,7 @@ fn record_that_cannot_be_decoded_is_not_committed() {
     broker.feed("produce --topic t", &b"odd\n\0\0\x01\0\n"[..]);
     let consume = "consume --topic t --group g --from-beginning --max-messages 2 --timeout-ms 60000 \
                    --value-deserializer org.apache.kafka.common.serialization.IntegerDeserializer";
-    assert!(broker.refusal(consume).starts_with("offset 0 of t-0: 3 bytes"));
+    assert!(broker.refusal(consume).starts_with("offset 0 of t-0: the deserializer cannot decode 3 bytes"));
     assert_eq!(broker.run(&format!("{consume} --skip-message-on-error")), "256\n");
 }
 

@@ -136,7 +136,7 @@ fn directory_of_another_is_refused() {
     std::fs::write(&path, text).expect("a file");
     assert!(node.refused(&["-g"]).0.starts_with("Stored node id 2 doesn't match previous node id 1 in "));
     std::fs::write(&path, "version=0\n").expect("a file");
-    assert!(node.refused(&["-g"]).0.contains("found version 0, of a broker that is not in KRaft mode"));
+    assert!(node.refused(&["-g"]).0.contains("found version 0, from a broker that is not in KRaft mode"));
     let (out, kind) = node.info();
     assert!(out.contains("Found problem:\n  Error loading ") && kind == ExitKind::Problems, "{out}");
 }
@@ -214,10 +214,10 @@ fn features_that_are_not_here_are_refused_by_name() {
             1,
         ),
         (&["-f", "x"], "--feature: found \"x\", expected FEATURE=LEVEL", 1),
-        (&["--standalone"], "--standalone is not supported; voters are static here", 2),
+        (&["--standalone"], "--standalone is not supported; voters are static", 2),
         (&["-I", "1@h:1:x"], "--initial-controllers is not supported", 2),
         (&["-N"], "--no-initial-controllers is not supported", 2),
-        (&["-S", "x"], "--add-scram is not supported; there is no authentication here", 2),
+        (&["-S", "x"], "--add-scram is not supported; there is no authentication", 2),
     ];
     for (more, expected, code) in cases {
         let (told, found) = node.refused(more);

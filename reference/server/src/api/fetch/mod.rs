@@ -65,7 +65,9 @@ pub(super) async fn begin(
         DEBUG | FUTURE_REPLICA => FetchReader::Debug,
         ..0 if version < FOLLOWERS_SINCE => FetchReader::ConsumerOfLeader,
         ..0 => FetchReader::Consumer,
-        id => return Err(Begun::Close(format!("a fetch of replica {id} is none of a consumer"))),
+        id => {
+            return Err(Begun::Close(format!("expected a consumer fetch, found a fetch from replica {id}")));
+        }
     };
     let session = (request.session_id, request.session_epoch);
     let sessions = &context.state.sessions;
@@ -135,7 +137,7 @@ impl Open {
     async fn answer(self, pending: Pending) -> Answer {
         let fetched = match pending.await {
             Ok(ClientResponse::Fetch(fetched)) => fetched,
-            Ok(_) => return Answer::Close("the node gave another kind of answer".to_owned()),
+            Ok(_) => return Answer::Close("the node returned the wrong type of response".to_owned()),
             Err(stopped) => return stopped.into(),
         };
         match self.respond(fetched).await {
