@@ -8,8 +8,16 @@ use highwater_conformance::scenario::{About, Demand};
 use highwater_conformance::suite;
 use highwater_conformance::target::Builder;
 
-/// Plays all cases about clusters, or about ensembles, or those that `HIGHWATER_CASES` names. Fails if a MUST does not hold that is not expected to fail, or one holds that is,
-/// or a case could not be judged, or all takes longer than it may.
+/// Reads `HIGHWATER_SAMPLE=K/N`, which selects every Nth case, starting with the Kth. The default is `1/1`.
+fn sample() -> (usize, usize) {
+    let text = std::env::var("HIGHWATER_SAMPLE").unwrap_or_else(|_| "1/1".to_owned());
+    let parsed = text.split_once('/').and_then(|(k, n)| Some((k.parse().ok()?, n.parse().ok()?)));
+    let valid = parsed.filter(|(first, every)| (1..=*every).contains(first));
+    valid.unwrap_or_else(|| panic!("HIGHWATER_SAMPLE={text}: expected K/N with K from 1 to N, such as 1/2"))
+}
+
+/// Plays the cases about clusters or about ensembles: all, a [`sample`], or those that `HIGHWATER_CASES` names. Fails if a MUST case fails or passes
+/// unexpectedly, a case is inconclusive, or the run takes longer than `within`.
 pub(crate) fn hold(builder: &mut dyn Builder, about: About, expected_failures: &str, within: Duration) {
     let only = std::env::var("HIGHWATER_CASES").unwrap_or_default();
     let only: Vec<&str> = only.split(',').filter(|id| !id.is_empty()).collect();
@@ -18,10 +26,11 @@ pub(crate) fn hold(builder: &mut dyn Builder, about: About, expected_failures: &
     let expected = expected.unwrap_or_else(|error| panic!("the expected failures: {error}"));
     let began = Instant::now();
     let (mut passed, mut skipped, mut failed) = (0, 0, Vec::new());
-    for case in cases().unwrap_or_else(|(id, error)| panic!("{id}: {error}")) {
-        if case.scenario.about() != about || !(only.is_empty() || only.contains(&case.id)) {
-            continue;
-        }
+    let mut selected = cases().unwrap_or_else(|(id, error)| panic!("{id}: {error}"));
+    selected.retain(|case| case.scenario.about() == about && (only.is_empty() || only.contains(&case.id)));
+    let (first, every) = if only.is_empty() { sample() } else { (1, 1) };
+    println!("sample {first}/{every} of {} cases", selected.len());
+    for case in selected.iter().skip(first - 1).step_by(every) {
         let start = Instant::now();
         let played = play(&case.scenario, builder, 1);
         let took = start.elapsed().as_secs_f64();
