@@ -1,4 +1,4 @@
-//! What threads share things by: std's, or under `--cfg loom` loom's, which tries all orders.
+//! Synchronisation primitives: std's, or loom's under `--cfg loom`.
 
 #[cfg(loom)]
 pub(crate) use loom::sync::{

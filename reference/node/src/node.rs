@@ -633,6 +633,8 @@ impl<D: Disk> Node<D> {
 
     /// What reads a log beside the node, on another thread; `None` if there is no such log. It knows the log's end, and nothing of who may
     /// read how far.
+    #[deprecated(note = "no server reads a log from another thread; send the node a fetch")]
+    #[expect(deprecated)]
     pub fn reader(&mut self, log: LogId) -> Option<LogReader<D>> {
         match log {
             LogId::Metadata => Some(self.metadata.quorum.log_mut().reader()),

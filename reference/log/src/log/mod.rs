@@ -125,6 +125,7 @@ impl<D: Disk> Log<D> {
     }
 
     /// A reader, for another thread.
+    #[deprecated(note = "no server reads a log from another thread; use `Log::read`")]
     pub fn reader(&mut self) -> LogReader<D> {
         let (segments, view) = (&self.segments, &self.view);
         let shared =
@@ -133,6 +134,7 @@ impl<D: Disk> Log<D> {
     }
 
     /// Tells readers the high watermark.
+    #[deprecated(note = "no server reads a log from another thread; use `Log::read`")]
     pub fn publish_high_watermark(&self, high_watermark: Offset) {
         if let Some(shared) = &self.shared {
             shared.raise_high_watermark(high_watermark);

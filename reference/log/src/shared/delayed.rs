@@ -13,6 +13,7 @@ use crate::sync::{Mutex, MutexGuard};
 ///   [`Delayed::forget`].
 /// - A request is registered and what it waits for is looked at in one step: nothing comes between.
 #[derive(Debug, Default)]
+#[deprecated(note = "no server uses it; the node keeps its waiting requests itself")]
 pub struct Delayed {
     waiting: Mutex<Waiting>,
 }

@@ -1,5 +1,7 @@
 //! What a log's owner shares with other threads: its bounds, its records, and requests that wait for it.
 //!
+//! The broker uses none of this: its node reads the log and keeps the waiting requests itself. It stays for programs that use it.
+//!
 //! A log has one owner, who appends, truncates and rolls. Others may
 //! - see how far it goes: [`Published`], two numbers and no lock;
 //! - read it: [`LogReader`], which finds a batch under a lock and reads its bytes without;
@@ -11,12 +13,14 @@
 //! - A reader's files stay readable while they are removed.
 //! - A request that waits is answered once: not never, not twice.
 //!
-//! `tests/loom.rs` holds these in all orders of threads that loom finds.
+//! `tests/loom/readers.rs` checks these.
 
+#[expect(deprecated)]
 mod delayed;
 mod published;
 mod reader;
 
+#[expect(deprecated)]
 pub use delayed::{Delayed, Registered};
 pub use published::{Bounds, Published};
 pub use reader::LogReader;

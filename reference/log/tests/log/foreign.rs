@@ -32,7 +32,9 @@ fn gaps_before_between_and_inside_segments_lose_nothing() {
         for from in 0..52 {
             let read = log.read(from, Offset::MAX, 1).expect("read");
             assert_eq!(Some(shape(&read)[0].0), bases.into_iter().find(|base| base + 2 > from));
-            assert_eq!(log.reader().read(from, Offset::MAX, 1).expect("read"), read);
+            #[expect(deprecated)]
+            let reader = log.reader();
+            assert_eq!(reader.read(from, Offset::MAX, 1).expect("read"), read);
         }
         log.close().expect("closed");
     }

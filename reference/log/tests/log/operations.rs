@@ -161,10 +161,12 @@ on_both_disks! {
 on_both_disks! {
     fn reader_beside_the_owner_reads_what_was_appended_after_it_was_made(disk) {
         let (mut log, _) = open(disk, small());
+        #[expect(deprecated)]
         let reader = log.reader();
         for base in 0..40 {
             log.append(&batch(base, 0, 1, 100)).expect("appended");
         }
+        #[expect(deprecated)]
         log.publish_high_watermark(30);
         assert_eq!((reader.bounds().high_watermark, reader.bounds().end), (30, 40));
         for from in 0..40 {

@@ -17,11 +17,12 @@ mod crash;
 use std::collections::BTreeMap;
 use std::io;
 use std::ops::Bound;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, PoisonError};
 
 use highwater_core::Dice;
 
 use super::{Disk, File, parent};
+use crate::sync::{Mutex, MutexGuard};
 
 /// What a crash loses of what was not synced.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]

@@ -1,36 +1,14 @@
-//! What a log shares with other threads, in all orders of their steps that loom finds:
-//! `RUSTFLAGS="--cfg loom" CARGO_TARGET_DIR=target/loom cargo test -p highwater-log --release --test loom`.
-//!
-//! The log is the real one, on a simulated disk. An operation of that disk is one step here, and what a real disk does within one is
-//! not tried.
-#![cfg(loom)]
+//! The deprecated readers on other threads. The broker does not use them.
+#![expect(deprecated, reason = "they must keep working")]
 
-use highwater_core::batch::BatchBuilder;
-use highwater_core::{Epoch, Instant, Offset};
+use highwater_core::{Instant, Offset};
+use highwater_log::LogError;
 use highwater_log::disk::SimulatedDisk;
 use highwater_log::shared::{Bounds, Delayed, LogReader, Published, Registered};
-use highwater_log::{Log, LogConfig, LogError, Recorded};
 use loom::sync::Arc;
 use loom::thread;
 
-fn batch(base: Offset, epoch: Epoch) -> Vec<u8> {
-    let mut batch = BatchBuilder::new(base, epoch);
-    batch.record(0, None, Some(b"value"));
-    batch.build()
-}
-
-/// A log with one record of epoch 1; a segment holds two batches.
-fn log() -> Log<SimulatedDisk> {
-    log_of(170)
-}
-
-fn log_of(segment_bytes: u32) -> Log<SimulatedDisk> {
-    let config = LogConfig { segment_bytes, index_interval_bytes: 0, ..LogConfig::default() };
-    let disk = SimulatedDisk::new(1);
-    let (mut log, _) = Log::open(&disk, "topic-0", config, Recorded::default()).expect("opened");
-    log.append(&batch(0, 1)).expect("appended");
-    log
-}
+use crate::{TWO_BATCHES, batch, explore, log_on};
 
 /// Reads all from `from` on; `None` where the reader has to come again.
 fn read(reader: &LogReader<SimulatedDisk>, from: Offset) -> Option<Vec<u8>> {
@@ -67,8 +45,8 @@ fn bounds_never_contradict_and_the_high_watermark_never_falls() {
 
 #[test]
 fn bounds_that_must_fall_are_retired_first() {
-    loom::model(|| {
-        let mut log = log();
+    explore(|| {
+        let mut log = log_on(&SimulatedDisk::new(1), TWO_BATCHES);
         let reader = log.reader();
         log.publish_high_watermark(1);
         let other = reader.clone();
@@ -85,8 +63,8 @@ fn bounds_that_must_fall_are_retired_first() {
 
 #[test]
 fn read_beside_appends_and_a_truncation_gives_what_was_there_at_one_moment() {
-    loom::model(|| {
-        let mut log = log_of(1000);
+    explore(|| {
+        let mut log = log_on(&SimulatedDisk::new(1), 1000);
         let reader = log.reader();
         let thread = thread::spawn(move || {
             let (first, second, third) = (batch(1, 1), batch(1, 2), batch(2, 2));
@@ -112,8 +90,8 @@ fn read_beside_appends_and_a_truncation_gives_what_was_there_at_one_moment() {
 
 #[test]
 fn read_beside_rolls_and_removed_segments_gives_the_batch_or_says_that_it_is_gone() {
-    loom::model(|| {
-        let mut log = log();
+    explore(|| {
+        let mut log = log_on(&SimulatedDisk::new(1), TWO_BATCHES);
         let reader = log.reader();
         let thread = thread::spawn(move || {
             let expected = batch(0, 1);
