@@ -22,6 +22,7 @@
 //! invariant does not hold: [`Fault::Violated`] fails the scenario, and so does an adapter that breaks its protocol, [`Fault::Misbehaved`]. All
 //! else ([`Fault::Broken`]) is a failure of the target, not a verdict about it.
 
+mod capability;
 pub mod cluster;
 pub mod design;
 pub mod ensemble;
@@ -34,194 +35,15 @@ pub mod reference;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
-use std::str::FromStr;
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
+pub use capability::Capability;
 pub use extension::Extension;
 
 use crate::admission::Event;
 use crate::scenario::{Kind, Member, Role, Value};
-
-/// What a system can do, or how it goes about it. A scenario that needs what a target has not is skipped, never passed.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize, JsonSchema)]
-#[serde(rename_all = "kebab-case")]
-pub enum Capability {
-    /// [`Lifecycle::kill`] and [`Lifecycle::start`].
-    Processes,
-    /// [`Lifecycle::crash`]: what was not flushed is lost.
-    LostTails,
-    /// [`Lifecycle::wipe`].
-    LostDisks,
-    /// [`Timers`].
-    Timers,
-    /// [`Messages`].
-    Messages,
-    /// [`Quorum`].
-    Quorum,
-    /// [`Quorum::resign`].
-    Resign,
-    /// [`NodeView::voted`] is told.
-    Votes,
-    /// Candidates can ask for the promise of votes first.
-    PreVote,
-    /// Candidates can do without.
-    NoPreVote,
-    /// Followers fetch: a message of records answers one of position.
-    Pull,
-    /// Leaders send: a message of position answers one of records.
-    Push,
-    /// A leader's epoch begins with a record of its own: a LeaderChange record, or a no-op.
-    OpeningRecord,
-    /// A leader takes clients' records at once, before its opening record is committed.
-    EagerAppends,
-    /// A flush is a message of its own ([`Kind::Flush`]), which can be held back.
-    Flushes,
-    /// Leaders announce themselves by a message that carries nothing else.
-    Announcements,
-    /// A leader that restarts does not vote in its epoch again, nor lead it (KRaft's resigned).
-    ResignedAfterRestart,
-    /// A leader that a majority is silent to resigns when its timer runs out.
-    CheckQuorum,
-    /// A disk that was lost comes back as another voter (KIP-853's directory ids).
-    DirectoryIds,
-    /// [`Lifecycle::stop`]: a node ends in good order.
-    GracefulStop,
-    /// [`cluster::Partitions`], [`cluster::Clients`] and [`cluster::Clock`]: a cluster of brokers.
-    Cluster,
-    /// [`cluster::Links`].
-    Links,
-    /// [`cluster::Pauses`].
-    Pauses,
-    /// Eligible leader replicas (KIP-966).
-    EligibleLeaders,
-    /// Whoever knows of no leader asks the other voters who leads, and follows whom they name.
-    Searches,
-    /// Some nodes of a cluster can be brokers alone ([`Setup::controllers`]).
-    BrokersAlone,
-    /// [`cluster::Letters`]: messages between nodes of a cluster, or between servers of an ensemble, can be held back.
-    LateMessages,
-    /// [`cluster::Clients::consume_at`]: consumers can read from followers (KIP-392).
-    FollowerReads,
-    /// [`probe::Probes`].
-    Probes,
-    /// [`probe::Forgeries`]: answers to fetches of a quorum can be made up; of an ensemble, [`ensemble::Servers::notify`].
-    Forgeries,
-    /// [`ensemble::Servers`]: servers of a coordination service, with a tree of nodes.
-    Ensemble,
-    /// [`ensemble::Sessions`] and [`ensemble::Candidates`]: clients that elect a leader among themselves through a coordination service.
-    Candidates,
-    /// [`ensemble::Lines`]: what clients and a coordination service say to each other can be held back.
-    Lines,
-    /// [`ensemble::Servers::zab`]: servers tell which epochs they have on their disks, and whom they have elected.
-    Epochs,
-    /// Some servers of an ensemble can be observers ([`Setup::observers`]).
-    Observers,
-    /// [`Events`]: the nodes of a quorum write down each of their steps.
-    Events,
-}
-
-impl Capability {
-    /// All.
-    pub const ALL: [Self; 36] = [
-        Self::Processes,
-        Self::LostTails,
-        Self::LostDisks,
-        Self::Timers,
-        Self::Messages,
-        Self::Quorum,
-        Self::Resign,
-        Self::Votes,
-        Self::PreVote,
-        Self::NoPreVote,
-        Self::Pull,
-        Self::Push,
-        Self::OpeningRecord,
-        Self::EagerAppends,
-        Self::Flushes,
-        Self::Announcements,
-        Self::ResignedAfterRestart,
-        Self::CheckQuorum,
-        Self::DirectoryIds,
-        Self::GracefulStop,
-        Self::Cluster,
-        Self::Links,
-        Self::Pauses,
-        Self::EligibleLeaders,
-        Self::Searches,
-        Self::BrokersAlone,
-        Self::LateMessages,
-        Self::FollowerReads,
-        Self::Probes,
-        Self::Forgeries,
-        Self::Ensemble,
-        Self::Candidates,
-        Self::Lines,
-        Self::Epochs,
-        Self::Observers,
-        Self::Events,
-    ];
-
-    /// Its word.
-    pub fn word(self) -> &'static str {
-        match self {
-            Self::Processes => "processes",
-            Self::LostTails => "lost-tails",
-            Self::LostDisks => "lost-disks",
-            Self::Timers => "timers",
-            Self::Messages => "messages",
-            Self::Quorum => "quorum",
-            Self::Resign => "resign",
-            Self::Votes => "votes",
-            Self::PreVote => "pre-vote",
-            Self::NoPreVote => "no-pre-vote",
-            Self::Pull => "pull",
-            Self::Push => "push",
-            Self::OpeningRecord => "opening-record",
-            Self::EagerAppends => "eager-appends",
-            Self::Flushes => "flushes",
-            Self::Announcements => "announcements",
-            Self::ResignedAfterRestart => "resigned-after-restart",
-            Self::CheckQuorum => "check-quorum",
-            Self::DirectoryIds => "directory-ids",
-            Self::GracefulStop => "graceful-stop",
-            Self::Cluster => "cluster",
-            Self::Links => "links",
-            Self::Pauses => "pauses",
-            Self::EligibleLeaders => "eligible-leaders",
-            Self::Searches => "searches",
-            Self::BrokersAlone => "brokers-alone",
-            Self::LateMessages => "late-messages",
-            Self::FollowerReads => "follower-reads",
-            Self::Probes => "probes",
-            Self::Forgeries => "forgeries",
-            Self::Ensemble => "ensemble",
-            Self::Candidates => "candidates",
-            Self::Lines => "lines",
-            Self::Epochs => "epochs",
-            Self::Observers => "observers",
-            Self::Events => "events",
-        }
-    }
-}
-
-impl fmt::Display for Capability {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(self.word())
-    }
-}
-
-impl FromStr for Capability {
-    type Err = String;
-
-    fn from_str(text: &str) -> Result<Self, String> {
-        Self::ALL.into_iter().find(|one| one.word() == text).ok_or_else(|| {
-            let known: Vec<&str> = Self::ALL.iter().map(|one| one.word()).collect();
-            format!("found {text:?}, expected a capability: {}", known.join(", "))
-        })
-    }
-}
 
 /// Why something was not done.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
