@@ -4,7 +4,7 @@ use std::fmt;
 use std::io;
 
 use highwater_client::ClientError;
-use highwater_server::config::ConfigError;
+use highwater_server_config::ConfigError;
 
 /// How a tool that ran to its end went.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

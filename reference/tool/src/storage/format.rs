@@ -7,7 +7,7 @@ use std::time::{SystemTime, UNIX_EPOCH};
 use highwater_log::disk::{RealDisk, replace};
 use highwater_log::files::meta_properties::{self, MetaProperties};
 use highwater_log::files::partition_metadata;
-use highwater_server::config::{Bootstrap, ServerConfig};
+use highwater_server_config::{Bootstrap, ServerConfig};
 
 use super::{FormatArgs, random_uuid, release};
 use crate::{ExitKind, ToolError};

@@ -35,7 +35,7 @@ use std::path::PathBuf;
 use clap::{Args, Subcommand};
 use highwater_core::Uuid;
 use highwater_log::files::uuid;
-use highwater_server::config::ServerConfig;
+use highwater_server_config::ServerConfig;
 
 use crate::{ExitKind, ToolError};
 pub(crate) use release::release_name;

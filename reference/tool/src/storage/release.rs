@@ -1,7 +1,7 @@
 //! Releases of Kafka by the levels of `metadata.version` that they brought.
 
 use highwater_core::controller::MetadataVersion;
-use highwater_server::config::Bootstrap;
+use highwater_server_config::Bootstrap;
 
 use super::FormatArgs;
 use crate::ToolError;
