@@ -107,7 +107,7 @@ impl<D: Disk> Node<D> {
     /// Asks the active controller, wherever it is; this node itself goes the same way as others.
     pub(crate) fn ask_controller(&mut self, caller: Caller, request: ControllerRequest) -> Result<(), Fatal> {
         if self.config.zookeeper {
-            return self.ask_elected(crate::told::ELECTED, caller, request);
+            return self.ask_elected(crate::zookeeper_metadata::ELECTED, caller, request);
         }
         let Some(leader) = self.metadata.quorum.core().leader() else {
             return self.controller_answered(caller, None);

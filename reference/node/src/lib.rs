@@ -22,7 +22,7 @@
 //! | deletes | deletions that wait for followers | DeleteRecords (KIP-107) |
 //! | settings | | what topics are configured to, by whom, and what that means |
 //! | followers | when who fetched | what the quorum's leader knows of its followers |
-//! | told | | without a quorum: what a controller that ZooKeeper elected tells |
+//! | zookeeper_metadata | | ZooKeeper mode: turns the requests of the controller into metadata records |
 //! | serve | | what the node knows of the cluster; refusals of who is no broker |
 //! | ports | time, outputs, timers, what is outstanding | what all of these share |
 //!
@@ -91,11 +91,11 @@ mod settings;
 mod snapshot;
 mod store;
 mod timers;
-mod told;
 mod unidentified;
 mod validate;
 mod view;
 mod waiting;
+mod zookeeper_metadata;
 
 pub use config::{NodeConfig, Roles};
 pub use followers::QuorumReplica;
@@ -103,5 +103,5 @@ pub use highwater_log::shared::LogReader;
 pub use highwater_log::{Flushed, Flusher};
 pub use node::{Node, OpenError, Rules};
 pub use settings::{ConfigSource, ConfigValue, TopicConfigEntry, config_type};
-pub use told::ELECTED;
 pub use view::{ReplicaView, Role};
+pub use zookeeper_metadata::ELECTED;

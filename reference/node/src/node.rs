@@ -202,7 +202,7 @@ impl<D: Disk> Node<D> {
             }
             PeerRequest::Fetch(mut fetch) => {
                 if self.config.zookeeper {
-                    crate::told::of_stranger(&mut fetch);
+                    crate::zookeeper_metadata::of_stranger(&mut fetch);
                 }
                 let (ports, image) = (&mut self.ports, &self.metadata.image);
                 let Some(broker) = &mut self.broker else {

@@ -167,7 +167,9 @@ fn quorum_config(config: &NodeConfig) -> quorum::Config {
         me: config.replica_key(),
         // A quorum that sleeps has a voter whom nobody asks.
         voters: match config.zookeeper {
-            true => vec![quorum::ReplicaKey { id: crate::told::ELECTED, directory: Uuid::ZERO }],
+            true => {
+                vec![quorum::ReplicaKey { id: crate::zookeeper_metadata::ELECTED, directory: Uuid::ZERO }]
+            }
             false => config.voters.clone(),
         },
         election_timeout: config.quorum_election_timeout,

@@ -10,8 +10,8 @@ use tempfile::TempDir;
 use tokio::time::{Instant, sleep, timeout_at};
 
 use super::arguments::CompareArguments;
-use super::eyes::Eyes;
 use super::journal::{self, Entry, What};
+use super::metrics::LeaderWatch;
 use super::report::{Case, Death, Mode, Pause, PauseCase, Report};
 use super::stage::{Stage, failed};
 use crate::ClusterError;
@@ -218,15 +218,16 @@ impl<'a> Measure<'a> {
             })
             .await?;
         sleep(CALM).await;
-        let mut eyes =
-            Eyes::open(stage.metrics.iter().filter(|(id, _)| others.contains(id)).map(|(id, at)| (*id, *at)));
+        let mut watch = LeaderWatch::open(
+            stage.metrics.iter().filter(|(id, _)| others.contains(id)).map(|(id, at)| (*id, *at)),
+        );
         let before = stage.links.traffic();
         let killed = Moment::now();
         stage.order(Command::Kill { node: victim }).await?;
         let deadline = killed.at + self.arguments.session_timeout + self.tick() * 2 + WORK_MAX;
         let (mut first, mut resolution) = (None, Duration::ZERO);
         let last = loop {
-            let led = timeout_at(deadline, eyes.next()).await;
+            let led = timeout_at(deadline, watch.next()).await;
             let led = led.map_err(|_| {
                 failed(
                     "after the controller's death",
@@ -242,7 +243,7 @@ impl<'a> Measure<'a> {
             }
         };
         let bytes = stage.links.traffic().since(&before);
-        drop(eyes);
+        drop(watch);
         // Any of those that live has it, soon.
         let entries = self.journal(&stage, mode, &others)?;
         let times = killed
@@ -304,7 +305,7 @@ impl<'a> Measure<'a> {
         let leader = leader(&stage, mode).await?;
         sleep(CALM).await;
         let before = leaders(&admin).await?;
-        let mut eyes = Eyes::open(
+        let mut watch = LeaderWatch::open(
             stage.metrics.iter().filter(|(id, _)| brokers.contains(id)).map(|(id, at)| (*id, *at)),
         );
         let paused = Moment::now();
@@ -321,7 +322,7 @@ impl<'a> Measure<'a> {
                 stage.order(Command::Resume { node: leader }).await?;
             }
             let until = if is_paused { woken } else { end };
-            let Ok(led) = timeout_at(until, eyes.next()).await else { continue };
+            let Ok(led) = timeout_at(until, watch.next()).await else { continue };
             are_all_heard |= led.partitions >= partitions;
             let lacks = are_all_heard && led.partitions < partitions;
             match (lacks, lacks_since) {
@@ -334,7 +335,7 @@ impl<'a> Measure<'a> {
             }
         }
         leaderless += lacks_since.map_or(Duration::ZERO, |since| end - since);
-        drop(eyes);
+        drop(watch);
         let after = leaders(&admin).await?;
         let entries = self.journal(&stage, mode, &brokers)?;
         let mut entries: Vec<Entry> =

@@ -21,9 +21,9 @@
 //! what it reads, and tells every broker everything.
 
 mod arguments;
-mod eyes;
 mod journal;
 mod measure;
+mod metrics;
 mod plot;
 mod report;
 mod stage;

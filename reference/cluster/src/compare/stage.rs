@@ -11,7 +11,7 @@ use tokio::sync::{mpsc, oneshot};
 use tokio::task::{JoinHandle, JoinSet};
 use tokio::time::{Instant, sleep};
 
-use super::eyes::{self, Seen};
+use super::metrics::{self, Seen};
 use crate::ClusterError;
 use crate::control::{Command, Done, Order};
 use crate::layout::{Layout, NodePlan, Shape, loopback};
@@ -146,7 +146,7 @@ impl Stage {
             let mut seen = BTreeMap::new();
             for node in nodes {
                 if let Some(address) = self.metrics.get(node)
-                    && let Ok(found) = eyes::look(*address).await
+                    && let Ok(found) = metrics::look(*address).await
                 {
                     seen.insert(*node, found);
                 }

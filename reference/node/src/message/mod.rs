@@ -2,7 +2,7 @@
 
 mod client;
 mod replica;
-mod told;
+mod zookeeper;
 
 use bytes::Bytes;
 pub use client::*;
@@ -10,7 +10,7 @@ use highwater_core::controller::{ControllerRequest, ControllerResponse};
 use highwater_core::{NodeId, Token, Uuid, quorum};
 use highwater_log::Flushed;
 pub use replica::*;
-pub use told::*;
+pub use zookeeper::*;
 
 /// A partition by the id of its topic.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]

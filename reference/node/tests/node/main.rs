@@ -12,6 +12,6 @@ mod producers;
 mod producing;
 mod sessions;
 mod settings;
-mod told;
 mod validation;
 mod wire;
+mod zookeeper_mode;

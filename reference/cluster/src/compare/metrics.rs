@@ -54,7 +54,7 @@ pub(super) async fn look(address: SocketAddr) -> io::Result<Seen> {
 }
 
 /// Looks at nodes all the time.
-pub(super) struct Eyes {
+pub(super) struct LeaderWatch {
     seen: mpsc::UnboundedReceiver<(i32, Seen, Instant, Duration)>,
     leads: BTreeMap<i32, u32>,
     _looks: JoinSet<()>,
@@ -69,7 +69,7 @@ pub(super) struct Led {
     pub(super) unseen: Duration,
 }
 
-impl Eyes {
+impl LeaderWatch {
     pub(super) fn open(nodes: impl IntoIterator<Item = (i32, SocketAddr)>) -> Self {
         let (tell, seen) = mpsc::unbounded_channel();
         let mut looks = JoinSet::new();
