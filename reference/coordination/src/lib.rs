@@ -13,7 +13,6 @@
 mod config;
 mod connection;
 mod disk;
-mod frames;
 mod outbox;
 mod peer;
 mod runtime;

@@ -12,7 +12,7 @@ use tokio::net::TcpListener;
 use tokio::time::timeout;
 
 use crate::config::{ServiceConfig, bracketed};
-use crate::connection::{Doors, Traffic, bind, listen};
+use crate::connection::{Gate, Traffic, listen};
 use crate::disk::Disks;
 use crate::peer::{Peers, Ports};
 use crate::runtime::{Ended, Handle, Job, spawn};
@@ -42,7 +42,7 @@ impl std::error::Error for StartError {}
 pub(crate) struct Context {
     pub(crate) config: Arc<ServiceConfig>,
     pub(crate) replica: Handle,
-    pub(crate) doors: Arc<Doors>,
+    pub(crate) gate: Arc<Gate>,
     pub(crate) traffic: Arc<Traffic>,
     /// Where clients are served: the port is never 0.
     pub(crate) address: SocketAddr,
@@ -98,9 +98,9 @@ impl Server {
             |handle| Peers::new(&config, handle, ports),
         );
         let task = task.map_err(|error| StartError(format!("in {place}: {error}")))?;
-        let doors = Doors::new(config.connections_max, config.connections_per_ip_max);
+        let gate = Gate::new(config.connections_max, config.connections_per_ip_max);
         let (replica, traffic) = (task.handle, Arc::default());
-        let context = Arc::new(Context { config, replica, doors, traffic, address, began });
+        let context = Arc::new(Context { config, replica, gate, traffic, address, began });
         tokio::spawn(listen(listener, context.clone()));
         Ok(Self { context, ended: task.ended })
     }
@@ -160,8 +160,8 @@ impl Server {
     /// If it ended in another way than it was told to.
     pub async fn stop(mut self) -> Result<(), String> {
         tracing::info!("stopping");
-        let Context { replica, doors, .. } = &*self.context;
-        doors.close();
+        let Context { replica, gate, .. } = &*self.context;
+        gate.close();
         let answered = async {
             while let Ok(1..) = replica.look(|replica| replica.status().outstanding).await {
                 tokio::time::sleep(DRAIN_INTERVAL).await;
@@ -172,10 +172,10 @@ impl Server {
         }
         // It may have ended by itself.
         let _ = replica.tell(Job::Stop).await;
-        let doors = doors.clone();
+        let gate = gate.clone();
         let ended = self.ended().await;
-        if timeout(DRAIN_MAX, doors.empty()).await.is_err() {
-            tracing::warn!("{} clients did not take their answers in time", doors.count());
+        if timeout(DRAIN_MAX, gate.empty()).await.is_err() {
+            tracing::warn!("{} clients did not take their answers in time", gate.count());
         }
         tracing::info!("stopped");
         ended
@@ -184,8 +184,8 @@ impl Server {
 
 /// Binds a port, or says which setting it is of.
 fn open_port(host: &str, port: u16, backlog: u32, key: &str) -> Result<TcpListener, StartError> {
-    let listener =
-        bind(host, port, backlog).and_then(|listener: StdListener| TcpListener::from_std(listener));
+    let listener = highwater_net::bind(host, port, backlog)
+        .and_then(|listener: StdListener| TcpListener::from_std(listener));
     listener.map_err(|error| {
         StartError(format!(
             "{key}: listening at {}:{port}: {error}. Another process may have the port: stop it, or name another. If the host is \

@@ -11,6 +11,7 @@ use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 use highwater_core::NodeId;
 use highwater_log::disk::RealDisk;
 use highwater_log::files::meta_properties::{self, MetaProperties};
+use highwater_net::bind;
 use highwater_node::message::Input;
 use highwater_node::{Node, NodeConfig, Rules};
 use highwater_quorum::kafka;
@@ -22,7 +23,7 @@ use tokio::time::timeout;
 
 use crate::api::{Context, ListenerKind};
 use crate::config::{Bootstrap, ServerConfig};
-use crate::connection::{Doors, bind, listen};
+use crate::connection::{Gate, listen};
 use crate::peer::TcpPeers;
 use crate::runtime::{NodeHandle, NodeTask, spawn};
 use crate::stopping::nobody_answers;
@@ -73,7 +74,7 @@ pub struct Server {
     node: NodeTask,
     listeners: Vec<BoundListener>,
     metrics_address: Option<SocketAddr>,
-    doors: Arc<Doors>,
+    gate: Arc<Gate>,
     /// Ends when all lanes to other nodes have.
     lanes: mpsc::Receiver<()>,
     /// The server of the coordination service that it hosts, if any. It starts first and stops last.
@@ -171,22 +172,22 @@ impl Server {
         let mut context = Context::new(node.handle.clone(), config.clone(), cluster_id);
         context.zookeeper = agent;
         let context = Arc::new(context);
-        let doors = Doors::new(config.limits.clone());
+        let gate = Gate::new(config.limits.clone());
         for (listener, socket) in bound {
             tracing::info!(listener = &*listener.name, address = %listener.address, "listening");
-            let (name, context, doors) = (listener.name, context.clone(), doors.clone());
-            tokio::spawn(listen(socket, listener.kind, name, context, doors));
+            let (name, context, gate) = (listener.name, context.clone(), gate.clone());
+            tokio::spawn(listen(socket, listener.kind, name, context, gate));
         }
         let metrics_address = match metrics {
             Some((socket, address)) => {
                 tracing::info!(%address, "metrics");
                 let (metrics, node) = (context.metrics.clone(), node.handle.clone());
-                tokio::spawn(metrics::serve(socket, metrics, node, doors.clone()));
+                tokio::spawn(metrics::serve(socket, metrics, node, gate.clone()));
                 Some(address)
             }
             None => None,
         };
-        Ok(Self { context, node, listeners, metrics_address, doors, lanes, coordination: None, began })
+        Ok(Self { context, node, listeners, metrics_address, gate, lanes, coordination: None, began })
     }
 
     /// Reaches the node.
@@ -211,7 +212,7 @@ impl Server {
 
     /// How many connections there are, of clients and nodes.
     pub fn connections(&self) -> usize {
-        self.doors.count()
+        self.gate.count()
     }
 
     /// When it began to start.
@@ -278,10 +279,10 @@ impl Server {
         if let Some(zookeeper) = &self.context.zookeeper {
             zookeeper.stop().await;
         }
-        self.doors.close();
-        if timeout(DRAIN_MAX, self.doors.empty()).await.is_err() {
-            tracing::warn!("{} connections were not drained in time", self.doors.count());
-            self.doors.cut();
+        self.gate.close();
+        if timeout(DRAIN_MAX, self.gate.empty()).await.is_err() {
+            tracing::warn!("{} connections were not drained in time", self.gate.count());
+            self.gate.cut();
         }
         // Nothing is ever sent: the channel is closed when the last lane has ended.
         let _ = timeout(DRAIN_MAX, self.lanes.recv()).await;
@@ -299,8 +300,8 @@ impl Server {
     pub async fn abandon(mut self) {
         let _ = self.node.handle.abandon().await;
         let _ = node_ended(&mut self.node, &self.context.config).await;
-        self.doors.cut();
-        self.doors.empty().await;
+        self.gate.cut();
+        self.gate.empty().await;
         if let Some(coordination) = self.coordination {
             // Sessions are the other servers' now, as after a crash.
             let _ = coordination.stop().await;
@@ -327,7 +328,6 @@ fn bind_metrics(config: &ServerConfig) -> Result<Option<(TcpListener, SocketAddr
     const BACKLOG: u32 = 16;
     let Some((host, port)) = &config.metrics_listener else { return Ok(None) };
     let bound = bind(host, *port, BACKLOG).and_then(|socket| {
-        socket.set_nonblocking(true)?;
         let address = socket.local_addr()?;
         Ok((TcpListener::from_std(socket)?, address))
     });

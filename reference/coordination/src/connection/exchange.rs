@@ -7,6 +7,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use highwater_ensemble::{ClientId, Input};
+use highwater_net::Incoming;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 use tokio::net::tcp::ReadHalf;
@@ -14,8 +15,7 @@ use tokio::sync::watch;
 use tokio::time::timeout;
 
 use super::client::Client;
-use super::doors::Stage;
-use crate::frames::Incoming;
+use super::listener::Stage;
 use crate::outbox::WriteEnd;
 use crate::runtime::Job;
 use crate::server::Context;
@@ -104,7 +104,7 @@ async fn serve(
     if context.replica.tell(Job::Client(client.clone(), address.ip())).await.is_err() {
         return End::Closed;
     }
-    let entry = context.doors.know(client.clone());
+    let entry = context.gate.know(client.clone());
     let (reader, mut writer) = stream.split();
     let writing = async {
         loop {
@@ -147,7 +147,7 @@ async fn read(
 ) -> End {
     loop {
         loop {
-            let frame = match incoming.next() {
+            let frame = match incoming.next_frame() {
                 Ok(Some(frame)) => frame,
                 Ok(None) => break,
                 Err(length) => return End::Because(too_long(length, context.config.replica.frame_bytes_max)),

@@ -16,6 +16,7 @@ use std::time::Duration;
 use bytes::{Bytes, BytesMut};
 use highwater_core::ServerId;
 use highwater_ensemble::{Input, Mode};
+use highwater_net::{Incoming, LogLimit, prepare};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::mpsc;
@@ -23,8 +24,6 @@ use tokio::time::{Instant, timeout};
 
 use super::{CONNECT_TIMEOUT, connect};
 use crate::config::{Member, ServiceConfig, bracketed};
-use crate::connection::{Reasons, prepare};
-use crate::frames::Incoming;
 use crate::runtime::{Handle, Job};
 
 /// No notification is longer.
@@ -42,9 +41,6 @@ const YOUNG: Duration = Duration::from_secs(5);
 
 /// How long another server may take nothing.
 const WRITE_TIMEOUT: Duration = Duration::from_secs(10);
-
-/// How long a listener rests that could not accept.
-const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
 
 /// What a lane is told.
 pub(super) enum Event {
@@ -105,25 +101,18 @@ async fn accept(
     lanes: HashMap<ServerId, mpsc::UnboundedSender<Event>>,
 ) {
     let lanes = Arc::new(lanes);
-    let reasons = Arc::new(Reasons::default());
+    let log = Arc::new(LogLimit::default());
     loop {
-        match listener.accept().await {
-            Ok((stream, address)) => {
-                let (lanes, reasons) = (lanes.clone(), reasons.clone());
-                tokio::spawn(async move {
-                    let greeted = timeout(CONNECT_TIMEOUT, greeted(stream, own, &lanes)).await;
-                    if let Err(error) = greeted.unwrap_or_else(|_| Err(io::ErrorKind::TimedOut.into())) {
-                        reasons.tell(&format_args!(
-                            "closed a connection of the election, of {address}: {error}"
-                        ));
-                    }
-                });
+        let (stream, address) = highwater_net::accept(&listener, "election").await;
+        let (lanes, log) = (lanes.clone(), log.clone());
+        tokio::spawn(async move {
+            let greeted = timeout(CONNECT_TIMEOUT, greeted(stream, own, &lanes)).await;
+            if let Err(error) = greeted.unwrap_or_else(|_| Err(io::ErrorKind::TimedOut.into()))
+                && log.allows()
+            {
+                tracing::warn!("closed an election connection from {address}: {error}");
             }
-            Err(error) => {
-                tracing::error!("accepting a connection of the election: {error}");
-                tokio::time::sleep(ACCEPT_PAUSE).await;
-            }
-        }
+        });
     }
 }
 
@@ -265,7 +254,7 @@ impl Lane {
 
     /// Hands on what came. Whether there is still a replica.
     async fn hear(&self, incoming: &mut Incoming) -> Result<bool, i32> {
-        while let Some(frame) = incoming.next()? {
+        while let Some(frame) = incoming.next_frame()? {
             let heard = Input::Notification { from: self.peer.id, frame };
             if self.replica.tell(Job::Input(heard)).await.is_err() {
                 return Ok(false);

@@ -12,7 +12,6 @@ use tokio::net::{TcpListener, TcpStream};
 
 use super::connect;
 use crate::config::ServiceConfig;
-use crate::connection::prepare;
 use crate::outbox::{Outbox, WriteEnd};
 use crate::runtime::{Handle, Job, Stopped};
 
@@ -23,27 +22,17 @@ const READ: usize = 64 << 10;
 const TRIES: u32 = 50;
 const RETRY: Duration = Duration::from_millis(20);
 
-/// How long a listener rests that could not accept.
-const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
-
-/// Takes learners in, as long as there is a replica.
+/// Accepts followers and observers.
 pub(super) async fn accept(listener: TcpListener, replica: Handle) {
     loop {
-        match listener.accept().await {
-            Ok((stream, address)) => {
-                let replica = replica.clone();
-                tokio::spawn(async move {
-                    if let Err(error) = prepare(&stream) {
-                        return tracing::warn!(%address, "closed a connection of a learner: {error}");
-                    }
-                    run(stream, None, &replica).await;
-                });
+        let (stream, address) = highwater_net::accept(&listener, "quorum").await;
+        let replica = replica.clone();
+        tokio::spawn(async move {
+            if let Err(error) = highwater_net::prepare(&stream) {
+                return tracing::warn!(%address, "closed a connection of a learner: {error}");
             }
-            Err(error) => {
-                tracing::error!("accepting a learner: {error}");
-                tokio::time::sleep(ACCEPT_PAUSE).await;
-            }
-        }
+            run(stream, None, &replica).await;
+        });
     }
 }
 

@@ -20,7 +20,6 @@ use tokio::sync::mpsc;
 use tokio::time::timeout;
 
 use crate::config::{Member, ServiceConfig};
-use crate::connection::prepare;
 use crate::runtime::Handle;
 
 /// How long it may take to connect to another server.
@@ -72,6 +71,6 @@ impl Peers {
 async fn connect(member: &Member, port: u16) -> io::Result<TcpStream> {
     let connecting = TcpStream::connect((member.host.as_str(), port));
     let stream = timeout(CONNECT_TIMEOUT, connecting).await.map_err(|_| io::ErrorKind::TimedOut)??;
-    prepare(&stream)?;
+    highwater_net::prepare(&stream)?;
     Ok(stream)
 }

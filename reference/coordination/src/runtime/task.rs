@@ -8,11 +8,12 @@ use std::time::{Duration, Instant as Clock};
 use bytes::Bytes;
 use highwater_core::Instant;
 use highwater_ensemble::{ClientId, Input, LinkId, Mode, OpenError, Output, Replica};
+use highwater_net::LogLimit;
 use tokio::sync::{mpsc, watch};
 
 use super::flush::Flushers;
 use super::{Handle, JOBS_MAX, Job};
-use crate::connection::{Client, Reasons};
+use crate::connection::Client;
 use crate::disk::Disks;
 use crate::outbox::Outbox;
 use crate::peer::Peers;
@@ -48,7 +49,7 @@ struct Driver {
     flushers: Flushers<Disks>,
     mode: watch::Sender<Mode>,
     /// What others send may be reported as often as they send it.
-    reports: Reasons,
+    reports: LogLimit,
 }
 
 /// Opens a replica, and runs it as a task of the runtime that this is called on. `origin` is the moment that its configuration's `clock_origin_ms` names.
@@ -73,7 +74,7 @@ pub(crate) fn spawn(
         peers: peers(handle.clone()),
         flushers: Flushers::new(sender),
         mode,
-        reports: Reasons::default(),
+        reports: LogLimit::default(),
     };
     let (ending, ended) = watch::channel(None);
     tokio::spawn(async move {
@@ -236,7 +237,8 @@ impl Driver {
                         return Some(Err(format!("flushing: {error}")));
                     }
                 }
-                Output::Report(report) => self.reports.tell(&report),
+                Output::Report(report) if self.reports.allows() => tracing::warn!("{report}"),
+                Output::Report(_) => {}
                 Output::Stopped(reason) => return Some(Err(reason)),
             }
         }

@@ -43,7 +43,7 @@ async fn serving(text: &mut String, context: &Context, word: Word, status: &Stat
         Word::Mntr => monitor(text, context, status),
         Word::Conf => configuration(text, context),
         Word::Cons => {
-            for client in context.doors.clients() {
+            for client in context.gate.clients() {
                 connection(text, &client, false)?;
                 writeln!(text)?;
             }
@@ -57,7 +57,7 @@ async fn serving(text: &mut String, context: &Context, word: Word, status: &Stat
             writeln!(text, "Server stats reset.")
         }
         Word::Crst => {
-            context.doors.clients().iter().for_each(|client| client.reset());
+            context.gate.clients().iter().for_each(|client| client.reset());
             writeln!(text, "Connection stats reset.")
         }
     }
@@ -67,7 +67,7 @@ fn server(text: &mut String, context: &Context, status: &Status, with_clients: b
     writeln!(text, "Zookeeper version: {VERSION}")?;
     if with_clients {
         writeln!(text, "Clients:")?;
-        for client in context.doors.clients() {
+        for client in context.gate.clients() {
             connection(text, &client, true)?;
         }
         writeln!(text)?;
@@ -77,7 +77,7 @@ fn server(text: &mut String, context: &Context, status: &Status, with_clients: b
     writeln!(text, "Latency min/avg/max: {min}/{}/{max}", decimal(latency.average_ms()))?;
     writeln!(text, "Received: {}", context.traffic.received.load(Relaxed))?;
     writeln!(text, "Sent: {}", context.traffic.sent.load(Relaxed))?;
-    writeln!(text, "Connections: {}", context.doors.count())?;
+    writeln!(text, "Connections: {}", context.gate.count())?;
     writeln!(text, "Outstanding: {}", status.outstanding)?;
     writeln!(text, "Zxid: {:#x}", i64::from(status.processed))?;
     writeln!(text, "Mode: {}", status.mode.name())?;
@@ -112,7 +112,7 @@ fn monitor(text: &mut String, context: &Context, status: &Status) -> std::fmt::R
     pair("max_latency", &(latency.max / 1000))?;
     pair("packets_received", &context.traffic.received.load(Relaxed))?;
     pair("packets_sent", &context.traffic.sent.load(Relaxed))?;
-    pair("num_alive_connections", &context.doors.count())?;
+    pair("num_alive_connections", &context.gate.count())?;
     pair("outstanding_requests", &status.outstanding)?;
     pair("znode_count", &status.nodes)?;
     pair("watch_count", &status.watches)?;
@@ -155,7 +155,7 @@ async fn dump(text: &mut String, context: &Context) -> std::fmt::Result {
         }
     }
     writeln!(text, "Connections dump:")?;
-    for client in context.doors.clients() {
+    for client in context.gate.clients() {
         writeln!(text, "\tip: /{} sessionId: {:#x}", client.address, client.known().session)?;
     }
     Ok(())

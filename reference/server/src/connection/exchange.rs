@@ -9,13 +9,14 @@ use std::task::{Context as Poller, Poll, ready};
 use std::time::Duration;
 
 use bytes::{Buf, Bytes};
+use highwater_net::Incoming;
 use tokio::io::{AsyncReadExt, AsyncWrite};
 use tokio::net::TcpStream;
 use tokio::net::tcp::{ReadHalf, WriteHalf};
 use tokio::sync::watch;
 use tokio::time::{Instant, Sleep, sleep_until};
 
-use super::frames::{Incoming, Outgoing};
+use super::Outgoing;
 use super::{PIPELINE_MAX, Stage, UNWRITTEN_MAX, WRITE_TIMEOUT};
 use crate::api::{self, Answer, Begun, Client, Context, Later};
 use crate::runtime::Stopped;
@@ -192,13 +193,18 @@ async fn read(
     mut stage: watch::Receiver<Stage>,
 ) -> End {
     let mut draining = pin!(stage.wait_for(|stage| *stage != Stage::Serving));
-    let mut incoming = Incoming::new(terms.request_bytes_max);
+    let mut incoming = Incoming::for_batches(terms.request_bytes_max);
     loop {
         loop {
-            let frame = match incoming.next() {
+            let frame = match incoming.next_frame() {
                 Ok(Some(frame)) => frame,
                 Ok(None) => break,
-                Err(bad) => return End::Because(bad.to_string()),
+                Err(length) => {
+                    let max = terms.request_bytes_max;
+                    return End::Because(format!(
+                        "a request of {length} bytes, expected 0 to {max} (socket.request.max.bytes)"
+                    ));
+                }
             };
             answers.room().await;
             let asked = Asked::by(&frame);

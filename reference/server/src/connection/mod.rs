@@ -9,7 +9,7 @@
 //!   who does not read is not read from.
 //! - A connection that waits for its client holds no buffers.
 //! - A connection ends when its client closes it, says something that is no request, takes nothing for [`WRITE_TIMEOUT`], or says nothing for
-//!   `connections.max.idle.ms` while nothing is under way. The reason is logged, at most [`LOGGED_MAX`] of them a minute.
+//!   `connections.max.idle.ms` while nothing is under way. The reason is logged, at most 30 times a minute.
 //! - What waits in the node for a connection that ended is forgotten.
 //!
 //! # Where it differs from Kafka
@@ -19,13 +19,13 @@
 //! - Over `max.connections` Kafka closes the connection that was idle for longest, or lets new ones wait; here the new one is closed.
 
 mod exchange;
-pub(crate) mod frames;
 mod listener;
-mod reasons;
+mod outgoing;
 
 use std::time::Duration;
 
-pub(crate) use listener::{Doors, bind, listen};
+pub(crate) use listener::{Gate, listen};
+pub(crate) use outgoing::Outgoing;
 
 /// How far a server is in stopping.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -46,6 +46,3 @@ pub(crate) const UNWRITTEN_MAX: usize = 1 << 20;
 
 /// How long a client may take nothing of what is written to it.
 pub(crate) const WRITE_TIMEOUT: Duration = Duration::from_secs(30);
-
-/// How many reasons for which connections were closed are logged in a minute. The others are counted.
-pub(crate) const LOGGED_MAX: u32 = 30;

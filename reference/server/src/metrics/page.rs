@@ -11,7 +11,7 @@ use tokio::sync::Semaphore;
 use tokio::time::timeout;
 
 use super::{Metrics, gauges};
-use crate::connection::Doors;
+use crate::connection::Gate;
 use crate::runtime::NodeHandle;
 
 /// So many ask at once at most; others wait.
@@ -26,21 +26,14 @@ const READER_TIMEOUT: Duration = Duration::from_secs(10);
 const CONTENT_TYPE: &str = "application/openmetrics-text; version=1.0.0; charset=utf-8";
 
 /// Serves the page until the runtime ends.
-pub(crate) async fn serve(listener: TcpListener, metrics: Arc<Metrics>, node: NodeHandle, doors: Arc<Doors>) {
+pub(crate) async fn serve(listener: TcpListener, metrics: Arc<Metrics>, node: NodeHandle, gate: Arc<Gate>) {
     let readers = Arc::new(Semaphore::new(READERS_MAX));
     loop {
         let Ok(reader) = readers.clone().acquire_owned().await else { return };
-        let stream = match listener.accept().await {
-            Ok((stream, _)) => stream,
-            Err(error) => {
-                tracing::error!("accepting a reader of metrics: {error}");
-                tokio::time::sleep(Duration::from_millis(100)).await;
-                continue;
-            }
-        };
-        let (metrics, node, doors) = (metrics.clone(), node.clone(), doors.clone());
+        let (stream, _) = highwater_net::accept(&listener, "metrics").await;
+        let (metrics, node, gate) = (metrics.clone(), node.clone(), gate.clone());
         tokio::spawn(async move {
-            let answered = timeout(READER_TIMEOUT, answer(stream, &metrics, &node, &doors)).await;
+            let answered = timeout(READER_TIMEOUT, answer(stream, &metrics, &node, &gate)).await;
             if let Ok(Err(error)) = answered {
                 tracing::debug!("a reader of metrics: {error}");
             }
@@ -49,12 +42,7 @@ pub(crate) async fn serve(listener: TcpListener, metrics: Arc<Metrics>, node: No
     }
 }
 
-async fn answer(
-    mut stream: TcpStream,
-    metrics: &Metrics,
-    node: &NodeHandle,
-    doors: &Doors,
-) -> io::Result<()> {
+async fn answer(mut stream: TcpStream, metrics: &Metrics, node: &NodeHandle, gate: &Gate) -> io::Result<()> {
     let mut request = Vec::new();
     while !request.windows(4).any(|end| end == b"\r\n\r\n") {
         if request.len() >= REQUEST_MAX {
@@ -64,7 +52,7 @@ async fn answer(
             return Ok(());
         }
     }
-    let (status, page) = page(&request, metrics, node, doors).await;
+    let (status, page) = page(&request, metrics, node, gate).await;
     let head = format!(
         "HTTP/1.1 {status}\r\nContent-Type: {CONTENT_TYPE}\r\nContent-Length: {}\r\nConnection: close\r\n\r\n",
         page.len()
@@ -75,7 +63,7 @@ async fn answer(
 }
 
 /// The status, and the page.
-async fn page(request: &[u8], metrics: &Metrics, node: &NodeHandle, doors: &Doors) -> (&'static str, String) {
+async fn page(request: &[u8], metrics: &Metrics, node: &NodeHandle, gate: &Gate) -> (&'static str, String) {
     let mut words = request.split(|byte| byte.is_ascii_whitespace());
     let (method, path) = (words.next().unwrap_or_default(), words.next().unwrap_or_default());
     if method != b"GET" {
@@ -87,7 +75,7 @@ async fn page(request: &[u8], metrics: &Metrics, node: &NodeHandle, doors: &Door
     let Ok(mut seen) = node.look(gauges::look).await else {
         return ("503 Service Unavailable", "the node has stopped\n".to_owned());
     };
-    seen.connections = i64::try_from(doors.count()).unwrap_or(i64::MAX);
+    seen.connections = i64::try_from(gate.count()).unwrap_or(i64::MAX);
     metrics.gauges.set(&seen);
     let mut page = String::new();
     match text::encode(&mut page, &metrics.registry) {

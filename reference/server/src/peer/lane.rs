@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use bytes::{Buf, Bytes};
 use highwater_core::NodeId;
+use highwater_net::Incoming;
 use highwater_node::message::{Input, PeerRequest};
 use highwater_wire::header::correlation_of;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
@@ -16,7 +17,7 @@ use tokio::sync::mpsc;
 use tokio::time::{Instant, sleep_until, timeout};
 
 use super::{Lane, Sending, Shared};
-use crate::connection::frames::{Incoming, Outgoing};
+use crate::connection::Outgoing;
 use crate::runtime::Stopped;
 use crate::translate;
 
@@ -148,7 +149,7 @@ impl Connection {
     ) -> Result<(), Broken> {
         self.send(shared, first).await?;
         let (mut reader, mut writer) = stream.split();
-        let mut incoming = Incoming::new(RESPONSE_MAX);
+        let mut incoming = Incoming::for_batches(RESPONSE_MAX);
         loop {
             let patience = self.sent.front().map(|sent| sent.deadline);
             tokio::select! {
@@ -163,7 +164,8 @@ impl Connection {
                 }
                 read = read(&mut reader, &mut incoming) => {
                     read.map_err(|error| Broken::Because(format!("reading: {error}")))?;
-                    while let Some(frame) = incoming.next().map_err(|bad| Broken::Because(bad.to_string()))? {
+                    let too_long = |length| Broken::Because(format!("a response of {length} bytes, expected 0 to {RESPONSE_MAX}"));
+                    while let Some(frame) = incoming.next_frame().map_err(too_long)? {
                         self.receive(shared, frame).await?;
                     }
                 }

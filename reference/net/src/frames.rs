@@ -1,39 +1,45 @@
-//! Frames as they come from a socket.
+//! Length-prefixed frames from a byte stream.
 
 use bytes::{Buf, Bytes, BytesMut};
 
-/// How many bytes a frame's length takes.
-pub(crate) const PREFIX: usize = 4;
+/// The size of a frame's length.
+const PREFIX: usize = 4;
 
-/// How much room is made for reading at a time. What a frame's length claims is not believed until its bytes come.
-const READ_MIN: usize = 8 << 10;
-
-/// The most room that is made at a time, for a frame of which much has come.
-const READ_MAX: usize = 256 << 10;
-
-/// Cuts a stream of bytes into frames. It holds no memory between them.
+/// Cuts a stream of bytes into frames. It holds no memory between frames, and reserves memory as bytes arrive, not by the length that a frame claims.
 #[derive(Debug)]
-pub(crate) struct Incoming {
+pub struct Incoming {
     bytes: BytesMut,
     max: usize,
+    /// The least and the most room that is made for one read.
+    read: (usize, usize),
 }
 
 impl Incoming {
-    /// Takes frames of at most `max` bytes, without their length.
-    pub(crate) fn new(max: usize) -> Self {
-        Self { bytes: BytesMut::new(), max }
+    /// For frames of at most `max` bytes that are usually small.
+    pub fn new(max: usize) -> Self {
+        Self { bytes: BytesMut::new(), max, read: (8 << 10, 256 << 10) }
     }
 
-    /// The first four bytes, if they are there: a length, or a four-letter word.
-    pub(crate) fn prefix(&self) -> Option<[u8; PREFIX]> {
+    /// For frames of at most `max` bytes that carry record batches: a usual batch arrives in one read.
+    pub fn for_batches(max: usize) -> Self {
+        Self { read: (32 << 10, 1 << 20), ..Self::new(max) }
+    }
+
+    /// The first four bytes, if they have arrived: a length, or ZooKeeper's four-letter word.
+    pub fn prefix(&self) -> Option<[u8; PREFIX]> {
         self.bytes.first_chunk().copied()
     }
 
-    /// The next frame without its length, if it is there.
+    /// Whether part of a frame has arrived.
+    pub fn has_begun(&self) -> bool {
+        !self.bytes.is_empty()
+    }
+
+    /// The next frame without its length, if all of it has arrived.
     ///
     /// # Errors
-    /// A length that no frame may have.
-    pub(crate) fn next(&mut self) -> Result<Option<Bytes>, i32> {
+    /// A length that is negative or over the limit.
+    pub fn next_frame(&mut self) -> Result<Option<Bytes>, i32> {
         let Some(length) = self.length()? else { return Ok(None) };
         if self.bytes.len() < PREFIX + length {
             return Ok(None);
@@ -53,22 +59,23 @@ impl Incoming {
         }
     }
 
-    /// Where the next bytes go. There is room for some.
-    pub(crate) fn room(&mut self) -> &mut BytesMut {
+    /// The buffer for the next read, with free capacity.
+    pub fn room(&mut self) -> &mut BytesMut {
+        let (least, most) = self.read;
         let wanted = match self.length() {
-            // As much again as has come, so that a large frame is not moved about often, and a claimed one costs little.
+            // Doubling moves a large frame rarely, and a length without bytes costs little.
             Ok(Some(length)) => {
                 let left = (PREFIX + length).saturating_sub(self.bytes.len());
-                left.min(self.bytes.len().clamp(READ_MIN, READ_MAX)).max(1)
+                left.min(self.bytes.len().clamp(least, most)).max(1)
             }
-            _ => READ_MIN,
+            _ => least,
         };
         self.bytes.reserve(wanted);
         &mut self.bytes
     }
 
-    /// Lets go of room that nothing came into.
-    pub(crate) fn let_go(&mut self) {
+    /// Frees the buffer if it is empty.
+    pub fn let_go(&mut self) {
         if self.bytes.is_empty() {
             self.bytes = BytesMut::new();
         }
@@ -80,7 +87,7 @@ mod tests {
     use super::*;
 
     fn frames(incoming: &mut Incoming) -> Result<Vec<Bytes>, i32> {
-        std::iter::from_fn(|| incoming.next().transpose()).collect()
+        std::iter::from_fn(|| incoming.next_frame().transpose()).collect()
     }
 
     #[test]
@@ -102,7 +109,7 @@ mod tests {
         for length in [3, i32::MAX, -1, i32::MIN] {
             let mut incoming = Incoming::new(2);
             incoming.room().extend_from_slice(&length.to_be_bytes());
-            assert_eq!(incoming.next(), Err(length));
+            assert_eq!(incoming.next_frame(), Err(length));
         }
     }
 
@@ -110,6 +117,6 @@ mod tests {
     fn a_length_reserves_no_more_than_has_come() {
         let mut incoming = Incoming::new(1 << 30);
         incoming.room().extend_from_slice(&(1_i32 << 30).to_be_bytes());
-        assert!(incoming.room().capacity() <= 2 * READ_MIN);
+        assert!(incoming.room().capacity() <= 16 << 10);
     }
 }

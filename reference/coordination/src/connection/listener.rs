@@ -1,0 +1,134 @@
+//! Accepts clients, within the limits.
+
+use std::collections::BTreeMap;
+use std::fmt;
+use std::net::SocketAddr;
+use std::os::fd::AsFd;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+
+use highwater_ensemble::ClientId;
+use highwater_net::{LogLimit, Refusal, Slot, Slots, accept, prepare};
+use tokio::net::{TcpListener, TcpStream};
+use tokio::sync::watch;
+
+use super::client::Client;
+use super::exchange::{self, End};
+use crate::server::Context;
+
+/// How far a server is in stopping.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Stage {
+    /// It is not.
+    Serving,
+    /// Nothing more is read.
+    Draining,
+}
+
+/// Applies the connection limits, and knows the connected clients.
+#[derive(Debug)]
+pub(crate) struct Gate {
+    max: usize,
+    per_ip_max: usize,
+    slots: Slots,
+    clients: Mutex<BTreeMap<ClientId, Arc<Client>>>,
+    log: LogLimit,
+    stage: watch::Sender<Stage>,
+}
+
+/// A connected client. Dropping it removes the client from the gate's list.
+pub(super) struct Presence {
+    gate: Arc<Gate>,
+    id: ClientId,
+}
+
+impl Gate {
+    /// With `maxCnxns` and `maxClientCnxns`.
+    pub(crate) fn new(max: usize, per_ip_max: usize) -> Arc<Self> {
+        let (slots, clients, log) = Default::default();
+        Arc::new(Self { max, per_ip_max, slots, clients, log, stage: watch::Sender::new(Stage::Serving) })
+    }
+
+    fn known(&self) -> MutexGuard<'_, BTreeMap<ClientId, Arc<Client>>> {
+        self.clients.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// How many connections there are.
+    pub(crate) fn count(&self) -> usize {
+        self.slots.count()
+    }
+
+    /// The connected clients, oldest first.
+    pub(crate) fn clients(&self) -> Vec<Arc<Client>> {
+        self.known().values().cloned().collect()
+    }
+
+    /// Lets nobody in any more, and reads from nobody.
+    pub(crate) fn close(&self) {
+        self.stage.send_replace(Stage::Draining);
+    }
+
+    /// Waits until all are out.
+    pub(crate) async fn empty(&self) {
+        // Every connection holds a receiver, and the listener.
+        self.stage.closed().await;
+    }
+
+    fn closed(&self, address: SocketAddr, reason: &dyn fmt::Display) {
+        if self.log.allows() {
+            tracing::warn!("closed the connection of {address}: {reason}");
+        }
+    }
+
+    pub(super) fn know(self: &Arc<Self>, client: Arc<Client>) -> Presence {
+        let id = client.id;
+        self.known().insert(id, client);
+        Presence { gate: self.clone(), id }
+    }
+
+    fn enter(&self, stream: &TcpStream, address: SocketAddr) -> Result<Slot, String> {
+        let ip = address.ip();
+        self.slots.take(stream.as_fd(), ip, self.max, self.per_ip_max).map_err(|refusal| match refusal {
+            Refusal::Total(count) => format!("{count} connections are open, the limit of maxCnxns"),
+            Refusal::PerAddress(count) => {
+                format!("Too many connections from {ip} - max is {count} (maxClientCnxns)")
+            }
+            Refusal::Descriptors(message) => message,
+        })
+    }
+}
+
+impl Drop for Presence {
+    fn drop(&mut self) {
+        self.gate.known().remove(&self.id);
+    }
+}
+
+/// Accepts connections until the gate is closed.
+pub(crate) async fn listen(listener: TcpListener, context: Arc<Context>) {
+    let mut stage = context.gate.stage.subscribe();
+    loop {
+        tokio::select! {
+            (stream, address) = accept(&listener, "clientPort") => admit(stream, address, &context),
+            _ = stage.wait_for(|stage| *stage != Stage::Serving) => return,
+        }
+    }
+}
+
+fn admit(stream: TcpStream, address: SocketAddr, context: &Arc<Context>) {
+    let gate = &context.gate;
+    let slot = match gate.enter(&stream, address) {
+        Ok(slot) => slot,
+        Err(reason) => return gate.closed(address, &reason),
+    };
+    if let Err(error) = prepare(&stream) {
+        return gate.closed(address, &error);
+    }
+    let (context, stage) = (context.clone(), gate.stage.subscribe());
+    tokio::spawn(async move {
+        match exchange::run(&context, stream, address, stage).await {
+            End::Closed => tracing::debug!(%address, "a connection ended"),
+            End::Because(reason) => context.gate.closed(address, &reason),
+        }
+        drop(slot);
+    });
+}

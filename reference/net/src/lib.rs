@@ -1,0 +1,11 @@
+//! What the broker and the coordination server share of their sockets: listeners, connection limits and length-prefixed frames.
+
+mod frames;
+mod log_limit;
+mod slots;
+mod socket;
+
+pub use frames::Incoming;
+pub use log_limit::LogLimit;
+pub use slots::{Refusal, Slot, Slots};
+pub use socket::{accept, bind, prepare};
