@@ -379,6 +379,61 @@ fn source_files_are_not_too_long() {
     }
 }
 
+/// The folders in the map of `ARCHITECTURE.md`. Two spaces of indentation put a line inside the one above.
+fn mapped_folders(page: &str) -> BTreeSet<PathBuf> {
+    let section = between(page, "\n## Map\n", "\n## ").expect("the section Map");
+    let mut parents: Vec<&str> = Vec::new();
+    let mut folders = BTreeSet::new();
+    for line in between(section, "```\n", "```").expect("a code block").lines() {
+        parents.truncate((line.len() - line.trim_start().len()) / 2);
+        parents.extend(line.split_whitespace().next());
+        folders.insert(parents.iter().collect());
+    }
+    folders
+}
+
+#[test]
+fn architecture_map_matches_the_workspace() {
+    let mapped = mapped_folders(&read(&root().join("ARCHITECTURE.md")));
+    for folder in &mapped {
+        assert!(root().join(folder).is_dir(), "ARCHITECTURE.md maps {folder:?}, which does not exist");
+    }
+    let manifest = read(&root().join("Cargo.toml"));
+    let members = between(&manifest, "\nmembers = [", "]").expect("the workspace's members");
+    let mut required: BTreeSet<PathBuf> =
+        members.split('"').skip(1).step_by(2).filter(|member| *member != ".").map(PathBuf::from).collect();
+    // Below the top level, a folder in the map brings its siblings, except Cargo's own and build output.
+    for parent in mapped.iter().filter_map(|folder| folder.parent()).filter(|parent| *parent != Path::new(""))
+    {
+        for entry in fs::read_dir(root().join(parent)).expect("a folder") {
+            let name = entry.expect("an entry").file_name().to_string_lossy().into_owned();
+            let is_exempt = name.starts_with(['.', '_'])
+                || ["src", "tests", "benches", "examples", "target"].contains(&name.as_str());
+            if !is_exempt && root().join(parent).join(&name).is_dir() {
+                required.insert(parent.join(name));
+            }
+        }
+    }
+    let missing: Vec<_> = required.difference(&mapped).collect();
+    assert!(missing.is_empty(), "ARCHITECTURE.md: add {missing:?} to the map");
+}
+
+#[test]
+fn architecture_links_lead_to_the_functions_they_name() {
+    let page = read(&root().join("ARCHITECTURE.md"));
+    let pieces: Vec<&str> = page.split("](").collect();
+    for (before, after) in pieces.iter().zip(&pieces[1..]) {
+        let file = after.split([')', '#']).next().unwrap_or_default();
+        assert!(root().join(file).exists(), "ARCHITECTURE.md links to {file}, which does not exist");
+        // `function` in [text](file)
+        let code = before.rsplit_once('[').and_then(|(text, _)| text.strip_suffix("` in "));
+        if let Some(function) = code.and_then(|text| text.rsplit('`').next()) {
+            let is_defined = read(&root().join(file)).contains(&format!("fn {function}("));
+            assert!(is_defined, "ARCHITECTURE.md: {file} has no function {function}");
+        }
+    }
+}
+
 #[test]
 fn words_of_scenarios_are_in_their_page() {
     use highwater_conformance::scenario::{Call, HEAD, Kind, Role, verbs};
