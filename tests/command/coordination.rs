@@ -1,6 +1,7 @@
 //! `highwater coordination` and `highwater zk`, end to end.
 
 use std::io::{BufRead, BufReader, Write};
+use std::net::TcpStream;
 use std::process::{Child, Command, Output, Stdio};
 
 use tempfile::TempDir;
@@ -16,11 +17,15 @@ struct Server {
 
 impl Server {
     fn start() -> Self {
+        Self::start_with(Command::new(HIGHWATER), "")
+    }
+
+    fn start_with(mut command: Command, settings: &str) -> Self {
         let directory = tempfile::tempdir().expect("a directory");
         let file = directory.path().join("zoo.cfg");
-        let text = format!("dataDir={}\nclientPort=0\n", directory.path().join("data").display());
+        let text = format!("dataDir={}\nclientPort=0\n{settings}", directory.path().join("data").display());
         std::fs::write(&file, text).expect("zoo.cfg");
-        let mut process = Command::new(HIGHWATER)
+        let mut process = command
             .args(["coordination", "--until-end-of-input", "--log-level", "error"])
             .arg(&file)
             .stdin(Stdio::piped())
@@ -80,6 +85,27 @@ fn the_shell_does_what_zk_cli_does() {
     );
     assert!(out.contains("\ndataVersion = 1\n") && out.ends_with("numChildren = 1\n[zookeeper]\n"), "{out}");
     assert_eq!((err.as_str(), exit), ("", Some(0)));
+}
+
+#[test]
+fn too_many_connections_leave_the_server_able_to_roll_its_log() {
+    let mut limited = Command::new("sh");
+    limited.args(["-c", "ulimit -n 128 && exec \"$@\"", "sh", HIGHWATER]);
+    let server = Server::start_with(limited, "maxClientCnxns=0\nsnapCount=4\n");
+    let mut shell = Command::new(HIGHWATER);
+    shell.args(["zk", "--server", &server.address]).stdin(Stdio::piped()).stdout(Stdio::piped());
+    let mut shell = shell.spawn().expect("the shell starts");
+    let mut input = shell.stdin.take().expect("its input");
+    let mut output = BufReader::new(shell.stdout.take().expect("its output")).lines();
+    let mut create = |number: u32| {
+        writeln!(input, "create /n{number}").expect("the shell reads");
+        assert_eq!(output.next().expect("a response").expect("text"), format!("Created /n{number}"));
+    };
+    create(0);
+    let _idle: Vec<_> = (0..150).map(|_| TcpStream::connect(&server.address).expect("connected")).collect();
+    (1..20).for_each(create);
+    drop(input);
+    assert!(shell.wait().expect("it ends").success());
 }
 
 #[test]
