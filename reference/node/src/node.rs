@@ -202,7 +202,7 @@ impl<D: Disk> Node<D> {
             }
             PeerRequest::Fetch(mut fetch) => {
                 if self.config.zookeeper {
-                    crate::told::of_stranger(&mut fetch);
+                    crate::zookeeper_metadata::of_stranger(&mut fetch);
                 }
                 let (ports, image) = (&mut self.ports, &self.metadata.image);
                 let Some(broker) = &mut self.broker else {
@@ -633,6 +633,8 @@ impl<D: Disk> Node<D> {
 
     /// What reads a log beside the node, on another thread; `None` if there is no such log. It knows the log's end, and nothing of who may
     /// read how far.
+    #[deprecated(note = "no server reads a log from another thread; send the node a fetch")]
+    #[expect(deprecated)]
     pub fn reader(&mut self, log: LogId) -> Option<LogReader<D>> {
         match log {
             LogId::Metadata => Some(self.metadata.quorum.log_mut().reader()),
