@@ -75,8 +75,6 @@ pub(crate) fn grouped(command: Command) -> Command {
 mod tests {
     use std::collections::BTreeMap;
 
-    use clap::Arg;
-
     use super::*;
     use crate::arguments::command;
 
@@ -97,7 +95,7 @@ mod tests {
         }
     }
 
-    /// The console tools are left out: they spell their flags as Kafka does. So does `cluster --property`.
+    /// The console tools are left out: they spell their flags as Kafka does.
     #[test]
     fn a_flag_takes_the_same_kind_of_value_everywhere() {
         let mut root = command();
@@ -107,9 +105,7 @@ mod tests {
         let (mut first, mut differences) = (BTreeMap::new(), Vec::new());
         while let Some(command) = open.pop() {
             open.extend(command.get_subcommands());
-            let is_kafkas =
-                |flag: &Arg| command.get_name() == "cluster" && flag.get_long() == Some("property");
-            for flag in command.get_arguments().filter(|flag| flag.get_long().is_some() && !is_kafkas(flag)) {
+            for flag in command.get_arguments().filter(|flag| flag.get_long().is_some()) {
                 // A list of numbers counts as a number.
                 let here = (command.get_name(), flag.to_string().replace("N,N", "N"));
                 let there = first.entry(flag.get_long()).or_insert(here.clone());

@@ -1,6 +1,5 @@
 //! `highwater rules`: from a clause id to its text, model rule, core functions, cases and flaws.
 
-use std::cmp::Reverse;
 use std::path::Path;
 
 use comfy_table::{ContentArrangement, Table, presets};
@@ -60,18 +59,12 @@ fn is_within(clause: &Value, prefix: &str) -> bool {
 
 fn unknown(wanted: &str, all: &[Value]) -> Failure {
     let mut ids: Vec<&str> = all.iter().map(|clause| field(clause, "id")).collect();
-    ids.sort_by_cached_key(|id| Reverse(similarity(wanted, id)));
+    ids.sort_by_cached_key(|id| strsim::damerau_levenshtein(wanted, id));
     ids.truncate(3);
     Failure::usage(format!(
         "there is no clause {wanted}; the nearest are {}. `highwater rules` lists them all",
         ids.join(", ")
     ))
-}
-
-/// Shared pairs of adjacent characters, relative to the total length.
-fn similarity(one: &str, other: &str) -> usize {
-    let is_shared = |pair: &&[u8]| one.as_bytes().windows(2).any(|own| own == *pair);
-    1000 * other.as_bytes().windows(2).filter(is_shared).count() / (one.len() + other.len())
 }
 
 fn details(clause: &Value) -> String {

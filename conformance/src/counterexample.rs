@@ -162,11 +162,14 @@ fn said(run: &RunReport, rules: Rules, patient: bool) -> Result<(Scenario, Playe
         ));
     }
     if run.grain != "fine" && run.grain != GRAIN {
-        return Err(format!("the grain {} makes several messages one step; leave --grain out", run.grain));
+        return Err(format!(
+            "the granularity {} makes several messages one step; omit --granularity",
+            run.grain
+        ));
     }
     if !JUDGED.contains(&story.clause.as_str()) {
         return Err(format!(
-            "the suite does not judge {} ({}) after each step; ask for another claim that is broken with --claim",
+            "the suite does not judge {} ({}) after each step; name another violated property with --property",
             story.claim, story.clause
         ));
     }

@@ -65,5 +65,5 @@ fn what_cannot_be_written_says_why() {
     let durable = Request { claim: Some("committed-durable".to_owned()), ..flaw("A14") };
     assert!(error(durable).contains("the suite does not judge committed-durable (kraft/safety/8)"));
     let coarse = Request { grain: Some("atomic-vote".to_owned()), ..flaw("A08") };
-    assert!(error(coarse).contains("leave --grain out"));
+    assert!(error(coarse).contains("omit --granularity"));
 }

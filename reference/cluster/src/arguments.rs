@@ -42,7 +42,7 @@ pub(crate) struct RunArguments {
     #[arg(long, value_name = "DIR")]
     pub(crate) dir: Option<PathBuf>,
     /// Set a property on all nodes; may be repeated
-    #[arg(long = "property", value_name = "KEY=VALUE", value_parser = parse_override)]
+    #[arg(long = "override", alias = "property", value_name = "KEY=VALUE", value_parser = parse_override)]
     pub(crate) properties: Vec<(String, String)>,
     /// Connect nodes directly instead of through proxies: slightly faster, but links cannot be cut
     #[arg(long)]

@@ -26,7 +26,7 @@
 //!
 //! # In a directory
 //! `cluster.json` (ids and ports), `node-N/server.properties`, `node-N/data`, `node-N/coordination` (a coordination server's), `node-N.log`, `control.sock`, `lock`. Without `--dir` it is a
-//! temporary one, removed at the end. Property files are written anew at each start, from the layout and `--property`.
+//! temporary one, removed at the end. Property files are written anew at each start, from the layout and `--override`.
 //!
 //! # Invariants
 //! - No node outlives the process that started it, even if that is killed.
