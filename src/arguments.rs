@@ -82,6 +82,10 @@ pub(crate) enum Subcommand {
     #[cfg(feature = "full")]
     #[command(after_help = CLUSTER_EXAMPLES)]
     Cluster(highwater_cluster::ClusterArguments),
+    /// Run any product's cluster from a launch file, for scripts
+    #[cfg(feature = "full")]
+    #[command(after_help = LAUNCH_EXAMPLES)]
+    Launch(LaunchArguments),
     /// Measure failover with ZooKeeper and with KRaft
     #[cfg(feature = "full")]
     #[command(after_help = COMPARE_EXAMPLES)]

@@ -14,7 +14,11 @@ const GROUPS: [(&str, Option<Feature>, &[&str]); 5] = [
         Some(Feature::Suite),
         &["conformance", "replay", "admit", "adapter", "simulate"],
     ),
-    ("Operators: run a cluster", Some(Feature::Full), &["cluster", "broker", "coordination", "compare"]),
+    (
+        "Operators: run a cluster",
+        Some(Feature::Full),
+        &["cluster", "launch", "broker", "coordination", "compare"],
+    ),
     (
         "Operators: Kafka's and ZooKeeper's console tools",
         Some(Feature::Full),

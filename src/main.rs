@@ -28,6 +28,8 @@ mod features;
 mod flaws;
 mod help;
 mod input;
+#[cfg(feature = "full")]
+mod launch;
 mod models;
 mod output;
 #[cfg(feature = "full")]
@@ -87,6 +89,8 @@ fn main() -> ExitCode {
         Subcommand::Admit(arguments) => admit::run(arguments),
         #[cfg(feature = "suite")]
         Subcommand::Adapter { subcommand } => adapter::run(subcommand),
+        #[cfg(feature = "full")]
+        Subcommand::Launch(arguments) => launch::run(arguments),
         #[cfg(feature = "full")]
         Subcommand::Broker(arguments) => broker::run(arguments),
         #[cfg(feature = "full")]

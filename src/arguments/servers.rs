@@ -107,6 +107,32 @@ Examples:
 Standard output has a line HOST:PORT for each broker, once it serves. Ctrl-C or SIGTERM stops all, the second kills what is left.
 Exit code 1: it could not go on; 2: it could not begin, or an order was refused.";
 
+pub(super) const LAUNCH_EXAMPLES: &str = "\
+Examples:
+  highwater launch conformance/launch/reference.toml
+  highwater launch my-broker.toml --nodes 5 --override log.retention.ms=60000
+
+Each line of standard input is a command: start, kill, stop, pause, resume or wipe with nodes (kill n1 n2), or cut or heal
+with a sender and a receiver (cut n1 n2). Standard output has a line of JSON at the start and after each command.
+The nodes end, and their files are removed, when standard input closes or this process ends (specs/launch.md).
+Exit code 1: a node ended by itself; 2: the cluster did not start.";
+
+/// Which cluster of a launch file is run.
+#[derive(Debug, Args)]
+pub(crate) struct LaunchArguments {
+    /// The launch file
+    pub(crate) file: PathBuf,
+    /// The number of nodes; by default 3, or the nearest that the file allows
+    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u8).range(1..=9))]
+    pub(crate) nodes: Option<u8>,
+    /// Give every node a setting; may be repeated
+    #[arg(long = "override", value_name = "KEY=VALUE", value_parser = pair)]
+    pub(crate) overrides: Vec<(String, String)>,
+    /// Set the nodes up, but leave them down until `start`
+    #[arg(long)]
+    pub(crate) down: bool,
+}
+
 pub(super) const COMPARE_EXAMPLES: &str = "\
 Examples:
   highwater compare --quick                       a first impression, in a minute

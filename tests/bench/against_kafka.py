@@ -20,21 +20,17 @@ import pathlib
 import platform
 import re
 import resource
-import signal
 import statistics
 import subprocess
-import sys
 import threading
 import time
 
 import kafka_wire
-
-sys.path.append(str(pathlib.Path(__file__).resolve().parents[1]))
-from ports import free_ports
+from launched import TIED, Launched, toml
 
 ARGUMENTS = argparse.ArgumentParser()
 ARGUMENTS.add_argument("highwater")
-ARGUMENTS.add_argument("lib")
+ARGUMENTS.add_argument("lib", type=os.path.abspath)
 ARGUMENTS.add_argument("work", type=lambda path: pathlib.Path(path).resolve())
 ARGUMENTS.add_argument("--quick", action="store_true", help="one turn, a third of the records, 1,000 partitions")
 ARGUMENTS.add_argument("--only", choices=["highwater", "kafka"], help="one system, while tuning it")
@@ -56,16 +52,20 @@ BROKER = ["-Xms32m", "-XX:TieredStopAtLevel=4", "-Xss512k"]
 HEAP = {"load": "-Xmx256m", "fail-over": "-Xmx256m", "partitions": "-Xmx1g"}
 PATIENCE_S = 120
 
-PROPERTIES = """\
+# What follows [node]'s commands in the launch file.
+NODE = """\
+ports = ["client", "controller"]
+ready_timeout = "120s"
+files."server.properties" = '''
 process.roles=broker,controller
-node.id={node}
-controller.quorum.voters={voters}
-listeners=PLAINTEXT://127.0.0.1:{port},CONTROLLER://127.0.0.1:{controller}
-advertised.listeners=PLAINTEXT://127.0.0.1:{port}
+node.id={{id}}
+controller.quorum.voters={{list.voters}}
+listeners=PLAINTEXT://{{host}}:{{port.client}},CONTROLLER://{{host}}:{{port.controller}}
+advertised.listeners=PLAINTEXT://{{host}}:{{port.client}}
 listener.security.protocol.map=PLAINTEXT:PLAINTEXT,CONTROLLER:PLAINTEXT
 controller.listener.names=CONTROLLER
 inter.broker.listener.name=PLAINTEXT
-log.dirs={directory}
+log.dirs={{here}}/data-{{id}}
 default.replication.factor=3
 min.insync.replicas=2
 offsets.topic.replication.factor=3
@@ -79,6 +79,11 @@ broker.session.timeout.ms=3000
 broker.heartbeat.interval.ms=500
 controller.quorum.election.timeout.ms=1000
 controller.quorum.fetch.timeout.ms=2000
+{{settings}}
+'''
+
+[lists.voters]
+each = "{{id}}@{{host}}:{{port.controller}}"
 """
 
 
@@ -116,7 +121,7 @@ def note(what):
 
 
 def run(command, seconds=600):
-    done = subprocess.run(command, capture_output=True, text=True, timeout=seconds)
+    done = subprocess.run([*TIED, *command], capture_output=True, text=True, timeout=seconds)
     if done.returncode != 0:
         fail(f"{' '.join(command[:12])}…: {done.stderr[-2000:]}{done.stdout[-2000:]}")
     return done.stdout
@@ -126,82 +131,40 @@ def tool(name, *options):
     return run([*JAVA, "-Xmx512m", f"org.apache.kafka.tools.{name}", *options])
 
 
-class Cluster:
+class Cluster(Launched):
     """Three combined nodes of one system."""
 
     def __init__(self, name, purpose):
-        self.name, self.heap = name, HEAP[purpose]
-        self.work = ARGUMENTS.work / f"{STARTED}-{name}-{purpose}"
-        self.work.mkdir(parents=True)
-        ports = free_ports(6)
-        self.ports = dict(enumerate(ports[:3], 1))
-        self.bootstrap = ",".join(f"127.0.0.1:{port}" for port in self.ports.values())
-        voters = ",".join(f"{node}@127.0.0.1:{port}" for node, port in enumerate(ports[3:], 1))
-        for node, port in self.ports.items():
-            directory = self.work / f"data-{node}"
-            text = PROPERTIES.format(node=node, voters=voters, port=port, controller=ports[node + 2], directory=directory)
-            text += "".join(line + "\n" for line in ARGUMENTS.set if name == "highwater")
-            (self.work / f"{node}.properties").write_text(text)
-        self.processes = {}
-        identity = self.command("storage", "random-uuid").strip().splitlines()[-1]
-        for node in self.ports:
-            self.command("storage", "format", "-t", identity, "-c", str(self.work / f"{node}.properties"))
-
-    def __enter__(self):
-        return self
+        self.name, self.work = name, ARGUMENTS.work / f"{STARTED}-{name}-{purpose}"
+        if name == "kafka":
+            storage = [*JAVA, "-XX:TieredStopAtLevel=1", "kafka.tools.StorageTool"]
+            broker = [*JAVA, *BROKER, HEAP[purpose], "kafka.Kafka"]
+        else:
+            storage, broker = ["{{highwater}}", "storage"], ["{{highwater}}", "broker"]
+        properties = "{{dir}}/server.properties"
+        setup = [*storage, "format", "-t", "{{cluster_id}}", "-c", properties]
+        launch_file = f"cuts = []\n[node]\nsetup = {toml(setup)}\ncommand = {toml([*broker, properties])}\n{NODE}"
+        super().__init__(ARGUMENTS.highwater, self.work, launch_file, ARGUMENTS.set if name == "highwater" else [])
 
     def __exit__(self, *_):
-        for node in list(self.processes):
-            self.kill(node)
+        super().__exit__()
         # Only what is large: see above on what deleting many files does to who makes some.
         for log in self.work.glob("data-*/perf-0/*.log"):
             log.unlink()
 
-    def command(self, *words):
-        if self.name == "kafka":
-            return run([*JAVA, "-XX:TieredStopAtLevel=1", "kafka.tools.StorageTool", *words[1:]])
-        return run([ARGUMENTS.highwater, *words])
-
-    def start(self, node):
-        properties = str(self.work / f"{node}.properties")
-        if self.name == "kafka":
-            command = [*JAVA, *BROKER, self.heap, "kafka.Kafka", properties]
-        else:
-            command = [ARGUMENTS.highwater, "broker", properties]
-        with open(self.work / f"{node}.txt", "a") as out:
-            self.processes[node] = subprocess.Popen(command, stdout=out, stderr=out, start_new_session=True)
-
-    def kill(self, node):
-        process = self.processes.pop(node)
-        process.send_signal(signal.SIGKILL)
-        process.wait(60)
-
     def start_all(self):
         """Starts the nodes; seconds until there is a record that is acknowledged by all."""
         begin = time.monotonic()
-        for node in self.ports:
-            self.start(node)
+        self.start()
         if not Probe(self).acknowledged({"first": 1}, create=True):
             fail(f"{self.name} does not start")
         return time.monotonic() - begin
-
-    def memory_mb(self):
-        """Of the largest node."""
-        return max(resident_mb(process.pid) for process in self.processes.values())
-
-    def processor_s(self):
-        """User and system time of all nodes."""
-        ticks = 0
-        for process in self.processes.values():
-            fields = pathlib.Path(f"/proc/{process.pid}/stat").read_text().rsplit(")", 1)[1].split()
-            ticks += int(fields[11]) + int(fields[12])
-        return ticks / os.sysconf("SC_CLK_TCK")
 
     def asked(self, ask, seconds=60):
         """What the first node says that says anything."""
         deadline = time.monotonic() + seconds
         while time.monotonic() < deadline:
-            for node in list(self.processes):
+            for node in list(self.pids):
                 try:
                     connection = kafka_wire.Node(self.ports[node], seconds)
                 except OSError:
@@ -229,20 +192,13 @@ class Cluster:
             return len(states) == sum(topics.values()) and all(leader > 0 and len(isr) >= live for leader, isr in states)
 
         deadline = time.monotonic() + 3 * PATIENCE_S
-        for node in self.processes:
+        for node in self.pids:
             connection = kafka_wire.Node(self.ports[node], 60)
             while not is_there(connection):
                 if time.monotonic() > deadline:
                     fail(f"{self.name}: not all of {topics} are in sync on node {node}")
                 time.sleep(0.02)
             connection.close()
-
-
-def resident_mb(pid):
-    try:
-        return int(re.search(r"VmRSS:\s+(\d+)", pathlib.Path(f"/proc/{pid}/status").read_text())[1]) / 1024
-    except (OSError, TypeError):
-        return 0.0
 
 
 class Probe:
@@ -282,7 +238,7 @@ class Probe:
         wanted = {}
         for topic, index in sorted(left):
             leader = found.get(topic, {}).get(index, (-1, []))[0]
-            if leader in self.cluster.processes:
+            if leader in self.cluster.pids:
                 wanted.setdefault(leader, {}).setdefault(topic, []).append(index)
         sent, taken = [], []
         for node, topics in wanted.items():
@@ -299,7 +255,7 @@ class Probe:
         return taken
 
     def leaders(self, topics, create):
-        for node in list(self.cluster.processes):
+        for node in list(self.cluster.pids):
             try:
                 return self.connection(node).metadata(topics, create)[1]
             except OSError:
@@ -347,7 +303,7 @@ def produce(cluster, acks, records, throughput=-1, *more):
     """Records a second and the 99th percentile of latencies, as the producer says, once Java has compiled what is hot in it."""
     warm = WARM_S * throughput if throughput > 0 else records // 4
     out = tool("ProducerPerformance", "--topic", "perf", "--num-records", str(records), "--record-size", "100", "--throughput", str(throughput),
-               "--warmup-records", str(warm), "--bootstrap-server", cluster.bootstrap,
+               "--warmup-records", str(warm), "--bootstrap-server", cluster.hosts(),
                "--command-property", f"acks={acks}", "enable.idempotence=false", *more)
     last = out.strip().splitlines()[-1]
     if "steady state" not in last:
@@ -357,7 +313,7 @@ def produce(cluster, acks, records, throughput=-1, *more):
 
 def consume(cluster, records):
     """Records a second once the group has formed."""
-    out = tool("ConsumerPerformance", "--bootstrap-server", cluster.bootstrap, "--topic", "perf", "--messages", str(records), "--hide-header",
+    out = tool("ConsumerPerformance", "--bootstrap-server", cluster.hosts(), "--topic", "perf", "--messages", str(records), "--hide-header",
                "--timeout", "60000")
     # Start, end, MB, MB/s, records, records/s, time of the rebalance and of fetching in ms, MB/s and records/s of fetching.
     fields = [field.strip() for field in out.strip().splitlines()[-1].split(",")]

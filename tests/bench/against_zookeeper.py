@@ -1,12 +1,11 @@
 #!/usr/bin/env python3
 """Three servers of ours and three of ZooKeeper's, in turns, under the same client: start, memory, creates, sets and gets a second, and how long after SIGKILL of the leader a write succeeds.
 
-    against_zookeeper.py WORK LIB LOAD ROUNDS COMMAND…    LOAD: the example `load` of reference/coordination; COMMAND: starts a server of ours, given a zoo.cfg
+    against_zookeeper.py WORK LIB LOAD ROUNDS COMMAND…    LOAD: the example `load` of reference/coordination; COMMAND: `highwater coordination`, with any flags
 """
 
 import os
 import platform
-import shutil
 import statistics
 import subprocess
 import sys
@@ -15,31 +14,27 @@ from pathlib import Path
 
 sys.path.insert(0, str(Path(__file__).parent.parent / "zookeeper"))
 
-from ensemble import Ensemble  # noqa: E402
 from kazoo.exceptions import KazooException, NodeExistsError  # noqa: E402
+from launched import TIED  # noqa: E402
+from launched_ensemble import LaunchedEnsemble  # noqa: E402
 from mixed import client  # noqa: E402
-
-# As zkServer.sh starts it.
-JAVA = ("java", "-Xmx1000m")
 
 
 def measure(work, lib, load, command, kind):
-    shutil.rmtree(work, ignore_errors=True)
     found = {}
-    with Ensemble(work, [kind] * 3, command, lib, tick_ms=2000, java=JAVA) as ensemble:
+    with LaunchedEnsemble(work, kind, command, lib) as ensemble:
         began = time.monotonic()
         ensemble.start()
-        while not (ensemble.leader() and all(map(ensemble.mode, ensemble.processes))):
-            time.sleep(0.002)
+        ensemble.leader()
         found["start, s"] = time.monotonic() - began
-        found["memory idle, MB"] = max(map(ensemble.memory_kb, ensemble.processes)) / 1024
-        told = subprocess.run([load, ensemble.hosts(), "30000"], capture_output=True, text=True, check=True)
+        found["memory idle, MB"] = ensemble.memory_mb()
+        told = subprocess.run([*TIED, load, ensemble.hosts(), "30000"], capture_output=True, text=True, check=True)
         for line in told.stdout.splitlines():
             act, rate, *_ = line.split()
             found[f"{act.lower()}, 1/s"] = float(rate)
-        found["memory after load, MB"] = max(map(ensemble.memory_kb, ensemble.processes)) / 1024
+        found["memory after load, MB"] = ensemble.memory_mb()
         leader = ensemble.leader()
-        writer = client(ensemble.hosts(*(server for server in ensemble.processes if server != leader)), timeout=20.0)
+        writer = client(ensemble.hosts(*(server for server in ensemble.pids if server != leader)), timeout=20.0)
         writer.create("/before")
         began = time.monotonic()
         ensemble.kill(leader)

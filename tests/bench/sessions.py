@@ -2,12 +2,12 @@
 """Ten thousand sessions with ephemeral nodes on three servers; then all their clients are gone at once, each heard of within the second before. How long after their time-out the last
 node is gone from each server, how long that took from the first on, and how long others wait meanwhile.
 
-    sessions.py WORK LIB SESSIONS KIND COUNT COMMAND…   SESSIONS: the example of reference/coordination; KIND: ours or zookeeper
+    sessions.py WORK LIB SESSIONS KIND COUNT COMMAND…   SESSIONS: the example of reference/coordination; KIND: ours or zookeeper;
+                                                        COMMAND: `highwater coordination`, with any flags
 """
 
 import re
 import resource
-import shutil
 import subprocess
 import sys
 import threading
@@ -16,7 +16,9 @@ from pathlib import Path
 
 sys.path.insert(0, str(Path(__file__).parent.parent / "zookeeper"))
 
-from ensemble import Ensemble, wait  # noqa: E402
+from ensemble import wait  # noqa: E402
+from launched import TIED  # noqa: E402
+from launched_ensemble import LaunchedEnsemble  # noqa: E402
 from mixed import client  # noqa: E402
 
 # How long the sessions outlive silence.
@@ -48,23 +50,22 @@ def main():
     count = int(count)
     _, most = resource.getrlimit(resource.RLIMIT_NOFILE)
     resource.setrlimit(resource.RLIMIT_NOFILE, (most, most))
-    shutil.rmtree(work, ignore_errors=True)
-    with Ensemble(work, [kind] * 3, command, lib, tick_ms=2000, java=("java", "-Xmx1000m")) as ensemble:
+    with LaunchedEnsemble(work, kind, command, lib) as ensemble:
         ensemble.start()
-        leader = ensemble.serving()
+        leader = ensemble.leader()
         holder = subprocess.Popen(
-            [sessions, ensemble.hosts(), str(count), str(TIMEOUT_S * 1000)], stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True
+            [*TIED, sessions, ensemble.hosts(), str(count), str(TIMEOUT_S * 1000)], stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True
         )
         told = holder.stdout.readline().strip()
-        memory = max(map(ensemble.memory_kb, ensemble.processes)) / 1024
+        memory = ensemble.memory_mb()
         print(f"{told or 'FAILED: not all sessions could be opened'}; {memory:.0f} MB a server", flush=True)
 
         def left(server):
             found = re.search(r"zk_ephemerals_count\s+(\d+)", ensemble.word(server, "mntr", 10))
             return int(found.group(1)) if found else count
 
-        wait("all nodes are on all servers", lambda: all(left(server) == count for server in ensemble.processes))
-        writer, reader = client(ensemble.hosts(leader), 20.0), client(ensemble.hosts(*(ensemble.processes.keys() - {leader})), 20.0)
+        wait("all nodes are on all servers", lambda: all(left(server) == count for server in ensemble.pids))
+        writer, reader = client(ensemble.hosts(leader), 20.0), client(ensemble.hosts(*(ensemble.pids.keys() - {leader})), 20.0)
         writer.create("/other")
         others = {"write": Other(lambda: writer.set("/other", b"x")), "read": Other(lambda: reader.get("/other"))}
         for other in others.values():
@@ -76,19 +77,19 @@ def main():
         first, last = {}, {}
 
         def are_gone():
-            for server in ensemble.processes.keys() - last.keys():
+            for server in ensemble.pids.keys() - last.keys():
                 now, there = time.monotonic(), left(server)
                 if there < count:
                     first.setdefault(server, now)
                 if there == 0:
                     last[server] = time.monotonic()
-            return len(last) == len(ensemble.processes)
+            return len(last) == len(ensemble.pids)
 
         time.sleep(TIMEOUT_S - 1)
         for other in others.values():
             other.told()
         wait("all have expired", are_gone, 60)
-        for server in ensemble.processes:
+        for server in ensemble.pids:
             role = "leader" if server == leader else "follower"
             after, took = last[server] - over, last[server] - first[server]
             print(f"{role}: the last node was gone {after:.2f} s after the time-out, {took:.2f} s after the first", flush=True)

@@ -1,10 +1,13 @@
-//! `--target launch:FILE`, and adapters that only inject faults.
+//! `--target launch:FILE`, `highwater launch`, and adapters that only inject faults.
 
 use std::fs;
-use std::net::TcpListener;
+use std::io::{BufRead, BufReader, Write};
+use std::net::{TcpListener, TcpStream};
 use std::path::{Path, PathBuf};
-use std::process::Stdio;
+use std::process::{Child, ChildStdout, Stdio};
 use std::time::{Duration, Instant};
+
+use serde_json::Value;
 
 use crate::support::{command, contains, ends, scratch, text, utf8};
 
@@ -117,6 +120,81 @@ fn file_saved_as_utf16_with_a_daemon_passes_a_case() {
     let told = ends(0, &["conformance", "--target", &target, "RQ-05", "IC-01"]);
     contains(&told, &["1 pass", "1 skip", "has nodes = [1]"]);
     assert!(!pids(&home).is_empty() && !pids(&home).iter().any(|pid| runs(pid)));
+}
+
+/// `highwater launch`, and what it answers.
+struct Launcher(Child, BufReader<ChildStdout>);
+
+impl Launcher {
+    fn start(text: &str, flags: &[&str]) -> Self {
+        let (home, _) = write(text);
+        let mut launch = command(&["launch", utf8(&home.join("mine.toml"))]);
+        launch.args(flags).stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
+        let mut child = launch.spawn().expect("it starts");
+        let answers = BufReader::new(child.stdout.take().expect("a pipe"));
+        Self(child, answers)
+    }
+
+    fn answer(&mut self) -> Value {
+        let mut line = String::new();
+        self.1.read_line(&mut line).expect("a line");
+        serde_json::from_str(&line).expect("JSON")
+    }
+
+    fn order(&mut self, line: &str) -> Value {
+        writeln!(self.0.stdin.as_ref().expect("a pipe"), "{line}").expect("it reads");
+        self.answer()
+    }
+}
+
+#[test]
+fn launched_broker_serves_with_its_settings_until_the_input_closes() {
+    let mut launcher = Launcher::start(REFERENCE, &["--nodes", "1", "--override", "num.partitions=7"]);
+    let node = launcher.answer()["nodes"][0].take();
+    TcpStream::connect(node["address"].as_str().expect("an address")).expect("it listens");
+    let directory = Path::new(node["directory"].as_str().expect("a directory"));
+    contains(
+        &fs::read_to_string(directory.join("server.properties")).expect("a file"),
+        &["num.partitions=7"],
+    );
+    assert!(runs(&node["pid"].to_string()));
+    assert!(launcher.0.wait().expect("its end").success());
+    assert!(!runs(&node["pid"].to_string()) && !directory.exists());
+}
+
+#[test]
+fn launched_nodes_obey_commands_and_end_when_the_launcher_is_killed() {
+    let mut launcher = Launcher::start("[node]\ncommand = ['sleep', '600']", &["--down"]);
+    let pids = |answer: Value| [0, 1, 2].map(|node| answer["nodes"][node]["pid"].to_string());
+    assert_eq!(pids(launcher.answer()), ["null"; 3]);
+    let [first, second, _] = pids(launcher.order("start n1 n2"));
+    assert_eq!(pids(launcher.order("kill n1")), ["null", &second, "null"]);
+    assert!(!runs(&first) && runs(&second));
+    for (line, error) in [
+        ("kil n2", "expected start, kill"),
+        ("kill", "found no node"),
+        ("kill n2 n4", "expected a node: n1 to n3"),
+        ("kill n1", "n1 does not run"),
+        ("start n2", "n2 runs already"),
+        ("cut n1 n2", "links cannot be cut"),
+    ] {
+        contains(&launcher.order(line)["error"].to_string(), &[error]);
+    }
+    assert!(runs(&second));
+    launcher.0.kill().expect("it is killed");
+    launcher.0.wait().expect("its end");
+    until("the node has ended", || !runs(&second));
+}
+
+#[test]
+fn launched_node_that_dies_ends_the_launcher_with_its_last_lines() {
+    let mut launcher = Launcher::start("[node]\ncommand = 'echo no disk; exit 3'", &["--down"]);
+    launcher.answer();
+    launcher.order("start n1");
+    let _open = launcher.0.stdin.take();
+    let output = launcher.0.wait_with_output().expect("its end");
+    assert_eq!(output.status.code(), Some(1));
+    contains(&text(&output), &["n1 ended by itself", "| no disk"]);
 }
 
 #[test]

@@ -5,17 +5,18 @@ use std::fs::{self, File, OpenOptions};
 use std::os::unix::fs::PermissionsExt;
 use std::os::unix::process::CommandExt;
 use std::path::{Path, PathBuf};
-use std::process::{Child, Command, ExitStatus, Stdio};
+use std::process::{Command, ExitStatus, Stdio};
 use std::sync::{LazyLock, Mutex};
 use std::time::Duration;
 
 use highwater_client::admin::QuorumAnswer;
 use highwater_client::{Admin, Cluster, ClusterConfig, Connection, ConnectionConfig};
+use highwater_conformance_wire::Process;
 use highwater_ports::Reservations;
 use highwater_wire::messages::MetadataRequest;
 use highwater_wire::messages::create_topics::request::CreatableTopic;
 use highwater_wire::messages::metadata::request::MetadataRequestTopic;
-use rustix::process::{Pid, Resource, Rlimit, Signal, kill_process, prlimit};
+use rustix::process::{Pid, Resource, Rlimit, Signal, prlimit};
 use tempfile::TempDir;
 
 use crate::story::until;
@@ -88,7 +89,7 @@ struct Node {
     launcher: Vec<String>,
     /// Who it runs as, if that is another than this process.
     user: Option<u32>,
-    process: Option<Child>,
+    process: Option<Process>,
     is_paused: bool,
     /// Whether it may end by itself.
     may_end: bool,
@@ -96,8 +97,9 @@ struct Node {
 
 /// Three nodes. Their processes end with this, and with the process of the test, whatever way that ends.
 pub(crate) struct Nodes {
-    scratch: TempDir,
+    // Dropped before their files.
     nodes: Vec<Node>,
+    scratch: TempDir,
 }
 
 impl Drop for Nodes {
@@ -105,13 +107,6 @@ impl Drop for Nodes {
         if std::thread::panicking() {
             for node in &self.nodes {
                 println!("node {}:\n{}", node.id, tail(&self.told(node.id)));
-            }
-        }
-        for node in &mut self.nodes {
-            if let Some(process) = &mut node.process {
-                // One that was stopped ends all the same, and one that has ended already is no error.
-                let _ = process.kill();
-                let _ = process.wait();
             }
         }
     }
@@ -252,8 +247,6 @@ impl Nodes {
         self.node_mut(id).user = Some(user);
     }
 
-    /// Starts a node. It is in a group of its own, and ends when this process is gone, since its standard input ends then; the system
-    /// wakes one that is stopped.
     pub(crate) fn start(&mut self, id: i32) {
         let log = OpenOptions::new().create(true).append(true).open(self.log(id)).expect("a log");
         let (properties, copy) = (self.properties(id), self.home(id).join("highwater"));
@@ -268,25 +261,20 @@ impl Nodes {
                 command
             }
         };
-        command.args(["broker", "--until-end-of-input"]).arg(properties);
-        command.stdin(Stdio::piped()).stdout(Stdio::null()).stderr(log).process_group(0);
+        command.arg("broker").arg(properties).stdout(Stdio::null()).stderr(log);
         if let Some(user) = node.user {
             command.uid(user).gid(user);
         }
-        node.process = Some(command.spawn().expect("it starts"));
+        node.process = Some(Process::start(&mut command).expect("it starts"));
     }
 
     fn signal(&self, id: i32, signal: Signal) {
-        let process = self.node(id).process.as_ref().expect("it runs");
-        let pid = i32::try_from(process.id()).ok().and_then(Pid::from_raw).expect("a process id");
-        kill_process(pid, signal).expect("the signal is sent");
+        self.node(id).process.as_ref().expect("it runs").signal(signal).expect("the signal is sent");
     }
 
     /// `kill -9`: it has ended when this returns.
     pub(crate) fn kill(&mut self, id: i32) {
-        let mut process = self.node_mut(id).process.take().expect("it runs");
-        process.kill().expect("killed");
-        process.wait().expect("its end");
+        self.node_mut(id).process.take().expect("it runs").kill().expect("killed");
         self.node_mut(id).is_paused = false;
     }
 
@@ -318,7 +306,7 @@ impl Nodes {
     /// How a process ended, if it did by itself.
     pub(crate) fn ended(&mut self, id: i32) -> Option<ExitStatus> {
         let node = self.node_mut(id);
-        let status = node.process.as_mut()?.try_wait().expect("its state")?;
+        let status = node.process.as_ref()?.exited().expect("its state")?;
         node.process = None;
         node.may_end = false;
         Some(status)

@@ -53,6 +53,7 @@ mod probe;
 mod product;
 mod ready;
 mod records;
+mod running;
 mod settings;
 mod starter;
 mod system;
@@ -62,9 +63,10 @@ mod wire;
 pub use adapted::Adapted;
 pub use build::{Reached, Started};
 pub use ensemble::{ReachedEnsemble, StartedEnsemble};
-pub use highwater_supervisor::network;
+pub use highwater_supervisor::{Process, network};
 pub use launch::Launch;
 pub use product::Product;
+pub use running::{Running, RunningNode};
 
 /// Where a node is reached.
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -1,10 +1,28 @@
 //! Whether brokers that were started form a cluster, by what they say over Kafka's protocol.
 
+use std::time::{Duration, Instant};
+
 use highwater_conformance::scenario::Member;
 use highwater_conformance::target::Fault;
+use tokio::runtime::Runtime;
 
 use crate::nodes::Nodes;
 use crate::wire::{Silence, Wire};
+
+/// Between two looks.
+pub(crate) const LOOK: Duration = Duration::from_millis(30);
+
+/// Waits until all nodes are ready, up to their deadline.
+pub(crate) fn wait_for_brokers(runtime: &Runtime, wire: &mut Wire, nodes: &mut Nodes) -> Result<(), Fault> {
+    loop {
+        nodes.check()?;
+        match runtime.block_on(unready(wire, Some(nodes)))? {
+            Some(_) if Instant::now() < nodes.deadline => std::thread::sleep(LOOK),
+            Some((node, why)) => return Err(nodes.never_ready(node.0.into(), &why)),
+            None => return Ok(()),
+        }
+    }
+}
 
 /// A node that is not ready, and why; nothing if all are. On the way, `wire` learns the ids of `nodes`, which may advertise proxies.
 pub(crate) async fn unready(

@@ -37,6 +37,20 @@ impl Starter {
         all
     }
 
+    fn plan<'a>(&self, ids: &'a [i32], settings: &'a BTreeMap<String, String>) -> Plan<'a> {
+        let java_class_option = match self.launch.class_archive.as_ref().filter(|archive| archive.is_file()) {
+            // Java ignores an archive of other jars, or of another Java.
+            Some(archive) => format!("-XX:SharedArchiveFile={}", archive.display()),
+            None => "-Xshare:auto".to_owned(),
+        };
+        Plan { ids, settings, method: self.method.clone().ok(), java_class_option }
+    }
+
+    /// Sets nodes up, and leaves them down.
+    pub(crate) fn prepare(&self, ids: &[i32], settings: &BTreeMap<String, String>) -> Result<Nodes, Fault> {
+        Nodes::prepare(&self.launch, &self.cache, &self.plan(ids, settings))
+    }
+
     /// Starts nodes, and lets `serve` wait for them.
     pub(crate) fn start<T>(
         &self,
@@ -44,12 +58,7 @@ impl Starter {
         settings: &BTreeMap<String, String>,
         serve: impl Fn(Nodes) -> Result<T, Fault>,
     ) -> Result<T, Fault> {
-        let java_class_option = match self.launch.class_archive.as_ref().filter(|archive| archive.is_file()) {
-            // Java ignores an archive of other jars, or of another Java.
-            Some(archive) => format!("-XX:SharedArchiveFile={}", archive.display()),
-            None => "-Xshare:auto".to_owned(),
-        };
-        let plan = Plan { ids, settings, method: self.method.clone().ok(), java_class_option };
+        let plan = self.plan(ids, settings);
         let attempt = || Nodes::launch(&self.launch, &self.cache, &plan).and_then(&serve);
         match attempt() {
             // Another program can take a port after it was picked.

@@ -16,15 +16,12 @@ use tokio::runtime::Runtime;
 
 use crate::adapted::Injector;
 use crate::nodes::{Injection, Nodes};
-use crate::ready::unready;
+use crate::ready::{LOOK, unready, wait_for_brokers};
 use crate::settings::ClientSettings;
 use crate::wire::Wire;
 
 /// How long the nodes of an adapter may take until they serve.
 const SERVING: Duration = Duration::from_secs(60);
-
-/// Between two looks.
-const LOOK: Duration = Duration::from_millis(30);
 
 /// Nodes that a scenario is done with, for the next one, and the topics that are left on them.
 pub(crate) type Kept = Rc<RefCell<Option<(Nodes, Vec<String>)>>>;
@@ -63,15 +60,7 @@ impl Cluster {
     /// Waits until all nodes answer, know of each other and agree on the active controller.
     pub(crate) fn serve(&mut self) -> Result<(), Fault> {
         let Some(nodes) = &mut self.nodes else { return Ok(()) };
-        let served = loop {
-            let looked =
-                nodes.check().and_then(|()| self.runtime.block_on(unready(&mut self.wire, Some(nodes))));
-            match looked {
-                Ok(Some(_)) if Instant::now() < nodes.deadline => std::thread::sleep(LOOK),
-                Ok(Some((node, why))) => break Err(nodes.never_ready(node.0.into(), &why)),
-                done => break done.map(drop),
-            }
-        };
+        let served = wait_for_brokers(&self.runtime, &mut self.wire, nodes);
         self.is_clean &= served.is_ok();
         served
     }

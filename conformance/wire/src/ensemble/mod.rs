@@ -212,7 +212,7 @@ fn is_ensemble(setup: &Setup) -> Result<(), Fault> {
 }
 
 /// Candidates and lines go on by themselves.
-fn runtime() -> Result<Runtime, Fault> {
+pub(crate) fn runtime() -> Result<Runtime, Fault> {
     let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(2).enable_all().build();
     runtime.map_err(|error| Fault::Broken(format!("no runtime: {error}")))
 }
@@ -240,7 +240,7 @@ fn serve(runtime: &Runtime, nodes: &mut Nodes) -> Result<(), Fault> {
 }
 
 /// Who leads, once all that run serve.
-fn wait_for_leader(runtime: &Runtime, nodes: &mut Nodes) -> Result<i32, Fault> {
+pub(crate) fn wait_for_leader(runtime: &Runtime, nodes: &mut Nodes) -> Result<i32, Fault> {
     let deadline = Instant::now() + nodes.patience();
     loop {
         nodes.check()?;

@@ -79,12 +79,20 @@ pub(crate) struct Nodes {
 impl Nodes {
     /// Starts the services and then the nodes, and waits until `ready` holds for each.
     pub(crate) fn launch(launch: &Arc<Launch>, cache: &Rc<Scratch>, plan: &Plan<'_>) -> Result<Self, Fault> {
+        let mut nodes = Self::prepare(launch, cache, plan)?;
+        nodes.boot(&nodes.with_processes().into_iter().map(Who::Node).collect::<Vec<_>>())?;
+        Ok(nodes)
+    }
+
+    /// Starts the services, and sets the nodes up without starting them.
+    pub(crate) fn prepare(launch: &Arc<Launch>, cache: &Rc<Scratch>, plan: &Plan<'_>) -> Result<Self, Fault> {
         let nodes = Self::new(launch, cache, plan);
         let mut nodes = nodes.map_err(|error| Fault::Broken(format!("{}: {error}", launch.origin)))?;
         for service in launch.services() {
+            nodes.instance(service).prepare()?;
             nodes.boot(&[service])?;
         }
-        nodes.boot(&nodes.with_processes().into_iter().map(Who::Node).collect::<Vec<_>>())?;
+        nodes.with_processes().into_iter().try_for_each(|id| nodes.instance(Who::Node(id)).prepare())?;
         Ok(nodes)
     }
 
@@ -116,9 +124,8 @@ impl Nodes {
         })
     }
 
-    /// Sets these up, starts them together, and waits for them.
+    /// Starts these together, and waits for them.
     fn boot(&mut self, group: &[Who]) -> Result<(), Fault> {
-        group.iter().try_for_each(|who| self.instance(*who).prepare())?;
         group.iter().try_for_each(|who| self.spawn(*who))?;
         for &who in group {
             let mut searched = [0; 2];
@@ -166,6 +173,16 @@ impl Nodes {
             (id, Place { host: site.host.clone(), broker, controller, election: None })
         });
         places.collect()
+    }
+
+    /// The id of a node's first process, if it runs.
+    pub(crate) fn pid(&self, id: i32) -> Option<u32> {
+        self.processes.get(&self.server_of(id)).map(Process::id)
+    }
+
+    /// A node's `{{dir}}`.
+    pub(crate) fn directory(&self, id: i32) -> &Path {
+        &self.layout.sites[&self.server_of(id)].dir
     }
 
     /// The ports that a node can advertise to clients: that of its proxy first.

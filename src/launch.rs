@@ -1,0 +1,77 @@
+//! `highwater launch`: the cluster of a launch file, driven through standard input.
+//!
+//! Signals need no handler: the supervisor's guards end the nodes however this process ends.
+
+use std::io::{self, BufRead, Read};
+use std::sync::mpsc::{self, Receiver, RecvTimeoutError};
+use std::time::Duration;
+
+use highwater_conformance::target::Fault;
+use highwater_conformance_wire::{Launch, Running, RunningNode};
+use serde_json::json;
+
+use crate::arguments::LaunchArguments;
+use crate::output::{self, Exit, Failure};
+
+/// The longest command.
+const LINE_BYTES_MAX: u64 = 1024;
+
+/// Between two looks at whether a node has ended by itself.
+const LOOK: Duration = Duration::from_millis(200);
+
+pub(crate) fn run(arguments: &LaunchArguments) -> Result<Exit, Failure> {
+    let launch = Launch::read(&arguments.file).map_err(Failure::usage)?;
+    let open = if arguments.down { Running::down } else { Running::start };
+    let cluster = open(launch, arguments.nodes, arguments.overrides.iter().cloned().collect());
+    let mut cluster = cluster.map_err(|fault| Failure::usage(told(fault)))?;
+    answer(&cluster, None)?;
+    let commands = commands();
+    loop {
+        let command = commands.recv_timeout(LOOK);
+        cluster.check().map_err(|fault| Failure { message: told(fault), exit: Exit::Violated })?;
+        match command {
+            Ok(Ok(line)) if line.trim().is_empty() => {}
+            Ok(Ok(line)) => {
+                let error = cluster.obey(line.trim_start_matches('\u{feff}')).err().map(told);
+                answer(&cluster, error)?;
+            }
+            Ok(Err(error)) => return Err(Failure::usage(format!("standard input: {error}"))),
+            Err(RecvTimeoutError::Timeout) => {}
+            Err(RecvTimeoutError::Disconnected) => return Ok(Exit::Holds),
+        }
+    }
+}
+
+/// The lines of standard input.
+fn commands() -> Receiver<io::Result<String>> {
+    let (sender, receiver) = mpsc::sync_channel(0);
+    std::thread::spawn(move || {
+        loop {
+            let mut line = String::new();
+            let read = match io::stdin().lock().take(LINE_BYTES_MAX + 1).read_line(&mut line) {
+                Ok(0) => return,
+                Ok(length) if length as u64 > LINE_BYTES_MAX => Err(io::Error::other(format!(
+                    "found a line of more than {LINE_BYTES_MAX} bytes, expected a command"
+                ))),
+                read => read.map(|_| line),
+            };
+            if sender.send(read).is_err() {
+                return;
+            }
+        }
+    });
+    receiver
+}
+
+fn answer(cluster: &Running, error: Option<String>) -> Result<(), Failure> {
+    let node = |RunningNode { id, address, pid, directory, .. }| json!({"id": id, "address": address, "pid": pid, "directory": directory.to_string_lossy()});
+    let nodes: Vec<_> = cluster.nodes().into_iter().map(node).collect();
+    output::print(&format!("{}\n", json!({"nodes": nodes, "error": error})))
+}
+
+fn told(fault: Fault) -> String {
+    match fault {
+        Fault::Broken(why) => why,
+        other => other.to_string(),
+    }
+}
