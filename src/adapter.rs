@@ -25,7 +25,7 @@ fn check(arguments: &AdapterCheckArguments) -> Result<Exit, Failure> {
     .map_err(|error| Failure::usage(format!("interrupts cannot be heard: {error}")))?;
     let time = arguments.time_limit;
     let limits = Limits { answer: time, hello: time.max(Limits::default().hello), ..Limits::default() };
-    let report = exec::check(&arguments.command, limits);
+    let report = exec::check(&targets::tethered(&arguments.command).map_err(Failure::usage)?, limits);
     if let Some(sink) = &sink {
         let json = serde_json::to_string_pretty(&report).expect("a report is JSON");
         sink.write(&format!("{json}\n"))?;

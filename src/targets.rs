@@ -18,6 +18,7 @@ pub(crate) fn registry() -> Registry {
         "an adapter, which `sh -c COMMAND` starts (specs/adapter.md)",
         |wish| {
             let command = argument(wish, "the command that starts the adapter, such as exec:./adapter")?;
+            let command = tethered(&command)?;
             alone(wish, move || match Adapter::start(&command, Limits::default()) {
                 Ok(adapter) if adapter.extensions().contains(&Extension::KafkaProtocol) => {
                     over_kafka(adapter)
@@ -44,6 +45,13 @@ pub(crate) fn registry() -> Registry {
         }));
     }
     registry
+}
+
+/// An adapter's command, such that its daemons end with this process too. A build without the supervisor ends only its process group.
+pub(crate) fn tethered(command: &str) -> Result<String, String> {
+    #[cfg(feature = "full")]
+    let command = highwater_conformance_wire::tethered(command).map_err(|error| error.to_string())?;
+    Ok(command.to_string())
 }
 
 /// An adapter that leaves producing and consuming to the suite's Kafka client.

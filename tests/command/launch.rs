@@ -111,6 +111,18 @@ fn nothing_is_left_when_the_suite_is_killed() {
 }
 
 #[test]
+fn adapter_that_hangs_and_its_daemon_end_when_the_suite_is_killed() {
+    let home = scratch("adapter");
+    let target = "exec:setsid sleep 600 & echo $! >> pids; echo $$ >> pids; exec sleep 600";
+    let mut suite =
+        command(&["conformance", "--target", target]).current_dir(&home).spawn().expect("it starts");
+    until("both run", || pids(&home).len() == 2);
+    suite.kill().expect("it is killed");
+    suite.wait().expect("its end");
+    until("they have ended", || !pids(&home).iter().any(|pid| runs(pid)));
+}
+
+#[test]
 fn file_saved_as_utf16_with_a_daemon_passes_a_case() {
     let plain = r#"command = ["{{program}}", "broker", "{{dir}}/server.properties"]"#;
     assert!(REFERENCE.contains(plain));

@@ -63,7 +63,7 @@ mod wire;
 pub use adapted::Adapted;
 pub use build::{Reached, Started};
 pub use ensemble::{ReachedEnsemble, StartedEnsemble};
-pub use highwater_supervisor::{Process, network};
+pub use highwater_supervisor::{Process, network, tethered};
 pub use launch::Launch;
 pub use product::Product;
 pub use running::{Running, RunningNode};

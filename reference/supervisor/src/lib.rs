@@ -1,8 +1,9 @@
-//! Runs servers as processes and injects faults. The conformance suite, `highwater cluster` and `highwater compare` all use it.
+//! Runs servers as processes and injects faults. The conformance suite, `highwater cluster`, `compare` and `launch` all use it.
 //!
 //! | part | does |
 //! |---|---|
 //! | [`Process`] | starts a command; signals, stops and kills it with all that it forked |
+//! | [`tethered`] | ties a shell script that others run, such as an adapter, to this process |
 //! | [`Tree`] | finds those processes, and their sockets |
 //! | [`Scratch`] | a temporary directory |
 //! | [`links`], [`proxy`] | cuts between nodes on loopback, without root |
@@ -19,6 +20,6 @@ pub mod proxy;
 mod tree;
 
 pub use guard::Scratch;
-pub use process::{Process, tail};
+pub use process::{Process, tail, tethered};
 pub use rustix::process::Signal;
 pub use tree::Tree;

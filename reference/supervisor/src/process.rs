@@ -42,8 +42,7 @@ impl Process {
     /// # Errors
     /// If it cannot be started.
     pub fn start(command: &mut Command) -> io::Result<Self> {
-        let marker = format!("{:032x}", fastrand::u128(..));
-        let guard = Guard::of_processes(if has_proc() { &marker } else { "" })?;
+        let (marker, guard) = guarded_marker()?;
         let markers = std::env::var(MARKER).unwrap_or_default() + &marker;
         let child = command.env(MARKER, markers).stdin(Stdio::null()).process_group(0).spawn()?;
         let pid = Pid::from_child(&child);
@@ -179,6 +178,24 @@ impl Drop for Process {
         }
         let _ = self.child.try_wait();
     }
+}
+
+/// A new marker, and the guard of the processes that carry it.
+fn guarded_marker() -> io::Result<(String, Guard)> {
+    let marker = format!("{:032x}", fastrand::u128(..));
+    let guard = Guard::of_processes(if has_proc() { &marker } else { "" })?;
+    Ok((marker, guard))
+}
+
+/// The same shell script, but all that it starts is killed when this process ends. For commands that cannot be a [`Process`].
+///
+/// # Errors
+/// If the guard cannot be started.
+pub fn tethered(script: &str) -> io::Result<String> {
+    let (marker, guard) = guarded_marker()?;
+    // It acts when the end of this process closes its input.
+    std::mem::forget(guard);
+    Ok(format!("export {MARKER}=\"${MARKER}\"{marker}; {script}"))
 }
 
 /// The last lines of a log, without control characters.

@@ -242,7 +242,8 @@ impl Instance<'_> {
     fn failure(&self, what: &str, cure: &str) -> Fault {
         let lines = self.last_lines();
         let said = if lines.is_empty() { "It printed nothing." } else { "Its last lines:" };
-        self.broken(format!("{what}. {said}{lines}\n{cure}").trim_end())
+        let stop = if what.ends_with(['.', '?']) { "" } else { "." };
+        self.broken(format!("{what}{stop} {said}{lines}\n{cure}").trim_end())
     }
 
     pub(super) fn broken(&self, what: impl Display) -> Fault {

@@ -178,6 +178,23 @@ impl Inspector {
         Ok(())
     }
 
+    /// Where only n1 was bootstrapped, n2 does not campaign until n1 has sent it the configuration.
+    fn enrol(&mut self) -> Tried<()> {
+        let (Some(one), Some(two)) = (self.up(ONE)?, self.up(TWO)?) else { return Ok(()) };
+        let is_seed =
+            one.log.first().is_some_and(|first| one.role != Role::Leader || first.epoch < one.epoch);
+        if is_seed && two.log_end() == 0 && self.campaign(ONE)?.is_some() {
+            for _ in 0..EXCHANGE_MAX {
+                match self.pending()?.first() {
+                    _ if self.up(TWO)?.is_some_and(|two| two.log_end() > 0) => break,
+                    Some(envelope) => self.deliver(envelope)?,
+                    None => self.done(Act::Beat { node: ONE })?,
+                };
+            }
+        }
+        Ok(())
+    }
+
     /// A message is lost, another is duplicated, and one is not there.
     fn letters(&mut self) -> Tried<()> {
         self.part = "messages: lost, duplicated, unknown";
@@ -185,6 +202,7 @@ impl Inspector {
         self.refused(Act::Deliver { message: NOBODYS }, unknown)?;
         self.refused(Act::Lose { message: NOBODYS }, unknown)?;
         self.refused(Act::Duplicate { message: NOBODYS }, unknown)?;
+        self.enrol()?;
         self.done(Act::Expire { node: TWO })?;
         let pending = self.pending()?;
         let votes: Vec<&Envelope> =
@@ -370,6 +388,7 @@ impl Inspector {
             if !self.build(&ALL, pre_vote)? {
                 continue;
             }
+            self.enrol()?;
             let before_leader = self.up(ONE)?.filter(|view| view.role == Role::Leader);
             let before = self.up(TWO)?;
             self.done(Act::Expire { node: TWO })?;
