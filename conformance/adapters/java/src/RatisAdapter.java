@@ -2,6 +2,8 @@ import java.io.File;
 import java.io.IOException;
 import java.io.UncheckedIOException;
 import java.nio.file.Files;
+import java.nio.file.Path;
+import java.nio.file.StandardCopyOption;
 import java.util.List;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.TimeUnit;
@@ -128,7 +130,9 @@ public final class RatisAdapter extends LiveGroup {
         public long takeSnapshot() throws IOException {
             TermIndex last = getLastAppliedTermIndex();
             File file = snapshots.getSnapshotFile(last.getTerm(), last.getIndex());
-            Files.write(file.toPath(), applied);
+            // Other threads scan the directory for the first snapshot, and would keep the size of a half-written one.
+            Path written = Files.write(file.toPath().resolveSibling("partial"), applied);
+            Files.move(written, file.toPath(), StandardCopyOption.ATOMIC_MOVE);
             FileInfo info = new FileInfo(file.toPath(), MD5FileUtil.computeAndSaveMd5ForFile(file));
             snapshots.updateLatestSnapshot(new SingleFileSnapshotInfo(info, last));
             return last.getIndex();
