@@ -7,7 +7,8 @@ use crate::play::End;
 use crate::play::ground::Grounded;
 use crate::play::invariant::Broken;
 use crate::play::post::Postal;
-use crate::scenario::{Member, Post, Sight};
+use crate::scenario::{Expectation, Member, OfTopic, Post, Sight, Step};
+use crate::target::Fault;
 use crate::target::cluster::{PartitionView, Topic};
 
 /// The pauses between the looks of `settle`, in milliseconds. Together they outlast a broker's session under test, which is 3 s.
@@ -53,7 +54,7 @@ impl Player {
     /// Without faults, every replica of a topic that was written to comes to be in sync.
     pub(super) fn converge(&mut self) -> Result<(), End> {
         for topic in self.topics.clone() {
-            if self.history.knows(&topic.name) {
+            if self.history.knows(&topic.name) && self.has_replicas_as_asked(&topic)? {
                 self.wait(|player| player.has_converged(&topic)).map_err(|end| match end {
                     End::Wrong { found, expected } => {
                         Broken { invariant: "isr/liveness/1", found, expected }.into()
@@ -63,6 +64,16 @@ impl Player {
             }
         }
         Ok(())
+    }
+
+    /// False for a broker that places replicas itself.
+    fn has_replicas_as_asked(&mut self, topic: &Topic) -> Result<bool, End> {
+        let sight = Sight::Isr(topic.replicas.clone());
+        let of = OfTopic { topic: topic.name.clone(), sight, at: None, for_seconds: None };
+        match self.partitions()?.offers(&Step::Expect(Expectation::Topic(of))) {
+            Err(Fault::Unsupported(_)) => Ok(false),
+            offered => Ok(offered.map(|()| true)?),
+        }
     }
 
     fn has_converged(&mut self, topic: &Topic) -> Result<Result<(), NotYet>, End> {

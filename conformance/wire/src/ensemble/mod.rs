@@ -232,6 +232,10 @@ fn serve(runtime: &Runtime, nodes: &mut Nodes) -> Result<(), Fault> {
         if leader == last {
             return Ok(());
         }
+        // In an epoch without transactions, ZooKeeper 3.4 gives its followers different zxids, and the last one may lose for ever.
+        // A new session is a transaction. If it cannot be opened, the next attempt tries again.
+        let mut session = addresses(nodes).pop_last().map(|(_, address)| Server::new(address));
+        session.iter_mut().for_each(|server| drop(runtime.block_on(server.znode("", "/"))));
         nodes.kill(leader)?;
         wait_for_leader(runtime, nodes)?;
         nodes.start(leader)?;
