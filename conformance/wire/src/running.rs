@@ -14,6 +14,8 @@ use crate::ready::wait_for_brokers;
 use crate::starter::Starter;
 use crate::wire::Wire;
 
+type Settings = BTreeMap<String, String>;
+
 /// The nodes and services of a launch file. They end when this is dropped, or when this process ends.
 pub struct Running {
     starter: Starter,
@@ -39,11 +41,7 @@ impl Running {
     ///
     /// # Errors
     /// The cause, the node's last lines, and the cure.
-    pub fn start(
-        launch: Launch,
-        count: Option<u8>,
-        settings: BTreeMap<String, String>,
-    ) -> Result<Self, Fault> {
+    pub fn start(launch: Launch, count: Option<u8>, settings: Settings) -> Result<Self, Fault> {
         let (starter, ids, settings) = planned(launch, count, settings)?;
         let runtime = runtime()?;
         let nodes = starter.start(&ids, &settings, |mut nodes| {
@@ -62,11 +60,7 @@ impl Running {
     ///
     /// # Errors
     /// As of [`Running::start`].
-    pub fn down(
-        launch: Launch,
-        count: Option<u8>,
-        settings: BTreeMap<String, String>,
-    ) -> Result<Self, Fault> {
+    pub fn down(launch: Launch, count: Option<u8>, settings: Settings) -> Result<Self, Fault> {
         let (starter, ids, settings) = planned(launch, count, settings)?;
         Ok(Self { nodes: starter.prepare(&ids, &settings)?, starter })
     }
@@ -139,8 +133,8 @@ impl Running {
 fn planned(
     launch: Launch,
     count: Option<u8>,
-    settings: BTreeMap<String, String>,
-) -> Result<(Starter, Vec<i32>, BTreeMap<String, String>), Fault> {
+    settings: Settings,
+) -> Result<(Starter, Vec<i32>, Settings), Fault> {
     let ids = count.map_or_else(|| launch.usual_ids(), |count| (1..=count.into()).collect());
     let settings = launch.admit(ids.len(), settings)?;
     Ok((Starter::new(Arc::new(launch))?, ids, settings))
