@@ -212,7 +212,7 @@ fn is_ensemble(setup: &Setup) -> Result<(), Fault> {
 }
 
 /// Candidates and lines go on by themselves.
-fn runtime() -> Result<Runtime, Fault> {
+pub(crate) fn runtime() -> Result<Runtime, Fault> {
     let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(2).enable_all().build();
     runtime.map_err(|error| Fault::Broken(format!("no runtime: {error}")))
 }
@@ -232,6 +232,10 @@ fn serve(runtime: &Runtime, nodes: &mut Nodes) -> Result<(), Fault> {
         if leader == last {
             return Ok(());
         }
+        // In an epoch without transactions, ZooKeeper 3.4 gives its followers different zxids, and the last one may lose for ever.
+        // A new session is a transaction. If it cannot be opened, the next attempt tries again.
+        let mut session = addresses(nodes).pop_last().map(|(_, address)| Server::new(address));
+        session.iter_mut().for_each(|server| drop(runtime.block_on(server.znode("", "/"))));
         nodes.kill(leader)?;
         wait_for_leader(runtime, nodes)?;
         nodes.start(leader)?;
@@ -240,7 +244,7 @@ fn serve(runtime: &Runtime, nodes: &mut Nodes) -> Result<(), Fault> {
 }
 
 /// Who leads, once all that run serve.
-fn wait_for_leader(runtime: &Runtime, nodes: &mut Nodes) -> Result<i32, Fault> {
+pub(crate) fn wait_for_leader(runtime: &Runtime, nodes: &mut Nodes) -> Result<i32, Fault> {
     let deadline = Instant::now() + nodes.patience();
     loop {
         nodes.check()?;
