@@ -58,9 +58,9 @@ def places(span: dict[str, Any]) -> list[tuple[str, int]]:
 class Work:
     """The work folder."""
 
-    def __init__(self, folder: Path) -> None:
+    def __init__(self, folder: Path, command: Path | None = None) -> None:
         self.folder = folder
-        self.command = folder / "target/release/highwater"
+        self.command = command or folder / "target/release/highwater"
         self.adapter = folder / "target/release/highwater-adapter-tikv-raft"
 
     def mutants(self, subject: Subject) -> list[Mutant]:

@@ -37,7 +37,7 @@ def parse() -> argparse.Namespace:
     add("--half", choices=[*HALVES, "both"], help="default: development, or both with --only")
     add("--sample", type=positive, metavar="N", help="the first N mutants of the seeded random order")
     add("--skip", type=positive, metavar="N", help="start after the first N, such as those that have been read")
-    add("--schedules", type=positive, metavar="N", help="shorten each search to N schedules; this lowers the score")
+    add("--schedules", type=positive, metavar="N", help="shorten each search but search-live to N schedules; this lowers the score")
     add("--seed", type=positive, default=1, metavar="N", help="of the conformance run (default: 1)")
     add("--seconds", type=positive, metavar="N", help="stop judging after N seconds, and report")
     add("--files", default="", metavar="PART,…", help="only paths that contain one of these")
@@ -46,6 +46,7 @@ def parse() -> argparse.Namespace:
     add("--seeds", type=positive, metavar="N", help="also simulate N seeds on each survivor, outside the score")
     add("--jobs", type=positive, default=os.cpu_count(), metavar="N", help="mutants at a time (default: all cores)")
     add("--work", type=Path, default=ROOT / "target/mutants", metavar="DIR", help="for builds and results")
+    add("--command", type=Path, metavar="FILE", help="for tikv: use this highwater instead of building one")
     add("--opt-level", type=int, choices=range(4), default=1, help="of the suite (default: 1)")
     add("--keep", action="store_true", help="use the last build, even if the sources have changed")
     mode = parser.add_mutually_exclusive_group().add_argument
@@ -54,6 +55,8 @@ def parse() -> argparse.Namespace:
     arguments = parser.parse_args()
     if arguments.seeds and arguments.subject != REFERENCE.name:
         parser.error("--seeds: only the reference can be simulated")
+    if arguments.command and arguments.subject != TIKV.name:
+        parser.error("--command: the reference's mutants are built into highwater; add --subject tikv")
     arguments.half = arguments.half or ("both" if arguments.only else HALVES[0])
     return arguments
 
@@ -90,9 +93,10 @@ def finished_prefix(judge: Judge, mutants: list[Mutant]) -> dict[Mutant, Result]
 
 
 def score(arguments: argparse.Namespace) -> bool:
-    work, subject, labels = Work(arguments.work.resolve()), SUBJECTS[arguments.subject], read_labels()
+    work = Work(arguments.work.resolve(), arguments.command and arguments.command.resolve())
+    subject, labels = SUBJECTS[arguments.subject], read_labels()
     rebuild = not (arguments.keep or arguments.report)
-    if rebuild or not work.command.exists():
+    if not arguments.command and (rebuild or not work.command.exists()):
         work.build_reference(arguments.opt_level)
     if subject == TIKV and (rebuild or not work.adapter.exists()):
         work.build_tikv()

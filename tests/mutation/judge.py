@@ -21,6 +21,7 @@ WRITTEN = "written"
 FUZZ = "fuzz"
 # A search starts from what the generated tests of its kind reached, so they run together.
 PARTS = {
+    "live": ["search-live"],
     "quorums": ["generated-kraft", "generated-raft", "search-quorums"],
     "clusters": ["generated-isr", "search-clusters"],
     "ensembles": ["generated-zab", "generated-zk-election", "generated-zk-controller", "search-ensembles"],
@@ -85,7 +86,7 @@ class Judge:
         target = f"exec:{shlex.quote(str(self.work.adapter))}" if self.subject == TIKV else "reference"
         options = [f"--target={target}", "--fail-fast", "--shrink-runs=0", "--threads=1", "--json=-"]
         options.append(f"--seed={self.seed}")
-        if self.schedules and any(word.startswith("search-") for word in words):
+        if self.schedules and any(word.startswith("search-") for word in words) and words != PARTS["live"]:
             options.append(f"--schedules={self.schedules}")
         return run([str(self.work.command), "conformance", *options, *words], variables, cpu_seconds)
 
@@ -100,7 +101,7 @@ class Judge:
         if unknown := [one for one in ids if one.startswith(("generated-", "search-"))]:
             raise Failure(f"add {unknown} to PARTS in {__file__}")
         singles = [self.measure(FUZZ if one.startswith(f"{FUZZ}-") else WRITTEN, [one]) for one in ids]
-        return singles + [self.measure(*part) for part in PARTS.items() if part[0] in self.subject.kinds.values()]
+        return singles + [self.measure(*part) for part in PARTS.items() if part[0] in self.subject.stages]
 
     def measure(self, stage: str, ids: list[str]) -> Baseline:
         with tempfile.NamedTemporaryFile("r") as executed:
@@ -123,7 +124,7 @@ class Judge:
 
     def play_stages(self, mutant: Mutant) -> Result:
         worst = Result("unreached")
-        for stage in [FUZZ, WRITTEN, *sorted(PARTS, key=lambda kind: kind != self.subject.kind(mutant.file))]:
+        for stage in [FUZZ, WRITTEN, *sorted(self.subject.stages, key=lambda kind: kind != self.subject.kind(mutant.file))]:
             reaching = [one for one in self.baselines if one.stage == stage and mutant.function in one.functions]
             if not reaching:
                 continue

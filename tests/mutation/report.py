@@ -19,8 +19,8 @@ def read_labels() -> dict[str, str]:
     for number, line in enumerate(SURVIVORS.read_text().splitlines(), 1):
         if line and not line.startswith("#"):
             name, _, label = line.partition(" # ")
-            if not re.match(r"(equivalent|harmless|breaks \S+): \S", label):
-                raise Failure(f"{SURVIVORS}:{number}: expected NAME # equivalent|harmless|breaks CLAUSE: REASON")
+            if not re.match(r"(equivalent|harmless|no-clause|breaks \S+): \S", label):
+                raise Failure(f"{SURVIVORS}:{number}: expected NAME # equivalent|harmless|no-clause|breaks CLAUSE: REASON")
             labels[name] = label
     return labels
 
@@ -47,11 +47,12 @@ def print_table(results: dict[Mutant, Result]) -> None:
 
 def report(results: dict[Mutant, Result], labels: dict[str, str]) -> bool:
     """Prints survivors and shares. Returns whether the goal is met and the labels are in order."""
-    excused = unlabelled = mislabelled = 0
+    excused = no_clause = unlabelled = mislabelled = 0
     for mutant, result in sorted(results.items(), key=lambda item: item[0].number):
         label = labels.get(mutant.name, UNLABELLED)
         if result.outcome not in KILLED:
             excused += label.startswith(EXCUSED)
+            no_clause += label.startswith("no-clause:")
             unlabelled += label == UNLABELLED
         elif label.startswith("equivalent:"):
             mislabelled += 1
@@ -66,6 +67,8 @@ def report(results: dict[Mutant, Result], labels: dict[str, str]) -> bool:
     print(f"raw: {share(killed, total)}")
     print(f"in executed functions: {share(killed, total - outcomes['unreached'])}")
     print(f"adjusted: {share(killed, total - excused)}; the goal is {GOAL:.0%}")
+    if no_clause:
+        print(f"without the {no_clause} in features that have no clause: {share(killed, total - excused - no_clause)}")
     print(f"{excused} survivors are model-labelled equivalent or harmless, {unlabelled} are unlabelled")
     if mislabelled:
         print(f"{mislabelled} mutants labelled equivalent were killed: correct {SURVIVORS.name}")

@@ -13,6 +13,8 @@ class Subject:
     package: str
     # Path prefixes, each with the kind of system that exercises it most directly.
     kinds: dict[str, str]
+    # The searches that apply to it, as `judge.PARTS` names them.
+    stages: tuple[str, ...]
     excluded_files: str
     # The environment variable that switches a mutant on.
     variable: str
@@ -34,6 +36,7 @@ REFERENCE = Subject(
         "reference/core/src/controller/": "clusters",
         "reference/core/src/zab/": "ensembles",
     },
+    stages=("quorums", "clusters", "ensembles"),
     excluded_files=r"/(flaws|rules|error|config|configs|topic_config)\.rs$|/record/",
     variable="HIGHWATER_MUTANT",
 )
@@ -41,7 +44,8 @@ REFERENCE = Subject(
 TIKV = Subject(
     name="tikv",
     package="raft",
-    kinds={"src/": "quorums"},
+    kinds={"src/": "live"},
+    stages=("live", "quorums"),
     excluded_files=r"/(lib|errors|config|status|storage)\.rs$",
     variable="HIGHWATER_TIKV_MUTANT",
 )

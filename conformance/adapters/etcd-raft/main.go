@@ -12,8 +12,10 @@
 // With the argument `production` it is set up as etcd does it: Bootstrap, PreVote, CheckQuorum with its leases, and many entries in a message.
 // A leader's `expire` is then an election timeout of ticks.
 //
-// It has not: snapshots, changes of the voters, resign (the library can hand leadership to a node that it is told, which is another thing), wipe (a
-// voter's identity is its id alone: a blank disk under an old id is not allowed).
+// After `build-live` the nodes run by their own ticks, in simulated time (live.go). The seed chooses the library's options, and whether the group
+// uses snapshots, asynchronous writes, leadership transfers and changes of its learners.
+//
+// It does not use lease reads or change the voters. It has no wipe: a blank disk under an old id is not allowed.
 package main
 
 import (
@@ -26,13 +28,18 @@ import (
 
 // Request is a line that comes. Which fields there are depends on the act.
 type Request struct {
-	ID      uint64   `json:"id"`
-	Do      string   `json:"do"`
-	Node    string   `json:"node"`
-	Message uint64   `json:"message"`
-	Value   string   `json:"value"`
-	Quorum  []string `json:"quorum"`
-	PreVote bool     `json:"pre-vote"`
+	ID       uint64   `json:"id"`
+	Do       string   `json:"do"`
+	Node     string   `json:"node"`
+	Message  uint64   `json:"message"`
+	Value    string   `json:"value"`
+	Quorum   []string `json:"quorum"`
+	PreVote  bool     `json:"pre-vote"`
+	Seed     uint64   `json:"seed"`
+	From     string   `json:"from"`
+	To       string   `json:"to"`
+	Ms       int      `json:"ms"`
+	WithinMs int      `json:"within-ms"`
 }
 
 // Failure says why an act was not done.

@@ -16,7 +16,7 @@ import (
 
 var capabilities = []string{
 	"processes", "lost-tails", "timers", "messages", "quorum", "votes", "pre-vote", "no-pre-vote", "push", "opening-record",
-	"eager-appends",
+	"eager-appends", "live", "links", "pauses", "linearizable-reads",
 }
 
 // electionTicks is the election timeout with CheckQuorum.
@@ -29,6 +29,8 @@ type World struct {
 	nodes      map[uint64]*Node
 	mail       map[uint64]*pb.Message
 	last       uint64
+	// live gets the acts after build-live.
+	live *Group
 }
 
 // Node is a disk and, if it is up, a replica.
@@ -49,6 +51,24 @@ func (w *World) act(request Request) (any, *Failure) {
 		return map[string]any{"version": 1, "name": "etcd-raft", "capabilities": declared}, nil
 	case "build":
 		return nil, w.build(request.Quorum, request.PreVote)
+	case "build-live":
+		voters, failure := idsOf(request.Quorum)
+		if failure == nil {
+			w.live = newGroup(voters, request.Seed, w.production)
+		}
+		return nil, failure
+	case "bye":
+		return nil, nil
+	}
+	if w.live != nil {
+		return w.live.act(request)
+	}
+	return w.drive(request)
+}
+
+// drive does the acts of the message level.
+func (w *World) drive(request Request) (any, *Failure) {
+	switch request.Do {
 	case "kill", "crash":
 		node, failure := w.up(request.Node)
 		if failure != nil {
@@ -108,8 +128,6 @@ func (w *World) act(request Request) (any, *Failure) {
 		})
 	case "view":
 		return w.view(request.Node)
-	case "bye":
-		return nil, nil
 	default:
 		return nil, unsupported("no " + request.Do + " here")
 	}
@@ -117,13 +135,9 @@ func (w *World) act(request Request) (any, *Failure) {
 
 func (w *World) build(quorum []string, preVote bool) *Failure {
 	*w = World{production: w.production, preVote: preVote, nodes: map[uint64]*Node{}, mail: map[uint64]*pb.Message{}}
-	var voters []uint64
-	for _, name := range quorum {
-		id, failure := idOf(name)
-		if failure != nil {
-			return failure
-		}
-		voters = append(voters, id)
+	voters, failure := idsOf(quorum)
+	if failure != nil {
+		return failure
 	}
 	for _, id := range voters {
 		w.nodes[id] = &Node{disk: newDisk(voters)}
@@ -311,6 +325,18 @@ func named(id uint64) any {
 }
 
 func nameOf(id uint64) string { return fmt.Sprintf("n%d", id) }
+
+func idsOf(names []string) ([]uint64, *Failure) {
+	var ids []uint64
+	for _, name := range names {
+		id, failure := idOf(name)
+		if failure != nil {
+			return nil, failure
+		}
+		ids = append(ids, id)
+	}
+	return ids, nil
+}
 
 func idOf(name string) (uint64, *Failure) {
 	id, err := strconv.ParseUint(strings.TrimPrefix(name, "n"), 10, 64)

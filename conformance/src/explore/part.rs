@@ -40,6 +40,9 @@ macro_rules! fuzz {
     };
 }
 
+/// The live search of a library that is also searched message by message.
+pub(super) const SEARCH_LIVE: &str = "search-live";
+
 /// All parts, in the order of a report.
 pub static PARTS: &[Part] = &[
     generated!("kraft", Quorum),
@@ -49,6 +52,7 @@ pub static PARTS: &[Part] = &[
     generated!("zk-election", Ensemble),
     generated!("zk-controller", Ensemble),
     Part { id: "search-quorums", about: About::Quorum, generated: None, fuzzed: None },
+    Part { id: SEARCH_LIVE, about: About::Quorum, generated: None, fuzzed: None },
     Part { id: "search-clusters", about: About::Cluster, generated: None, fuzzed: None },
     Part { id: "search-ensembles", about: About::Ensemble, generated: None, fuzzed: None },
     fuzz!("quorum", Quorum, 3000),

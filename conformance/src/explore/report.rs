@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use super::domain::scenario;
+use super::part::SEARCH_LIVE;
 use super::runner::Runner;
 use super::search::Tally;
 use super::{Coverage, Part, Plan};
@@ -68,7 +69,11 @@ fn repeat(target: &Target, plan: &Plan, options: &Options, part: &Part) -> Strin
     let schedules = plan.schedules.filter(|_| part.is_search());
     words.extend(schedules.map(|count| format!("--schedules {count}")));
     let needed = |other: &&Part| {
-        other.id == part.id || part.is_search() && other.about == part.about && other.fuzzed.is_none()
+        other.id == part.id
+            || part.is_search()
+                && part.id != SEARCH_LIVE
+                && other.about == part.about
+                && other.model().is_some()
     };
     words.extend(plan.parts.iter().filter(needed).map(|part| part.id.to_owned()));
     words.join(" ") + &plan.known.flags()

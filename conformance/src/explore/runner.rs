@@ -7,9 +7,10 @@ use fastrand::Rng;
 
 use super::archive::Archive;
 use super::domain::{Job, scenario};
+use super::part::SEARCH_LIVE;
 use super::pool::{self, Pool};
 use super::report::{self, Done};
-use super::search::{Search, Tally};
+use super::search::{BATCH, Search, Tally};
 use super::shrink::shrink;
 use super::{Coverage, Explored, PARTS, Part, Plan, domain_of};
 use crate::play::needs;
@@ -28,6 +29,8 @@ const EXTERNAL_RUNS: usize = 6;
 const EXTERNAL_SIMULATED_RUNS: usize = 100;
 /// The same on a library that runs its own timers.
 const LIVE_RUNS: usize = 12;
+/// How many schedules `search-live` plays by default.
+const SIMULATED_RUNS: usize = 400;
 /// Longer budgets are cut to this, so that a deadline can always be represented.
 const CENTURY: Duration = Duration::from_secs(100 * 365 * 86_400);
 
@@ -48,7 +51,9 @@ pub fn run(
     let (can, is_live) = target
         .builder()
         .map(|builder| (builder.capabilities(), builder.extensions().contains(&Extension::Live)))?;
-    let runner = Runner { target, plan, options, observer, can, is_live };
+    let has_both_levels = is_live && can.contains(&Capability::Quorum);
+    let is_live = is_live && !has_both_levels;
+    let runner = Runner { target, plan, options, observer, can, is_live, has_both_levels };
     for (part, (core, runs)) in plan.parts.iter().filter_map(|part| Some((part, part.fuzzed?))) {
         if !(options.fail_fast && explored.cases.iter().any(|case| case.violates)) {
             let case = runner.fuzz(part, core, runs)?;
@@ -90,7 +95,9 @@ pub(super) struct Runner<'a> {
     pub(super) options: &'a Options,
     pub(super) observer: &'a dyn Observer,
     can: BTreeSet<Capability>,
+    /// Whether the target has only the live level.
     is_live: bool,
+    has_both_levels: bool,
 }
 
 impl Runner<'_> {
@@ -101,6 +108,8 @@ impl Runner<'_> {
             .parts
             .iter()
             .filter(|part| part.about == about && part.fuzzed.is_none())
+            // Few targets have both levels, so only a run of this part alone reports the skip.
+            .filter(|part| part.id != SEARCH_LIVE || self.has_both_levels || self.plan.parts.len() == 1)
             .copied()
             .collect();
         let mut archive = Archive::default();
@@ -125,6 +134,7 @@ impl Runner<'_> {
                         Search { id, pool, observer, archive, deadline, tally: Tally::default() };
                     let title = match part.model() {
                         Some(_) => self.generated(&mut search, about, &set.scenarios),
+                        None if id == SEARCH_LIVE => self.search_live(&mut search, &explored.corpus),
                         None => self.search(&mut search, about, &mut explored.corpus),
                     };
                     self.conclude(pool, part, title, search.tally)
@@ -237,6 +247,28 @@ impl Runner<'_> {
             corpus.extend(search.archive.best(CORPUS_MAX));
         }
         report::search_title(&search.tally, search.archive.states(), replayed, depths.as_deref())
+    }
+
+    /// Plays the live scenarios of the corpus, and then random ones. The live level shows too little state to guide a search.
+    fn search_live(&self, search: &mut Search<'_>, corpus: &[Scenario]) -> String {
+        if !self.has_both_levels {
+            search.tally.lacks = Some(format!("{} has not both quorum and live", self.target.name));
+            return "0 schedules".to_owned();
+        }
+        let earlier: Vec<Job> = corpus.iter().filter(|one| one.is_live()).map(Job::of).collect();
+        search.play(&earlier, &mut |_, _| {});
+        let runs = self.plan.schedules.or(self.plan.time.is_none().then_some(SIMULATED_RUNS));
+        let (mut left, mut rng) = (runs.unwrap_or(usize::MAX), Rng::with_seed(self.options.seed));
+        while left > 0 && search.goes_on() {
+            let jobs: Vec<Job> =
+                (0..BATCH.min(left)).map(|_| super::quorum::live::simulated(&mut rng)).collect();
+            left -= jobs.len();
+            search.play(&jobs, &mut |_, _| {});
+        }
+        let Tally { played, skipped, steps, .. } = search.tally;
+        search.tally.unplayed =
+            earlier.len().saturating_add(runs.unwrap_or(0)).saturating_sub(played + skipped);
+        format!("{played} schedules in simulated time, {steps} steps")
     }
 
     fn conclude(&self, pool: &Pool<'_>, part: &Part, title: String, tally: Tally) -> Done {

@@ -12,7 +12,7 @@ use crate::play::Verdict;
 use crate::suite::{Hits, Observer};
 
 /// Schedules are chosen this many at a time, so that results do not depend on the number of threads, up to this number.
-const BATCH: usize = 32;
+pub(super) const BATCH: usize = 32;
 /// The widest level of the exhaustive search that is kept in memory.
 const LEVEL_MAX: usize = 200_000;
 
@@ -49,7 +49,7 @@ pub(super) struct Search<'a> {
 }
 
 impl Search<'_> {
-    fn goes_on(&self) -> bool {
+    pub(super) fn goes_on(&self) -> bool {
         self.tally.failed.is_none() && Instant::now() < self.deadline && self.observer.goes_on()
     }
 

@@ -242,7 +242,7 @@ fn open(scenario: &Scenario, builder: &mut dyn Builder, seed: u64) -> Result<Box
         return Err(Verdict::Skip { because: format!("{} has no {}", builder.name(), missing.join(", ")) });
     }
     let pre_vote = uses_pre_vote(scenario, &capabilities);
-    let setup = Setup {
+    let mut setup = Setup {
         quorum: scenario.quorum.clone(),
         cluster: scenario.cluster.clone(),
         ensemble: scenario.ensemble.clone(),
@@ -253,7 +253,14 @@ fn open(scenario: &Scenario, builder: &mut dyn Builder, seed: u64) -> Result<Box
         seed,
     };
     let step = BEGINNING.to_owned();
-    builder.build(&setup).map_err(|fault| match fault {
+    let built = if scenario.is_live() {
+        let offset = setup.config.remove(Scenario::SEED_OFFSET).and_then(|text| text.parse().ok());
+        setup.seed = seed.wrapping_add(offset.unwrap_or(0));
+        builder.build_live(&setup)
+    } else {
+        builder.build(&setup)
+    };
+    built.map_err(|fault| match fault {
         Fault::Unsupported(because) => Verdict::Skip { because },
         Fault::Violated(what) => Verdict::Fail(Failure { step, ..violated(what) }),
         Fault::Misbehaved { found, expected } => {

@@ -141,7 +141,10 @@ pub fn run_except(
         Of::Quorums => &[Capability::Quorum, Capability::Timers, Capability::Messages],
         Of::Clusters => &[Capability::Cluster, Capability::Processes, Capability::Links],
     };
-    if plan.of == Of::Quorums && first.extensions().contains(&Extension::Live) {
+    if plan.of == Of::Quorums
+        && !can.contains(&Capability::Quorum)
+        && first.extensions().contains(&Extension::Live)
+    {
         return Err("random schedules of a live library are the part search-quorums; run `search-quorums --schedules N`".to_owned());
     }
     if let Some(missing) = needed.iter().find(|one| !can.contains(one)) {

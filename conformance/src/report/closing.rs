@@ -41,7 +41,7 @@ pub(super) fn profiles(report: &Report) -> String {
     let is_kraft =
         played().any(|one| Profile::KraftQuorum.includes(one) && !Profile::RaftLibrary.includes(one));
     let other = if is_kraft { Profile::RaftLibrary } else { Profile::KraftQuorum };
-    // An adapter tests a library either live or message by message. The cases of the other level do not apply to it.
+    // Most adapters test a library either live or message by message. The cases of the other level do not apply to them.
     let applies = |one: &Scenario| played().any(|other| other.is_live() == one.is_live());
     let mut text = String::new();
     for profile in Profile::ALL.iter().filter(|profile| **profile != other) {

@@ -244,6 +244,9 @@ impl Scenario {
         settings
     }
 
+    /// The key in `config` of a number that is added to the seed of a live group.
+    pub(crate) const SEED_OFFSET: &str = "live.seed.offset";
+
     /// Whether it is about a cluster of brokers.
     pub fn is_of_cluster(&self) -> bool {
         self.about() == About::Cluster

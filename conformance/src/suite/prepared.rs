@@ -64,6 +64,10 @@ impl Builder for Prepared {
         self.builder.build(setup)
     }
 
+    fn build_live(&mut self, setup: &Setup) -> Result<Box<dyn System>, Fault> {
+        self.builder.build_live(setup)
+    }
+
     fn fuzz(&mut self, core: &str, seed: u64) -> Result<(), Fault> {
         self.builder.fuzz(core, seed)
     }

@@ -319,6 +319,15 @@ pub trait Builder {
     /// If there is none to be had, or none of this setup: [`Fault::Unsupported`] of who builds quorums alone, or clusters alone.
     fn build(&mut self, setup: &Setup) -> Result<Box<dyn System>, Fault>;
 
+    /// A fresh system for a scenario with `needs: live`. Only a target that has both [`Extension::Live`] and [`Capability::Quorum`] has to tell
+    /// this from [`build`](Self::build); its live groups run in simulated time.
+    ///
+    /// # Errors
+    /// As [`build`](Self::build).
+    fn build_live(&mut self, setup: &Setup) -> Result<Box<dyn System>, Fault> {
+        self.build(setup)
+    }
+
     /// What its systems can do beyond [`capabilities`](Self::capabilities).
     fn extensions(&self) -> BTreeSet<Extension> {
         BTreeSet::new()

@@ -1,66 +1,139 @@
-//! A node's disk: what was written, and how much of it was flushed.
-//!
-//! The library says of each `Ready` whether it has to be flushed before what hangs on it is sent (`must_sync`): entries, epoch and vote have to be, the
-//! commit index need not. So what a crash takes is the commit index.
+//! A node's storage: what was written, and how much of it was flushed. A crash loses the rest.
 
-use raft::eraftpb::{ConfState, Entry, HardState, Snapshot};
-use raft::{Error, GetEntriesContext, RaftState, Storage, StorageError};
+use std::cell::{Cell, RefCell};
+use std::collections::VecDeque;
 
-/// What is on a disk.
+use raft::eraftpb::{Entry, HardState, Snapshot};
+use raft::{Error, GetEntriesContext, RaftState, Ready, Storage, StorageError};
+
+/// One change to the storage.
+pub enum Write {
+    /// Replaces the log from the first of these on.
+    Entries(Vec<Entry>),
+    HardState(HardState),
+    Commit(u64),
+    /// A leader's snapshot replaces the log.
+    Install(Snapshot),
+    /// The node's own snapshot replaces the entries that it covers, except for this many.
+    Compact(Snapshot, u64),
+}
+
 #[derive(Clone, Default)]
 struct Content {
     hard_state: HardState,
-    /// Entry `i` has the index `i + 1`: there are no snapshots.
+    snapshot: Snapshot,
+    /// Index and term of the entry before the first.
+    base: (u64, u64),
     entries: Vec<Entry>,
 }
 
-/// A disk, on which the operating system keeps back what was not flushed.
-#[derive(Clone, Default)]
-pub struct Disk {
-    voters: Vec<u64>,
-    written: Content,
-    flushed: Content,
-}
-
-impl Disk {
-    /// A blank one, of a node of this quorum.
-    pub fn new(voters: Vec<u64>) -> Self {
-        Self { voters, ..Self::default() }
+impl Content {
+    /// Where the entry with this index is in `entries`.
+    fn place(&self, index: u64) -> usize {
+        index.checked_sub(self.base.0 + 1).expect("an index after the compacted entries") as usize
     }
 
-    /// Writes entries; those from the first on that were there before are replaced.
-    pub fn append(&mut self, entries: &[Entry]) {
-        if let Some(first) = entries.first() {
-            self.written.entries.truncate(first.index as usize - 1);
-            self.written.entries.extend_from_slice(entries);
+    fn change(&mut self, write: &Write) {
+        match write {
+            Write::Entries(entries) => {
+                let place = self.place(entries[0].index);
+                assert!(place <= self.entries.len(), "entry {} leaves a gap in the log", entries[0].index);
+                self.entries.truncate(place);
+                self.entries.extend_from_slice(entries);
+            }
+            Write::HardState(hard_state) => self.hard_state = hard_state.clone(),
+            Write::Commit(commit) => self.hard_state.commit = *commit,
+            Write::Install(snapshot) => {
+                self.base = (snapshot.get_metadata().index, snapshot.get_metadata().term);
+                self.entries.clear();
+                self.keep(snapshot);
+            }
+            Write::Compact(snapshot, trailing) => {
+                let last = snapshot.get_metadata().index.saturating_sub(*trailing);
+                if last > self.base.0 {
+                    let place = self.place(last);
+                    self.base = (last, self.entries[place].term);
+                    self.entries.drain(..=place);
+                }
+                self.keep(snapshot);
+            }
         }
     }
 
-    /// Writes epoch, vote and commit index.
-    pub fn set_hard_state(&mut self, hard_state: &HardState) {
-        self.written.hard_state = hard_state.clone();
+    fn keep(&mut self, snapshot: &Snapshot) {
+        self.hard_state.commit = self.hard_state.commit.max(snapshot.get_metadata().index);
+        self.snapshot = snapshot.clone();
+    }
+}
+
+#[derive(Default)]
+pub struct Disk {
+    written: Content,
+    flushed: Content,
+    /// The writes that are not flushed, with their numbers.
+    journal: VecDeque<(u64, Write)>,
+    writes: u64,
+    /// Every read of this many is postponed, if the library allows that. 0 is none.
+    pub slow_reads: u64,
+    reads: Cell<u64>,
+    /// The postponed reads of entries, of which the library has to be told.
+    pub fetches: RefCell<Vec<GetEntriesContext>>,
+}
+
+impl Disk {
+    /// Empty storage for a node of this group.
+    pub fn new(voters: Vec<u64>) -> Self {
+        let mut blank = Content::default();
+        blank.snapshot.mut_metadata().mut_conf_state().voters = voters;
+        Self { written: blank.clone(), flushed: blank, ..Self::default() }
     }
 
-    /// Writes the commit index alone.
-    pub fn set_commit(&mut self, commit: u64) {
-        self.written.hard_state.commit = commit;
+    pub fn write(&mut self, write: Write) {
+        self.written.change(&write);
+        self.writes += 1;
+        self.journal.push_back((self.writes, write));
     }
 
-    /// All that was written stays.
-    pub fn flush(&mut self) {
-        self.flushed = self.written.clone();
+    /// Writes what a `Ready` has to be kept. Returns the number of the last write.
+    pub fn save(&mut self, ready: &Ready) -> u64 {
+        if !ready.snapshot().is_empty() {
+            self.write(Write::Install(ready.snapshot().clone()));
+        }
+        if !ready.entries().is_empty() {
+            self.write(Write::Entries(ready.entries().clone()));
+        }
+        if let Some(hard_state) = ready.hs() {
+            self.write(Write::HardState(hard_state.clone()));
+        }
+        self.writes
+    }
+
+    /// Flushes the writes up to this number.
+    pub fn flush(&mut self, last: u64) {
+        let count = self.journal.partition_point(|(number, _)| *number <= last);
+        self.journal.drain(..count).for_each(|(_, write)| self.flushed.change(&write));
     }
 
     /// What was not flushed is lost.
     pub fn crash(&mut self) {
         self.written = self.flushed.clone();
+        self.journal.clear();
+    }
+
+    pub fn latest_snapshot(&self) -> &Snapshot {
+        &self.written.snapshot
+    }
+
+    fn postpones(&self) -> bool {
+        self.reads.set(self.reads.get() + 1);
+        self.reads.get().is_multiple_of(self.slow_reads)
     }
 }
 
 impl Storage for Disk {
     fn initial_state(&self) -> raft::Result<RaftState> {
-        let conf_state = ConfState { voters: self.voters.clone(), ..ConfState::default() };
-        Ok(RaftState::new(self.written.hard_state.clone(), conf_state))
+        let conf_state = self.written.snapshot.get_metadata().get_conf_state();
+        Ok(RaftState::new(self.written.hard_state.clone(), conf_state.clone()))
     }
 
     fn entries(
@@ -68,31 +141,45 @@ impl Storage for Disk {
         low: u64,
         high: u64,
         max_size: impl Into<Option<u64>>,
-        _context: GetEntriesContext,
+        context: GetEntriesContext,
     ) -> raft::Result<Vec<Entry>> {
-        let mut entries = self.written.entries[low as usize - 1..high as usize - 1].to_vec();
-        raft::util::limit_size(&mut entries, max_size.into());
+        if low <= self.written.base.0 {
+            return Err(Error::Store(StorageError::Compacted));
+        }
+        if context.can_async() && self.postpones() {
+            self.fetches.borrow_mut().push(context);
+            return Err(Error::Store(StorageError::LogTemporarilyUnavailable));
+        }
+        let (stored, max_size) = (&self.written, max_size.into());
+        // An entry takes at least two bytes.
+        let most = max_size.map_or(usize::MAX, |bytes| bytes as usize / 2 + 1);
+        let mut entries = stored.entries[stored.place(low)..stored.place(high)].iter().take(most).cloned().collect();
+        raft::util::limit_size(&mut entries, max_size);
         Ok(entries)
     }
 
     fn term(&self, index: u64) -> raft::Result<u64> {
-        if index == 0 {
-            return Ok(0);
+        let (base, term) = self.written.base;
+        if index <= base {
+            return if index == base { Ok(term) } else { Err(Error::Store(StorageError::Compacted)) };
         }
-        let entry = self.written.entries.get(index as usize - 1);
+        let entry = self.written.entries.get(self.written.place(index));
         entry.map(|entry| entry.term).ok_or(Error::Store(StorageError::Unavailable))
     }
 
     fn first_index(&self) -> raft::Result<u64> {
-        Ok(1)
+        Ok(self.written.base.0 + 1)
     }
 
     fn last_index(&self) -> raft::Result<u64> {
-        Ok(self.written.entries.len() as u64)
+        Ok(self.written.base.0 + self.written.entries.len() as u64)
     }
 
-    fn snapshot(&self, _request_index: u64, _to: u64) -> raft::Result<Snapshot> {
-        // Nothing is ever compacted, so that nobody needs one.
-        Err(Error::Store(StorageError::SnapshotTemporarilyUnavailable))
+    fn snapshot(&self, request_index: u64, _to: u64) -> raft::Result<Snapshot> {
+        let snapshot = &self.written.snapshot;
+        if snapshot.get_metadata().index < request_index.max(1) || self.postpones() {
+            return Err(Error::Store(StorageError::SnapshotTemporarilyUnavailable));
+        }
+        Ok(snapshot.clone())
     }
 }

@@ -14,11 +14,13 @@
 //! With the argument `production` it is set up as TiKV does it: `pre_vote`, `check_quorum` with its leases, and many entries in a message. A leader's
 //! `expire` is then an election timeout of ticks.
 //!
-//! # What it has not
-//! Snapshots, changes of the voters, `resign` (the library can hand leadership to a node that it is told, which is another thing), `wipe` (a voter's identity is its
-//! id alone: a blank disk under an old id is not allowed).
+//! After `build-live` the nodes run by their own ticks, in simulated time ([`live`]). The seed chooses the library's options, and whether the group
+//! uses snapshots, asynchronous writes, leadership transfers and membership changes.
+//!
+//! It does not use lease reads, `request_snapshot`, priorities or group commit. It has no `wipe`: a blank disk under an old id is not allowed.
 
 mod disk;
+mod live;
 mod protocol;
 mod world;
 

@@ -20,6 +20,16 @@ pub struct Request {
     pub quorum: Vec<String>,
     #[serde(default)]
     pub pre_vote: bool,
+    #[serde(default)]
+    pub seed: u64,
+    #[serde(default)]
+    pub from: String,
+    #[serde(default)]
+    pub to: String,
+    #[serde(default)]
+    pub ms: u64,
+    #[serde(default)]
+    pub within_ms: u64,
 }
 
 /// Why an act was not done.
@@ -37,6 +47,17 @@ pub fn unsupported(message: impl Into<String>) -> Failure {
 /// Nothing happened.
 pub fn refused(message: impl Into<String>) -> Failure {
     Failure { kind: "refused", message: message.into() }
+}
+
+/// It may have happened, or may still happen.
+pub fn in_doubt(message: String) -> Failure {
+    Failure { kind: "in-doubt", message }
+}
+
+/// The library's id of a node.
+pub fn id_of(name: &str) -> Result<u64, Failure> {
+    let id = name.strip_prefix('n').and_then(|digits| digits.parse().ok());
+    id.filter(|id| *id != 0).ok_or_else(|| refused(format!("found {name:?}, expected the name of a node")))
 }
 
 /// The library failed.

@@ -7,10 +7,11 @@ use raft::{Config, RawNode, StateRole, Storage};
 use serde_json::{Value as Json, json};
 use slog::{Discard, Logger, o};
 
-use crate::disk::Disk;
-use crate::protocol::{Failure, Request, broken, refused, unsupported};
+use crate::disk::{Disk, Write};
+use crate::live::Group;
+use crate::protocol::{Failure, Request, broken, id_of, refused, unsupported};
 
-const CAPABILITIES: [&str; 11] = [
+const CAPABILITIES: [&str; 15] = [
     "processes",
     "lost-tails",
     "timers",
@@ -22,6 +23,10 @@ const CAPABILITIES: [&str; 11] = [
     "push",
     "opening-record",
     "eager-appends",
+    "live",
+    "links",
+    "pauses",
+    "linearizable-reads",
 ];
 
 /// The quorum.
@@ -33,12 +38,14 @@ pub struct World {
     /// What is under way, by id: oldest first.
     mail: BTreeMap<u64, Message>,
     last: u64,
+    /// Gets the acts after `build-live`.
+    live: Option<Group>,
 }
 
 /// A node is up, or down with its disk.
 enum Node {
     Up(Box<RawNode<Disk>>),
-    Down(Disk),
+    Down(Box<Disk>),
 }
 
 impl World {
@@ -55,6 +62,21 @@ impl World {
                 return Ok(json!({ "version": 1, "name": "tikv-raft", "capabilities": declared }));
             }
             "build" => self.build(&request.quorum, request.pre_vote)?,
+            "build-live" => self.live = Some(Group::build(request, self.production)?),
+            "bye" => {}
+            _ => {
+                return match &mut self.live {
+                    Some(group) => group.act(request),
+                    None => self.drive(request),
+                };
+            }
+        }
+        Ok(Json::Null)
+    }
+
+    /// The acts of the message level.
+    fn drive(&mut self, request: &Request) -> Result<Json, Failure> {
+        match request.act.as_str() {
             "kill" => self.end(&request.node, false)?,
             "crash" => self.end(&request.node, true)?,
             "start" => self.start(&request.node)?,
@@ -80,7 +102,6 @@ impl World {
             }
             "append" => self.append(&request.node, &request.value)?,
             "view" => return self.view(&request.node),
-            "bye" => {}
             other => return Err(unsupported(format!("no {other} here"))),
         }
         Ok(Json::Null)
@@ -112,19 +133,19 @@ impl World {
 
     fn end(&mut self, name: &str, is_crash: bool) -> Result<(), Failure> {
         let (id, node) = self.up(name)?;
-        let mut disk = node.store().clone();
+        let mut disk = std::mem::take(node.mut_store());
         if is_crash {
             disk.crash();
         }
-        self.nodes.insert(id, Node::Down(disk));
+        self.nodes.insert(id, Node::Down(Box::new(disk)));
         Ok(())
     }
 
     fn start(&mut self, name: &str) -> Result<(), Failure> {
         let id = id_of(name)?;
-        match self.nodes.get(&id) {
+        match self.nodes.get_mut(&id) {
             Some(Node::Down(disk)) => {
-                let disk = disk.clone();
+                let disk = std::mem::take(&mut **disk);
                 self.open(id, disk)
             }
             Some(Node::Up(_)) => Err(refused(format!("{name} is up"))),
@@ -185,18 +206,14 @@ impl World {
             let mut ready = node.ready();
             // A leader's messages need not wait for its own disk.
             sent.extend(ready.take_messages());
-            let disk = node.mut_store();
-            disk.append(ready.entries());
-            if let Some(hard_state) = ready.hs() {
-                disk.set_hard_state(hard_state);
-            }
+            let last_write = node.mut_store().save(&ready);
             if ready.must_sync() {
-                disk.flush();
+                node.mut_store().flush(last_write);
             }
             sent.extend(ready.take_persisted_messages());
             let mut light = node.advance(ready);
             if let Some(commit) = light.commit_index() {
-                node.mut_store().set_commit(commit);
+                node.mut_store().write(Write::Commit(commit));
             }
             sent.extend(light.take_messages());
             // There is no state machine: what is committed is applied by being seen.
@@ -245,11 +262,6 @@ impl World {
 
 fn name_of(id: u64) -> String {
     format!("n{id}")
-}
-
-fn id_of(name: &str) -> Result<u64, Failure> {
-    let id = name.strip_prefix('n').and_then(|digits| digits.parse().ok());
-    id.filter(|id| *id != 0).ok_or_else(|| refused(format!("found {name:?}, expected the name of a node")))
 }
 
 fn envelope(id: u64, message: &Message) -> Json {

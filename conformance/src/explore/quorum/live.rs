@@ -1,6 +1,7 @@
 //! Random fault schedules for a library that runs its own timers. The seed fixes the choices, not the library's timing.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
 use fastrand::Rng;
 
@@ -18,6 +19,14 @@ pub(in crate::explore) fn heads() -> Vec<Scenario> {
     let mut heads = [3, 5].map(|voters| head(voters, None));
     heads.iter_mut().for_each(|head| head.require(Extension::Live));
     heads.into()
+}
+
+/// A random schedule for a library in simulated time. Each has a seed of its own, from which the adapter may draw its settings.
+pub(in crate::explore) fn simulated(rng: &mut Rng) -> Job {
+    let mut head = head([1, 2, 3, 3, 3, 3, 4, 4, 4, 4, 5, 5][rng.usize(..12)], None);
+    head.require(Extension::Live);
+    head.config.insert(Scenario::SEED_OFFSET.to_owned(), rng.u32(..).to_string());
+    Job { extend: Extend::Much, dice: rng.u64(..), ..Job::exactly(&Arc::new(head), Vec::new()) }
 }
 
 pub(super) fn run(job: &Job, builder: &mut dyn Builder, seed: u64) -> Run {
@@ -97,7 +106,8 @@ impl Mover {
         use Capability as C;
         self.rng.shuffle(&mut self.nodes);
         let nodes: Vec<Who> = self.nodes.iter().copied().map(Who::Node).collect();
-        let [stops, cuts, pauses] = [C::Processes, C::Links, C::Pauses].map(|one| self.can.contains(&one));
+        let [stops, links, pauses] = [C::Processes, C::Links, C::Pauses].map(|one| self.can.contains(&one));
+        let cuts = links && nodes.len() > 1;
         if self.rng.u8(..10) < if at.majority().is_some() { 2 } else { 8 } {
             let starts = at.down().iter().map(|node| Step::Start { node: Who::Node(*node) });
             let resumes = at.paused().iter().map(|node| Step::Resume { node: Who::Node(*node) });

@@ -4,6 +4,7 @@
 //! fully connected and hears nobody else: Raft does not promise it under partial cuts.
 
 mod history;
+mod reads;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
@@ -15,7 +16,7 @@ use super::steps::wrong;
 use super::{Act, BEGINNING, End, Failure, Played, Scene, Verdict, caught, open, verdict};
 use crate::scenario::{Fate, Judge, Line, Member, Produce, Role, Scenario, Step, Value, Who};
 use crate::target::live::{Live, Status};
-use crate::target::{Builder, Entry, Extension, Fault, NodeView};
+use crate::target::{Builder, Capability, Entry, Extension, Fault, NodeView};
 use history::{History, shown};
 
 /// The time between two looks.
@@ -48,6 +49,8 @@ pub(crate) struct Player {
     ground: Ground,
     judge: Judge,
     reads: bool,
+    /// Whether the target also has the message level, and so runs in simulated time.
+    is_simulated: bool,
     history: History,
     /// What the running nodes said at the last look.
     statuses: BTreeMap<Member, Status>,
@@ -70,6 +73,7 @@ impl Player {
             ground,
             judge: head.judge,
             reads: builder.extensions().contains(&Extension::LinearizableReads),
+            is_simulated: builder.capabilities().contains(&Capability::Quorum),
             history: History::default(),
             statuses: BTreeMap::new(),
             now: Duration::ZERO,
@@ -101,7 +105,9 @@ impl Player {
 
     /// Ends all faults. Every node has to catch up then.
     pub(crate) fn finish(&mut self) -> Result<(), Verdict> {
-        caught(|| self.mend().and_then(|()| self.settle())).and_then(|result| result).map_err(at_the_end)
+        caught(|| self.mend().and_then(|()| self.settle()).and_then(|()| self.demand_reads()))
+            .and_then(|result| result)
+            .map_err(at_the_end)
     }
 
     pub(crate) fn down(&self) -> &BTreeSet<Member> {
@@ -222,7 +228,9 @@ impl Player {
     fn attempt(&mut self, node: Member, name: &str, within: Duration) -> Result<Option<Value>, End> {
         let (value, claim, began) = (self.history.propose(name), self.history.claim(node), Instant::now());
         let outcome = self.live()?.propose(node, &value, within);
-        self.now += began.elapsed().min(within);
+        if !self.is_simulated {
+            self.now += began.elapsed().min(within);
+        }
         self.last_error = outcome.as_ref().err().map(Fault::to_string);
         let acknowledged = answered(outcome)?.map(|()| value);
         if let Some(value) = &acknowledged {
@@ -314,6 +322,7 @@ impl Player {
         let Some(nodes) = self.majority() else {
             return (0..8).try_for_each(|_| self.pass(4 * LOOK));
         };
+        self.read_early(&nodes)?;
         let goal = self.commit(&nodes, "s")?;
         self.read()?;
         let (until, mut nudged) = (self.now + self.ground.within, self.now);

@@ -28,6 +28,11 @@ pub(super) fn proposal(words: &mut Words<'_>) -> Result<Produce, String> {
 }
 
 pub(super) fn check(scenario: &Scenario) -> Result<(), Wrong> {
+    if let Some(offset) =
+        scenario.config.get(Scenario::SEED_OFFSET).filter(|text| text.parse::<u64>().is_err())
+    {
+        return Err((None, format!("found {}={offset}, expected a whole number", Scenario::SEED_OFFSET)));
+    }
     for Line { line, step } in &scenario.steps {
         let fits = match step {
             Step::Produce(produce) => produce.topic.is_empty() && produce.acks == Acks::All,

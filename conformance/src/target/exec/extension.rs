@@ -10,7 +10,7 @@ use serde_json::Value as Json;
 use super::LiveAct;
 use super::protocol::{Act, Outcome};
 use crate::target::live::Status;
-use crate::target::{Capability, Extension};
+use crate::target::{Capability, Extension, Setup};
 
 /// Any request, with its id.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -26,6 +26,8 @@ pub(super) struct Numbered {
 pub(super) enum Call {
     /// Where the brokers listen: the answer is a list of `HOST:PORT`, in the order of the nodes in `build`.
     Brokers,
+    /// Like `build`, for an adapter that declares both `quorum` and `live`: the new group runs by its own timers, in simulated time.
+    BuildLive(Setup),
     /// For a library that runs its own timers.
     #[serde(untagged)]
     Live(LiveAct),
@@ -51,6 +53,7 @@ impl Call {
     pub(super) fn word(&self) -> &'static str {
         match self {
             Self::Brokers => "brokers",
+            Self::BuildLive(_) => "build-live",
             Self::Live(act) => act.promise().0,
             Self::Act(act) => act.promise().0,
         }
@@ -65,6 +68,7 @@ impl Call {
         let declared = |extension| extensions.get(&extension).map(|extension| extension.word());
         match self {
             Self::Brokers => declared(Extension::KafkaProtocol),
+            Self::BuildLive(_) => declared(Extension::Live),
             Self::Live(act) => declared(act.promise().1),
             Self::Act(act) => {
                 act.promise().1.iter().find(|one| capabilities.contains(one)).map(|one| one.word())
@@ -75,7 +79,7 @@ impl Call {
     /// How long it may wait before it is answered.
     pub(super) fn takes(&self) -> Duration {
         match self {
-            Self::Brokers => Duration::ZERO,
+            Self::Brokers | Self::BuildLive(_) => Duration::ZERO,
             Self::Live(act) => act.takes(),
             Self::Act(act) => act.takes(),
         }
@@ -120,7 +124,12 @@ mod tests {
 
     #[test]
     fn every_kind_of_request_reads_as_it_is_written() {
-        for call in [Call::Brokers, LiveAct::Status { node: Member(1) }.into(), Act::Pending.into()] {
+        for call in [
+            Call::Brokers,
+            Call::BuildLive(Setup::default()),
+            LiveAct::Status { node: Member(1) }.into(),
+            Act::Pending.into(),
+        ] {
             let request = Numbered { id: 4, call };
             let line = serde_json::to_string(&request).unwrap();
             assert!(line.starts_with(&format!(r#"{{"id":4,"do":"{}""#, request.call.word())), "{line}");

@@ -7,10 +7,16 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value as Json;
 
 use super::Remote;
-use super::protocol::{missing, told};
+use super::extension::Call;
+use super::protocol::{Act, missing, told};
 use crate::scenario::{Member, Value};
 use crate::target::live::{Live, Status};
-use crate::target::{Extension, Fault, System};
+use crate::target::{Extension, Fault, Setup, System};
+
+/// The request for a live group. An adapter that also has the message level has to be told which of the two is meant.
+pub(super) fn build(setup: &Setup, has_both_levels: bool) -> Call {
+    if has_both_levels { Call::BuildLive(setup.clone()) } else { Act::Build(setup.clone()).into() }
+}
 
 /// What is asked of a live library.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]

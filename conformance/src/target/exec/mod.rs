@@ -122,6 +122,33 @@ impl Adapter {
         })
     }
 
+    fn build_by(&mut self, setup: &Setup, call: Call) -> Result<Box<dyn System>, Fault> {
+        // Adapters of quorums alone are told of no settings, and would pass over them.
+        if !self
+            .hello
+            .capabilities
+            .iter()
+            .any(|one| matches!(one, Capability::Cluster | Capability::Ensemble))
+        {
+            setup.without_config()?;
+        }
+        let mut session = lock(&self.session);
+        self.revive(&mut session)?;
+        session.systems += 1;
+        let mut remote = Remote {
+            session: self.session.clone(),
+            system: session.systems,
+            capabilities: self.hello.capabilities.clone(),
+            extensions: self.extensions.clone(),
+            worked: BTreeSet::new(),
+            is_on_wall_time: false,
+            sleeps: false,
+        };
+        drop(session);
+        remote.ask::<()>(call)?;
+        Ok(Box::new(remote))
+    }
+
     /// A process that is alive: the one there is, or another.
     fn revive(&self, session: &mut Session) -> Result<(), Misbehaviour> {
         if session.process.as_ref().is_some_and(|process| !process.has_ended()) {
@@ -194,37 +221,18 @@ impl Builder for Adapter {
     }
 
     fn build(&mut self, setup: &Setup) -> Result<Box<dyn System>, Fault> {
-        // Adapters of quorums alone are told of no settings, and would pass over them.
-        if !self
-            .hello
-            .capabilities
-            .iter()
-            .any(|one| matches!(one, Capability::Cluster | Capability::Ensemble))
-        {
-            setup.without_config()?;
-        }
-        let mut session = lock(&self.session);
-        self.revive(&mut session)?;
-        session.systems += 1;
-        let mut remote = Remote {
-            session: self.session.clone(),
-            system: session.systems,
-            capabilities: self.hello.capabilities.clone(),
-            extensions: self.extensions.clone(),
-            worked: BTreeSet::new(),
-            is_on_wall_time: false,
-            sleeps: false,
-        };
-        drop(session);
-        remote.ask::<()>(Act::Build(setup.clone()))?;
-        Ok(Box::new(remote))
+        self.build_by(setup, Act::Build(setup.clone()).into())
+    }
+
+    fn build_live(&mut self, setup: &Setup) -> Result<Box<dyn System>, Fault> {
+        self.build_by(setup, live::build(setup, self.hello.capabilities.contains(&Capability::Quorum)))
     }
 
     fn unusable(&self) -> Option<String> {
         let session = lock(&self.session);
         let (offence, act) = session.process.as_ref()?.offence()?;
         // One exit may be an assertion of the library that only this case reaches.
-        let is_general = act == "build" || session.earlier == Some((offence, act));
+        let is_general = act.starts_with("build") || session.earlier == Some((offence, act));
         match offence {
             Offence::Noise => {
                 Some("the adapter writes other things than answers to standard output".to_owned())

@@ -12,7 +12,7 @@ use super::extension::{Call, Numbered};
 use super::protocol::{Act, Answer, Done, Error, ErrorKind, Failed, Hello, VERSION, missing, told};
 use crate::admission::{Cause, Recorder};
 use crate::scenario::Member;
-use crate::target::{Builder, Capability, Fault, System};
+use crate::target::{Builder, Capability, Fault, Setup, System};
 
 /// Answers requests until `bye`, or until there are no more.
 ///
@@ -72,9 +72,23 @@ impl Server<'_> {
     fn call(&mut self, call: Call) -> Result<Json, Fault> {
         match (call, &mut self.system) {
             (Call::Act(act), _) => self.answer(act),
+            (Call::BuildLive(setup), _) => self.build(&setup, |builder| builder.build_live(&setup)),
             (Call::Live(act), Some(system)) => act.answer(system.as_mut()),
             (call, _) => Err(missing(call.word())),
         }
+    }
+
+    fn build(
+        &mut self,
+        setup: &Setup,
+        build: impl FnOnce(&mut dyn Builder) -> Result<Box<dyn System>, Fault>,
+    ) -> Result<Json, Fault> {
+        self.system = None;
+        self.down.clear();
+        self.recorder = Recorder::default();
+        self.members = [&setup.quorum[..], &setup.cluster, &setup.ensemble].concat();
+        self.system = Some(build(self.builder)?);
+        Ok(Json::Null)
     }
 
     fn answer(&mut self, act: Act) -> Result<Json, Fault> {
@@ -93,14 +107,7 @@ impl Server<'_> {
             Act::Hello { versions } => {
                 Err(Fault::Unsupported(format!("versions {versions:?}: this speaks {VERSION}")))
             }
-            Act::Build(setup) => {
-                self.system = None;
-                self.down.clear();
-                self.recorder = Recorder::default();
-                self.members = [&setup.quorum[..], &setup.cluster, &setup.ensemble].concat();
-                self.system = Some(self.builder.build(&setup)?);
-                Ok(Json::Null)
-            }
+            Act::Build(setup) => self.build(&setup, |builder| builder.build(&setup)),
             Act::Events => told(Ok(self.recorder.take())),
             Act::Bye => Ok(Json::Null),
             act => {

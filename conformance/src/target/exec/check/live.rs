@@ -4,11 +4,11 @@ use std::collections::BTreeSet;
 
 use super::super::extension::Call;
 use super::super::protocol::{Act, ErrorKind};
-use super::super::{GroundAct, LiveAct, typed};
+use super::super::{GroundAct, LiveAct, live, typed};
 use super::{ALL, Inspector, Tried};
 use crate::scenario::{Member, Value};
 use crate::target::live::Status;
-use crate::target::{Capability, Extension};
+use crate::target::{Capability, Extension, Setup};
 
 /// How often a leader is looked for, a tenth of a second apart.
 const ROUNDS: usize = 300;
@@ -20,8 +20,8 @@ fn propose(node: Member, value: &str, within_ms: u64) -> Call {
 impl Inspector {
     pub(super) fn try_live(&mut self, promised: &BTreeSet<Capability>) -> Tried<()> {
         self.part = "live: build, propose and status";
-        self.sleeps = true;
-        if !self.build(&ALL, false)? {
+        self.sleeps = !promised.contains(&Capability::Quorum);
+        if !self.build_live(promised)? {
             return Ok(());
         }
         let Some((leader, value)) = self.commit(&ALL, "x")? else { return Ok(()) };
@@ -59,7 +59,7 @@ impl Inspector {
             }
         }
         self.part = "build again";
-        if self.build(&ALL, false)? {
+        if self.build_live(promised)? {
             for node in ALL {
                 let status = self.wait(LiveAct::Status { node }, "a status", |_: &Status| true)?;
                 self.judge(
@@ -69,6 +69,13 @@ impl Inspector {
             }
         }
         Ok(())
+    }
+
+    fn build_live(&mut self, promised: &BTreeSet<Capability>) -> Tried<bool> {
+        let setup = Setup { quorum: ALL.to_vec(), seed: 1, ..Setup::default() };
+        let is_built = self.get::<()>(live::build(&setup, promised.contains(&Capability::Quorum)))?.is_some();
+        self.judge(is_built, "a live group, without which there is nothing to try");
+        Ok(is_built)
     }
 
     fn status(&mut self, node: Member) -> Tried<Option<Status>> {

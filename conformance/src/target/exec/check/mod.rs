@@ -232,10 +232,6 @@ impl Inspector {
             "one of the capabilities quorum, live, cluster, ensemble and candidates: without any there is nothing to try",
         );
         self.judge(
-            !(is_live && has(C::Quorum)),
-            "live or quorum, not both: either the library's own timers run, or the suite's",
-        );
-        self.judge(
             !has(C::Messages) || has(C::Pull) != has(C::Push),
             "one of pull and push: who sends first when records are replicated",
         );

@@ -1,0 +1,195 @@
+//! The live level: a group that runs by its own ticks, in simulated time, over a network that delays, loses and repeats messages.
+
+mod membership;
+mod replica;
+mod settings;
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use raft::SnapshotStatus;
+use raft::eraftpb::{Message, MessageType};
+use serde_json::{Value as Json, json};
+
+use crate::disk::Disk;
+use crate::protocol::{Failure, Request, broken, id_of, in_doubt, refused, unsupported};
+use replica::{RECORD, Replica};
+use settings::{Dice, Settings};
+
+const STRAGGLER_MS: u64 = 500;
+/// A read that has no answer is sent again after this long, and at once to a new leader.
+const READ_RETRY_MS: u64 = 40;
+
+pub struct Group {
+    settings: Settings,
+    dice: Dice,
+    now: u64,
+    ids: Vec<u64>,
+    up: BTreeMap<u64, Replica>,
+    down: BTreeMap<u64, Disk>,
+    cuts: BTreeSet<(u64, u64)>,
+    /// Messages and their senders, by time of arrival and number.
+    network: BTreeMap<(u64, u64), (u64, Message)>,
+    /// When the last message on each link arrives. Only stragglers and copies are overtaken.
+    arrivals: BTreeMap<(u64, u64), u64>,
+    /// Numbers messages and reads.
+    count: u64,
+    /// How many more entries bursts may add. Without a limit, a slow follower could not catch up in time.
+    burst_budget: u64,
+}
+
+impl Group {
+    pub fn build(request: &Request, production: bool) -> Result<Self, Failure> {
+        let ids = request.quorum.iter().map(|name| id_of(name)).collect::<Result<Vec<u64>, Failure>>()?;
+        let mut dice = Dice(request.seed);
+        let settings = Settings::draw(&mut dice, ids.len(), production);
+        let mut group = Self {
+            burst_budget: 40 + 2 * settings.config.max_inflight_msgs as u64,
+            settings,
+            dice,
+            now: 0,
+            up: BTreeMap::new(),
+            down: ids.iter().map(|id| (*id, Disk::new(ids.clone()))).collect(),
+            ids: ids.clone(),
+            cuts: BTreeSet::new(),
+            network: BTreeMap::new(),
+            arrivals: BTreeMap::new(),
+            count: 0,
+        };
+        ids.into_iter().try_for_each(|id| group.start(id))?;
+        Ok(group)
+    }
+
+    pub fn act(&mut self, request: &Request) -> Result<Json, Failure> {
+        let node = || id_of(&request.node);
+        let link = || Ok((id_of(&request.from)?, id_of(&request.to)?));
+        match request.act.as_str() {
+            "start" => self.start(node()?)?,
+            "kill" | "crash" => {
+                let mut disk = std::mem::take(self.replica(node()?)?.node.mut_store());
+                if request.act == "crash" {
+                    disk.crash();
+                }
+                self.up.remove(&node()?);
+                self.down.insert(node()?, disk);
+            }
+            "pause" | "resume" => self.replica(node()?)?.is_paused = request.act == "pause",
+            "cut" => drop(self.cuts.insert(link()?)),
+            "heal" => drop(self.cuts.remove(&link()?)),
+            "pass" => (0..request.ms).for_each(|_| self.step()),
+            "elapsed" => return Ok(json!(self.now)),
+            "propose" => self.propose(node()?, &request.value, request.within_ms)?,
+            "read" => return self.read(node()?, request.within_ms),
+            "status" => {
+                let status = |one: &Replica| json!({ "leads": one.leads, "term": one.term, "applied": one.records });
+                return Ok(self.up.get(&node()?).map_or(Json::Null, status));
+            }
+            other => return Err(unsupported(format!("no {other} in a live group"))),
+        }
+        Ok(Json::Null)
+    }
+
+    fn start(&mut self, id: u64) -> Result<(), Failure> {
+        let disk = self.down.remove(&id).ok_or_else(|| refused(format!("n{id} is not down")))?;
+        let replica = Replica::start(id, disk, self.now, &self.settings, &mut self.dice).map_err(broken)?;
+        self.up.insert(id, replica);
+        Ok(())
+    }
+
+    fn replica(&mut self, id: u64) -> Result<&mut Replica, Failure> {
+        self.up.get_mut(&id).ok_or_else(|| refused(format!("n{id} is not up")))
+    }
+
+    fn propose(&mut self, id: u64, value: &str, within_ms: u64) -> Result<(), Failure> {
+        let window = self.settings.config.max_inflight_msgs as u64;
+        let burst = if self.dice.one_in(self.settings.burst_rate) { self.dice.below(window + 8) } else { 0 };
+        let burst = burst.min(self.burst_budget);
+        let replica = self.replica(id)?;
+        if !replica.leads {
+            return Err(refused(format!("n{id} does not lead")));
+        }
+        let (before, data) = (replica.records.len(), [&[RECORD], value.as_bytes()].concat());
+        replica.node.propose(Vec::new(), data).map_err(|error| refused(error.to_string()))?;
+        let added = (0..burst).take_while(|_| replica.node.propose(Vec::new(), b"-".to_vec()).is_ok()).count();
+        self.burst_budget -= added as u64;
+        self.run(id);
+        for _ in 0..within_ms {
+            self.step();
+            let replica = self.replica(id)?;
+            if replica.records.iter().skip(before).any(|record| record == value) {
+                return Ok(());
+            }
+            if !replica.leads {
+                break;
+            }
+        }
+        Err(in_doubt(format!("n{id} has not applied it")))
+    }
+
+    fn read(&mut self, id: u64, within_ms: u64) -> Result<Json, Failure> {
+        let (first, mut asked) = (self.count + 1, None);
+        self.replica(id)?.reads.clear();
+        for waited in 0..within_ms {
+            self.count += 1;
+            let context = self.count.to_be_bytes().to_vec();
+            let replica = self.replica(id)?;
+            let attempt = (replica.node.raft.leader_id, waited / READ_RETRY_MS);
+            if asked.replace(attempt) != Some(attempt) {
+                replica.node.read_index(context);
+                self.run(id);
+            }
+            let Replica { reads, applied, records, .. } = self.replica(id)?;
+            if reads.iter().any(|read| read.request_ctx[..] >= first.to_be_bytes()[..] && read.index <= *applied) {
+                return Ok(json!(records));
+            }
+            self.step();
+        }
+        Err(in_doubt(format!("n{id} has not reached a read index")))
+    }
+
+    /// A millisecond passes.
+    fn step(&mut self) {
+        self.now += 1;
+        while let Some(next) = self.network.first_entry().filter(|next| next.key().0 <= self.now) {
+            let (from, message) = next.remove();
+            let (to, is_snapshot) = (message.to, message.msg_type == MessageType::MsgSnapshot);
+            let is_lost = self.cuts.contains(&(from, to)) || self.dice.one_in(self.settings.loss_rate);
+            let arrives = self.up.get_mut(&to).filter(|_| !is_lost).map(|one| one.inbox.push(message)).is_some();
+            let Some(sender) = self.up.get_mut(&from) else { continue };
+            if is_snapshot {
+                sender.node.report_snapshot(to, if arrives { SnapshotStatus::Finish } else { SnapshotStatus::Failure });
+            } else if !arrives && self.dice.one_in(self.settings.report_rate) {
+                sender.node.report_unreachable(to);
+            }
+        }
+        for place in 0..self.ids.len() {
+            if self.up.get(&self.ids[place]).is_some_and(|replica| replica.is_due(self.now)) {
+                self.run(self.ids[place]);
+            }
+        }
+    }
+
+    fn run(&mut self, id: u64) {
+        let Some(replica) = self.up.get_mut(&id).filter(|replica| !replica.is_paused) else { return };
+        for message in replica.run(self.now, &self.ids, &self.settings, &mut self.dice) {
+            // The library needs every read request to be unique.
+            if message.msg_type != MessageType::MsgReadIndex && self.dice.one_in(self.settings.duplicate_rate) {
+                self.send(id, message.clone(), true);
+            }
+            let straggles = self.dice.one_in(self.settings.straggler_rate);
+            self.send(id, message, straggles);
+        }
+    }
+
+    fn send(&mut self, from: u64, message: Message, straggles: bool) {
+        let arrival = if straggles {
+            let longest = self.dice.pick(&[STRAGGLER_MS / 20, STRAGGLER_MS]);
+            self.now + 1 + self.dice.below(longest)
+        } else {
+            let last = self.arrivals.entry((from, message.to)).or_default();
+            *last = (self.now + 1 + self.dice.below(self.settings.latency)).max(*last);
+            *last
+        };
+        self.count += 1;
+        self.network.insert((arrival, self.count), (from, message));
+    }
+}

@@ -1,0 +1,228 @@
+//! A running node: the loop that an application puts around `RawNode`, and its state machine.
+//!
+//! It panics where the library breaks the contract of its interface, as an application would.
+
+use std::collections::VecDeque;
+
+use protobuf::Message as _;
+use raft::eraftpb::{ConfChange, ConfChangeV2, ConfState, Entry, EntryType, Message, Snapshot};
+use raft::{Config, RawNode, ReadState, StateRole};
+use slog::{Discard, Logger, o};
+
+use super::membership;
+use super::settings::{Dice, Settings};
+use crate::disk::{Disk, Write};
+
+/// The first byte of an entry with one of the suite's records. The state machine ignores other entries.
+pub const RECORD: u8 = b'r';
+const TICK_MS: u64 = 10;
+
+/// A `Ready` that is being persisted.
+struct Flush {
+    due: u64,
+    ready: u64,
+    /// The last write to flush, if the library asks for that.
+    sync: Option<u64>,
+    messages: Vec<Message>,
+}
+
+pub struct Replica {
+    pub node: RawNode<Disk>,
+    pub inbox: Vec<Message>,
+    pub is_paused: bool,
+    /// Role and term, as the last `Ready` told them.
+    pub leads: bool,
+    pub term: u64,
+    pub reads: Vec<ReadState>,
+    pub records: Vec<String>,
+    pub applied: u64,
+    members: ConfState,
+    flushes: VecDeque<Flush>,
+    /// Committed entries, and when each is applied.
+    committed: VecDeque<(u64, Entry)>,
+    next_tick: u64,
+    /// The election timeout in ticks. The library would draw it without a seed.
+    timeout: usize,
+}
+
+impl Replica {
+    pub fn start(id: u64, mut disk: Disk, now: u64, settings: &Settings, dice: &mut Dice) -> raft::Result<Self> {
+        // The library takes all that it finds to be persistent.
+        disk.flush(u64::MAX);
+        disk.fetches.get_mut().clear();
+        disk.slow_reads = settings.slow_read_rate;
+        let snapshot = disk.latest_snapshot().clone();
+        let config = Config { id, applied: snapshot.get_metadata().index, ..settings.config.clone() };
+        let node = RawNode::new(&config, disk, &Logger::root(Discard, o!()))?;
+        let mut replica = Self {
+            term: node.raft.term,
+            node,
+            inbox: Vec::new(),
+            is_paused: false,
+            leads: false,
+            reads: Vec::new(),
+            records: Vec::new(),
+            applied: 0,
+            members: ConfState::default(),
+            flushes: VecDeque::new(),
+            committed: VecDeque::new(),
+            next_tick: now + 1 + dice.below(TICK_MS),
+            timeout: 0,
+        };
+        replica.draw_timeout(dice);
+        replica.restore(&snapshot);
+        Ok(replica)
+    }
+
+    /// Does the work that is due, and returns the messages to send.
+    pub fn run(&mut self, now: u64, all: &[u64], settings: &Settings, dice: &mut Dice) -> Vec<Message> {
+        let mut sent = Vec::new();
+        for message in std::mem::take(&mut self.inbox) {
+            // Such as an answer from a node that was removed. Raft tolerates the loss of any message.
+            self.node.step(message).ok();
+        }
+        for context in self.node.store().fetches.take() {
+            self.node.on_entries_fetched(context);
+        }
+        if now >= self.next_tick {
+            self.next_tick = now + TICK_MS;
+            self.tick(all, settings, dice);
+        }
+        self.finish_flushes(now, &mut sent);
+        loop {
+            while self.node.has_ready() {
+                self.handle_ready(now, settings, dice, &mut sent);
+            }
+            if self.committed.front().is_none_or(|(due, _)| *due > now) {
+                return sent;
+            }
+            self.apply_due(now, settings);
+        }
+    }
+
+    /// Whether `run` has something to do that no call to the library has caused.
+    pub fn is_due(&self, now: u64) -> bool {
+        !self.inbox.is_empty()
+            || now >= self.next_tick
+            || self.flushes.front().is_some_and(|flush| flush.due <= now)
+            || self.committed.front().is_some_and(|(due, _)| *due <= now)
+    }
+
+    fn draw_timeout(&mut self, dice: &mut Dice) {
+        let least = self.node.raft.election_timeout();
+        self.timeout = least + dice.below(least as u64) as usize;
+    }
+
+    fn tick(&mut self, all: &[u64], settings: &Settings, dice: &mut Dice) {
+        self.node.raft.set_randomized_election_timeout(self.timeout);
+        if self.node.tick() {
+            self.draw_timeout(dice);
+        }
+        if dice.one_in(settings.transfer_rate) {
+            self.node.transfer_leader(dice.pick(all));
+        }
+        if self.leads && dice.one_in(settings.resize_rate) {
+            let window = settings.config.max_inflight_msgs;
+            self.node.raft.adjust_max_inflight_msgs(dice.pick(all), dice.pick(&[window.div_ceil(2), window, 2 * window]));
+            self.node.raft.maybe_free_inflight_buffers();
+        }
+        if self.node.raft.state == StateRole::Leader && dice.one_in(settings.change_rate) {
+            // A leader may drop a proposal. Another follows.
+            membership::propose(&mut self.node, &self.members, all, dice).ok();
+        }
+    }
+
+    fn handle_ready(&mut self, now: u64, settings: &Settings, dice: &mut Dice, sent: &mut Vec<Message>) {
+        let mut ready = self.node.ready();
+        self.leads = ready.ss().map_or(self.leads, |soft| soft.raft_state == StateRole::Leader);
+        self.term = ready.hs().map_or(self.term, |hard| hard.term);
+        self.reads.extend(ready.take_read_states());
+        sent.extend(ready.take_messages());
+        let has_snapshot = !ready.snapshot().is_empty();
+        if has_snapshot {
+            self.restore(ready.snapshot());
+        }
+        let last_write = self.node.mut_store().save(&ready);
+        let mut committed = ready.take_committed_entries();
+        let (sync, messages) = (ready.must_sync().then_some(last_write), ready.take_persisted_messages());
+        if settings.flush_time == 0 {
+            self.node.mut_store().flush(sync.unwrap_or(0));
+            sent.extend(messages);
+            let mut light = self.node.advance_append(ready);
+            if let Some(commit) = light.commit_index() {
+                self.node.mut_store().write(Write::Commit(commit));
+            }
+            sent.extend(light.take_messages());
+            committed.extend(light.take_committed_entries());
+        } else {
+            let due = now + sync.map_or(0, |_| 1 + dice.below(settings.flush_time));
+            self.flushes.push_back(Flush { due, ready: ready.number(), sync, messages });
+            self.node.advance_append_async(ready);
+            // The library must not be ticked between a snapshot and its application, so the node waits for the disk.
+            self.finish_flushes(if has_snapshot { u64::MAX } else { now }, sent);
+        }
+        if has_snapshot {
+            self.node.advance_apply_to(self.applied);
+        }
+        let due = now + dice.below(settings.apply_time + 1);
+        self.committed.extend(committed.into_iter().map(|entry| (due, entry)));
+    }
+
+    fn finish_flushes(&mut self, now: u64, sent: &mut Vec<Message>) {
+        let count = self.flushes.iter().take_while(|flush| flush.due <= now).count();
+        let mut last = None;
+        for flush in self.flushes.drain(..count) {
+            self.node.mut_store().flush(flush.sync.unwrap_or(0));
+            sent.extend(flush.messages);
+            last = Some(flush.ready);
+        }
+        if let Some(ready) = last {
+            self.node.on_persist_ready(ready);
+        }
+    }
+
+    fn restore(&mut self, snapshot: &Snapshot) {
+        self.committed.clear();
+        self.applied = snapshot.get_metadata().index;
+        self.members = snapshot.get_metadata().get_conf_state().clone();
+        if !snapshot.is_empty() {
+            self.records = serde_json::from_slice(&snapshot.data).expect("a snapshot that a node has taken");
+        }
+    }
+
+    fn apply_due(&mut self, now: u64, settings: &Settings) {
+        let count = self.committed.iter().take_while(|(due, _)| *due <= now).count();
+        let (mut term, mut has_changed) = (0, false);
+        for (_, entry) in self.committed.drain(..count) {
+            assert_eq!(entry.index, self.applied + 1, "committed entries come in order, each once");
+            (self.applied, term) = (entry.index, entry.term);
+            let members = match entry.entry_type {
+                EntryType::EntryNormal => {
+                    let record = entry.data.strip_prefix(&[RECORD]);
+                    self.records.extend(record.map(|bytes| String::from_utf8_lossy(bytes).into_owned()));
+                    continue;
+                }
+                EntryType::EntryConfChange => {
+                    self.node.apply_conf_change(&ConfChange::parse_from_bytes(&entry.data).expect("a change"))
+                }
+                EntryType::EntryConfChangeV2 => {
+                    self.node.apply_conf_change(&ConfChangeV2::parse_from_bytes(&entry.data).expect("a change"))
+                }
+            };
+            self.members = members.expect("a membership change that was valid when it was proposed");
+            has_changed = true;
+        }
+        self.node.advance_apply_to(self.applied);
+        // A new member ignores a snapshot that does not list it.
+        let since = self.applied - self.node.store().latest_snapshot().get_metadata().index;
+        if has_changed || since >= settings.snapshot_interval {
+            let data = serde_json::to_vec(&self.records).expect("strings are JSON");
+            let mut snapshot = Snapshot { data: data.into(), ..Snapshot::default() };
+            let metadata = snapshot.mut_metadata();
+            (metadata.index, metadata.term) = (self.applied, term);
+            metadata.set_conf_state(self.members.clone());
+            let trailing = if since >= settings.snapshot_interval { settings.trailing } else { u64::MAX };
+            self.node.mut_store().write(Write::Compact(snapshot, trailing));
+        }
+    }
+}

@@ -1,0 +1,91 @@
+//! The library's options and the behaviour of disks and network, drawn anew for each group.
+
+use raft::{Config, NO_LIMIT};
+
+/// SplitMix64.
+pub struct Dice(pub u64);
+
+impl Dice {
+    pub fn below(&mut self, bound: u64) -> u64 {
+        self.0 = self.0.wrapping_add(0x9e37_79b9_7f4a_7c15);
+        let mixed = (self.0 ^ (self.0 >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
+        let mixed = (mixed ^ (mixed >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);
+        (mixed ^ (mixed >> 31)) % bound
+    }
+
+    /// Never, for 0.
+    pub fn one_in(&mut self, count: u64) -> bool {
+        count > 0 && self.below(count) == 0
+    }
+
+    pub fn pick<T: Copy>(&mut self, choices: &[T]) -> T {
+        choices[self.below(choices.len() as u64) as usize]
+    }
+}
+
+/// Times are upper bounds in milliseconds. Rates are "one in this many", and 0 is never.
+pub struct Settings {
+    pub config: Config,
+    pub latency: u64,
+    pub loss_rate: u64,
+    pub duplicate_rate: u64,
+    /// Of messages that arrive several election timeouts late.
+    pub straggler_rate: u64,
+    /// Of lost messages that are reported with `report_unreachable`.
+    pub report_rate: u64,
+    /// With 0, a `Ready` is persisted before it is advanced.
+    pub flush_time: u64,
+    pub apply_time: u64,
+    pub slow_read_rate: u64,
+    /// A snapshot is taken after this many entries.
+    pub snapshot_interval: u64,
+    /// How many entries that a snapshot covers stay in the log.
+    pub trailing: u64,
+    /// Of proposals that come with a burst of other clients' entries.
+    pub burst_rate: u64,
+    /// Of ticks with a leadership transfer.
+    pub transfer_rate: u64,
+    /// Of ticks at which a follower's window of messages is resized.
+    pub resize_rate: u64,
+    /// Of a leader's ticks with a membership change.
+    pub change_rate: u64,
+}
+
+impl Settings {
+    pub fn draw(dice: &mut Dice, nodes: usize, production: bool) -> Self {
+        // The suite expects progress of any majority of the nodes. Of four, that holds a majority of any three voters.
+        let change_rate = if nodes == 4 { dice.pick(&[0, 4, 10, 25]) } else { 0 };
+        let max_size_per_msg = dice.pick(&[0, 40, 1 << 20]);
+        let config = Config {
+            election_tick: 10,
+            heartbeat_tick: dice.pick(&[1, 2, 3]),
+            pre_vote: dice.one_in(2) || production,
+            // Without it, a learner with a later term would never tell the leader.
+            check_quorum: dice.one_in(2) || production || change_rate > 0,
+            max_size_per_msg,
+            max_inflight_msgs: dice.pick(&[1, 2, 3, 5, 16, 256]),
+            max_uncommitted_size: dice.pick(&[NO_LIMIT, max_size_per_msg + 30]),
+            max_committed_size_per_ready: dice.pick(&[NO_LIMIT, 0, 40]),
+            skip_bcast_commit: dice.one_in(3),
+            batch_append: dice.one_in(3),
+            ..Config::default()
+        };
+        Self {
+            config,
+            latency: dice.pick(&[1, 3, 10]),
+            loss_rate: dice.pick(&[0, 0, 100, 20]),
+            duplicate_rate: dice.pick(&[0, 20]),
+            straggler_rate: dice.pick(&[0, 0, 100, 20]),
+            report_rate: dice.pick(&[0, 0, 1, 5]),
+            flush_time: dice.pick(&[0, 3, 15]),
+            apply_time: dice.pick(&[0, 0, 5, 30]),
+            slow_read_rate: dice.pick(&[0, 0, 7]),
+            snapshot_interval: dice.pick(&[3, 8, 30, u64::MAX]),
+            trailing: dice.pick(&[0, 2, 10]),
+            burst_rate: dice.pick(&[0, 3, 10]),
+            transfer_rate: dice.pick(&[0, 0, 150]),
+            resize_rate: dice.pick(&[0, 0, 3]),
+            change_rate,
+        }
+    }
+}

@@ -1,0 +1,201 @@
+package main
+
+import (
+	cryptorand "crypto/rand"
+	"encoding/binary"
+	"math/rand/v2"
+	"slices"
+
+	"go.etcd.io/raft/v3"
+	pb "go.etcd.io/raft/v3/raftpb"
+	"google.golang.org/protobuf/proto"
+)
+
+const (
+	stragglerMs = 500
+	// A read that has no answer is sent again after readRetryMs, and at once to a new leader.
+	readRetryMs = 40
+)
+
+type link struct{ from, to uint64 }
+
+type packet struct {
+	link
+	message *pb.Message
+}
+
+// Group is the live level: nodes that run by their own ticks, in simulated time, over a network that delays, loses and repeats messages.
+type Group struct {
+	settings Settings
+	dice     Dice
+	now      int
+	ids      []uint64
+	stores   map[uint64]*Store
+	up       map[uint64]*Replica
+	cuts     map[link]bool
+	// network has the messages by their time of arrival.
+	network map[int][]packet
+	// arrivals says when the last message on each link arrives. Only stragglers and copies are overtaken.
+	arrivals map[link]int
+	lastRead uint64
+	// burstBudget is how many more entries bursts may add. Without a limit, a slow follower could not catch up in time.
+	burstBudget int
+}
+
+func newGroup(ids []uint64, seed uint64, production bool) *Group {
+	var key [32]byte
+	binary.BigEndian.PutUint64(key[:], seed)
+	source := rand.NewChaCha8(key)
+	// The library draws its election timeouts from this reader, and a failure has to replay. The adapter has no secrets.
+	cryptorand.Reader = source
+	g := &Group{
+		dice: Dice{rand.New(source)}, ids: ids, stores: map[uint64]*Store{}, up: map[uint64]*Replica{}, cuts: map[link]bool{},
+		network: map[int][]packet{}, arrivals: map[link]int{},
+	}
+	g.settings = drawSettings(g.dice, production)
+	g.burstBudget = 40 + 2*g.settings.config.MaxInflightMsgs
+	for _, id := range ids {
+		g.stores[id] = newStore(ids)
+		g.up[id] = startReplica(g, id)
+	}
+	return g
+}
+
+func (g *Group) act(request Request) (any, *Failure) {
+	switch request.Do {
+	case "pass":
+		for range request.Ms {
+			g.step()
+		}
+		return nil, nil
+	case "elapsed":
+		return g.now, nil
+	case "cut", "heal":
+		ends, failure := idsOf([]string{request.From, request.To})
+		if failure == nil {
+			g.cuts[link{ends[0], ends[1]}] = request.Do == "cut"
+		}
+		return nil, failure
+	case "start", "status", "kill", "crash", "pause", "resume", "propose", "read":
+		id, failure := idOf(request.Node)
+		if failure != nil {
+			return nil, failure
+		}
+		return g.actOn(id, request)
+	default:
+		return nil, unsupported("no " + request.Do + " in a live group")
+	}
+}
+
+func (g *Group) actOn(id uint64, request Request) (any, *Failure) {
+	r := g.up[id]
+	if r == nil {
+		if request.Do == "start" && g.stores[id] != nil {
+			g.up[id] = startReplica(g, id)
+		} else if request.Do != "status" {
+			return nil, refused("%s is not up", request.Node)
+		}
+		return nil, nil
+	}
+	switch request.Do {
+	case "start":
+		return nil, refused("%s is up", request.Node)
+	case "crash":
+		r.store.crash()
+		delete(g.up, id)
+	case "kill":
+		delete(g.up, id)
+	case "pause", "resume":
+		r.paused = request.Do == "pause"
+	case "status":
+		return map[string]any{"leads": r.leader == id, "term": r.term, "applied": r.records}, nil
+	case "propose":
+		return nil, g.propose(r, request)
+	case "read":
+		return g.read(r, request)
+	}
+	return nil, nil
+}
+
+func (g *Group) propose(r *Replica, request Request) *Failure {
+	if r.leader != r.id {
+		return refused("%s does not lead", request.Node)
+	}
+	before := len(r.records)
+	if err := r.node.Propose(append([]byte{recordMark}, request.Value...)); err != nil {
+		return refused("%v", err)
+	}
+	if g.dice.oneIn(g.settings.burstRate) {
+		for left := g.dice.IntN(g.settings.config.MaxInflightMsgs + 8); left > 0 && g.burstBudget > 0 && r.node.Propose([]byte("-")) == nil; left-- {
+			g.burstBudget--
+		}
+	}
+	r.run()
+	for waited := 0; waited < request.WithinMs && r.leader == r.id; waited++ {
+		g.step()
+		if slices.Contains(r.records[before:], request.Value) {
+			return nil
+		}
+	}
+	return &Failure{"in-doubt", request.Node + " has not applied it"}
+}
+
+func (g *Group) read(r *Replica, request Request) (any, *Failure) {
+	first, asked := g.lastRead+1, r.leader
+	r.reads = nil
+	for waited := range request.WithinMs {
+		if waited%readRetryMs == 0 || asked != r.leader {
+			g.lastRead, asked = g.lastRead+1, r.leader
+			r.node.ReadIndex(binary.BigEndian.AppendUint64(nil, g.lastRead))
+			r.run()
+		}
+		for _, read := range r.reads {
+			if binary.BigEndian.Uint64(read.RequestCtx) >= first && read.Index <= r.applied {
+				return r.records, nil
+			}
+		}
+		g.step()
+	}
+	return nil, &Failure{"in-doubt", request.Node + " has not reached a read index"}
+}
+
+// step lets a millisecond pass.
+func (g *Group) step() {
+	g.now++
+	for _, p := range g.network[g.now] {
+		sender, receiver := g.up[p.from], g.up[p.to]
+		status := raft.SnapshotFailure
+		if receiver != nil && !g.cuts[p.link] && !g.dice.oneIn(g.settings.lossRate) {
+			receiver.inbox, status = append(receiver.inbox, p.message), raft.SnapshotFinish
+		}
+		if sender != nil && p.message.GetType() == pb.MsgSnap {
+			sender.node.ReportSnapshot(p.to, status)
+		} else if sender != nil && status == raft.SnapshotFailure && g.dice.oneIn(g.settings.reportRate) {
+			sender.node.ReportUnreachable(p.to)
+		}
+	}
+	delete(g.network, g.now)
+	for _, id := range g.ids {
+		if r := g.up[id]; r != nil && (len(r.inbox)+len(r.appends)+len(r.applies) > 0 || g.now >= r.nextTick) {
+			r.run()
+		}
+	}
+}
+
+func (g *Group) send(from uint64, message *pb.Message) {
+	way := link{from, message.GetTo()}
+	post := func(arrival int) {
+		g.network[arrival] = append(g.network[arrival], packet{way, proto.Clone(message).(*pb.Message)})
+	}
+	late := func() int { return g.now + 1 + g.dice.IntN(pick(g.dice, stragglerMs/20, stragglerMs)) }
+	// The library needs every read request to be unique.
+	if message.GetType() != pb.MsgReadIndex && g.dice.oneIn(g.settings.duplicateRate) {
+		post(late())
+	}
+	if g.dice.oneIn(g.settings.stragglerRate) {
+		post(late())
+		return
+	}
+	g.arrivals[way] = max(g.arrivals[way], g.now+1+g.dice.IntN(g.settings.latency))
+	post(g.arrivals[way])
+}

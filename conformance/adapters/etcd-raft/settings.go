@@ -1,0 +1,65 @@
+package main
+
+import (
+	"io"
+	"log"
+	"math/rand/v2"
+
+	"go.etcd.io/raft/v3"
+)
+
+// Dice is a live group's source of chance.
+type Dice struct{ *rand.Rand }
+
+// oneIn is never true for 0.
+func (d Dice) oneIn(count int) bool { return count > 0 && d.IntN(count) == 0 }
+
+func pick[T any](d Dice, choices ...T) T { return choices[d.IntN(len(choices))] }
+
+// Settings are the library's options and the behaviour of disks and network, drawn anew for each live group.
+// Times are upper bounds in milliseconds. Rates are "one in this many", and 0 is never.
+type Settings struct {
+	config                                             raft.Config
+	latency                                            int
+	lossRate, duplicateRate, stragglerRate, reportRate int
+	// These two apply with AsyncStorageWrites.
+	flushTime, applyTime int
+	// A snapshot is taken after so many entries, and `trailing` of the entries that it covers stay in the log.
+	snapshotInterval, trailing uint64
+	// Of proposals that come with a burst of other clients' entries.
+	burstRate int
+	// Of ticks with a leadership transfer, and with a membership change.
+	transferRate, changeRate int
+}
+
+func drawSettings(d Dice, production bool) Settings {
+	messageSize := pick[uint64](d, 0, 40, 1<<20)
+	return Settings{
+		config: raft.Config{
+			ElectionTick:              electionTicks,
+			HeartbeatTick:             pick(d, 1, 2, 3),
+			PreVote:                   d.oneIn(2) || production,
+			CheckQuorum:               d.oneIn(2) || production,
+			AsyncStorageWrites:        d.oneIn(2),
+			MaxSizePerMsg:             messageSize,
+			MaxInflightMsgs:           pick(d, 1, 2, 3, 5, 16, 256),
+			MaxInflightBytes:          pick(d, 0, messageSize+20),
+			MaxUncommittedEntriesSize: pick[uint64](d, 0, 30),
+			MaxCommittedSizePerReady:  pick[uint64](d, 40, 1<<20),
+			DisableProposalForwarding: true,
+			Logger:                    &raft.DefaultLogger{Logger: log.New(io.Discard, "", 0)},
+		},
+		latency:          pick(d, 1, 3, 10),
+		lossRate:         pick(d, 0, 0, 100, 20),
+		duplicateRate:    pick(d, 0, 20),
+		stragglerRate:    pick(d, 0, 0, 100, 20),
+		reportRate:       pick(d, 0, 0, 1, 5),
+		flushTime:        pick(d, 3, 15),
+		applyTime:        pick(d, 1, 5, 30),
+		snapshotInterval: pick[uint64](d, 3, 8, 30, 1<<60),
+		trailing:         pick[uint64](d, 0, 2, 10),
+		burstRate:        pick(d, 0, 3, 10),
+		transferRate:     pick(d, 0, 0, 150),
+		changeRate:       pick(d, 0, 0, 25),
+	}
+}
