@@ -144,7 +144,9 @@ func (g *Group) read(r *Replica, request Request) (any, *Failure) {
 	first, asked := g.lastRead+1, r.leader
 	r.reads = nil
 	for waited := range request.WithinMs {
-		if waited%readRetryMs == 0 || asked != r.leader {
+		// A defect of the library: a single voter answers from its commit index before it has committed in its term, and a restart may have set that back.
+		wouldBeStale := len(g.ids) == 1 && r.appliedTerm != r.term
+		if !wouldBeStale && (waited%readRetryMs == 0 || asked != r.leader) {
 			g.lastRead, asked = g.lastRead+1, r.leader
 			r.node.ReadIndex(binary.BigEndian.AppendUint64(nil, g.lastRead))
 			r.run()

@@ -38,6 +38,7 @@ type Replica struct {
 	reads                  []raft.ReadState
 	records                []string
 	applied, snapshotIndex uint64
+	appliedTerm            uint64
 	members                *pb.ConfState
 	appends, applies       []task
 	nextTick               int
@@ -163,8 +164,7 @@ func (r *Replica) persist(snapshot *pb.Snapshot, entries []*pb.Entry, state *pb.
 		r.restore(snapshot)
 		sync = true
 	}
-	// A single voter answers reads from its stored commit index even before it has committed in its term, so that index must not be lost.
-	if sync || len(r.group.ids) == 1 {
+	if sync {
 		r.store.flush()
 	}
 }
@@ -180,6 +180,7 @@ func (r *Replica) apply(entries []*pb.Entry) {
 		if r.applied++; entry.GetIndex() != r.applied {
 			panic(fmt.Sprintf("committed entry %d comes where %d is due", entry.GetIndex(), r.applied))
 		}
+		r.appliedTerm = entry.GetTerm()
 		if data := entry.GetData(); entry.GetType() == pb.EntryConfChangeV2 {
 			change := &pb.ConfChangeV2{}
 			must(proto.Unmarshal(data, change))

@@ -30,7 +30,7 @@ const EXTERNAL_SIMULATED_RUNS: usize = 100;
 /// The same on a library that runs its own timers.
 const LIVE_RUNS: usize = 12;
 /// How many schedules `search-live` plays by default.
-const SIMULATED_RUNS: usize = 400;
+const SIMULATED_RUNS: usize = 300;
 /// Longer budgets are cut to this, so that a deadline can always be represented.
 const CENTURY: Duration = Duration::from_secs(100 * 365 * 86_400);
 
@@ -234,6 +234,11 @@ impl Runner<'_> {
         search.deadline = share(end, 2, EXHAUSTIVE_SHARE);
         let depths = search.exhaustive(&starts, runs / EXHAUSTIVE_SHARE as usize);
         search.deadline = end;
+        // It takes as long as hundreds of others, so only the full search of an adapter plays it.
+        let is_library = about == About::Quorum && !self.is_live && !self.can.contains(&Capability::Probes);
+        if is_library && runs >= domain.default_runs() && self.target.at_once != usize::MAX {
+            search.play_aside(super::quorum::long_schedule());
+        }
         search.guided(&starts, left(search), &mut rng);
         // A search that was given only a time is complete when the time is used.
         if runs != usize::MAX && Instant::now() >= end {

@@ -70,6 +70,13 @@ impl Search<'_> {
         }
     }
 
+    /// Plays a job that the guided search is not to go on from.
+    pub(super) fn play_aside(&mut self, job: Job) {
+        let archive = std::mem::take(self.archive);
+        self.play(&[job], &mut |_, _| {});
+        *self.archive = archive;
+    }
+
     fn count(&mut self, job: Job, mut run: Run, passed: &mut dyn FnMut(Job, Run)) {
         let tally = &mut self.tally;
         if let Verdict::Skip { because } = run.verdict {

@@ -21,6 +21,8 @@ const IDLE_ROUNDS: usize = 45;
 const BUSY_ROUNDS: usize = 20;
 /// Bounds the rounds of a quorum that changes for ever.
 const ROUNDS_MAX: usize = 400;
+/// A long log gets more rounds, since a leader may send one entry for each heartbeat.
+const ROUNDS_PER_ENTRY: usize = 10;
 /// How many further records are given to a leader that passes its commit index on only with a record.
 const NUDGES: usize = 8;
 /// Bounds a round of a quorum that floods the network.
@@ -98,7 +100,8 @@ impl Player {
     /// Whether a new record gets committed on `nodes` without an election.
     fn replicate_to(&mut self, nodes: &[Member]) -> Result<bool, End> {
         let (mut goal, mut idle, mut nudges) = (None, 0, 0);
-        for _ in 0..ROUNDS_MAX {
+        let longest = self.views()?.values().flatten().map(|view| view.log.len()).max();
+        for _ in 0..ROUNDS_MAX.max(ROUNDS_PER_ENTRY * longest.unwrap_or(0)) {
             let before = self.views()?;
             let delivered = self.deliver_round()?;
             idle = if self.views()? == before { idle + 1 } else { 0 };

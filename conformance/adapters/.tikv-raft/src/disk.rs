@@ -153,7 +153,8 @@ impl Storage for Disk {
         let (stored, max_size) = (&self.written, max_size.into());
         // An entry takes at least two bytes.
         let most = max_size.map_or(usize::MAX, |bytes| bytes as usize / 2 + 1);
-        let mut entries = stored.entries[stored.place(low)..stored.place(high)].iter().take(most).cloned().collect();
+        let mut entries =
+            stored.entries[stored.place(low)..stored.place(high)].iter().take(most).cloned().collect();
         raft::util::limit_size(&mut entries, max_size);
         Ok(entries)
     }

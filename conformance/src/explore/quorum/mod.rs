@@ -8,7 +8,7 @@ use std::collections::BTreeSet;
 
 use super::domain::{Domain, Extend, Job, Run, UNCHECKED, scenario};
 use crate::play::{RECOVERY, Session, Verdict};
-use crate::scenario::{Judge, Kind, Member, Post, Scenario, Step};
+use crate::scenario::{Judge, Kind, Member, Post, Scenario, Step, Who};
 use crate::target::{Builder, Capability};
 use coverage::Coverage;
 use moves::{Mover, leads};
@@ -29,6 +29,25 @@ pub fn head(voters: u8, pre_vote: Option<bool>) -> Scenario {
         judge: Judge::Invariants,
         ..Scenario::default()
     }
+}
+
+/// More records than a library's window of messages in flight usually holds, which is 256.
+const LONG_LOG: usize = 280;
+
+/// One long schedule. A follower's window fills with messages that are lost, while the other's is used many times over. Then all have to recover.
+pub(super) fn long_schedule() -> Job {
+    let [leader, steady, absent] = [1, 2, 3].map(Member);
+    let append = Step::Append { node: leader, value: "x".to_owned(), refused: false };
+    let mut steps = vec![
+        Step::Campaign { node: leader, loses: false },
+        Step::Settle,
+        Step::Isolate { node: Who::Node(absent) },
+    ];
+    for _ in 0..LONG_LOG / 20 {
+        steps.extend(std::iter::repeat_n(append.clone(), 20));
+        steps.push(Step::Exchange { one: leader, other: steady });
+    }
+    Job::of(&scenario(&Scenario { clauses: vec![RECOVERY.to_owned()], ..head(3, None) }, &steps))
 }
 
 impl Domain for Quorums {

@@ -7,7 +7,7 @@ mod settings;
 use std::collections::{BTreeMap, BTreeSet};
 
 use raft::SnapshotStatus;
-use raft::eraftpb::{Message, MessageType};
+use raft::eraftpb::{Entry, Message, MessageType};
 use serde_json::{Value as Json, json};
 
 use crate::disk::Disk;
@@ -80,7 +80,8 @@ impl Group {
             "propose" => self.propose(node()?, &request.value, request.within_ms)?,
             "read" => return self.read(node()?, request.within_ms),
             "status" => {
-                let status = |one: &Replica| json!({ "leads": one.leads, "term": one.term, "applied": one.records });
+                let status =
+                    |one: &Replica| json!({ "leads": one.leads, "term": one.term, "applied": one.records });
                 return Ok(self.up.get(&node()?).map_or(Json::Null, status));
             }
             other => return Err(unsupported(format!("no {other} in a live group"))),
@@ -109,7 +110,8 @@ impl Group {
         }
         let (before, data) = (replica.records.len(), [&[RECORD], value.as_bytes()].concat());
         replica.node.propose(Vec::new(), data).map_err(|error| refused(error.to_string()))?;
-        let added = (0..burst).take_while(|_| replica.node.propose(Vec::new(), b"-".to_vec()).is_ok()).count();
+        let added =
+            (0..burst).take_while(|_| replica.node.propose(Vec::new(), b"-".to_vec()).is_ok()).count();
         self.burst_budget -= added as u64;
         self.run(id);
         for _ in 0..within_ms {
@@ -138,7 +140,10 @@ impl Group {
                 self.run(id);
             }
             let Replica { reads, applied, records, .. } = self.replica(id)?;
-            if reads.iter().any(|read| read.request_ctx[..] >= first.to_be_bytes()[..] && read.index <= *applied) {
+            if reads
+                .iter()
+                .any(|read| read.request_ctx[..] >= first.to_be_bytes()[..] && read.index <= *applied)
+            {
                 return Ok(json!(records));
             }
             self.step();
@@ -153,10 +158,14 @@ impl Group {
             let (from, message) = next.remove();
             let (to, is_snapshot) = (message.to, message.msg_type == MessageType::MsgSnapshot);
             let is_lost = self.cuts.contains(&(from, to)) || self.dice.one_in(self.settings.loss_rate);
-            let arrives = self.up.get_mut(&to).filter(|_| !is_lost).map(|one| one.inbox.push(message)).is_some();
+            let arrives =
+                self.up.get_mut(&to).filter(|_| !is_lost).map(|one| one.inbox.push(message)).is_some();
             let Some(sender) = self.up.get_mut(&from) else { continue };
             if is_snapshot {
-                sender.node.report_snapshot(to, if arrives { SnapshotStatus::Finish } else { SnapshotStatus::Failure });
+                sender.node.report_snapshot(
+                    to,
+                    if arrives { SnapshotStatus::Finish } else { SnapshotStatus::Failure },
+                );
             } else if !arrives && self.dice.one_in(self.settings.report_rate) {
                 sender.node.report_unreachable(to);
             }
@@ -171,8 +180,16 @@ impl Group {
     fn run(&mut self, id: u64) {
         let Some(replica) = self.up.get_mut(&id).filter(|replica| !replica.is_paused) else { return };
         for message in replica.run(self.now, &self.ids, &self.settings, &mut self.dice) {
+            // A defect of the library: `batch_append` may add entries to an empty message that is for another index.
+            let is_misplaced = |first: &Entry| {
+                message.msg_type == MessageType::MsgAppend && first.index != message.index + 1
+            };
+            if self.settings.config.batch_append && message.entries.first().is_some_and(is_misplaced) {
+                continue;
+            }
             // The library needs every read request to be unique.
-            if message.msg_type != MessageType::MsgReadIndex && self.dice.one_in(self.settings.duplicate_rate) {
+            if message.msg_type != MessageType::MsgReadIndex && self.dice.one_in(self.settings.duplicate_rate)
+            {
                 self.send(id, message.clone(), true);
             }
             let straggles = self.dice.one_in(self.settings.straggler_rate);

@@ -46,7 +46,13 @@ pub struct Replica {
 }
 
 impl Replica {
-    pub fn start(id: u64, mut disk: Disk, now: u64, settings: &Settings, dice: &mut Dice) -> raft::Result<Self> {
+    pub fn start(
+        id: u64,
+        mut disk: Disk,
+        now: u64,
+        settings: &Settings,
+        dice: &mut Dice,
+    ) -> raft::Result<Self> {
         // The library takes all that it finds to be persistent.
         disk.flush(u64::MAX);
         disk.fetches.get_mut().clear();
@@ -123,7 +129,10 @@ impl Replica {
         }
         if self.leads && dice.one_in(settings.resize_rate) {
             let window = settings.config.max_inflight_msgs;
-            self.node.raft.adjust_max_inflight_msgs(dice.pick(all), dice.pick(&[window.div_ceil(2), window, 2 * window]));
+            self.node.raft.adjust_max_inflight_msgs(
+                dice.pick(all),
+                dice.pick(&[window.div_ceil(2), window, 2 * window]),
+            );
             self.node.raft.maybe_free_inflight_buffers();
         }
         if self.node.raft.state == StateRole::Leader && dice.one_in(settings.change_rate) {
@@ -205,9 +214,9 @@ impl Replica {
                 EntryType::EntryConfChange => {
                     self.node.apply_conf_change(&ConfChange::parse_from_bytes(&entry.data).expect("a change"))
                 }
-                EntryType::EntryConfChangeV2 => {
-                    self.node.apply_conf_change(&ConfChangeV2::parse_from_bytes(&entry.data).expect("a change"))
-                }
+                EntryType::EntryConfChangeV2 => self
+                    .node
+                    .apply_conf_change(&ConfChangeV2::parse_from_bytes(&entry.data).expect("a change")),
             };
             self.members = members.expect("a membership change that was valid when it was proposed");
             has_changed = true;

@@ -59,8 +59,8 @@ impl Settings {
         let config = Config {
             election_tick: 10,
             heartbeat_tick: dice.pick(&[1, 2, 3]),
-            pre_vote: dice.one_in(2) || production,
-            // Without it, a learner with a later term would never tell the leader.
+            // Without these two, nodes that disagree about the members may never learn each other's terms.
+            pre_vote: dice.one_in(2) || production || change_rate > 0,
             check_quorum: dice.one_in(2) || production || change_rate > 0,
             max_size_per_msg,
             max_inflight_msgs: dice.pick(&[1, 2, 3, 5, 16, 256]),
