@@ -13,6 +13,11 @@ import (
 
 const (
 	stragglerMs = 500
+	stallMs     = 400
+	// The reboots of a group end, so that it can make progress.
+	rebootsMax = 15
+	// For how long after a fault leadership may be transferred.
+	transfersMs = 300
 	// A read that has no answer is sent again after readRetryMs, and at once to a new leader.
 	readRetryMs = 40
 )
@@ -38,6 +43,9 @@ type Group struct {
 	// arrivals says when the last message on each link arrives. Only stragglers and copies are overtaken.
 	arrivals map[link]int
 	lastRead uint64
+	// lastFault is when the last fault began or ended.
+	lastFault     int
+	sent, reboots int
 	// burstBudget is how many more entries bursts may add. Without a limit, a slow follower could not catch up in time.
 	burstBudget int
 }
@@ -62,6 +70,9 @@ func newGroup(ids []uint64, seed uint64, production bool) *Group {
 }
 
 func (g *Group) act(request Request) (any, *Failure) {
+	if slices.Contains([]string{"start", "kill", "crash", "pause", "resume", "cut", "heal"}, request.Do) {
+		g.lastFault = g.now
+	}
 	switch request.Do {
 	case "pass":
 		for range request.Ms {
@@ -133,7 +144,7 @@ func (g *Group) propose(r *Replica, request Request) *Failure {
 	r.run()
 	for waited := 0; waited < request.WithinMs && r.leader == r.id; waited++ {
 		g.step()
-		if slices.Contains(r.records[before:], request.Value) {
+		if slices.Contains(r.records[min(before, len(r.records)):], request.Value) {
 			return nil
 		}
 	}
@@ -177,24 +188,49 @@ func (g *Group) step() {
 		}
 	}
 	delete(g.network, g.now)
+	if g.now < g.lastFault+transfersMs && g.dice.oneIn(g.settings.transferRate) {
+		if r := g.up[pick(g.dice, g.ids...)]; r != nil {
+			r.node.TransferLeader(pick(g.dice, g.ids...))
+		}
+	}
 	for _, id := range g.ids {
 		if r := g.up[id]; r != nil && (len(r.inbox)+len(r.appends)+len(r.applies) > 0 || g.now >= r.nextTick) {
+			before := g.sent
 			r.run()
+			isExposed := g.sent > before && len(r.store.journal)+len(r.appends) > 0
+			if isExposed && g.reboots < rebootsMax && g.dice.oneIn(g.settings.rebootRate) {
+				g.reboots++
+				r.store.crash()
+				*r = *startReplica(g, id)
+			}
 		}
 	}
 }
 
+// due is when a flush or an application ends that usually takes at most `usual`.
+func (g *Group) due(usual int) int {
+	if g.dice.oneIn(g.settings.stallRate) {
+		usual = stallMs
+	}
+	return g.now + g.dice.IntN(usual)
+}
+
 func (g *Group) send(from uint64, message *pb.Message) {
-	way := link{from, message.GetTo()}
+	g.sent++
+	way, duplicateRate, stragglerRate := link{from, message.GetTo()}, g.settings.duplicateRate, g.settings.stragglerRate
+	// Snapshots are large and have a connection of their own, so they are often late or sent again.
+	if message.GetType() == pb.MsgSnap {
+		duplicateRate, stragglerRate = min(duplicateRate, 2), min(stragglerRate, 2)
+	}
 	post := func(arrival int) {
 		g.network[arrival] = append(g.network[arrival], packet{way, proto.Clone(message).(*pb.Message)})
 	}
 	late := func() int { return g.now + 1 + g.dice.IntN(pick(g.dice, stragglerMs/20, stragglerMs)) }
 	// The library needs every read request to be unique.
-	if message.GetType() != pb.MsgReadIndex && g.dice.oneIn(g.settings.duplicateRate) {
+	if message.GetType() != pb.MsgReadIndex && g.dice.oneIn(duplicateRate) {
 		post(late())
 	}
-	if g.dice.oneIn(g.settings.stragglerRate) {
+	if g.dice.oneIn(stragglerRate) {
 		post(late())
 		return
 	}

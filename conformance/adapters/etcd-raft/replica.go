@@ -82,9 +82,6 @@ func (r *Replica) run() {
 func (r *Replica) tick() {
 	dice, settings := r.group.dice, &r.group.settings
 	r.node.Tick()
-	if dice.oneIn(settings.transferRate) {
-		r.node.TransferLeader(pick(dice, r.group.ids...))
-	}
 	if r.leader != r.id || !dice.oneIn(settings.changeRate) || r.members.GetAutoLeave() {
 		return
 	}
@@ -118,9 +115,9 @@ func (r *Replica) handleReady() {
 		for _, message := range ready.Messages {
 			switch message.GetTo() {
 			case raft.LocalAppendThread:
-				r.appends = append(r.appends, task{group.now + group.dice.IntN(group.settings.flushTime), message})
+				r.appends = append(r.appends, task{group.due(group.settings.flushTime), message})
 			case raft.LocalApplyThread:
-				r.applies = append(r.applies, task{group.now + group.dice.IntN(group.settings.applyTime), message})
+				r.applies = append(r.applies, task{group.due(group.settings.applyTime), message})
 			default:
 				group.send(r.id, message)
 			}

@@ -24,12 +24,18 @@ type Settings struct {
 	lossRate, duplicateRate, stragglerRate, reportRate int
 	// These two apply with AsyncStorageWrites.
 	flushTime, applyTime int
+	// Of such flushes and applications that take several election timeouts.
+	stallRate int
+	// Of the moments at which a node has sent messages while it has unflushed writes: it crashes and starts at once.
+	rebootRate int
 	// A snapshot is taken after so many entries, and `trailing` of the entries that it covers stay in the log.
 	snapshotInterval, trailing uint64
 	// Of proposals that come with a burst of other clients' entries.
 	burstRate int
-	// Of ticks with a leadership transfer, and with a membership change.
-	transferRate, changeRate int
+	// Of the milliseconds soon after a fault with a leadership transfer. Later ones would cure a stalled group.
+	transferRate int
+	// Of a leader's ticks with a membership change.
+	changeRate int
 }
 
 func drawSettings(d Dice, production bool) Settings {
@@ -44,7 +50,7 @@ func drawSettings(d Dice, production bool) Settings {
 			MaxSizePerMsg:             messageSize,
 			MaxInflightMsgs:           pick(d, 1, 2, 3, 5, 16, 256),
 			MaxInflightBytes:          pick(d, 0, messageSize+20),
-			MaxUncommittedEntriesSize: pick[uint64](d, 0, 30),
+			MaxUncommittedEntriesSize: pick[uint64](d, 0, 8, 30),
 			MaxCommittedSizePerReady:  pick[uint64](d, 40, 1<<20),
 			DisableProposalForwarding: true,
 			Logger:                    &raft.DefaultLogger{Logger: log.New(io.Discard, "", 0)},
@@ -56,10 +62,12 @@ func drawSettings(d Dice, production bool) Settings {
 		reportRate:       pick(d, 0, 0, 1, 5),
 		flushTime:        pick(d, 3, 15),
 		applyTime:        pick(d, 1, 5, 30),
+		stallRate:        pick(d, 0, 0, 15, 60),
+		rebootRate:       pick(d, 0, 0, 10, 50),
 		snapshotInterval: pick[uint64](d, 3, 8, 30, 1<<60),
 		trailing:         pick[uint64](d, 0, 2, 10),
 		burstRate:        pick(d, 0, 3, 10),
-		transferRate:     pick(d, 0, 0, 150),
+		transferRate:     pick(d, 0, 0, 50, 300),
 		changeRate:       pick(d, 0, 0, 25),
 	}
 }

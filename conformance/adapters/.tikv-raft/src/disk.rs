@@ -120,6 +120,11 @@ impl Disk {
         self.journal.clear();
     }
 
+    /// Whether a crash would lose anything.
+    pub fn is_dirty(&self) -> bool {
+        !self.journal.is_empty()
+    }
+
     pub fn latest_snapshot(&self) -> &Snapshot {
         &self.written.snapshot
     }

@@ -33,7 +33,7 @@ pub struct Request {
 }
 
 /// Why an act was not done.
-#[derive(Serialize)]
+#[derive(Debug, Serialize)]
 pub struct Failure {
     kind: &'static str,
     message: String,

@@ -42,10 +42,13 @@ pub(super) fn run(job: &Job, builder: &mut dyn Builder, seed: u64) -> Run {
         Extend::Little => mover.rng.usize(2..=4),
         Extend::Much => mover.rng.usize(8..=14),
     };
+    // Simulated time affords many schedules, so some can do nothing but wait for a stall, which the next election would cure.
+    let is_gentle = mover.can.contains(&Capability::Quorum) && mover.rng.u8(..4) == 0;
     let mut play = || {
         take(&mut player, &mut run, job.before.clone())?;
-        for _ in 0..moves {
-            let steps = [mover.fault(&player), mover.load()].concat();
+        for _ in 0..if is_gentle { moves / 3 } else { moves } {
+            let steps =
+                if is_gentle { mover.outage() } else { [mover.fault(&player), mover.load()].concat() };
             take(&mut player, &mut run, steps)?;
         }
         take(&mut player, &mut run, job.after.clone())?;
@@ -99,6 +102,21 @@ impl Mover {
     fn stop(&mut self, node: Who) -> Step {
         let hard = self.can.contains(&Capability::LostTails) && self.rng.bool();
         if hard { Step::Crash { node } } else { Step::Kill { node } }
+    }
+
+    /// One node misses some records and returns, and has to catch up before anything else happens.
+    fn outage(&mut self) -> Vec<Step> {
+        let node = Who::Node(self.nodes[self.rng.usize(..self.nodes.len())]);
+        let (fault, repair) = match self.rng.u8(..4) {
+            0 if self.can.contains(&Capability::Pauses) => (Step::Pause { node }, Step::Resume { node }),
+            0..3 if self.can.contains(&Capability::Links) => {
+                (Step::Isolate { node }, Step::Heal { node: None })
+            }
+            _ if self.can.contains(&Capability::Processes) => (self.stop(node), Step::Start { node }),
+            _ => return self.load(),
+        };
+        let records = propose(self.rng.usize(1..=BURST), None, Fate::Acknowledged);
+        [vec![fault], self.load(), vec![records, repair, Step::Settle]].concat()
     }
 
     /// A fault, or the end of one. Without a majority, most moves repair.

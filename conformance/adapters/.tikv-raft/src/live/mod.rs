@@ -16,6 +16,10 @@ use replica::{RECORD, Replica};
 use settings::{Dice, Settings};
 
 const STRAGGLER_MS: u64 = 500;
+/// For how long after a fault leadership may be transferred.
+const TRANSFERS_MS: u64 = 300;
+/// The reboots of a group end, so that it can make progress.
+const REBOOTS_MAX: u64 = 15;
 /// A read that has no answer is sent again after this long, and at once to a new leader.
 const READ_RETRY_MS: u64 = 40;
 
@@ -35,6 +39,9 @@ pub struct Group {
     count: u64,
     /// How many more entries bursts may add. Without a limit, a slow follower could not catch up in time.
     burst_budget: u64,
+    reboots_left: u64,
+    /// When the last fault began or ended.
+    last_fault: u64,
 }
 
 impl Group {
@@ -54,6 +61,8 @@ impl Group {
             network: BTreeMap::new(),
             arrivals: BTreeMap::new(),
             count: 0,
+            last_fault: 0,
+            reboots_left: REBOOTS_MAX,
         };
         ids.into_iter().try_for_each(|id| group.start(id))?;
         Ok(group)
@@ -62,16 +71,12 @@ impl Group {
     pub fn act(&mut self, request: &Request) -> Result<Json, Failure> {
         let node = || id_of(&request.node);
         let link = || Ok((id_of(&request.from)?, id_of(&request.to)?));
+        if matches!(request.act.as_str(), "start" | "kill" | "crash" | "pause" | "resume" | "cut" | "heal") {
+            self.last_fault = self.now;
+        }
         match request.act.as_str() {
             "start" => self.start(node()?)?,
-            "kill" | "crash" => {
-                let mut disk = std::mem::take(self.replica(node()?)?.node.mut_store());
-                if request.act == "crash" {
-                    disk.crash();
-                }
-                self.up.remove(&node()?);
-                self.down.insert(node()?, disk);
-            }
+            "kill" | "crash" => self.end(node()?, request.act == "crash")?,
             "pause" | "resume" => self.replica(node()?)?.is_paused = request.act == "pause",
             "cut" => drop(self.cuts.insert(link()?)),
             "heal" => drop(self.cuts.remove(&link()?)),
@@ -93,6 +98,16 @@ impl Group {
         let disk = self.down.remove(&id).ok_or_else(|| refused(format!("n{id} is not down")))?;
         let replica = Replica::start(id, disk, self.now, &self.settings, &mut self.dice).map_err(broken)?;
         self.up.insert(id, replica);
+        Ok(())
+    }
+
+    fn end(&mut self, id: u64, is_crash: bool) -> Result<(), Failure> {
+        let mut disk = std::mem::take(self.replica(id)?.node.mut_store());
+        if is_crash {
+            disk.crash();
+        }
+        self.up.remove(&id);
+        self.down.insert(id, disk);
         Ok(())
     }
 
@@ -170,6 +185,12 @@ impl Group {
                 sender.node.report_unreachable(to);
             }
         }
+        if self.now < self.last_fault + TRANSFERS_MS
+            && self.dice.one_in(self.settings.transfer_rate)
+            && let Some(replica) = self.up.get_mut(&self.dice.pick(&self.ids))
+        {
+            replica.node.transfer_leader(self.dice.pick(&self.ids));
+        }
         for place in 0..self.ids.len() {
             if self.up.get(&self.ids[place]).is_some_and(|replica| replica.is_due(self.now)) {
                 self.run(self.ids[place]);
@@ -179,7 +200,13 @@ impl Group {
 
     fn run(&mut self, id: u64) {
         let Some(replica) = self.up.get_mut(&id).filter(|replica| !replica.is_paused) else { return };
-        for message in replica.run(self.now, &self.ids, &self.settings, &mut self.dice) {
+        let messages = replica.run(self.now, &self.ids, &self.settings, &mut self.dice);
+        let is_exposed = !messages.is_empty() && replica.node.store().is_dirty();
+        if is_exposed && self.reboots_left > 0 && self.dice.one_in(self.settings.reboot_rate) {
+            self.reboots_left -= 1;
+            self.end(id, true).and_then(|()| self.start(id)).expect("a node that starts on its own storage");
+        }
+        for message in messages {
             // A defect of the library: `batch_append` may add entries to an empty message that is for another index.
             let is_misplaced = |first: &Entry| {
                 message.msg_type == MessageType::MsgAppend && first.index != message.index + 1
@@ -187,12 +214,16 @@ impl Group {
             if self.settings.config.batch_append && message.entries.first().is_some_and(is_misplaced) {
                 continue;
             }
+            // Snapshots are large and have a connection of their own, so they are often late or sent again.
+            let is_snapshot = message.msg_type == MessageType::MsgSnapshot;
+            let rate = |usual: u64| if is_snapshot { usual.min(2) } else { usual };
             // The library needs every read request to be unique.
-            if message.msg_type != MessageType::MsgReadIndex && self.dice.one_in(self.settings.duplicate_rate)
+            if message.msg_type != MessageType::MsgReadIndex
+                && self.dice.one_in(rate(self.settings.duplicate_rate))
             {
                 self.send(id, message.clone(), true);
             }
-            let straggles = self.dice.one_in(self.settings.straggler_rate);
+            let straggles = self.dice.one_in(rate(self.settings.straggler_rate));
             self.send(id, message, straggles);
         }
     }

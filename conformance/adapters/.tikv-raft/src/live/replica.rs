@@ -124,9 +124,6 @@ impl Replica {
         if self.node.tick() {
             self.draw_timeout(dice);
         }
-        if dice.one_in(settings.transfer_rate) {
-            self.node.transfer_leader(dice.pick(all));
-        }
         if self.leads && dice.one_in(settings.resize_rate) {
             let window = settings.config.max_inflight_msgs;
             self.node.raft.adjust_max_inflight_msgs(
@@ -164,7 +161,7 @@ impl Replica {
             sent.extend(light.take_messages());
             committed.extend(light.take_committed_entries());
         } else {
-            let due = now + sync.map_or(0, |_| 1 + dice.below(settings.flush_time));
+            let due = now + sync.map_or(0, |_| settings.duration(settings.flush_time, dice));
             self.flushes.push_back(Flush { due, ready: ready.number(), sync, messages });
             self.node.advance_append_async(ready);
             // The library must not be ticked between a snapshot and its application, so the node waits for the disk.
@@ -173,8 +170,10 @@ impl Replica {
         if has_snapshot {
             self.node.advance_apply_to(self.applied);
         }
-        let due = now + dice.below(settings.apply_time + 1);
-        self.committed.extend(committed.into_iter().map(|entry| (due, entry)));
+        if !committed.is_empty() {
+            let due = now + settings.duration(settings.apply_time, dice);
+            self.committed.extend(committed.into_iter().map(|entry| (due, entry)));
+        }
     }
 
     fn finish_flushes(&mut self, now: u64, sent: &mut Vec<Message>) {

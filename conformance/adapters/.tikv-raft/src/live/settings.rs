@@ -2,6 +2,8 @@
 
 use raft::{Config, NO_LIMIT};
 
+const STALL_MS: u64 = 400;
+
 /// SplitMix64.
 pub struct Dice(pub u64);
 
@@ -36,6 +38,10 @@ pub struct Settings {
     /// With 0, a `Ready` is persisted before it is advanced.
     pub flush_time: u64,
     pub apply_time: u64,
+    /// Of flushes, and of batches to apply, that take several election timeouts.
+    pub stall_rate: u64,
+    /// Of the moments at which a node has sent messages while it has unflushed writes: it crashes and starts at once.
+    pub reboot_rate: u64,
     pub slow_read_rate: u64,
     /// A snapshot is taken after this many entries.
     pub snapshot_interval: u64,
@@ -43,7 +49,7 @@ pub struct Settings {
     pub trailing: u64,
     /// Of proposals that come with a burst of other clients' entries.
     pub burst_rate: u64,
-    /// Of ticks with a leadership transfer.
+    /// Of the milliseconds soon after a fault with a leadership transfer. Later ones would cure a stalled group.
     pub transfer_rate: u64,
     /// Of ticks at which a follower's window of messages is resized.
     pub resize_rate: u64,
@@ -52,6 +58,12 @@ pub struct Settings {
 }
 
 impl Settings {
+    /// How long a flush or an application takes that usually takes at most `usual`.
+    pub fn duration(&self, usual: u64, dice: &mut Dice) -> u64 {
+        let most = if dice.one_in(self.stall_rate) { STALL_MS } else { usual };
+        dice.below(most + 1)
+    }
+
     pub fn draw(dice: &mut Dice, nodes: usize, production: bool) -> Self {
         // The suite expects progress of any majority of the nodes. Of four, that holds a majority of any three voters.
         let change_rate = if nodes == 4 { dice.pick(&[0, 4, 10, 25]) } else { 0 };
@@ -64,7 +76,7 @@ impl Settings {
             check_quorum: dice.one_in(2) || production || change_rate > 0,
             max_size_per_msg,
             max_inflight_msgs: dice.pick(&[1, 2, 3, 5, 16, 256]),
-            max_uncommitted_size: dice.pick(&[NO_LIMIT, max_size_per_msg + 30]),
+            max_uncommitted_size: dice.pick(&[NO_LIMIT, max_size_per_msg + 8, max_size_per_msg + 30]),
             max_committed_size_per_ready: dice.pick(&[NO_LIMIT, 0, 40]),
             skip_bcast_commit: dice.one_in(3),
             batch_append: dice.one_in(3),
@@ -79,11 +91,13 @@ impl Settings {
             report_rate: dice.pick(&[0, 0, 1, 5]),
             flush_time: dice.pick(&[0, 3, 15]),
             apply_time: dice.pick(&[0, 0, 5, 30]),
+            stall_rate: dice.pick(&[0, 0, 15, 60]),
+            reboot_rate: dice.pick(&[0, 0, 10, 50]),
             slow_read_rate: dice.pick(&[0, 0, 7]),
             snapshot_interval: dice.pick(&[3, 8, 30, u64::MAX]),
             trailing: dice.pick(&[0, 2, 10]),
             burst_rate: dice.pick(&[0, 3, 10]),
-            transfer_rate: dice.pick(&[0, 0, 150]),
+            transfer_rate: dice.pick(&[0, 0, 50, 300]),
             resize_rate: dice.pick(&[0, 0, 3]),
             change_rate,
         }
