@@ -117,6 +117,15 @@ fn production_settings_raise_no_alarm() {
 }
 
 #[test]
+#[ignore = "needs the adapters, which have to be built: .ci/adapters"]
+fn reads_that_never_succeed_fail_an_adapter_with_both_levels() {
+    let report =
+        run(&format!(r#"sed -u '/"do":"read"/s/"within-ms":[0-9]*/"within-ms":0/' | {}"#, etcd()), "LV-01");
+    let broken = report.cases[0].failure.as_ref().and_then(|failure| failure.invariant.as_deref());
+    assert_eq!(broken, Some("live/read/2"), "{}", terminal::render(&report));
+}
+
+#[test]
 #[ignore = "needs Python: .ci/adapters"]
 fn bugs_are_found_whatever_the_design() {
     for (switches, case, clause) in [

@@ -106,6 +106,8 @@ pub(super) struct Mover {
     /// Whether most moves are whole terms, which is how logs come to conflict.
     by_terms: bool,
     plan: VecDeque<Planned>,
+    /// The nodes that had not voted before the last step, with their epochs.
+    undecided: Vec<(Member, u64)>,
 }
 
 fn up(at: &Session) -> Vec<Member> {
@@ -179,10 +181,12 @@ impl Mover {
             moves,
             faults,
             plan: VecDeque::new(),
+            undecided: Vec::new(),
         }
     }
 
     pub(super) fn next(&mut self, at: &Session) -> Option<Step> {
+        self.crash_late_voter(at);
         loop {
             match self.plan.pop_front() {
                 Some(Planned::Step(step)) => return Some(step),
@@ -196,6 +200,23 @@ impl Mover {
                 }
             }
         }
+    }
+
+    /// A vote in an epoch that the node knew before is a write of its own, which is easily left unflushed. Random crashes rarely follow one.
+    fn crash_late_voter(&mut self, at: &Session) {
+        let judge = at.judge();
+        // A KRaft target shows its flushes as messages.
+        if !judge.can(Capability::LostTails) || judge.can(Capability::Probes) || self.faults == 0 {
+            return;
+        }
+        let ballot = |node: Member| judge.state(node).map(|state| (state.epoch, state.voted.is_some()));
+        let voter = self.undecided.iter().find(|(node, epoch)| ballot(*node) == Some((*epoch, true)));
+        if let Some(&(node, _)) = voter.filter(|_| self.rng.bool()) {
+            self.plan.push_front(Planned::Step(Step::Start { node: Who::Node(node) }));
+            self.plan.push_front(Planned::Step(stop(at, node, true)));
+        }
+        let undecided = |node| ballot(node).and_then(|(epoch, voted)| (!voted).then_some((node, epoch)));
+        self.undecided = up(at).into_iter().filter_map(undecided).collect();
     }
 
     fn choose(&mut self, at: &Session) -> Move {
