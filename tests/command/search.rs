@@ -44,6 +44,7 @@ fn generated_test_is_repeated_without_the_flags_of_the_search() {
 #[test]
 fn ids_select_as_before_and_coverage_lists_what_was_missed() {
     contains(&on_model(0, &["KH-01"]), &["1 case: 1 pass"]);
+    assert!(!on_model(0, &["search-quorums", "search-live", "--schedules", "40"]).contains("search-live"));
     contains(&on_model(2, &["search-quorum"]), &["the nearest is search-quorums"]);
     contains(&on_model(2, &["KH-01", "--search-time", "1m"]), &["no search is selected"]);
     let file = scratch("search-coverage").join("coverage.json");

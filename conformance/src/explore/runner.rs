@@ -31,6 +31,8 @@ const EXTERNAL_SIMULATED_RUNS: usize = 100;
 const LIVE_RUNS: usize = 12;
 /// How many schedules `search-live` plays by default.
 const SIMULATED_RUNS: usize = 300;
+/// The least `--search-time` that includes the long schedule.
+const LONG_SCHEDULE_FROM: Duration = Duration::from_secs(60);
 /// Longer budgets are cut to this, so that a deadline can always be represented.
 const CENTURY: Duration = Duration::from_secs(100 * 365 * 86_400);
 
@@ -236,7 +238,9 @@ impl Runner<'_> {
         search.deadline = end;
         // It takes as long as hundreds of others, so only the full search of an adapter plays it.
         let is_library = about == About::Quorum && !self.is_live && !self.can.contains(&Capability::Probes);
-        if is_library && runs >= domain.default_runs() && self.target.at_once != usize::MAX {
+        let is_full =
+            runs >= domain.default_runs() && self.plan.time.is_none_or(|time| time >= LONG_SCHEDULE_FROM);
+        if is_library && is_full && self.target.at_once != usize::MAX {
             search.play_aside(super::quorum::long_schedule());
         }
         search.guided(&starts, left(search), &mut rng);
