@@ -1,6 +1,7 @@
 //! Random fault schedules for a library that runs its own timers. The seed fixes the choices, not the library's timing.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
 use fastrand::Rng;
 
@@ -20,6 +21,14 @@ pub(in crate::explore) fn heads() -> Vec<Scenario> {
     heads.into()
 }
 
+/// A random schedule for a library in simulated time. Each has a seed of its own, from which the adapter may draw its settings.
+pub(in crate::explore) fn simulated(rng: &mut Rng) -> Job {
+    let mut head = head([1, 2, 3, 3, 3, 3, 4, 4, 4, 4, 5, 5][rng.usize(..12)], None);
+    head.require(Extension::Live);
+    head.config.insert(Scenario::SEED_OFFSET.to_owned(), rng.u32(..).to_string());
+    Job { extend: Extend::Much, dice: rng.u64(..), ..Job::exactly(&Arc::new(head), Vec::new()) }
+}
+
 pub(super) fn run(job: &Job, builder: &mut dyn Builder, seed: u64) -> Run {
     let given = scenario(&job.head, &[&job.before[..], &job.after[..]].concat());
     let mut player = match Player::open(&given, builder, seed) {
@@ -33,10 +42,13 @@ pub(super) fn run(job: &Job, builder: &mut dyn Builder, seed: u64) -> Run {
         Extend::Little => mover.rng.usize(2..=4),
         Extend::Much => mover.rng.usize(8..=14),
     };
+    // Simulated time affords many schedules, so some can do nothing but wait for a stall, which the next election would cure.
+    let is_gentle = mover.can.contains(&Capability::Quorum) && mover.rng.u8(..4) == 0;
     let mut play = || {
         take(&mut player, &mut run, job.before.clone())?;
-        for _ in 0..moves {
-            let steps = [mover.fault(&player), mover.load()].concat();
+        for _ in 0..if is_gentle { moves / 3 } else { moves } {
+            let steps =
+                if is_gentle { mover.outage() } else { [mover.fault(&player), mover.load()].concat() };
             take(&mut player, &mut run, steps)?;
         }
         take(&mut player, &mut run, job.after.clone())?;
@@ -92,12 +104,28 @@ impl Mover {
         if hard { Step::Crash { node } } else { Step::Kill { node } }
     }
 
+    /// One node misses some records and returns, and has to catch up before anything else happens.
+    fn outage(&mut self) -> Vec<Step> {
+        let node = Who::Node(self.nodes[self.rng.usize(..self.nodes.len())]);
+        let (fault, repair) = match self.rng.u8(..4) {
+            0 if self.can.contains(&Capability::Pauses) => (Step::Pause { node }, Step::Resume { node }),
+            0..3 if self.can.contains(&Capability::Links) => {
+                (Step::Isolate { node }, Step::Heal { node: None })
+            }
+            _ if self.can.contains(&Capability::Processes) => (self.stop(node), Step::Start { node }),
+            _ => return self.load(),
+        };
+        let records = propose(self.rng.usize(1..=BURST), None, Fate::Acknowledged);
+        [vec![fault], self.load(), vec![records, repair, Step::Settle]].concat()
+    }
+
     /// A fault, or the end of one. Without a majority, most moves repair.
     fn fault(&mut self, at: &Player) -> Vec<Step> {
         use Capability as C;
         self.rng.shuffle(&mut self.nodes);
         let nodes: Vec<Who> = self.nodes.iter().copied().map(Who::Node).collect();
-        let [stops, cuts, pauses] = [C::Processes, C::Links, C::Pauses].map(|one| self.can.contains(&one));
+        let [stops, links, pauses] = [C::Processes, C::Links, C::Pauses].map(|one| self.can.contains(&one));
+        let cuts = links && nodes.len() > 1;
         if self.rng.u8(..10) < if at.majority().is_some() { 2 } else { 8 } {
             let starts = at.down().iter().map(|node| Step::Start { node: Who::Node(*node) });
             let resumes = at.paused().iter().map(|node| Step::Resume { node: Who::Node(*node) });
