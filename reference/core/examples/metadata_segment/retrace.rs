@@ -3,8 +3,7 @@
 //! Every batch of Kafka's log about the standing of a broker or the leaders and ISRs of partitions is taken for the
 //! answer to a question: a session that ended, a heartbeat, a registration, an AlterPartition, an election. A
 //! controller of ours that has applied everything before is asked the same, and must decide the same records. Only
-//! their order among partitions is its own. Kafka collects what it decides within some milliseconds in one batch: where that
-//! is about several brokers, it is as many decisions, one after the other.
+//! their order among partitions is its own. Kafka puts the decisions of a few milliseconds into one batch, so a batch may have to be split.
 
 use std::collections::BTreeMap;
 use std::error::Error;
@@ -59,7 +58,7 @@ pub(crate) fn retrace(files: &[String]) -> Result<(), Box<dyn Error>> {
     Ok(())
 }
 
-/// Decides a batch again, as one decision or, where that is not what it is, as one for each broker that it is about.
+/// Decides a batch again: as one decision, or else as several.
 fn retrace_batch(
     image: &Image,
     base: Offset,
@@ -70,10 +69,7 @@ fn retrace_batch(
         Ok(kind) => return Ok(vec![kind]),
         Err(error) => error,
     };
-    let brokers: Vec<usize> = (0..records.len()).filter(|&at| is_about_broker(&records[at])).collect();
-    let [first, second, ..] = brokers[..] else { return Err(error) };
-    // Changes of partitions stand behind a broker that comes, and before one that goes: those in between may be of either.
-    for cut in first + 1..=second {
+    for cut in cuts(image, records) {
         let (decided, rest) = records.split_at(cut);
         let Ok(mut kinds) = retrace_batch(image, base, decided) else { continue };
         let mut after = image.clone();
@@ -88,8 +84,38 @@ fn retrace_batch(
     Err(error)
 }
 
-fn is_about_broker(record: &MetadataRecord) -> bool {
-    matches!(record, MetadataRecord::RegisterBroker(_) | MetadataRecord::BrokerRegistrationChange(_))
+/// Where one decision of a batch may end and the next begin.
+///
+/// Not everywhere: the ISR changes that belong to fencing a broker would pass as an AlterPartition, and hide that ours did not make them.
+fn cuts(image: &Image, records: &[MetadataRecord]) -> Vec<usize> {
+    let brokers: Vec<(usize, NodeId)> =
+        records.iter().enumerate().filter_map(|(at, record)| Some((at, broker_of(record)?))).collect();
+    // The leader stays, and the ISR loses none of the batch's brokers.
+    let is_alter_partition = |record: &MetadataRecord| {
+        let MetadataRecord::PartitionChange(change) = record else { return false };
+        let (Some(isr), Some(before)) = (&change.isr, image.partition(change.topic, change.partition)) else {
+            return false;
+        };
+        change.leader == NO_LEADER_CHANGE
+            && brokers.iter().all(|(_, id)| isr.contains(id) || !before.isr.contains(id))
+    };
+    // Partition changes follow a broker that comes, and precede one that goes: those between two brokers may belong to either.
+    let is_between_brokers =
+        |cut: usize| matches!(brokers[..], [(first, _), (second, _), ..] if first < cut && cut <= second);
+    (1..records.len())
+        .filter(|&cut| {
+            is_between_brokers(cut)
+                || is_alter_partition(&records[cut - 1]) != is_alter_partition(&records[cut])
+        })
+        .collect()
+}
+
+fn broker_of(record: &MetadataRecord) -> Option<NodeId> {
+    match record {
+        MetadataRecord::RegisterBroker(record) => Some(record.broker),
+        MetadataRecord::BrokerRegistrationChange(record) => Some(record.broker),
+        _ => None,
+    }
 }
 
 /// What the batch answers, if it is about brokers, leaders or ISRs.
