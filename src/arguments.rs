@@ -2,14 +2,17 @@
 
 mod bounds;
 mod checker;
+#[cfg(feature = "suite")]
+mod modes;
 #[cfg(feature = "full")]
 mod servers;
 #[cfg(feature = "suite")]
 mod suite;
 
+use std::ffi::OsString;
 use std::path::PathBuf;
 
-use clap::{Command, CommandFactory, Parser, ValueEnum};
+use clap::{Command, CommandFactory, FromArgMatches, Parser, ValueEnum};
 
 pub(crate) use checker::*;
 #[cfg(feature = "full")]
@@ -19,7 +22,20 @@ pub(crate) use suite::*;
 
 /// The parser, with its grouped help.
 pub(crate) fn command() -> Command {
-    crate::help::grouped(Arguments::command())
+    let command = Arguments::command();
+    #[cfg(feature = "suite")]
+    let command = modes::added(command);
+    crate::help::grouped(command)
+}
+
+/// Parses a command line whose first word is the program.
+pub(crate) fn parse(words: impl Iterator<Item = OsString>) -> Result<Arguments, clap::Error> {
+    let mut matches = command().try_get_matches_from(words)?;
+    #[cfg(feature = "suite")]
+    if let Some(words) = modes::as_flags(&command(), &matches) {
+        matches = command().try_get_matches_from(words)?;
+    }
+    Arguments::from_arg_matches_mut(&mut matches)
 }
 
 /// Check, test and run Kafka's three leader elections: ZooKeeper, ISR and KRaft

@@ -42,7 +42,7 @@ pub(crate) fn run(arguments: &ConformanceArguments) -> Result<Exit, Failure> {
     }
     if (arguments.witness || arguments.kill_matrix) && chosen.is_empty() {
         return Err(Failure::usage(
-            "--witness and --kill-matrix take only written cases; name some, or none to use all",
+            "`witness` and `kill-matrix` take only written cases; name some, or none to use all",
         ));
     }
     if arguments.witness {

@@ -4,8 +4,6 @@
 
 use std::process::ExitCode;
 
-use clap::FromArgMatches;
-
 #[cfg(feature = "suite")]
 mod adapter;
 #[cfg(feature = "suite")]
@@ -50,7 +48,7 @@ mod witness;
 #[cfg(feature = "full")]
 mod zk;
 
-use arguments::{Arguments, Subcommand};
+use arguments::Subcommand;
 #[cfg(feature = "full")]
 use highwater_tool::{configs, consume, dump_log, elect, groups, metadata, produce, quorum, storage, topics};
 use output::Exit;
@@ -64,10 +62,7 @@ fn main() -> ExitCode {
         output::complain(&feature.lacks(&format!("`{}`", first.display())));
         return Exit::Usage.into();
     }
-    let arguments = match arguments::command()
-        .try_get_matches()
-        .and_then(|mut m| Arguments::from_arg_matches_mut(&mut m))
-    {
+    let arguments = match arguments::parse(std::env::args_os()) {
         Ok(arguments) => arguments,
         Err(refusal) => {
             // Help and version come this way too, with exit code 0. A closed pipe is no error.

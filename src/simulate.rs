@@ -143,7 +143,7 @@ fn replay(arguments: &SimulateArguments, json: Option<&Sink>, path: &Path) -> Re
     if let Some(trace) = &outcome.trace {
         output::print(trace)?;
     }
-    let command = format!("highwater simulate --replay {}", path.display());
+    let command = format!("highwater simulate replay {}", path.display());
     let report = json!({
         "scenario": path.display().to_string(),
         "counts": outcome.counts,
@@ -270,7 +270,7 @@ fn shrinking(shrunk: &Shrunk, path: &Path) -> String {
     let found = shrunk.outcome.violation.as_ref().map_or("", |violation| &violation.found);
     format!(
         "  shrunk    to {happenings} faults and operations and {messages} message faults, {} steps, in {} runs: \
-         {found}\n  replay    highwater simulate --replay {}\n",
+         {found}\n  replay    highwater simulate replay {}\n",
         shrunk.outcome.place.step,
         shrunk.tries,
         path.display(),

@@ -1,4 +1,4 @@
-//! `highwater conformance --witness`: walks of the models `isr` and `zab` on which the cases about clusters and ensembles happen.
+//! `highwater conformance witness`: walks of the models `isr` and `zab` on which the cases about clusters and ensembles happen.
 
 use std::path::PathBuf;
 

@@ -13,7 +13,7 @@ Examples:
   highwater simulate                              100 seeds
   highwater simulate --seeds 10000                as many as CI runs
   highwater simulate --seed 7 --trace             one seed, event by event
-  highwater simulate --replay FILE                replay a saved failure
+  highwater simulate replay FILE                  replay a saved failure
   highwater simulate --flaw A01 --profile elections   (needs --features flaws)";
 
 #[derive(Debug, Args)]
@@ -33,7 +33,7 @@ pub(crate) struct SimulateArguments {
         conflicts_with = "scenario"
     )]
     pub(crate) from: u64,
-    /// Replay the scenario in this file
+    /// Replay the scenario in FILE, such as a saved failure
     #[arg(long = "replay", alias = "scenario", value_name = "FILE", conflicts_with_all = ["steps", "time", "nodes", "profile", "flaw"])]
     pub(crate) scenario: Option<PathBuf>,
     /// Steps under faults; 2000 by default
@@ -80,17 +80,17 @@ pub(crate) struct SimulateArguments {
 pub(super) const CONFORMANCE_EXAMPLES: &str = "\
 Examples:
   highwater conformance init                         write a launch file or an adapter for your system
-  highwater conformance --list                       list the cases
+  highwater conformance list                         list the cases
   highwater conformance --target reference           written cases, generated tests and a short search
   highwater conformance --target reference written   only the written cases
   highwater conformance --target exec:./adapter --search-time 20m --corpus raft.scenarios --svg failure.svg
   highwater conformance --target reference KH        a group; also one case (KH-01) or a clause (kraft/commit)
   highwater conformance --target model --json m.json --junit m.xml
   highwater conformance --target reference --html matrix.html --with m.json   one page, two targets
-  highwater conformance --random 2000 --target reference   unguided random schedules
-  highwater conformance --random 9000 --target model --flaw A01 --scenario found.scenario
-  highwater conformance --random 2000 --target exec:./adapter --except kraft/commit/1   continue past a known bug
-  highwater conformance --kill-matrix                (needs --features flaws)
+  highwater conformance random 2000 --target reference     unguided random schedules
+  highwater conformance random 9000 --target model --flaw A01 --scenario found.scenario
+  highwater conformance random 2000 --target exec:./adapter --except kraft/commit/1   continue past a known bug
+  highwater conformance kill-matrix                  (needs --features flaws)
 
 Exit codes: 1 if a MUST fails, a SHOULD fails under --strict, or an expected failure passes; 2 if the target cannot be
 reached; 3 if a case is inconclusive or nothing was played.";
@@ -115,11 +115,11 @@ pub(crate) struct ConformanceArguments {
     /// Ignore a known failure in random schedules and the search. Give its clause, or words from its `found` line. May be repeated
     #[arg(long, value_name = "FAILURE", requires = "target")]
     pub(crate) except: Vec<String>,
-    /// Run N random schedules instead of cases; stop at the first failure and shrink it
+    /// Run N unguided random schedules; stop at the first failure and shrink it
     #[arg(long, value_name = "N", value_parser = value_parser!(u32).range(1..), requires = "target",
         conflicts_with_all = ["cases", "only", "list", "expected_failures", "kill_matrix", "with"])]
     pub(crate) random: Option<u32>,
-    /// The kind of system that --random plays on
+    /// The kind of system to play on
     #[arg(long, value_enum, default_value_t = RandomOf::Quorums, requires = "random")]
     pub(crate) of: RandomOf,
     /// Search for this long, such as 20m, instead of playing a fixed number of schedules

@@ -29,7 +29,7 @@ pub(super) fn select(
         if items.is_empty() && parts.is_empty() {
             let name = profile.name();
             return Err(Failure::usage(format!(
-                "--profile {name}: none of the named cases is in it; `highwater conformance --list --profile {name}` lists its cases"
+                "--profile {name}: none of the named cases is in it; `highwater conformance list --profile {name}` lists its cases"
             )));
         }
     }

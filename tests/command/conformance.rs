@@ -59,7 +59,7 @@ fn random_schedules_hold_and_one_that_fails_is_written_for_replay() {
     );
     contains(
         &told,
-        &["FAIL", "kraft/safety/5", "highwater conformance --random 200 --target model --flaw A06 --seed 1"],
+        &["FAIL", "kraft/safety/5", "highwater conformance random 200 --target model --flaw A06 --seed 1"],
     );
     contains(
         &std::fs::read_to_string(&file).expect("a scenario"),

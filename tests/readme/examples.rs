@@ -30,7 +30,7 @@ pub(crate) struct Example {
 const OF_WHAT_SHIPS: [&str; 5] = [
     "highwater conformance --target reference --coverage",
     "highwater simulate --flaw",
-    "highwater simulate --pace",
+    "highwater simulate pace",
     "highwater flaws --check",
     "highwater check raft --from",
 ];
@@ -41,7 +41,7 @@ const ELSEWHERE: [&str; 5] = [
     "cargo install --locked --path .",
     ".ci/release",
     "bash .ci/run",
-    "cargo run --release --features flaws -- conformance --kill-matrix",
+    "cargo run --release --features flaws -- conformance kill-matrix",
 ];
 
 /// Who runs an example.

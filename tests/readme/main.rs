@@ -98,7 +98,7 @@ fn what_ships_as_the_checker_alone_runs_its_examples() {
     let target = programs().with_file_name("checker");
     for (words, remedy) in [
         ("cluster", "--features full"),
-        ("conformance --list", "cargo suite"),
+        ("conformance list", "cargo suite"),
         ("check kraft --processes 2", "--features full"),
         ("check kraft --scenario -", "cargo suite"),
     ] {

@@ -70,5 +70,5 @@ fn repeat(target: &Target, plan: &Plan) -> String {
     let flaw = flaw.as_ref().map_or_else(String::new, |flaw| format!(" --flaw {}", quoted(flaw)));
     let of = if plan.of == Of::Clusters { " --of clusters" } else { "" };
     let Plan { schedules, seed, .. } = plan;
-    format!("highwater conformance --random {schedules}{of} --target {}{flaw} --seed {seed}", quoted(name))
+    format!("highwater conformance random {schedules}{of} --target {}{flaw} --seed {seed}", quoted(name))
 }

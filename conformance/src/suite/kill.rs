@@ -86,7 +86,7 @@ pub fn matrix(
     let flaws = flaws();
     if flaws.is_empty() {
         return Err(
-            "--kill-matrix: what ships has no flaws to play; build what has them with `cargo build --release --features flaws`".to_owned()
+            "the kill matrix needs the flaws, which this build lacks; build them in with `cargo build --release --features flaws`".to_owned()
         );
     }
     let control = run(&registry.open("reference", None)?, items, options, observer)?;

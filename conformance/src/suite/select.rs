@@ -104,7 +104,7 @@ fn nearest(items: &[Item], word: &str) -> String {
     let ids = items.iter().map(|item| item.id.as_str()).chain(PARTS.iter().map(|part| part.id));
     ids.rev().max_by_key(likeness).map_or_else(
         || "there are no cases".to_owned(),
-        |id| format!("the nearest is {id}; `highwater conformance --list` lists them all"),
+        |id| format!("the nearest is {id}; `highwater conformance list` lists them all"),
     )
 }
 

@@ -99,7 +99,7 @@ fn story<M: Family + Storyboard>(model: &M, walk: &Walk<M>, id: &str, scenario: 
         kind: "sometimes".to_owned(),
         clause: scenario.clauses.join(" "),
         summary: scenario.title.clone(),
-        command: format!("highwater conformance --witness {id}"),
+        command: format!("highwater conformance witness {id}"),
     };
     tell(model, walk, heading, |state| {
         serde_json::to_value(model.readable(state)).expect("a readable state is JSON")

@@ -43,7 +43,7 @@ fn first_failing_seed_does_not_depend_on_threads() {
     assert_eq!(failed(1), failed(3));
 }
 
-/// All of them fall in the kill table (`highwater simulate --kill-table --check specs/simulation.md`), which is run optimised.
+/// All of them fall in the kill table (`highwater simulate kill-table --check specs/simulation.md`), which is run optimised.
 #[test]
 fn some_flaws_fall_within_their_budgets() {
     for target in TARGETS.iter().filter(|target| ["A06", "B01", "B11"].contains(&target.id)) {
