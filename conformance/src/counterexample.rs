@@ -77,7 +77,7 @@ pub fn of_kraft(run: &RunReport, rules: Rules) -> Result<Scenario, String> {
             Ok(scenario)
         }
         Err(other) => Err(format!(
-            "the counterexample cannot be said in steps of scenarios: what can be said of it breaks nothing on the model, and comes to {other:?}"
+            "the counterexample cannot be written as a scenario: the steps that can be written violate nothing on the model ({other:?})"
         )),
     }
 }
@@ -149,7 +149,7 @@ pub fn seek(request: &Request, options: &Options<'_>) -> Result<Scenario, String
             }
         }
     }
-    Err(first.unwrap_or_else(|| "it breaks no claim that the suite judges after each step".to_owned()))
+    Err(first.unwrap_or_else(|| "it violates no property that the suite checks after each step".to_owned()))
 }
 
 /// A counterexample as far as it can be said, and as it was played on the model.
@@ -157,7 +157,7 @@ fn said(run: &RunReport, rules: Rules, patient: bool) -> Result<(Scenario, Playe
     let story = run.counterexample.as_ref().ok_or("the search found no counterexample")?;
     if run.model != Kraft::NAME {
         return Err(format!(
-            "the language has no steps for what the model {} does; counterexamples of kraft can be written",
+            "scenarios have no steps for the model {}; only counterexamples of kraft can be written",
             run.model
         ));
     }
@@ -188,7 +188,7 @@ fn said(run: &RunReport, rules: Rules, patient: bool) -> Result<(Scenario, Playe
     let mut model = KraftModel::new(rules);
     let steps = Teller::new(&walk, patient).tell().into_iter().map(|step| Line { line: 0, step }).collect();
     let scenario = scenario::parse(&Scenario { steps, ..head }.to_string())
-        .map_err(|error| format!("the counterexample cannot be written down: {error}"))?;
+        .map_err(|error| format!("the counterexample cannot be written: {error}"))?;
     let played = play(&scenario, &mut model, 1);
     Ok((scenario, played))
 }
@@ -223,7 +223,7 @@ fn walk(kraft: &Kraft, run: &RunReport) -> Result<Vec<Taken>, String> {
     };
     let mut before = state(&story.start.state)?;
     if before != kraft.init_states()[0] {
-        return Err("the counterexample begins in a state of its own; leave --from out".to_owned());
+        return Err("the counterexample starts from a given state; omit --from".to_owned());
     }
     let mut walk = Vec::new();
     for step in &story.steps {

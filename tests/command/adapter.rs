@@ -148,6 +148,6 @@ fn random_schedule_that_fails_only_once_is_still_written() {
         "--scenario",
         crate::support::utf8(&file),
     ];
-    crate::support::contains(&crate::support::ends(3, &words), &["does not do the same twice"]);
+    crate::support::contains(&crate::support::ends(3, &words), &["is not deterministic"]);
     assert!(std::fs::read_to_string(file).expect("a scenario").contains("judge: invariants"));
 }

@@ -85,7 +85,7 @@ fn counterexample_is_written_as_a_scenario_that_fails_on_the_model_with_the_flaw
         contains(&ends(0, &["replay", utf8(&file), "--target", target]), &["1 pass: holds"]);
     }
     let told = ends(1, &["check", "kraft", "--flaw", "E09", "--scenario", utf8(&file)]);
-    contains(&told, &["cannot be said in steps of scenarios"]);
+    contains(&told, &["cannot be written as a scenario"]);
     contains(
         &ends(2, &["check", "raft", "--flaw", "A01", "--scenario", utf8(&file)]),
         &["counterexamples of raft cannot be written as scenarios"],
@@ -176,7 +176,7 @@ fn expected_failures_hold_and_an_unexpected_pass_is_a_violation() {
     contains(&with("KH-01 a bug of ours\n", 0, &["--flaw", "A01"]), &["1 xfail: holds"]);
     contains(
         &with("KH-01 a bug of ours\n", 1, &[]),
-        &["XPASS  KH-01", "a bug of ours", "take it off the list", "1 xpass: violated"],
+        &["XPASS  KH-01", "a bug of ours", "remove it from the expected", "1 xpass: violated"],
     );
     contains(&with("KH-77 what\n", 2, &[]), &["expected.txt: line 1: there is no case KH-77"]);
     contains(&with("# why\nKH-01\n", 2, &[]), &["line 2", "without a reason"]);
@@ -204,7 +204,7 @@ fn reports_are_written_and_several_targets_make_one_page() {
 
     let told = ends(1, &["conformance", "--html", &page, "--with", &json]);
     contains(&told, &["target model with A01, seed 1"]);
-    contains(&ends(2, &["conformance", "--html", &page, "--with", &junit]), &["is no report of the suite"]);
+    contains(&ends(2, &["conformance", "--html", &page, "--with", &junit]), &["is not a conformance report"]);
 }
 
 #[test]

@@ -30,7 +30,7 @@ const LENIENCE: [(u8, u8); 4] = [(2, 0), (3, 0), (4, 1), (4, 60)];
 pub(super) fn admit(trace: &Trace, rules: Rules) -> Admission {
     let incomplete = |admitted, because: String| Admission::Incomplete { admitted, because };
     if trace.pre_vote {
-        return incomplete(0, "the model has no pre-vote: record a quorum without".to_owned());
+        return incomplete(0, "the model has no pre-vote; record a quorum with pre-vote off".to_owned());
     }
     if trace.push {
         return incomplete(0, "in the model followers fetch, and these leaders push records".to_owned());
@@ -60,7 +60,7 @@ fn complete(trace: &Trace) -> Result<(), (usize, String)> {
     let mut numbers = vec![0; trace.quorum.len()];
     for (at, event) in trace.events.iter().enumerate() {
         let Some(node) = trace.quorum.iter().position(|member| *member == event.node) else {
-            return Err((at, format!("event {} is of {}, who is no voter", at + 1, event.node)));
+            return Err((at, format!("event {} is from {}, which is not a voter", at + 1, event.node)));
         };
         numbers[node] += 1;
         if numbers[node] != event.number {
@@ -239,7 +239,7 @@ impl Follower {
             }
         }
         if self.values.len() > 3 {
-            return Err("the model has room for three records of clients".to_owned());
+            return Err("the model has room for three client records".to_owned());
         }
         Ok(())
     }

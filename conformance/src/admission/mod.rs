@@ -204,7 +204,7 @@ impl fmt::Display for Admission {
                 write!(f, "admitted: the model may be in {states} states at the end")
             }
             Self::Refused { at, event, possible } => {
-                writeln!(f, "refused: event {} is no step of the model", at + 1)?;
+                writeln!(f, "refused: event {} is not a step of the model", at + 1)?;
                 writeln!(f, "  found    {event}")?;
                 for (place, what) in possible.iter().enumerate() {
                     writeln!(f, "  {} {what}", if place == 0 { "possible" } else { "        " })?;

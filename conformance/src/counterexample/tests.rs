@@ -60,8 +60,8 @@ fn flaw_that_is_written_fails_on_the_reference_with_it_and_passes_without() {
 fn what_cannot_be_written_says_why() {
     let error = |request: Request| seek(&request, &Options::default()).expect_err("nothing to write");
     let flaw = |id: &str| Request { switch: Switch::Flaw(id.to_owned()), ..Request::default() };
-    assert_eq!(error(flaw("E08")), "it breaks no claim that the suite judges after each step");
-    assert!(error(flaw("E09")).contains("cannot be said in steps of scenarios"));
+    assert_eq!(error(flaw("E08")), "it violates no property that the suite checks after each step");
+    assert!(error(flaw("E09")).contains("cannot be written as a scenario"));
     let durable = Request { claim: Some("committed-durable".to_owned()), ..flaw("A14") };
     assert!(error(durable).contains("the suite does not judge committed-durable (kraft/safety/8)"));
     let coarse = Request { grain: Some("atomic-vote".to_owned()), ..flaw("A08") };

@@ -128,13 +128,13 @@ impl Runner<'_> {
 
     /// Plays a failing scenario from its text, as `highwater replay` will.
     fn replay(&self, shrunk: &Scenario) -> Result<(Scenario, Played), String> {
-        let written =
-            parse(&shrunk.to_string()).map_err(|error| format!("it cannot be written down: {error}"))?;
+        let written = parse(&shrunk.to_string())
+            .map_err(|error| format!("it cannot be written as a scenario: {error}"))?;
         let builder = self.target.builder().map_err(|error| format!("it cannot be replayed: {error}"))?;
         let (played, _) = play_caught(&written, builder, self.options.seed);
         match played.verdict {
             play::Verdict::Fail(_) => Ok((written, played)),
-            _ => Err("not when it was replayed: the target does not do the same twice".to_owned()),
+            _ => Err("not when it was replayed: the target is not deterministic".to_owned()),
         }
     }
 }

@@ -118,7 +118,7 @@ impl Runner<'_> {
         let (mut seen, mut models) = (BTreeSet::new(), Vec::new());
         for (place, part) in parts.iter().enumerate() {
             if self.options.fail_fast && explored.cases.iter().any(|case| case.violates) {
-                let because = "not begun: another had failed";
+                let because = "not started: an earlier case failed";
                 explored.cases.push(report::unfinished(self.target, self.plan, self.options, part, because));
                 continue;
             }
@@ -261,7 +261,7 @@ impl Runner<'_> {
     /// Plays the live scenarios of the corpus, and then random ones. The live level shows too little state to guide a search.
     fn search_live(&self, search: &mut Search<'_>, corpus: &[Scenario]) -> String {
         if !self.has_both_levels {
-            search.tally.lacks = Some(format!("{} has not both quorum and live", self.target.name));
+            search.tally.lacks = Some(format!("{} does not declare both quorum and live", self.target.name));
             return "0 schedules".to_owned();
         }
         let earlier: Vec<Job> = corpus.iter().filter(|one| one.is_live()).map(Job::of).collect();

@@ -254,7 +254,7 @@ impl Player {
             Step::Expect(expectation) => match self.renumbered(expectation)? {
                 Some(expectation) => &Step::Expect(expectation),
                 None => {
-                    self.acts.push(Act::PassedOver("its design numbers epochs otherwise".to_owned()));
+                    self.acts.push(Act::PassedOver("its design numbers epochs differently".to_owned()));
                     return Ok(());
                 }
             },

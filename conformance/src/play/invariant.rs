@@ -82,7 +82,7 @@ impl History {
                         view.committed,
                         view.log_end()
                     ),
-                    "none beyond the end of its own log",
+                    "a high watermark within its own log",
                 );
             }
             if let Some(before) = self.before.get(&node) {
@@ -220,7 +220,7 @@ fn not_back(node: Member, before: &NodeView, view: &NodeView) -> Result<(), Brok
                 "kraft/snapshot/3",
                 format!("{node}, leader of epoch {}, whose log begins at {}", view.epoch, view.log_start),
                 &format!(
-                    "no start behind {}, where its log ended: it takes no snapshot of another",
+                    "a start at or before {}, where its log ended: a leader installs no snapshot",
                     before.log_end()
                 ),
             );
@@ -251,7 +251,7 @@ fn moves_on(moved: &mut (u64, u64), node: Member, before: &NodeView, view: &Node
         return broken(
             "kraft/safety/9",
             format!("the high watermark {} of {node}, leader of epoch {}", view.committed, view.epoch),
-            &format!("at least {reached}, to where the leader of epoch {epoch} moved it"),
+            &format!("at least {reached}, which the leader of epoch {epoch} committed"),
         );
     }
     *moved = (view.epoch, view.committed);

@@ -302,7 +302,7 @@ fn verdict(line: &Line, end: End) -> Verdict {
 
 /// The system found by itself that something does not hold. It may say `RULE: found X; expected Y`, or end with `(CLAUSE)`.
 fn violated(text: String) -> Failure {
-    const WATCHED: &str = "all that the system watches by itself to hold";
+    const WATCHED: &str = "the system's own assertions to hold";
     let in_full = || {
         let (rule, rest) = text.split_once(": found ").filter(|(rule, _)| !rule.contains(' '))?;
         rest.rsplit_once("; expected ").map(|(found, expected)| (found, expected, Some(rule)))
@@ -521,7 +521,7 @@ impl Player {
         let system = self.system.quorum().ok_or_else(|| unsupported(Capability::Quorum))?;
         let view = system.view(node)?;
         view.map_or_else(
-            || Err(Fault::Broken(format!("{node} is up, and nothing can be seen of it"))),
+            || Err(Fault::Broken(format!("{node} is up, but its state cannot be read"))),
             |view| Ok(Some(view)),
         )
     }

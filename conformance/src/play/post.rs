@@ -58,7 +58,7 @@ pub(super) trait Postal: Grounded {
         self.expect_held(post)?;
         self.listens(post.to)?;
         match self.letters()?.deliver(post) {
-            Err(Fault::Refused(why)) => Err(wrong(why, "somebody whom the message reaches")),
+            Err(Fault::Refused(why)) => Err(wrong(why, "a running recipient")),
             other => Ok(other?),
         }
     }
@@ -83,7 +83,7 @@ impl<P: Grounded> Postal for P {}
 fn not_caught(post: &Post) -> NotYet {
     NotYet {
         found: "nothing of the kind held back".to_owned(),
-        expected: format!("{post}; say hold or copy before it is sent"),
+        expected: format!("{post}; add a `hold` or `copy` step before it is sent"),
     }
 }
 
@@ -148,7 +148,7 @@ mod tests {
         assert_eq!(
             failure(&format!("{answer}deliver fetch-answer n1 -> n2\n")),
             Some(
-                "line 9: deliver fetch-answer n1 -> n2: found n2 has ended since it asked, expected somebody whom the message reaches"
+                "line 9: deliver fetch-answer n1 -> n2: found n2 has ended since it asked, expected a running recipient"
                     .to_owned()
             )
         );

@@ -86,7 +86,7 @@ impl fmt::Display for Counts {
         let Self { schedules, steps, passed_over, leaders, records, stops } = self;
         write!(
             f,
-            "{schedules} schedules, {steps} steps, {passed_over} more that could not be taken; {leaders} leaders, {records} records committed, {stops} nodes stopped"
+            "{schedules} schedules, {steps} steps, {passed_over} more that were not possible; {leaders} leaders, {records} records committed, {stops} nodes stopped"
         )
     }
 }
@@ -274,7 +274,7 @@ impl Shared<'_> {
         let mut first = first;
         let Some(mut builder) = first.take().or_else(|| self.target.builder().ok()) else {
             self.keep(results, |results| {
-                results.incomplete = Some("the target cannot be reached any more".to_owned())
+                results.incomplete = Some("the target is no longer reachable".to_owned())
             });
             return;
         };
@@ -356,7 +356,7 @@ impl Shared<'_> {
         }
         // As whoever reads the text will have it.
         let scenario = scenario::parse(&scenario.to_string())
-            .map_err(|error| format!("the schedule cannot be written down: {error}"))?;
+            .map_err(|error| format!("the schedule cannot be written: {error}"))?;
         let mut builder = self.target.builder()?;
         let played = play(&scenario, builder.as_mut(), self.plan.seed);
         Ok(Found { number, steps, plays, scenario, played })

@@ -47,9 +47,8 @@ fn failed(case: &mut CaseReport, target: &Target, found: &Found) {
     let Scenario { title, .. } = scenario;
     let left = scenario.steps.len();
     case.scenario = scenario.to_string();
-    case.because = Some(format!(
-        "schedule {number} fails; of the {steps} steps that it had, {left} are left after {plays} plays"
-    ));
+    case.because =
+        Some(format!("schedule {number} fails; shrunk from {steps} steps to {left} in {plays} runs"));
     let subject = story::Subject { id: &case.id, scenario, target, repeat: &case.repeat };
     case.story = Some(story::tell(&subject, played));
     if let play::Verdict::Fail(failure) = &played.verdict {
@@ -58,7 +57,7 @@ fn failed(case: &mut CaseReport, target: &Target, found: &Found) {
         // It is no pass, and there is nothing to show for a violation.
         case.verdict = Verdict::Inconclusive;
         case.because = Some(format!(
-            "{title} fails as it is drawn, and not as it is written: {:?}; the target does not do the same twice",
+            "{title} failed, but not when it was replayed: {:?}; the target is not deterministic",
             played.verdict
         ));
     }

@@ -17,7 +17,7 @@ use crate::suite::{about, group};
 /// # Errors
 /// If it cannot be written.
 pub fn render(reports: &[Report]) -> Result<String, String> {
-    Page::of(reports).render().map_err(|error| format!("a page cannot be made of this run: {error}"))
+    Page::of(reports).render().map_err(|error| format!("cannot write the HTML report: {error}"))
 }
 
 /// So many failures are unfolded from the start.

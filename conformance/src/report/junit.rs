@@ -31,8 +31,7 @@ pub fn render(report: &Report) -> Result<String, String> {
         }
     }
     document.add_test_suites(groups);
-    let xml =
-        document.to_string().map_err(|error| format!("JUnit XML cannot be made of this run: {error}"))?;
+    let xml = document.to_string().map_err(|error| format!("cannot write the JUnit report: {error}"))?;
     Ok(xml.replace(|character| !is_xml(character), "\u{fffd}"))
 }
 

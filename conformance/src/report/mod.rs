@@ -224,7 +224,7 @@ impl Report {
     /// # Errors
     /// What makes no sense, and where.
     pub fn from_json(text: &str) -> Result<Self, String> {
-        serde_json::from_str(text).map_err(|error| format!("is no report of the suite: {error}"))
+        serde_json::from_str(text).map_err(|error| format!("is not a conformance report: {error}"))
     }
 }
 
@@ -339,7 +339,7 @@ mod tests {
     fn report_reads_as_it_is_written() {
         let written = report(vec![case("KH-01", Demand::Should, Verdict::Fail, false)]);
         assert_eq!(Report::from_json(&written.json()).expect("a report"), written);
-        assert!(Report::from_json("{}").expect_err("no report").contains("is no report of the suite"));
+        assert!(Report::from_json("{}").expect_err("no report").contains("is not a conformance report"));
     }
 
     #[test]

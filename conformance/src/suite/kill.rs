@@ -154,7 +154,10 @@ impl Matrix {
         let known = self.known(survivors)?;
         let mut complaints = Vec::new();
         if self.control.outcome != Outcome::Holds {
-            complaints.push("the control fails: the reference as it ships does not pass; see `highwater conformance --target reference`".to_owned());
+            complaints.push(
+                "the reference fails without any flaw; see `highwater conformance --target reference`"
+                    .to_owned(),
+            );
         }
         for row in &self.rows {
             let id = row.flaw.id;
@@ -164,15 +167,14 @@ impl Matrix {
                     row.flaw.name
                 )),
                 (true, true) => complaints.push(format!(
-                    "{id} stands in conformance/survivors.txt, and {} kills it; take it out there",
+                    "{id} is listed in conformance/survivors.txt, but {} kills it; remove the line",
                     row.killers.join(" ")
                 )),
                 _ => {}
             }
             for case in &row.missed {
-                complaints.push(format!(
-                    "{case} says that it kills {id}, and passes with it; mend its line kills:"
-                ));
+                complaints
+                    .push(format!("{case} should kill {id}, but passes with it; correct its `kills:` line"));
             }
         }
         Ok(complaints)
@@ -182,7 +184,7 @@ impl Matrix {
         let all = flaws();
         reasons(survivors, |id| {
             let is_known = all.iter().any(|flaw| flaw.id == id);
-            if is_known { Ok(()) } else { Err(format!("the reference has no flaw {id}; take it out")) }
+            if is_known { Ok(()) } else { Err(format!("the reference has no flaw {id}; remove the line")) }
         })
     }
 

@@ -142,8 +142,8 @@ pub fn run(
     let cases = results.into_iter().zip(items).map(|(case, item)| {
         case.unwrap_or_else(|| {
             let because = match options.fail_fast && shared.violated.load(Ordering::Relaxed) {
-                true => "not begun: another had failed",
-                false => "not begun: the run was interrupted",
+                true => "not started: an earlier case failed",
+                false => "not started: the run was interrupted",
             };
             unfinished(target, item, options, because)
         })
@@ -232,7 +232,7 @@ impl Reporter<'_> {
             (play::Verdict::Pass, None) => (Verdict::Pass, passed_over(played)),
             (play::Verdict::Pass, Some(reason)) => (
                 Verdict::Xpass,
-                Some(format!("expected to fail ({reason}); take it off the list of expected failures")),
+                Some(format!("expected to fail ({reason}); remove it from the expected failures")),
             ),
             (play::Verdict::Fail(_), None) => (Verdict::Fail, None),
             (play::Verdict::Fail(_), Some(reason)) => (Verdict::Xfail, Some(reason.clone())),
@@ -309,7 +309,7 @@ fn passed_over(played: &Played) -> Option<String> {
     }
     let (count, all) = (steps.len(), played.scenes.len());
     let first = steps.first()?;
-    Some(format!("{count} of {all} steps could not be taken here, and were passed over; first {first}"))
+    Some(format!("{count} of {all} steps were not possible here, and were skipped; the first: {first}"))
 }
 
 /// Plays a scenario. A panic of whatever is not a step of it (the player sees to those) fails it too, and costs the builder.

@@ -45,7 +45,7 @@ impl Wish<'_> {
         match self.argument {
             None => Ok(()),
             Some(argument) => {
-                Err(format!("--target {}: found {argument:?} behind the colon, expected nothing", self.name))
+                Err(format!("--target {}: found {argument:?} after the colon, expected nothing", self.name))
             }
         }
     }
@@ -186,7 +186,7 @@ impl Registry {
             name.split_once(':').map_or((name, None), |(word, argument)| (word, Some(argument)));
         let kind = self.kinds.iter().find(|kind| kind.word() == word).ok_or_else(|| {
             let known: Vec<&str> = self.kinds.iter().map(|kind| kind.usage).collect();
-            format!("--target {name}: there is no such target; there are {}", known.join(", "))
+            format!("--target {name}: no such target; the targets are {}", known.join(", "))
         })?;
         (kind.open)(&Wish { name, argument, flaw })
     }
@@ -205,7 +205,7 @@ fn reference_with_flaw(id: &str) -> Result<Reference, String> {
 /// Why a program without flaws has none to switch on, and what to do.
 pub fn not_built(id: &str) -> String {
     format!(
-        "the flaw {id} is not in this program: what ships has none; build one that has with `cargo build --release --features flaws`"
+        "the flaw {id} is not in this build; build the flaws in with `cargo build --release --features flaws`"
     )
 }
 
@@ -220,7 +220,7 @@ mod tests {
         let refusal = registry.open("modell", None).expect_err("no target").to_string();
         assert_eq!(
             refusal,
-            "--target modell: there is no such target; there are model, reference, exec:COMMAND"
+            "--target modell: no such target; the targets are model, reference, exec:COMMAND"
         );
         assert_eq!(registry.open("exec:a:b", None).expect_err("no target"), "no");
     }

@@ -73,7 +73,7 @@ pub fn select(items: Vec<Item>, words: &[String]) -> Result<Vec<Item>, String> {
     for word in words {
         if !items.iter().any(|item| is_named(item, word)) {
             return Err(format!(
-                "{word}: no case has this id, an id that begins so, or this clause; {}",
+                "{word}: no case has this id, id prefix or clause; {}",
                 nearest(&items, word)
             ));
         }
@@ -139,7 +139,7 @@ pub(super) fn reasons(
             return refused(because);
         }
         if reason.trim().is_empty() {
-            return refused(format!("found {id} without a reason; write it behind: {id} REASON"));
+            return refused(format!("found {id} without a reason; write {id} REASON"));
         }
         if reasons.insert(id.to_owned(), reason.trim().to_owned()).is_some() {
             return refused(format!("found {id} for the second time; keep one of the lines"));

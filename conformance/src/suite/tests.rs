@@ -90,7 +90,7 @@ fn nothing_begins_after_a_violation_if_that_is_wished() {
         item("T-03", "must", "append n1 x"),
     ];
     let report = played(&items, &Options { threads: 1, fail_fast: true, ..Options::default() });
-    assert_eq!(report.cases[2].because.as_deref(), Some("not begun: another had failed"));
+    assert_eq!(report.cases[2].because.as_deref(), Some("not started: an earlier case failed"));
     assert_eq!((report.cases[0].verdict, report.cases[1].violates), (Verdict::Fail, true));
     assert_eq!(report.outcome, Outcome::Violated);
 }

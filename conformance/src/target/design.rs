@@ -41,7 +41,7 @@ impl Quirk {
             Self::Batches => "a message carries several records",
             Self::SlowCatchUp => "catching up takes several beats",
             Self::LazyCommit => "followers learn of a commit with the next record",
-            Self::OtherOpening => "an epoch begins otherwise than with one no-op",
+            Self::OtherOpening => "an epoch does not begin with exactly one no-op",
             Self::FlexibleQuorums => "half of four or more voters commit",
         }
     }

@@ -121,7 +121,7 @@ impl Setup {
         match self.config.first_key_value() {
             None => Ok(()),
             Some((key, value)) => {
-                Err(Fault::Unsupported(format!("it has no settings, and {key}={value} is asked for")))
+                Err(Fault::Unsupported(format!("it has no settings, but {key}={value} is needed")))
             }
         }
     }

@@ -340,7 +340,7 @@ impl Planner<'_> {
     }
 
     fn server(&self, who: Who) -> Result<u8, String> {
-        self.index(who).ok_or_else(|| format!("which server {who} is the case does not say"))
+        self.index(who).ok_or_else(|| format!("the case does not say which server {who} is"))
     }
 
     fn push(&mut self, step: &Step, line: usize, leave: Leave, moment: Moment) {
@@ -393,7 +393,7 @@ impl Planner<'_> {
                     self.push(step, line, leave, Moment::Looking(learner));
                 }
             }
-            Step::Rumour(_) => return Err(explain("servers of the model say what they mean".to_owned())),
+            Step::Rumour(_) => return Err(explain("the model's servers do not forge messages".to_owned())),
             Step::Client(deed) => self.deed(deed, step, line).map_err(explain)?,
             Step::Expect(expectation) => {
                 if let Some(moment) = self.expectation(expectation).map_err(explain)? {
@@ -401,7 +401,7 @@ impl Planner<'_> {
                     self.push(step, line, self.leave, moment);
                 }
             }
-            _ => return Err(explain("the model has no word for it".to_owned())),
+            _ => return Err(explain("the model has no such step".to_owned())),
         }
         Ok(())
     }
@@ -435,7 +435,7 @@ impl Planner<'_> {
             Fate::Acknowledged => true,
             Fate::Fails => !self.leaderless,
             Fate::Refused(_) => false,
-            Fate::Anyhow => return Err("whether it is written the case leaves open".to_owned()),
+            Fate::Anyhow => return Err("the case leaves open whether it is written".to_owned()),
         };
         if !is_written {
             return Ok(());
@@ -487,7 +487,7 @@ impl Planner<'_> {
             },
             Expectation::NotHeld { .. } => return Ok(None),
             Expectation::Ensemble(sight) => return self.sight(sight).map(Some),
-            _ => return Err("the model has no word for it".to_owned()),
+            _ => return Err("the model has no such step".to_owned()),
         }))
     }
 
@@ -514,7 +514,7 @@ impl Planner<'_> {
             Prospect::Accepted(accepted) => Moment::Accepted(at, epoch(*accepted)?),
             Prospect::Current(current) => Moment::Current(at, epoch(*current)?),
             Prospect::Elected(who) => Moment::Elected(at, self.server(*who)?),
-            Prospect::Looking => Moment::Looking(at.ok_or("who looks the case does not say")?),
+            Prospect::Looking => Moment::Looking(at.ok_or("the case does not say which server is looking")?),
             _ => return Err("candidates and sessions are not in the model".to_owned()),
         })
     }

@@ -215,7 +215,7 @@ pub(super) fn plan(scenario: &Scenario) -> Result<Plan, String> {
         planner.step(&line.step, line.line)?;
     }
     if !planner.stages.iter().any(|stage| stage.told) {
-        return Err(format!("nothing that it does or sees is about {}", topic.name));
+        return Err(format!("none of its steps concerns {}", topic.name));
     }
     let records = planner.values.len();
     if records > RECORDS_MAX {
@@ -274,7 +274,7 @@ impl Planner<'_> {
     fn mask(&self, members: &[Member]) -> Result<u8, String> {
         members.iter().try_fold(0, |mask, &member| {
             let node =
-                self.replica(member).ok_or(format!("{member} is no replica of {}", self.topic.name))?;
+                self.replica(member).ok_or(format!("{member} is not a replica of {}", self.topic.name))?;
             Ok(mask | 1 << node)
         })
     }
@@ -408,7 +408,7 @@ impl Planner<'_> {
 
     fn sight(&self, sight: &OfTopic) -> Result<Moment, String> {
         let at = sight.at.and_then(|at| self.replica(at));
-        let of = |who: Who| self.who(who).ok_or_else(|| format!("{who} is none of the model's replicas"));
+        let of = |who: Who| self.who(who).ok_or_else(|| format!("{who} is not a replica in the model"));
         let small =
             |number: u64| u8::try_from(number).map_err(|_| format!("{number} is too many for the model"));
         Ok(match &sight.sight {

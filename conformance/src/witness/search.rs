@@ -65,7 +65,9 @@ where
         let ends = way(model, stage, &mut reached, &begin);
         if ends.is_empty() {
             let (step, line) = stage.place();
-            return Err(format!("line {line}: {step}: no walk of the model gets there from what is before"));
+            return Err(format!(
+                "line {line}: {step}: the model cannot reach this step from the earlier ones"
+            ));
         }
         for &end in &ends {
             reached[end].memory = stage.remember(&reached[end].state, reached[end].memory);

@@ -352,7 +352,7 @@ impl Wire {
             if Instant::now() >= deadline {
                 let api = R::API.name();
                 return Err(Fault::Refused(format!(
-                    "NOT_CONTROLLER: no controller for {api}; at last: {last}"
+                    "NOT_CONTROLLER: no controller for {api}; last response: {last}"
                 )));
             }
             tokio::time::sleep(LOOK).await;

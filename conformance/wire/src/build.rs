@@ -228,7 +228,7 @@ impl Builder for Reached {
 
 pub(crate) fn is_cluster(setup: &Setup) -> Result<(), Fault> {
     if setup.cluster.is_empty() {
-        return Err(Fault::Unsupported("a quorum: there are clusters of brokers only".to_owned()));
+        return Err(Fault::Unsupported("a quorum: this target has only clusters of brokers".to_owned()));
     }
     Ok(())
 }

@@ -119,7 +119,7 @@ impl Wire {
                 code => name(code),
             },
         };
-        Ok(Err(format!("{leader} is to lead in epoch {epoch}, and says {because}")))
+        Ok(Err(format!("{leader} should lead in epoch {epoch}, but says {because}")))
     }
 
     /// Writes records one after another, to whoever leads or to one node.
@@ -140,7 +140,7 @@ impl Wire {
                     Some(node) => Ok(node),
                     None => match before(deadline, self.leader(awake, topic)).await {
                         Some(leader) => leader?.map(|(leader, _)| leader),
-                        None => Err("no node says in time who leads".to_owned()),
+                        None => Err("no node named a leader in time".to_owned()),
                     },
                 };
                 let left = deadline.saturating_duration_since(Instant::now());
@@ -258,7 +258,7 @@ impl Wire {
             }
             let end = *end.get_or_insert(fetched.high_watermark);
             let (stored, next) = records::read(&fetched.records.unwrap_or_default()).map_err(|why| {
-                Fault::Broken(format!("{leader} sent for offset {at} what is no record: {why}"))
+                Fault::Broken(format!("{leader} sent an invalid record for offset {at}: {why}"))
             })?;
             found.extend(stored.into_iter().filter(|record| (at..end).contains(&record.offset)));
             match next.filter(|next| *next > at) {

@@ -22,7 +22,7 @@ impl fmt::Display for UnknownFlaw {
             }
             UnknownFlaw::NotBuilt(id) => write!(
                 f,
-                "the flaw {id} is not in this program: what ships has none; build one that has with `cargo build --release --features flaws`"
+                "the flaw {id} is not in this build; build the flaws in with `cargo build --release --features flaws`"
             ),
         }
     }

@@ -103,7 +103,7 @@ fn first_event_that_does_not_fit_is_named_with_what_could_have_been() {
     let Admission::Refused { at: found, event, possible } = &said else { panic!("{said}") };
     assert_eq!((*found, event), (at, &trace.events[at]));
     assert!(!possible.is_empty());
-    assert!(said.to_string().contains(&format!("event {} is no step of the model", at + 1)), "{said}");
+    assert!(said.to_string().contains(&format!("event {} is not a step of the model", at + 1)), "{said}");
 }
 
 #[test]

@@ -147,7 +147,7 @@ impl Player {
     /// The active controller, if all that are in touch agree on one that is.
     pub(super) fn agreed_controller(&mut self) -> Result<Result<Member, NotYet>, End> {
         let nodes = self.ground.in_touch();
-        let expected = || "one active controller, as all say that reach a majority".to_owned();
+        let expected = || "one active controller, named by all nodes that reach a majority".to_owned();
         let mut agreed = None;
         for node in &nodes {
             let Some(controller) = self.partitions()?.controller(*node)? else {

@@ -185,7 +185,7 @@ impl History {
                         format!(
                             "{topic} at {node} with the high watermark {high_watermark} and the log end {end}"
                         ),
-                        "nothing committed that is not in the log",
+                        "a high watermark within the log",
                     );
                 }
             }
@@ -309,7 +309,7 @@ impl Topic {
                 return broken(
                     "isr/produce/1",
                     format!("{value} read at offset {first} and at offset {offset}"),
-                    "what was sent once to be read once",
+                    "each record to be read once",
                 );
             }
         }

@@ -129,7 +129,7 @@ impl Player {
             return verdict;
         };
         if let Some(last) = scenes.last_mut() {
-            last.acts.push(Act::PassedOver(format!("nothing is claimed any more: {why}")));
+            last.acts.push(Act::PassedOver(format!("no further checks apply: {why}")));
         }
         Verdict::Pass
     }

@@ -88,7 +88,7 @@ fn members_hold_committed(
             return broken(
                 "isr/safety/1",
                 found,
-                &format!("all below the leader's high watermark, {committed}"),
+                &format!("every record below the leader's high watermark, {committed}"),
             );
         }
     }

@@ -296,8 +296,12 @@ impl Grounded for Player {
                 Ok(*self.former.insert(node))
             }
             Who::Former => {
-                let none =
-                    || wrong("former before controller was said".to_owned(), "controller before former");
+                let none = || {
+                    wrong(
+                        "`former` before any step named the controller".to_owned(),
+                        "controller before former",
+                    )
+                };
                 self.former.ok_or_else(none)
             }
             Who::Client(_) => Err(wrong(who.to_string(), "a node of a cluster")),

@@ -142,7 +142,7 @@ impl Player {
             Fate::Anyhow => self.send(produce, to, value).map(drop),
             Fate::Fails => match self.send(produce, to, value)? {
                 (Outcome::Refused | Outcome::InDoubt, _) => Ok(()),
-                (outcome, _) => Err(wrong(format!("{value} {outcome}"), "that it is not acknowledged")),
+                (outcome, _) => Err(wrong(format!("{value} {outcome}"), "no acknowledgement")),
             },
             Fate::Refused(name) => match (self.send(produce, to, value)?, name) {
                 ((Outcome::Refused, _), None) => Ok(()),

@@ -116,7 +116,7 @@ impl History {
             // The beginning of an epoch is no transaction, and is forgotten when a server reloads its tree.
             if server.zxid < before && before as u32 != 0 {
                 let found = format!("{node} at {:#x}, which was at {before:#x}", server.zxid);
-                return broken("zab/safety/3", found, "nothing to be taken back");
+                return broken("zab/safety/3", found, "its zxid never to go back");
             }
         }
         Ok(())
@@ -194,7 +194,7 @@ impl History {
                         "{} leading with the token {:#x} after {} with {:#x}",
                         later.client, later.token, earlier.client, earlier.token
                     );
-                    return broken("zk-election/safety/1", found, "a greater one with every leader");
+                    return broken("zk-election/safety/1", found, "a greater token for each new leader");
                 }
                 let overlaps = earlier.until.is_none_or(|until| until > later.from);
                 let is_over = is_expired(earlier) || is_expired(later);

@@ -131,7 +131,8 @@ impl Grounded for Player {
                 Ok(node)
             }
             Who::Former => {
-                let none = || wrong("former before leader was said".to_owned(), "leader before former");
+                let none =
+                    || wrong("`former` before any step named the leader".to_owned(), "leader before former");
                 self.former.ok_or_else(none)
             }
             Who::Controller | Who::Client(_) => Err(wrong(who.to_string(), "a server of an ensemble")),
@@ -233,7 +234,7 @@ impl Player {
 
     /// The leader, if all that reach a majority serve and one of them leads.
     fn agreed_leader(&mut self) -> Result<Result<Member, NotYet>, End> {
-        let expected = || "one leader, as all say that reach a majority".to_owned();
+        let expected = || "one leader, named by all servers that reach a majority".to_owned();
         let mut leader = None;
         for node in self.ground.in_touch() {
             let view = self.servers()?.server(node)?;

@@ -193,7 +193,7 @@ impl Schedule {
                 "it is a candidate already"
             }
             Step::Client(Deed::Resign { client }) if !is_candidate(client) || is_hindered(client) => {
-                "it is no candidate that reaches the service"
+                "it is not a candidate that reaches the service"
             }
             _ => return None,
         })

@@ -118,7 +118,7 @@ impl Player {
     pub(super) fn is_held(&mut self, letter: Letter) -> Result<Result<(), NotYet>, End> {
         let not_yet = || NotYet {
             found: "nothing of the kind held back".to_owned(),
-            expected: format!("{letter}; say hold before it is sent"),
+            expected: format!("{letter}; add a `hold` step before it is sent"),
         };
         Ok(if self.lines()?.is_held(letter)? { Ok(()) } else { Err(not_yet()) })
     }
@@ -184,7 +184,7 @@ impl Player {
         let expected = match fate {
             Fate::Refused(Some(name)) => name,
             Fate::Refused(None) => "a refusal",
-            Fate::Fails => "that it is not acknowledged",
+            Fate::Fails => "no acknowledgement",
             Fate::Acknowledged | Fate::Anyhow => "its acknowledgement",
         };
         Err(wrong(format!("it {outcome} {told}").trim_end().to_owned(), expected))

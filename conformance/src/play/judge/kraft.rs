@@ -110,7 +110,7 @@ impl StepJudge {
         let deserves = stamp.sender.tail().zip(before.tail()).is_some_and(|(theirs, mine)| theirs >= mine);
         match kind {
             Kind::Vote | Kind::Announcement | Kind::Resignation if after.epoch < epoch => {
-                broken("kraft/epoch/1", found(), "it to take on the later epoch")
+                broken("kraft/epoch/1", found(), "it to adopt the later epoch")
             }
             Kind::Announcement
                 if (is_news || before.role == Role::Unattached) && after.leader != Some(from) =>

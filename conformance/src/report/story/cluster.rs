@@ -143,13 +143,13 @@ fn changes(members: &[Member], member: Member, before: &View, after: &View) -> V
         }
     }
     for (topic, epoch) in was.iter().filter(|(topic, _)| !is.contains_key(*topic)) {
-        note(Mark::Deposed, format!("leads {topic} no more, it did in epoch {epoch}"));
+        note(Mark::Deposed, format!("stops leading {topic}, which it led in epoch {epoch}"));
     }
     let mark = |view: &View, topic: &str| view.topics.get(topic)?.get(&member)?.replica?.high_watermark;
     for topic in after.topics.keys() {
         let (was, is) = (mark(before, topic), mark(after, topic));
         if let Some(is) = is.filter(|is| was.is_some_and(|was| was < *is)) {
-            note(Mark::Commit, format!("knows what is below {is} of {topic} to be committed"));
+            note(Mark::Commit, format!("moves the high watermark of {topic} to {is}"));
         }
     }
     events

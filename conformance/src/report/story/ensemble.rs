@@ -69,7 +69,7 @@ pub(super) fn steps(scenario: &Scenario, played: &Played) -> Vec<Told> {
             match is {
                 Some(Role::Leader) if was != is => events.push(note(Mark::Elected, "leads the ensemble")),
                 _ if was == Some(Role::Leader) && is != was => {
-                    events.push(note(Mark::Deposed, "leads the ensemble no more"));
+                    events.push(note(Mark::Deposed, "stops leading the ensemble"));
                 }
                 _ => {}
             }

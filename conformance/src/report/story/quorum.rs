@@ -58,7 +58,7 @@ fn deeds(members: &[Member], step: &Does) -> Vec<Event> {
         }
         Does::Start { node } => note(node, Mark::Restart, "starts".to_owned()),
         Does::Wipe { node } => note(node, Mark::Restart, "comes back on a blank disk".to_owned()),
-        Does::Cut { from, to } => note(to, Mark::Plain, format!("does not hear {from} any more")),
+        Does::Cut { from, to } => note(to, Mark::Plain, format!("no longer hears {from}")),
         Does::Isolate { node } => note(node, Mark::Plain, "is cut off".to_owned()),
         Does::Heal { node: Some(node) } => note(node, Mark::Plain, "is reached again".to_owned()),
         Does::Heal { node: None } => {
@@ -66,7 +66,7 @@ fn deeds(members: &[Member], step: &Does) -> Vec<Event> {
         }
         Does::Append { node, value, refused: false } => on(*node, Mark::Append, format!("is given {value}")),
         Does::Append { node, value, refused: true } => {
-            on(*node, Mark::Plain, format!("is given {value}, and is to refuse it"))
+            on(*node, Mark::Plain, format!("is given {value}, and must refuse it"))
         }
         Does::Resign { node } => on(*node, Mark::Plain, "is asked to resign".to_owned()),
         _ => Vec::new(),
@@ -108,7 +108,7 @@ fn messages(members: &[Member], acts: &[Act]) -> Vec<Event> {
         }
     }
     if !idle.is_empty() {
-        let text = format!("and {} more messages that say nothing new", idle.len());
+        let text = format!("and {} more messages that change nothing", idle.len());
         events.push(Event::Note { lane: 0, mark: Mark::Plain, text });
     }
     events
@@ -154,10 +154,10 @@ fn changes(lane: usize, before: Option<&NodeView>, after: Option<&NodeView>) -> 
     let kept = before.log.iter().zip(&after.log).take_while(|(was, is)| was == is).count();
     let same_start = before.log_start == after.log_start;
     if same_start && kept < before.log.len() {
-        note(Mark::Truncate, format!("cuts its log at offset {}", after.log_start + kept as u64));
+        note(Mark::Truncate, format!("truncates its log at offset {}", after.log_start + kept as u64));
     }
     if after.committed > before.committed {
-        note(Mark::Commit, format!("knows what is below {} to be committed", after.committed));
+        note(Mark::Commit, format!("moves its high watermark to {}", after.committed));
     }
     events
 }

@@ -195,7 +195,7 @@ fn hello_of(exchange: &Exchange) -> Result<Greeting, String> {
         || hello.name.chars().count() > NAME_MAX
         || hello.name.chars().any(char::is_control)
     {
-        return Err(format!("a name of 1 to {NAME_MAX} characters that can be shown"));
+        return Err(format!("a name of 1 to {NAME_MAX} printable characters"));
     }
     Ok((hello, extensions))
 }
@@ -203,7 +203,7 @@ fn hello_of(exchange: &Exchange) -> Result<Greeting, String> {
 /// Reads what came of an act, or says what was expected instead.
 fn typed<T: DeserializeOwned>(ok: &serde_json::Value) -> Result<T, String> {
     T::deserialize(ok).map_err(|error| {
-        format!("a result as specs/adapter.md has it for this act ({})", shown(&error.to_string()))
+        format!("the result that specs/adapter.md defines for this act ({})", shown(&error.to_string()))
     })
 }
 
@@ -235,11 +235,11 @@ impl Builder for Adapter {
         let is_general = act.starts_with("build") || session.earlier == Some((offence, act));
         match offence {
             Offence::Noise => {
-                Some("the adapter writes other things than answers to standard output".to_owned())
+                Some("the adapter writes something other than answers to standard output".to_owned())
             }
             Offence::Silence => Some(format!("the adapter does not answer `{act}` in time")),
             Offence::Form => Some(format!("the adapter's answer to `{act}` has the wrong form")),
-            Offence::Exit => is_general.then(|| format!("the adapter ends at `{act}`")),
+            Offence::Exit => is_general.then(|| format!("the adapter exits at `{act}`")),
         }
     }
 }
@@ -281,7 +281,7 @@ impl Remote {
                 match promise.filter(|_| !self.worked.contains(word)) {
                     Some(capability) => Err(Fault::Misbehaved {
                         found: format!("{}, to {}", exchange.came(), exchange.sent),
-                        expected: format!("that it can {word}, since its hello promises {capability}"),
+                        expected: format!("support for {word}, since its hello declares {capability}"),
                     }),
                     None => Err(error.clone().into()),
                 }

@@ -288,7 +288,7 @@ impl Process {
         let exchange = self.ask(Act::Bye)?;
         self.requests = None;
         if !self.ends_within(self.limits.bye) {
-            let expected = format!("its end within {:?} of its last answer", self.limits.bye);
+            let expected = format!("it to exit within {:?} of its last answer", self.limits.bye);
             return Err(self.misbehaves(&exchange.sent, "a process that still runs".to_owned(), &expected));
         }
         let ended =
@@ -354,7 +354,7 @@ impl Process {
     fn told(&mut self, heard: Heard) -> String {
         match heard {
             Heard::Line(line) => shown(&line),
-            Heard::Bytes(line) => format!("a line that is no UTF-8, {}", shown(&line)),
+            Heard::Bytes(line) => format!("a line that is not UTF-8, {}", shown(&line)),
             Heard::Unfinished(line) => format!("a line without its end, {}", shown(&line)),
             Heard::TooLong(line) => {
                 format!("a line of more than {} bytes, {}", self.limits.line_bytes_max, shown(&line))

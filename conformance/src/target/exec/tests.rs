@@ -149,7 +149,7 @@ fn adapter_that_closes_its_output_fails() {
 fn adapter_that_prints_garbage_fails() {
     fails("ask; echo Segmentation fault", "Segmentation fault, to", "JSON");
     fails("ask; echo; sleep 1", ", to", "JSON");
-    fails("ask; printf '\\377\\n'; sleep 600", "a line that is no UTF-8", "an answer, in one line");
+    fails("ask; printf '\\377\\n'; sleep 600", "a line that is not UTF-8", "an answer, in one line");
 }
 
 #[test]
@@ -207,7 +207,7 @@ fn adapter_that_prints_a_line_of_megabytes_fails() {
 
 #[test]
 fn adapter_that_gives_another_type_fails() {
-    fails("ask; say '\"ok\":5'", r#"{"id":5,"ok":5}, to"#, "a result as specs/adapter.md has it");
+    fails("ask; say '\"ok\":5'", r#"{"id":5,"ok":5}, to"#, "the result that specs/adapter.md defines");
     let view = r#"ask; say '"ok":null'; ask; say '"ok":{"role":"king","epoch":0,"log":[],"committed":0}'"#;
     let failure = failure(view);
     assert!(failure.expected.contains("unknown variant `king`, expected one of `leader`"), "{failure}");
@@ -220,7 +220,7 @@ fn adapter_that_breaks_a_promise_fails() {
     fails(
         &rest,
         r#"{"kind":"unsupported","message":"no timers"}"#,
-        "that it can expire, since its hello promises timers",
+        "support for expire, since its hello declares timers",
     );
 }
 

@@ -216,7 +216,7 @@ impl Driven {
 
     fn item(&self, id: u64) -> Result<Item, Fault> {
         let found = self.items().into_iter().find(|item| self.names.get(item) == Some(&id));
-        found.ok_or_else(|| Fault::Broken(format!("there is no message {id} under way")))
+        found.ok_or_else(|| Fault::Broken(format!("no message {id} is in flight")))
     }
 
     fn envelope(&mut self, item: Item) -> Envelope {

@@ -50,7 +50,7 @@ impl Builder for Models {
     }
 
     fn build(&mut self, setup: &Setup) -> Result<Box<dyn System>, Fault> {
-        let none = || Fault::Unsupported("the flaw is another model's".to_owned());
+        let none = || Fault::Unsupported("the flaw belongs to another model".to_owned());
         if setup.ensemble.is_empty() {
             self.kraft.as_mut().ok_or_else(none)?.build(setup)
         } else {

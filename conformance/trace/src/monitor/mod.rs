@@ -148,7 +148,7 @@ impl Monitor {
         let (before, started) = (self.node(name), matches!(event.seen, Seen::Started(_)));
         before.check_number(event)?;
         if self.unwatched.contains(&name) {
-            return unknown(format!("is of {name}, who is not watched"));
+            return unknown(format!("is from {name}, which is not watched"));
         }
         let after = match &event.seen {
             Seen::Down => Node { down: true, ..before },
@@ -158,7 +158,7 @@ impl Monitor {
                     return unknown("leaves out the role or the epoch".to_owned());
                 };
                 if role != Role::Observer && !self.voters.contains(&name) {
-                    return unknown(format!("is of {name}, who is no voter"));
+                    return unknown(format!("is from {name}, which is not a voter"));
                 }
                 if started && before.number == 0 && epoch > 0 {
                     return unknown(format!(

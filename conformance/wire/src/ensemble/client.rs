@@ -92,7 +92,7 @@ impl Client {
         let Some((resign, task)) = self.campaign.take() else { return Ok(()) };
         resign.send_replace(true);
         let done = tokio::time::timeout(within, task).await;
-        done.map(drop).map_err(|_| Fault::InDoubt(format!("{} did not get to resign", self.actor.name)))
+        done.map(drop).map_err(|_| Fault::InDoubt(format!("{} failed to resign", self.actor.name)))
     }
 
     pub(crate) fn standing(&self) -> Standing {

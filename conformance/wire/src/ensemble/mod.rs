@@ -206,7 +206,7 @@ fn of_services() -> BTreeSet<Capability> {
 
 fn is_ensemble(setup: &Setup) -> Result<(), Fault> {
     if setup.ensemble.is_empty() {
-        return Err(Fault::Unsupported("others than ensembles of a coordination service".to_owned()));
+        return Err(Fault::Unsupported("anything but ensembles of a coordination service".to_owned()));
     }
     Ok(())
 }
@@ -240,7 +240,9 @@ fn serve(runtime: &Runtime, nodes: &mut Nodes) -> Result<(), Fault> {
         wait_for_leader(runtime, nodes)?;
         nodes.start(leader)?;
     }
-    Err(Fault::Broken(format!("n{last} does not get to lead, although it is last in the order of servers")))
+    Err(Fault::Broken(format!(
+        "n{last} does not become the leader, although it is last in the order of servers"
+    )))
 }
 
 /// Who leads, once all that run serve.

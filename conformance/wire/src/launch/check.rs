@@ -113,7 +113,7 @@ fn program(program: &Program) -> Result<(), String> {
         _ => {}
     }
     if let Some((key, port)) = named.into_iter().find(|(_, port)| !program.ports.contains(port)) {
-        return Err(format!("{key}: {port:?} is no port; add it to ports = {:?}", program.ports));
+        return Err(format!("{key}: {port:?} is not a declared port; add it to ports = {:?}", program.ports));
     }
     if let Some((name, port)) = program.fixed_ports.iter().find(|(_, port)| !(1..=65_500).contains(*port)) {
         return Err(format!("fixed_ports.{name}: found {port}, expected 1 to 65500"));

@@ -159,7 +159,7 @@ impl<'a> Scope<'a> {
                     Err(mistake("cannot stand within a list or a setting".to_owned()))
                 }
                 Some(list) if self.launch.file.lists.contains_key(list) => self.add_list(output, list),
-                Some(list) => Err(mistake(format!("is no list; add [lists.{list}] with the key `each`"))),
+                Some(list) => Err(mistake(format!("is not a list; add [lists.{list}] with the key `each`"))),
                 None if name == "settings" => self.add_settings(output),
                 None => self.value(name).map(|value| output.value(&value)).map_err(mistake),
             }
@@ -194,7 +194,7 @@ impl<'a> Scope<'a> {
     fn value(&self, name: &str) -> Result<String, String> {
         let id = || match self.listed.map_or(self.who, Who::Node) {
             Who::Node(id) => Ok(id),
-            Who::Service(_) => Err("has no value in a service, which is no node".to_owned()),
+            Who::Service(_) => Err("has no value in a service, which is not a node".to_owned()),
         };
         let setting = self.setting.ok_or("has a value in `each` of [settings] only");
         Ok(match name {
@@ -253,7 +253,7 @@ impl<'a> Scope<'a> {
         );
         known.extend(self.launch.file.lists.keys().map(|list| format!("list.{list}")));
         let known = Vec::from_iter(known).join(", ");
-        format!("is no placeholder; define it in [vars], or use one of {known}")
+        format!("is not a placeholder; define it in [vars], or use one of {known}")
     }
 }
 

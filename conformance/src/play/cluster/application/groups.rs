@@ -17,7 +17,7 @@ const EVICTED: [&str; 4] =
 fn tried_as_member<T>(node: Member, request: &str, answer: Result<T, Fault>) -> Tried<T> {
     if let Some(name) = error_name(&answer).filter(|name| EVICTED.contains(name)) {
         let found = format!("the coordinator {node}, which answers the member's {request} with {name}");
-        return violation("clients/group/2", found, "that the member is still in its generation".to_owned());
+        return violation("clients/group/2", found, "the member to stay in its generation".to_owned());
     }
     tried(node, request, answer)
 }

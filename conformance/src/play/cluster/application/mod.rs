@@ -155,7 +155,7 @@ impl Player {
             if !nodes.contains(&named) || *agreed.get_or_insert(named) != named {
                 return not_yet(
                     format!("{node}, which names {named} as {role}"),
-                    "one that runs, and that all name",
+                    "a running leader that all nodes name",
                 );
             }
         }

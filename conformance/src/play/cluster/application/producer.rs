@@ -65,7 +65,7 @@ impl Player {
             Fate::Acknowledged => self.wait(|player| player.attempt(topic, to, value, REQUEST)),
             Fate::Anyhow => self.attempt(topic, to, value, ONE_TRY).map(drop),
             Fate::Fails | Fate::Refused(_) => match self.attempt(topic, to, value, ONE_TRY)? {
-                Ok(()) => Err(wrong(format!("{value} acknowledged"), "that it is not acknowledged")),
+                Ok(()) => Err(wrong(format!("{value} acknowledged"), "no acknowledgement")),
                 Err(_) => Ok(()),
             },
         }
@@ -88,7 +88,7 @@ impl Player {
                 Ok(leader) if leader == node => return Ok(Ok(node)),
                 Ok(leader) => not_yet(
                     format!("{node}, which names {leader} as the leader of {topic}"),
-                    "a leader that says so itself",
+                    "a node that confirms that it leads",
                 ),
                 Err(not_yet) => Ok(Err(not_yet)),
             };

@@ -65,7 +65,7 @@ impl Inspector {
         self.wait(ClusterAct::Controller { node: ONE }, "an active controller", knows)?;
         self.done(ClusterAct::Create(topic("t")).into())?;
         let Some(first) = self.led(ONE, None)? else { return Ok(()) };
-        self.refused(ClusterAct::Create(topic("t")).into(), "there is a topic of this name")?;
+        self.refused(ClusterAct::Create(topic("t")).into(), "a topic of this name exists")?;
         self.writes(&["a", "b"], &[0, 1])?;
         let written = vec![(0, "a".to_owned()), (1, "b".to_owned())];
         self.wait(consume(None), "both records, each with its offset", |read: &Vec<(u64, String)>| {
@@ -75,7 +75,7 @@ impl Inspector {
         let follower = if leader == ONE { Member(2) } else { ONE };
         self.wait(
             ClusterAct::Replica { node: leader, topic: "t".to_owned() },
-            "no more than two records in the leader's log, and no high watermark behind its end",
+            "no more than two records in the leader's log, and no high watermark beyond its end",
             |replica: &Option<ReplicaView>| {
                 replica.is_some_and(|at| at.log_end.unwrap_or(2) == 2 && at.high_watermark.unwrap_or(2) <= 2)
             },
@@ -106,18 +106,18 @@ impl Inspector {
             self.refused(GroundAct::Release(post).into(), "none of these is held back")?;
         }
         if has(C::Pauses) {
-            self.part = "pauses: a follower stands still, and goes on";
+            self.part = "pauses: a follower pauses and resumes";
             self.done(GroundAct::Pause { node: follower }.into())?;
             self.done(GroundAct::Resume { node: follower }.into())?;
         }
         if has(C::Links) {
-            self.part = "links: what a follower says does not reach the leader, and does again";
+            self.part = "links: a follower's link to the leader is cut and healed";
             self.done(GroundAct::Cut { from: follower, to: leader }.into())?;
             self.done(GroundAct::Heal { from: follower, to: leader }.into())?;
         }
         let ways = [
-            (C::Processes, "processes: a node ends and comes back", Act::Kill { node: leader }),
-            (C::GracefulStop, "graceful-stop: a node ends in good order", Act::Stop { node: leader }),
+            (C::Processes, "processes: a node stops and restarts", Act::Kill { node: leader }),
+            (C::GracefulStop, "graceful-stop: a node shuts down cleanly", Act::Stop { node: leader }),
             (C::LostTails, "lost-tails: a machine fails", Act::Crash { node: leader }),
         ];
         for (capability, part, end) in ways {
@@ -137,7 +137,7 @@ impl Inspector {
         self.part = "build again";
         if self.build_of(&setup)? {
             let blank = |view: &Option<PartitionView>| view.is_none();
-            self.wait(partition(ONE), "null: the topic was one of the system before", blank)?;
+            self.wait(partition(ONE), "null: the topic belonged to the previous system", blank)?;
         }
         Ok(())
     }

@@ -41,7 +41,7 @@ impl Inspector {
             self.servers(promised)?;
         }
         if promised.contains(&Capability::Candidates) {
-            self.part = "candidates: two offer, and the first gives up";
+            self.part = "candidates: two stand, and the first resigns";
             if !self.build_of(&setup)? {
                 return Ok(());
             }
@@ -59,7 +59,7 @@ impl Inspector {
         for node in ALL {
             self.wait(znode(node, "/a"), "the node, created by the zxid that the client was told", is_there)?;
         }
-        self.refused(change(FIRST, create("/a", false)), "there is a node of this name")?;
+        self.refused(change(FIRST, create("/a", false)), "a node of this name exists")?;
         let old = Change::Set { path: "/a".to_owned(), value: "y".to_owned(), version: Some(7) };
         self.refused(change(FIRST, old), "the node does not have this version")?;
         self.done(connect(SECOND))?;
@@ -84,7 +84,7 @@ impl Inspector {
             self.wait(EnsembleAct::Epochs { node: leader }, &expected, is_so)?;
         }
         if promised.contains(&Capability::Processes) {
-            self.part = "processes: the leader ends and comes back";
+            self.part = "processes: the leader stops and restarts";
             self.done(Act::Kill { node: leader })?;
             let others: Vec<Member> = ALL.into_iter().filter(|node| *node != leader).collect();
             self.leader(&others)?;
@@ -122,18 +122,22 @@ impl Inspector {
         let leads = |standing: &Standing| standing.leads.is_some();
         let waits = |standing: &Standing| standing.offers && standing.leads.is_none();
         self.done(EnsembleAct::Offer { client: FIRST }.into())?;
-        self.wait(EnsembleAct::Standing { client: FIRST }, "that it leads: nobody else offers", leads)?;
+        self.wait(EnsembleAct::Standing { client: FIRST }, "it to lead: it is the only candidate", leads)?;
         self.done(EnsembleAct::Offer { client: SECOND }.into())?;
         self.wait(EnsembleAct::Standing { client: SECOND }, "that it offers, and waits", waits)?;
         self.done(EnsembleAct::Withdraw { client: FIRST, within_ms: WITHIN_MS }.into())?;
-        self.wait(EnsembleAct::Standing { client: SECOND }, "that it leads: who did gave up", leads)?;
+        self.wait(EnsembleAct::Standing { client: SECOND }, "it to lead: the former leader resigned", leads)?;
         let in_turn = |reigns: &Vec<Reign>| {
             reigns.iter().map(|reign| reign.client).eq([FIRST, SECOND])
                 && reigns.is_sorted_by(|one, next| one.until_us.is_some_and(|until| until <= next.from_us))
         };
-        self.wait(EnsembleAct::Beliefs, "c1 and then c2 to have believed to lead, never both", in_turn)?;
+        self.wait(
+            EnsembleAct::Beliefs,
+            "c1 and then c2 to consider itself the leader, never both at once",
+            in_turn,
+        )?;
         if promised.contains(&Capability::Lines) {
-            self.part = "lines: a client is cut off, and is not";
+            self.part = "lines: a client is cut off and reconnected";
             self.done(EnsembleAct::Isolate { client: SECOND }.into())?;
             self.done(EnsembleAct::Rejoin { client: SECOND }.into())?;
         }

@@ -74,7 +74,7 @@ impl Inspector {
     fn build_live(&mut self, promised: &BTreeSet<Capability>) -> Tried<bool> {
         let setup = Setup { quorum: ALL.to_vec(), seed: 1, ..Setup::default() };
         let is_built = self.get::<()>(live::build(&setup, promised.contains(&Capability::Quorum)))?.is_some();
-        self.judge(is_built, "a live group, without which there is nothing to try");
+        self.judge(is_built, "a live group, which the other checks need");
         Ok(is_built)
     }
 

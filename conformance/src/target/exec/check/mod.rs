@@ -229,7 +229,7 @@ impl Inspector {
         let is_live = self.extensions.contains(&Extension::Live);
         self.judge(
             has(C::Quorum) || is_live || has(C::Cluster) || has(C::Ensemble) || has(C::Candidates),
-            "one of the capabilities quorum, live, cluster, ensemble and candidates: without any there is nothing to try",
+            "one of the capabilities quorum, live, cluster, ensemble and candidates; without one, nothing can be checked",
         );
         self.judge(
             !has(C::Messages) || has(C::Pull) != has(C::Push),
@@ -241,7 +241,7 @@ impl Inspector {
         );
         self.judge(
             !has(C::LostTails) || has(C::Processes),
-            "processes, if there is lost-tails: who crashes has to start again",
+            "processes, which lost-tails needs: a crashed node must restart",
         );
     }
 
@@ -284,7 +284,7 @@ impl Inspector {
                 }
             },
             Err(_) => {
-                self.judge(false, "that it is done: it was promised, and nothing stands in its way");
+                self.judge(false, "success: the capability is declared, and nothing prevents it");
                 Ok(None)
             }
         }
@@ -312,7 +312,7 @@ impl Inspector {
     fn build_of(&mut self, setup: &Setup) -> Tried<bool> {
         self.known = Known::default();
         let is_built = self.done(Act::Build(setup.clone()))?;
-        self.judge(is_built, "a system, without which there is nothing to try");
+        self.judge(is_built, "a system, which the other checks need");
         Ok(is_built)
     }
 
@@ -372,7 +372,7 @@ impl Inspector {
     fn under_way(&mut self) -> Tried<Vec<Envelope>> {
         let pending: Vec<Envelope> = self.get(Act::Pending)?.unwrap_or_default();
         let ids: BTreeSet<u64> = pending.iter().map(|envelope| envelope.id).collect();
-        self.judge(ids.len() == pending.len(), "an id of its own for each message");
+        self.judge(ids.len() == pending.len(), "a unique id for each message");
         for envelope in &pending {
             let id = envelope.id;
             self.judge(
@@ -390,7 +390,7 @@ impl Inspector {
             self.judge(is_same, was);
             self.judge(
                 (envelope.from == envelope.to) == (envelope.kind == Kind::Flush),
-                format!("message {id} to be to somebody else than its sender, or a flush of its own"),
+                format!("message {id} to go to another node than its sender, or to be a flush"),
             );
         }
         // What goes without having been delivered or lost went down with a node.
@@ -419,7 +419,7 @@ impl Inspector {
         self.judge(epochs.is_sorted(), "epochs in the log that do not go back");
         self.judge(
             epochs.iter().all(|epoch| *epoch <= view.epoch),
-            format!("no entry of a later epoch than {}, in which it is", view.epoch),
+            format!("no entry of a later epoch than its own, {}", view.epoch),
         );
         self.judge(
             view.role != Role::Leader || view.leader == Some(node),
@@ -427,12 +427,12 @@ impl Inspector {
         );
         self.judge(
             view.role != Role::Follower || view.leader.is_some(),
-            "a follower to say whom it follows; one that knows no leader is unattached",
+            "a follower to name its leader; one that knows no leader is unattached",
         );
         if let Some(before) = self.known.views.get(&node).cloned() {
             self.judge(
                 view.epoch >= before.epoch,
-                format!("an epoch of at least {}, in which it was", before.epoch),
+                format!("an epoch of at least {}, as before", before.epoch),
             );
             self.judge(start >= before.log_start, format!("a log from {} on, or later", before.log_start));
         }

@@ -63,7 +63,7 @@ impl Inspector {
 
     /// All that the nodes have written down since the system was built.
     fn events(&mut self) -> Tried<()> {
-        self.part = "events: what the nodes have written down";
+        self.part = "events: the nodes' recorded events";
         let mut views = std::collections::BTreeMap::new();
         for node in ALL {
             let Some(view) = self.get::<Option<NodeView>>(Act::View { node })? else { return Ok(()) };
@@ -154,13 +154,13 @@ impl Inspector {
             opening == promise,
             match promise {
                 true => {
-                    "a log that ends in a record of its epoch without a value: opening-record is promised"
+                    "a log that ends in a record of its epoch without a value: opening-record is declared"
                 }
                 false => "no record of the protocol's own; if there is one, add \"opening-record\" to the capabilities",
             },
         );
         if promised.contains(&Capability::Votes) {
-            self.judge(leader.voted == Some(ONE), "n1 to have voted for itself: votes is promised");
+            self.judge(leader.voted == Some(ONE), "n1 to have voted for itself: votes is declared");
         }
         let announced = self.known.messages.values().any(|envelope| envelope.kind == Kind::Announcement);
         let promise = promised.contains(&Capability::Announcements);
@@ -220,7 +220,7 @@ impl Inspector {
                 (envelope.kind, envelope.from, envelope.to) == (doubled.kind, doubled.from, doubled.to)
             };
             let copy = pending.iter().find(is_copy);
-            self.judge(copy.is_some(), "a copy of the message to stay under way");
+            self.judge(copy.is_some(), "a copy of the message to stay in flight");
             if let Some(copy) = copy {
                 self.deliver(copy)?;
                 self.pending()?;
@@ -271,7 +271,7 @@ impl Inspector {
             for _ in 0..EXCHANGE_MAX {
                 let answer = self.ask(append("x"))?.answer;
                 let is_refused = answer.as_ref().is_err_and(|error| error.kind == ErrorKind::Refused);
-                self.judge(answer.is_ok() || is_refused, "that it is done, or refused");
+                self.judge(answer.is_ok() || is_refused, "success or a refusal");
                 if !is_refused {
                     break;
                 }
@@ -324,10 +324,10 @@ impl Inspector {
             after.values() == before.values(),
             "the records that it had acknowledged, which are on its disk",
         );
-        self.judge(after.role != Role::Leader, "nobody to lead as it starts");
+        self.judge(after.role != Role::Leader, "no node to lead right after it starts");
         if after.epoch == before.epoch {
             let same = after.voted.is_none() || before.voted.is_none() || after.voted == before.voted;
-            self.judge(same, "no other vote in the same epoch than before");
+            self.judge(same, "the same vote in the same epoch as before");
         }
         Ok(())
     }
@@ -337,7 +337,7 @@ impl Inspector {
         if !promised.contains(&Capability::Processes) {
             return Ok(());
         }
-        self.part = "processes: the leader ends and comes back";
+        self.part = "processes: the leader stops and restarts";
         if self.campaign(ONE)?.is_none() || !self.done(Act::Kill { node: ONE })? {
             return Ok(());
         }
@@ -370,14 +370,14 @@ impl Inspector {
             && let Some(after) = self.up(ONE)?
         {
             let leads = after.role == Role::Leader && after.epoch == leader.epoch;
-            self.judge(!leads, format!("n1 to lead epoch {} no more", leader.epoch));
+            self.judge(!leads, format!("n1 to stop leading epoch {}", leader.epoch));
         }
         Ok(())
     }
 
     fn pre_votes(&mut self, promised: &BTreeSet<Capability>) -> Tried<()> {
         let ways = [
-            (Capability::PreVote, true, "pre-vote: a candidate asks for promises first"),
+            (Capability::PreVote, true, "pre-vote: a candidate asks for pre-votes first"),
             (Capability::NoPreVote, false, "no-pre-vote: a candidate asks for votes at once"),
         ];
         for (capability, pre_vote, part) in ways {
@@ -419,7 +419,7 @@ impl Inspector {
             let answer = self.ask(Act::Stop { node: TWO })?.answer;
             let is_of_others = answer.as_ref().is_err_and(|error| error.kind == ErrorKind::Unsupported)
                 && kinds(promised, self.extensions.contains(&Extension::Live)) > 1;
-            self.judge(answer.is_ok() || is_of_others, "that it is done: it was promised");
+            self.judge(answer.is_ok() || is_of_others, "success: the capability is declared");
             if answer.is_ok() {
                 self.down(TWO)?;
             }
@@ -429,7 +429,7 @@ impl Inspector {
 
     /// The same is done twice with the same seed: the same states and messages come of it. Texts, ids and the order of sending may differ.
     fn same_seed(&mut self, pre_vote: bool) -> Tried<()> {
-        self.part = "build: the same seed, the same course";
+        self.part = "build: the same seed gives the same run";
         let mut courses = Vec::new();
         for _ in 0..2 {
             if !self.build(&ALL, pre_vote)? {
@@ -443,7 +443,7 @@ impl Inspector {
         }
         self.judge(
             courses[0] == courses[1],
-            "the same views and kinds of messages as after the build before, which had the same seed",
+            "the same views and kinds of message as after the previous build with this seed",
         );
         Ok(())
     }
