@@ -6,8 +6,8 @@ mod settings;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use raft::SnapshotStatus;
 use raft::eraftpb::{Entry, Message, MessageType};
+use raft::{SnapshotStatus, StateRole};
 use serde_json::{Value as Json, json};
 
 use crate::disk::Disk;
@@ -120,15 +120,21 @@ impl Group {
         let burst = if self.dice.one_in(self.settings.burst_rate) { self.dice.below(window + 8) } else { 0 };
         let burst = burst.min(self.burst_budget);
         let replica = self.replica(id)?;
-        if !replica.leads {
+        if !replica.leads || replica.node.raft.state != StateRole::Leader {
             return Err(refused(format!("n{id} does not lead")));
         }
-        let (before, data) = (replica.records.len(), [&[RECORD], value.as_bytes()].concat());
-        replica.node.propose(Vec::new(), data).map_err(|error| refused(error.to_string()))?;
-        let added =
-            (0..burst).take_while(|_| replica.node.propose(Vec::new(), b"-".to_vec()).is_ok()).count();
-        self.burst_budget -= added as u64;
-        self.run(id);
+        let before = replica.records.len();
+        let entrance = if self.dice.one_in(self.settings.forward_rate) { self.follower_of(id) } else { id };
+        let mut submit = |node: u64, data: &[u8]| {
+            let replica = self.up.get_mut(&node).expect("a node that is up");
+            replica.node.propose(Vec::new(), self.settings.padded(data, &mut self.dice))
+        };
+        submit(entrance, &[&[RECORD], value.as_bytes()].concat())
+            .map_err(|error| refused(error.to_string()))?;
+        // They would use up the limit on uncommitted bytes before a forwarded record arrives.
+        let burst = if entrance == id { burst } else { 0 };
+        self.burst_budget -= (0..burst).take_while(|_| submit(id, b"-").is_ok()).count() as u64;
+        self.run(entrance);
         for _ in 0..within_ms {
             self.step();
             let replica = self.replica(id)?;
@@ -140,6 +146,17 @@ impl Group {
             }
         }
         Err(in_doubt(format!("n{id} has not applied it")))
+    }
+
+    /// A follower that can reach this leader, or else the leader.
+    fn follower_of(&self, leader: u64) -> u64 {
+        let follows = |(id, one): &(&u64, &Replica)| {
+            **id != leader
+                && one.node.raft.leader_id == leader
+                && !one.is_paused
+                && !self.cuts.contains(&(**id, leader))
+        };
+        self.up.iter().find(follows).map_or(leader, |(id, _)| *id)
     }
 
     fn read(&mut self, id: u64, within_ms: u64) -> Result<Json, Failure> {
@@ -217,8 +234,8 @@ impl Group {
             // Snapshots are large and have a connection of their own, so they are often late or sent again.
             let is_snapshot = message.msg_type == MessageType::MsgSnapshot;
             let rate = |usual: u64| if is_snapshot { usual.min(2) } else { usual };
-            // The library needs every read request to be unique.
-            if message.msg_type != MessageType::MsgReadIndex
+            // The library needs every read request to be unique, and would append a repeated proposal twice.
+            if !matches!(message.msg_type, MessageType::MsgReadIndex | MessageType::MsgPropose)
                 && self.dice.one_in(rate(self.settings.duplicate_rate))
             {
                 self.send(id, message.clone(), true);

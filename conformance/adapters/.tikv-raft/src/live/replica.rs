@@ -41,6 +41,7 @@ pub struct Replica {
     /// Committed entries, and when each is applied.
     committed: VecDeque<(u64, Entry)>,
     next_tick: u64,
+    next_ready: u64,
     /// The election timeout in ticks. The library would draw it without a seed.
     timeout: usize,
 }
@@ -73,6 +74,7 @@ impl Replica {
             flushes: VecDeque::new(),
             committed: VecDeque::new(),
             next_tick: now + 1 + dice.below(TICK_MS),
+            next_ready: now,
             timeout: 0,
         };
         replica.draw_timeout(dice);
@@ -95,6 +97,12 @@ impl Replica {
             self.tick(all, settings, dice);
         }
         self.finish_flushes(now, &mut sent);
+        if now < self.next_ready {
+            return sent;
+        }
+        if settings.ready_time > 0 && self.node.has_ready() {
+            self.next_ready = now + settings.duration(settings.ready_time, dice);
+        }
         loop {
             while self.node.has_ready() {
                 self.handle_ready(now, settings, dice, &mut sent);
@@ -110,6 +118,7 @@ impl Replica {
     pub fn is_due(&self, now: u64) -> bool {
         !self.inbox.is_empty()
             || now >= self.next_tick
+            || now == self.next_ready
             || self.flushes.front().is_some_and(|flush| flush.due <= now)
             || self.committed.front().is_some_and(|(due, _)| *due <= now)
     }
@@ -126,11 +135,11 @@ impl Replica {
         }
         if self.leads && dice.one_in(settings.resize_rate) {
             let window = settings.config.max_inflight_msgs;
-            self.node.raft.adjust_max_inflight_msgs(
-                dice.pick(all),
-                dice.pick(&[window.div_ceil(2), window, 2 * window]),
-            );
-            self.node.raft.maybe_free_inflight_buffers();
+            let size = 1 + dice.below(2 * window as u64) as usize;
+            self.node.raft.adjust_max_inflight_msgs(dice.pick(all), size);
+            if dice.one_in(4) {
+                self.node.raft.maybe_free_inflight_buffers();
+            }
         }
         if self.node.raft.state == StateRole::Leader && dice.one_in(settings.change_rate) {
             // A leader may drop a proposal. Another follows.
@@ -151,7 +160,9 @@ impl Replica {
         let last_write = self.node.mut_store().save(&ready);
         let mut committed = ready.take_committed_entries();
         let (sync, messages) = (ready.must_sync().then_some(last_write), ready.take_persisted_messages());
-        if settings.flush_time == 0 {
+        if settings.flush_time == 0 || dice.one_in(settings.sync_rate) {
+            // `advance_append` reports the earlier `Ready`s as persisted too.
+            self.persist(u64::MAX, sent);
             self.node.mut_store().flush(sync.unwrap_or(0));
             sent.extend(messages);
             let mut light = self.node.advance_append(ready);
@@ -177,6 +188,13 @@ impl Replica {
     }
 
     fn finish_flushes(&mut self, now: u64, sent: &mut Vec<Message>) {
+        if let Some(ready) = self.persist(now, sent) {
+            self.node.on_persist_ready(ready);
+        }
+    }
+
+    /// Flushes what is due, and returns the number of the last such `Ready`.
+    fn persist(&mut self, now: u64, sent: &mut Vec<Message>) -> Option<u64> {
         let count = self.flushes.iter().take_while(|flush| flush.due <= now).count();
         let mut last = None;
         for flush in self.flushes.drain(..count) {
@@ -184,9 +202,7 @@ impl Replica {
             sent.extend(flush.messages);
             last = Some(flush.ready);
         }
-        if let Some(ready) = last {
-            self.node.on_persist_ready(ready);
-        }
+        last
     }
 
     fn restore(&mut self, snapshot: &Snapshot) {
@@ -207,7 +223,8 @@ impl Replica {
             let members = match entry.entry_type {
                 EntryType::EntryNormal => {
                     let record = entry.data.strip_prefix(&[RECORD]);
-                    self.records.extend(record.map(|bytes| String::from_utf8_lossy(bytes).into_owned()));
+                    let text = record.map(String::from_utf8_lossy);
+                    self.records.extend(text.map(|text| text.trim_end_matches('\0').to_owned()));
                     continue;
                 }
                 EntryType::EntryConfChange => {

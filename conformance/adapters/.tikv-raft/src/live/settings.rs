@@ -37,6 +37,10 @@ pub struct Settings {
     pub report_rate: u64,
     /// With 0, a `Ready` is persisted before it is advanced.
     pub flush_time: u64,
+    /// Of the `Ready`s of an asynchronous node that are persisted at once all the same.
+    pub sync_rate: u64,
+    /// How long a node collects messages and proposals before it takes the next `Ready`.
+    pub ready_time: u64,
     pub apply_time: u64,
     /// Of flushes, and of batches to apply, that take several election timeouts.
     pub stall_rate: u64,
@@ -47,6 +51,10 @@ pub struct Settings {
     pub snapshot_interval: u64,
     /// How many entries that a snapshot covers stay in the log.
     pub trailing: u64,
+    /// The least and the most bytes added to an entry.
+    pub padding: (u64, u64),
+    /// Of proposals that a follower forwards.
+    pub forward_rate: u64,
     /// Of proposals that come with a burst of other clients' entries.
     pub burst_rate: u64,
     /// Of the milliseconds soon after a fault with a leadership transfer. Later ones would cure a stalled group.
@@ -64,10 +72,16 @@ impl Settings {
         dice.below(most + 1)
     }
 
+    pub fn padded(&self, data: &[u8], dice: &mut Dice) -> Vec<u8> {
+        let (least, most) = self.padding;
+        let count = least + if dice.one_in(2) { 0 } else { dice.below(most - least + 1) };
+        [data, &vec![0; count as usize]].concat()
+    }
+
     pub fn draw(dice: &mut Dice, nodes: usize, production: bool) -> Self {
         // The suite expects progress of any majority of the nodes. Of four, that holds a majority of any three voters.
         let change_rate = if nodes == 4 { dice.pick(&[0, 4, 10, 25]) } else { 0 };
-        let max_size_per_msg = dice.pick(&[0, 40, 1 << 20]);
+        let max_size_per_msg = dice.pick(&[0, 40, 100, 1 << 20]);
         let config = Config {
             election_tick: 10,
             heartbeat_tick: dice.pick(&[1, 2, 3]),
@@ -76,8 +90,13 @@ impl Settings {
             check_quorum: dice.one_in(2) || production || change_rate > 0,
             max_size_per_msg,
             max_inflight_msgs: dice.pick(&[1, 2, 3, 5, 16, 256]),
-            max_uncommitted_size: dice.pick(&[NO_LIMIT, max_size_per_msg + 8, max_size_per_msg + 30]),
-            max_committed_size_per_ready: dice.pick(&[NO_LIMIT, 0, 40]),
+            max_uncommitted_size: dice.pick(&[
+                NO_LIMIT,
+                NO_LIMIT,
+                max_size_per_msg + 8,
+                max_size_per_msg + 30,
+            ]),
+            max_committed_size_per_ready: dice.pick(&[NO_LIMIT, 0, 40, 100]),
             skip_bcast_commit: dice.one_in(3),
             batch_append: dice.one_in(3),
             ..Config::default()
@@ -90,15 +109,19 @@ impl Settings {
             straggler_rate: dice.pick(&[0, 0, 100, 20]),
             report_rate: dice.pick(&[0, 0, 1, 5]),
             flush_time: dice.pick(&[0, 3, 15]),
+            sync_rate: dice.pick(&[0, 0, 4]),
+            ready_time: dice.pick(&[0, 0, 4, 12]),
             apply_time: dice.pick(&[0, 0, 5, 30]),
             stall_rate: dice.pick(&[0, 0, 15, 60]),
             reboot_rate: dice.pick(&[0, 0, 10, 50]),
             slow_read_rate: dice.pick(&[0, 0, 7]),
             snapshot_interval: dice.pick(&[3, 8, 30, u64::MAX]),
             trailing: dice.pick(&[0, 2, 10]),
+            padding: dice.pick(&[(0, 0), (0, 20), (0, 90), (50, 60)]),
+            forward_rate: dice.pick(&[0, 0, 0, 3, 1]),
             burst_rate: dice.pick(&[0, 3, 10]),
             transfer_rate: dice.pick(&[0, 0, 50, 300]),
-            resize_rate: dice.pick(&[0, 0, 3]),
+            resize_rate: dice.pick(&[0, 0, 1, 3]),
             change_rate,
         }
     }
