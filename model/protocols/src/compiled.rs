@@ -2,6 +2,9 @@
 //!
 //! Generic code is compiled in the crate that calls it, at that crate's optimisation level. These functions are not generic, so an
 //! unoptimised caller searches at full speed and does not compile the search again.
+//!
+//! The opposite holds for `#[inline]` functions. Those of each model's `story.rs` and `readable.rs` have that attribute so that they are compiled
+//! in their unoptimised callers: they run once for each counterexample, and would be a fifth of this crate's build.
 
 use crate::check::{self, Options, Outcome, Setting};
 use crate::family::Family;

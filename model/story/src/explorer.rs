@@ -11,11 +11,13 @@ use highwater_search::Walk;
 #[macro_export]
 macro_rules! explorer_views {
     () => {
+        #[inline]
         fn format_step(&self, before: &Self::State, action: Self::Action) -> Option<String> {
             let after = self.next_state(before, action)?;
             Some($crate::explorer::step(self, before, action, &after))
         }
 
+        #[inline]
         fn as_svg(&self, path: stateright::Path<Self::State, Self::Action>) -> Option<String> {
             $crate::explorer::diagram(self, path)
         }

@@ -237,10 +237,12 @@ impl Family for Isr {
         rules::GRAINS
     }
 
+    #[inline]
     fn readable(&self, state: &State) -> Readable {
         readable::read(self, state)
     }
 
+    #[inline]
     fn state_from(&self, readable: &Readable) -> Result<State, String> {
         readable::write(self, readable)
     }

@@ -118,19 +118,23 @@ pub struct ReadableHistory {
 const VALUES: [char; RECORDS_MAX] = ['x', 'y', 'z', 'w'];
 const MESSAGE_KINDS: [&str; 5] = ["fetch", "records", "diverging", "alter-partition", "ineligible"];
 
+#[inline]
 fn list(mask: u8) -> Vec<u8> {
     members(mask).map(|node| node + 1).collect()
 }
 
+#[inline]
 fn number(node: u8) -> u8 {
     if node == NOBODY { 0 } else { node + 1 }
 }
 
+#[inline]
 fn letters(mask: u8) -> String {
     (0..RECORDS_MAX).filter(|bit| mask & 1 << bit != 0).map(|bit| VALUES[bit]).collect()
 }
 
 /// The readable form of a state.
+#[inline]
 pub(super) fn read(model: &Isr, state: &State) -> Readable {
     let nodes = model.bounds.nodes as usize;
     let controller = &state.controller;
@@ -158,6 +162,7 @@ pub(super) fn read(model: &Isr, state: &State) -> Readable {
     }
 }
 
+#[inline]
 fn read_replica(node: &Node, nodes: usize) -> ReadableReplica {
     let written = |&record: &u8| format!("{}@{}", VALUES[value_of(record) as usize], epoch_of(record));
     ReadableReplica {
@@ -179,6 +184,7 @@ fn read_replica(node: &Node, nodes: usize) -> ReadableReplica {
     }
 }
 
+#[inline]
 fn read_message(message: &Message) -> ReadableMessage {
     ReadableMessage {
         kind: MESSAGE_KINDS[message.kind() as usize - 1].to_owned(),
@@ -193,6 +199,7 @@ fn read_message(message: &Message) -> ReadableMessage {
 }
 
 /// The state that a reader wrote.
+#[inline]
 pub(super) fn write(model: &Isr, readable: &Readable) -> Result<State, String> {
     let nodes = model.bounds.nodes;
     let mut state: State = bytemuck::Zeroable::zeroed();
@@ -239,6 +246,7 @@ pub(super) fn write(model: &Isr, readable: &Readable) -> Result<State, String> {
     Ok(state)
 }
 
+#[inline]
 fn write_replica(replica: &ReadableReplica, nodes: u8) -> Result<Node, String> {
     let mut node: Node = bytemuck::Zeroable::zeroed();
     if replica.log.len() > RECORDS_MAX {
@@ -270,6 +278,7 @@ fn write_replica(replica: &ReadableReplica, nodes: u8) -> Result<Node, String> {
     Ok(node)
 }
 
+#[inline]
 fn write_record(text: &str) -> Result<u8, String> {
     let wrong = || format!("record {text:?}: write it as x@1, the value x, y, z or w and the epoch");
     let (value, epoch) = text.split_once('@').ok_or_else(wrong)?;
@@ -281,6 +290,7 @@ fn write_record(text: &str) -> Result<u8, String> {
     Ok(record(epoch, value as u8))
 }
 
+#[inline]
 fn write_controller(model: &Isr, readable: &ReadableController) -> Result<Controller, String> {
     let nodes = model.bounds.nodes;
     let mut controller = Controller {
@@ -305,6 +315,7 @@ fn write_controller(model: &Isr, readable: &ReadableController) -> Result<Contro
     Ok(controller)
 }
 
+#[inline]
 fn write_message(readable: &ReadableMessage, nodes: u8) -> Result<Message, String> {
     let kind = MESSAGE_KINDS
         .iter()
@@ -345,10 +356,12 @@ fn write_message(readable: &ReadableMessage, nodes: u8) -> Result<Message, Strin
     Ok(message)
 }
 
+#[inline]
 fn at_most(what: &str, value: u8, limit: u8) -> Result<u8, String> {
     if value <= limit { Ok(value) } else { Err(format!("{what}: {value} is above the limit {limit}")) }
 }
 
+#[inline]
 fn index_of(number: u8, nodes: u8) -> Result<u8, String> {
     match number {
         0 => Ok(NOBODY),
@@ -357,6 +370,7 @@ fn index_of(number: u8, nodes: u8) -> Result<u8, String> {
     }
 }
 
+#[inline]
 fn mask_of(numbers: &[u8], nodes: u8) -> Result<u8, String> {
     numbers.iter().try_fold(0, |mask, &number| match index_of(number, nodes)? {
         NOBODY => Err("replica 0 is nobody".to_owned()),
@@ -364,6 +378,7 @@ fn mask_of(numbers: &[u8], nodes: u8) -> Result<u8, String> {
     })
 }
 
+#[inline]
 fn mask_of_letters(letters: &str) -> Result<u8, String> {
     letters.chars().try_fold(0, |mask, letter| {
         let bit = VALUES.iter().position(|&value| value == letter);

@@ -10,6 +10,7 @@ use super::state::{
 use super::{Action, Isr};
 
 impl Storyboard for Isr {
+    #[inline]
     fn lanes(&self) -> Vec<Lane> {
         let replica = |number: u8| Lane { name: format!("n{number}"), kind: LaneKind::Node };
         let mut lanes: Vec<Lane> = (1..=self.bounds.nodes).map(replica).collect();
@@ -17,6 +18,7 @@ impl Storyboard for Isr {
         lanes
     }
 
+    #[inline]
     fn view(&self, state: &State) -> Vec<LaneView> {
         let mut views: Vec<LaneView> =
             (0..self.bounds.nodes).map(|index| replica(state, index, self.bounds.nodes)).collect();
@@ -24,12 +26,14 @@ impl Storyboard for Isr {
         views
     }
 
+    #[inline]
     fn narrate(&self, before: &State, action: &Action, after: &State) -> Vec<Event> {
         let mut teller = Teller { controller: self.bounds.nodes as usize, before, after, events: Vec::new() };
         teller.tell(action);
         teller.events
     }
 
+    #[inline]
     fn landmarks(&self, walk: &Walk<Self>) -> Vec<(usize, String)> {
         let states: Vec<&State> =
             std::iter::once(&walk.start).chain(walk.steps.iter().map(|(_, state)| state)).collect();
@@ -46,27 +50,33 @@ impl Storyboard for Isr {
 }
 
 /// `x`, `y`, `z`, `w` in the order of production.
+#[inline]
 fn value(value: u8) -> char {
     ['x', 'y', 'z', 'w'][value as usize]
 }
 
+#[inline]
 fn values(mask: u8) -> String {
     (0..4).filter(|bit| mask & 1 << bit != 0).map(value).collect()
 }
 
+#[inline]
 fn name(node: u8) -> String {
     if node == NOBODY { "nobody".to_owned() } else { format!("n{}", node + 1) }
 }
 
+#[inline]
 fn set(mask: u8) -> String {
     let names: Vec<String> = members(mask).map(name).collect();
     format!("{{{}}}", names.join(","))
 }
 
+#[inline]
 fn written(record: u8) -> String {
     format!("{}@{}", value(value_of(record)), epoch_of(record))
 }
 
+#[inline]
 fn replica(state: &State, index: u8, nodes: u8) -> LaneView {
     let node = &state.nodes[index as usize];
     let mut fields = Vec::new();
@@ -112,6 +122,7 @@ fn replica(state: &State, index: u8, nodes: u8) -> LaneView {
     }
 }
 
+#[inline]
 fn controller(state: &State) -> LaneView {
     let controller = &state.controller;
     let mut fields = Vec::new();
@@ -136,6 +147,7 @@ fn controller(state: &State) -> LaneView {
 }
 
 /// The words of a message, the same wherever it is met.
+#[inline]
 fn words(message: &Message) -> String {
     match message.kind() {
         FETCH => format!(
@@ -192,6 +204,7 @@ struct Teller<'a> {
 }
 
 impl Teller<'_> {
+    #[inline]
     fn tell(&mut self, action: &Action) {
         let handled = match *action {
             Action::HandleFetch { slot }
@@ -220,6 +233,7 @@ impl Teller<'_> {
     }
 
     /// What the action itself says and no change of state shows.
+    #[inline]
     fn tell_cause(&mut self, action: &Action) {
         match *action {
             Action::Produce { leader } if leader == NOBODY => {
@@ -274,6 +288,7 @@ impl Teller<'_> {
         }
     }
 
+    #[inline]
     fn tell_metadata(&mut self, node: usize) {
         let controller = &self.after.controller;
         let text = format!(
@@ -288,6 +303,7 @@ impl Teller<'_> {
         self.events.push(Event::Receive { from, to: node, text });
     }
 
+    #[inline]
     fn tell_controller(&mut self) {
         let (before, after, lane) = (self.before.controller, self.after.controller, self.controller);
         if before.isr != after.isr {
@@ -306,6 +322,7 @@ impl Teller<'_> {
         }
     }
 
+    #[inline]
     fn tell_replica(&mut self, lane: usize) {
         let (before, after) = (self.before.nodes[lane], self.after.nodes[lane]);
         let crashed = before.is_up() && !after.is_up();
@@ -325,6 +342,7 @@ impl Teller<'_> {
         }
     }
 
+    #[inline]
     fn tell_role(&mut self, lane: usize, before: &Node, after: &Node, crashed: bool) {
         if after.leads() && after.epoch != before.epoch {
             self.note(lane, Mark::Elected, format!("leads epoch {}", after.epoch));
@@ -337,6 +355,7 @@ impl Teller<'_> {
     }
 
     /// Messages that are new were sent; those that are gone and were not handled are lost.
+    #[inline]
     fn tell_network(&mut self, handled: Option<Message>) {
         let mut gone: Vec<Message> = present(self.before);
         let mut new: Vec<Message> = Vec::new();
@@ -360,19 +379,23 @@ impl Teller<'_> {
         }
     }
 
+    #[inline]
     fn ends(&self, message: &Message) -> (usize, usize, String) {
         (self.lane(message.from()), self.lane(message.to()), words(message))
     }
 
+    #[inline]
     fn lane(&self, node: u8) -> usize {
         if node == NOBODY { self.controller } else { node as usize }
     }
 
+    #[inline]
     fn note(&mut self, lane: usize, mark: Mark, text: String) {
         self.events.push(Event::Note { lane, mark, text });
     }
 }
 
+#[inline]
 fn present(state: &State) -> Vec<Message> {
     state.messages.iter().copied().filter(|message| message.kind() != EMPTY).collect()
 }

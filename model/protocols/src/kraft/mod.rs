@@ -218,10 +218,12 @@ impl Family for Kraft {
         GRAINS
     }
 
+    #[inline]
     fn readable(&self, state: &State) -> ReadableState {
         self.write(state)
     }
 
+    #[inline]
     fn state_from(&self, readable: &ReadableState) -> Result<State, String> {
         self.read(readable)
     }

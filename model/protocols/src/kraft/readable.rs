@@ -124,6 +124,7 @@ pub struct ReadableMessage {
     pub high_watermark: u8,
 }
 
+#[inline]
 fn nobody() -> String {
     voter_name(NOBODY)
 }
@@ -135,6 +136,7 @@ const STAINS: [Stain; 3] = [
 ];
 
 impl Kraft {
+    #[inline]
     pub(super) fn write(&self, state: &State) -> ReadableState {
         let epochs = (1..=7).rev().find(|epoch| state.leaders.get(*epoch) != NOBODY).unwrap_or(0);
         ReadableState {
@@ -152,6 +154,7 @@ impl Kraft {
         }
     }
 
+    #[inline]
     fn voter(&self, state: &State, index: usize) -> ReadableVoter {
         let node = &state.nodes[index];
         ReadableVoter {
@@ -171,6 +174,7 @@ impl Kraft {
         }
     }
 
+    #[inline]
     pub(super) fn read(&self, readable: &ReadableState) -> Result<State, String> {
         let voters = usize::from(self.bounds.nodes);
         if readable.voters.len() != voters {
@@ -212,6 +216,7 @@ impl Kraft {
         Ok(state)
     }
 
+    #[inline]
     fn node(&self, voter: &ReadableVoter) -> Result<Node, String> {
         let role = role::NAMES.iter().position(|name| *name == voter.role);
         let mut node = Node {
@@ -241,6 +246,7 @@ impl Kraft {
         Ok(node)
     }
 
+    #[inline]
     fn message(&self, message: &ReadableMessage) -> Result<Message, String> {
         let kind = kind::NAMES.iter().position(|name| *name == message.kind).filter(|kind| *kind > 0);
         let kind = kind.ok_or_else(|| format!("messages: no such kind: {}", message.kind))? as u8;
@@ -272,10 +278,12 @@ impl Kraft {
         }))
     }
 
+    #[inline]
     fn epoch(&self, epoch: u8) -> Result<u8, String> {
         at_most("epoch", epoch, self.bounds.epochs)
     }
 
+    #[inline]
     fn voter_id(&self, name: &str) -> Result<u8, String> {
         (NOBODY..=self.bounds.nodes)
             .find(|id| voter_name(*id) == name)
@@ -283,6 +291,7 @@ impl Kraft {
     }
 }
 
+#[inline]
 fn message_to_readable(fields: Fields) -> ReadableMessage {
     let diverging = fields.kind == kind::DIVERGING;
     ReadableMessage {
@@ -299,10 +308,12 @@ fn message_to_readable(fields: Fields) -> ReadableMessage {
     }
 }
 
+#[inline]
 fn at_most(name: &str, value: u8, max: u8) -> Result<u8, String> {
     if value <= max { Ok(value) } else { Err(format!("{name}: {value} is more than {max}")) }
 }
 
+#[inline]
 fn log(names: &[String]) -> Result<Log, String> {
     if names.len() > usize::from(LOG_MAX) {
         return Err(format!("log: {} records are more than {LOG_MAX}", names.len()));
@@ -310,6 +321,7 @@ fn log(names: &[String]) -> Result<Log, String> {
     names.iter().try_fold(Log::default(), |log, name| Ok(log.with(record_of(name)?)))
 }
 
+#[inline]
 fn record_of(name: &str) -> Result<Record, String> {
     (1..=7)
         .flat_map(|epoch| (0..=3).map(move |value| record(epoch, value)))

@@ -9,26 +9,31 @@ use crate::trace::{Event, Lane, LaneKind, LaneView, LogView, Mark, RecordView, S
 use crate::voting::NOBODY;
 
 /// `n1` of the voter with index 0.
+#[inline]
 pub(super) fn node_name(index: usize) -> String {
     format!("n{}", index + 1)
 }
 
 /// `n1` of the voter with id 1, `-` of nobody.
+#[inline]
 pub(super) fn voter_name(id: u8) -> String {
     if id == NOBODY { "-".to_owned() } else { format!("n{id}") }
 }
 
 /// `LC` of a LeaderChange record, `x`, `y`, `z` of the first, second, third client record.
+#[inline]
 pub(super) fn value_name(value: u8) -> &'static str {
     ["LC", "x", "y", "z"][usize::from(value)]
 }
 
 /// `x@2`: value and epoch.
+#[inline]
 pub(super) fn record_name(record: Record) -> String {
     format!("{}@{}", value_name(record_value(record)), record_epoch(record))
 }
 
 /// What is written beside the arrow of a message.
+#[inline]
 fn message_text(fields: Fields) -> String {
     let Fields { epoch, offset, last, record, high_watermark, .. } = fields;
     match fields.kind {
@@ -44,30 +49,36 @@ fn message_text(fields: Fields) -> String {
     }
 }
 
+#[inline]
 fn vote_text(candidate: usize, asking: &Node) -> String {
     let Node { asked, asked_end, asked_last, .. } = asking;
     format!("Vote epoch={asked} candidate={} end={asked_end}@{asked_last}", node_name(candidate))
 }
 
+#[inline]
 fn begin_text(epoch: u8, leader: u8) -> String {
     format!("BeginQuorumEpoch epoch={epoch} leader={}", voter_name(leader))
 }
 
+#[inline]
 fn end_text(epoch: u8, leader: u8) -> String {
     format!("EndQuorumEpoch epoch={epoch} leader={}", voter_name(leader))
 }
 
 impl Storyboard for Kraft {
+    #[inline]
     fn lanes(&self) -> Vec<Lane> {
         (0..usize::from(self.bounds.nodes))
             .map(|index| Lane { name: node_name(index), kind: LaneKind::Node })
             .collect()
     }
 
+    #[inline]
     fn view(&self, state: &State) -> Vec<LaneView> {
         (0..usize::from(self.bounds.nodes)).map(|index| self.view_of(state, index)).collect()
     }
 
+    #[inline]
     fn narrate(&self, before: &State, action: &Action, after: &State) -> Vec<Event> {
         let mut events = Vec::new();
         self.causes(before, *action, after, &mut events);
@@ -82,6 +93,7 @@ impl Storyboard for Kraft {
         events
     }
 
+    #[inline]
     fn landmarks(&self, walk: &Walk<Self>) -> Vec<(usize, String)> {
         let states: Vec<&State> =
             std::iter::once(&walk.start).chain(walk.steps.iter().map(|(_, state)| state)).collect();
@@ -90,6 +102,7 @@ impl Storyboard for Kraft {
 }
 
 impl Kraft {
+    #[inline]
     fn view_of(&self, state: &State, index: usize) -> LaneView {
         let node = &state.nodes[index];
         let mut fields = vec![("epoch".to_owned(), node.ballot.epoch.to_string())];
@@ -129,6 +142,7 @@ impl Kraft {
     }
 
     /// What set the step off.
+    #[inline]
     fn causes(&self, before: &State, action: Action, after: &State, events: &mut Vec<Event>) {
         let note = |lane: u8, mark, text: String| Event::Note { lane: lane.into(), mark, text };
         match action {
@@ -210,6 +224,7 @@ impl Kraft {
         }
     }
 
+    #[inline]
     fn tell_vote(
         &self,
         before: &State,
@@ -238,6 +253,7 @@ impl Kraft {
     }
 
     /// What the step did to one voter.
+    #[inline]
     fn effects(&self, before: &State, action: Action, after: &State, index: usize, events: &mut Vec<Event>) {
         let (was, is) = (&before.nodes[index], &after.nodes[index]);
         let restarted = matches!(action, Action::Restart { .. } | Action::Wipe { .. });
@@ -289,6 +305,7 @@ impl Kraft {
     /// Raft's Figure 8, as far as a walk goes through all of it: (a) a leader has a record of its epoch, (b) another
     /// one has a different record at that offset, (c) the first leads again and counts the old record as committed,
     /// (d) one without the record leads.
+    #[inline]
     fn figure_8(&self, states: &[&State]) -> Option<Vec<(usize, String)>> {
         let nodes = usize::from(self.bounds.nodes);
         let position = |from: usize, found: &dyn Fn(&State) -> Option<usize>| {
@@ -341,6 +358,7 @@ impl Kraft {
 }
 
 /// The records of `log` from `offset` on.
+#[inline]
 fn tail(log: Log, offset: u8) -> String {
     log.records().skip(offset.into()).map(record_name).collect::<Vec<_>>().join(" ")
 }

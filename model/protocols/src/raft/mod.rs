@@ -209,10 +209,12 @@ impl Family for Raft {
         rules::GRAINS
     }
 
+    #[inline]
     fn readable(&self, state: &State) -> ReadableState {
         self.to_readable(state)
     }
 
+    #[inline]
     fn state_from(&self, readable: &ReadableState) -> Result<State, String> {
         self.state_of(readable)
     }

@@ -153,16 +153,19 @@ const STAINS: [Stain; 3] = [
 const VALUES: [&str; 4] = ["no-op", "x", "y", "z"];
 
 /// The name of an entry's value.
+#[inline]
 pub(crate) fn value_of(entry: Entry) -> &'static str {
     VALUES[usize::from(entry.value())]
 }
 
 /// An entry as text: `x@2`.
+#[inline]
 pub(crate) fn entry_text(entry: Entry) -> String {
     format!("{}@{}", value_of(entry), entry.term())
 }
 
 impl Raft {
+    #[inline]
     pub(crate) fn to_readable(&self, state: &State) -> ReadableState {
         let nodes = usize::from(self.bounds.nodes);
         let committed = |index| ReadableCommit {
@@ -181,6 +184,7 @@ impl Raft {
         }
     }
 
+    #[inline]
     pub(crate) fn state_of(&self, readable: &ReadableState) -> Result<State, String> {
         let nodes = self.bounds.nodes;
         if readable.servers.len() != usize::from(nodes) {
@@ -223,6 +227,7 @@ impl Raft {
         Ok(state)
     }
 
+    #[inline]
     fn read_server(&self, state: &mut State, server: usize, written: &ReadableServer) -> Result<(), String> {
         let voted = written.voted.map_or(Ok(NOBODY), |voted| self.server(voted).map(|_| voted))?;
         state.ballots[server] = Ballot { epoch: self.term(written.term)?, voted };
@@ -265,6 +270,7 @@ impl Raft {
         Ok(())
     }
 
+    #[inline]
     fn read_message(&self, written: &ReadableMessage) -> Result<Message, String> {
         let kind = match written.kind {
             ReadableKind::VoteRequest => Kind::VoteRequest,
@@ -287,11 +293,13 @@ impl Raft {
         .pack())
     }
 
+    #[inline]
     fn server(&self, id: u8) -> Result<usize, String> {
         let known = (1..=self.bounds.nodes).contains(&id);
         if known { Ok(usize::from(id) - 1) } else { Err(format!("there is no server {id}")) }
     }
 
+    #[inline]
     fn term(&self, term: u8) -> Result<u8, String> {
         if term <= self.bounds.terms {
             Ok(term)
@@ -300,10 +308,12 @@ impl Raft {
         }
     }
 
+    #[inline]
     fn set_of(&self, servers: &[u8]) -> Result<u32, String> {
         servers.iter().try_fold(0, |set, &id| Ok(set | 1 << self.server(id)?))
     }
 
+    #[inline]
     fn entry(&self, text: &str) -> Result<Entry, String> {
         let unreadable = || format!("{text} is no entry: they read x@2, with x, y, z or no-op");
         let (value, term) = text.split_once('@').ok_or_else(unreadable)?;
@@ -312,6 +322,7 @@ impl Raft {
         Ok(Entry::new(self.term(term)?, value as u8))
     }
 
+    #[inline]
     fn pushed(&self, log: Log, text: &str) -> Result<Log, String> {
         if log.len() == ENTRIES_MAX {
             return Err(format!("a log holds {ENTRIES_MAX} entries at most"));
@@ -320,6 +331,7 @@ impl Raft {
     }
 }
 
+#[inline]
 fn readable_server(state: &State, server: usize, nodes: usize) -> ReadableServer {
     let (log, ballot, progress) = (state.logs[server], state.ballots[server], state.progress[server]);
     let mut written = ReadableServer {
@@ -353,6 +365,7 @@ fn readable_server(state: &State, server: usize, nodes: usize) -> ReadableServer
     written
 }
 
+#[inline]
 fn readable_message(parts: Parts) -> ReadableMessage {
     ReadableMessage {
         kind: match parts.kind {
@@ -373,6 +386,7 @@ fn readable_message(parts: Parts) -> ReadableMessage {
 }
 
 /// The servers of a set, counted from 1.
+#[inline]
 fn members(set: u32) -> Vec<u8> {
     (0..8).filter(|server| set >> server & 1 != 0).map(|server| server + 1).collect()
 }

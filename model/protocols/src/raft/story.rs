@@ -10,15 +10,18 @@ use super::readable::{entry_text, value_of};
 use super::state::{Entry, Kind, Message, Role, State};
 
 impl Storyboard for Raft {
+    #[inline]
     fn lanes(&self) -> Vec<Lane> {
         let lane = |server| Lane { name: format!("n{server}"), kind: LaneKind::Node };
         (1..=self.bounds.nodes).map(lane).collect()
     }
 
+    #[inline]
     fn view(&self, state: &State) -> Vec<LaneView> {
         (0..usize::from(self.bounds.nodes)).map(|server| self.lane(state, server)).collect()
     }
 
+    #[inline]
     fn narrate(&self, before: &State, action: &Action, after: &State) -> Vec<Event> {
         let mut events = Vec::new();
         match *action {
@@ -78,6 +81,7 @@ impl Storyboard for Raft {
         events
     }
 
+    #[inline]
     fn landmarks(&self, walk: &Walk<Self>) -> Vec<(usize, String)> {
         let states: Vec<&State> =
             std::iter::once(&walk.start).chain(walk.steps.iter().map(|(_, state)| state)).collect();
@@ -90,6 +94,7 @@ impl Storyboard for Raft {
 }
 
 impl Raft {
+    #[inline]
     fn lane(&self, state: &State, server: usize) -> LaneView {
         let (log, ballot, progress) = (state.logs[server], state.ballots[server], state.progress[server]);
         let peers = || (0..usize::from(self.bounds.nodes)).filter(move |&peer| peer != server);
@@ -132,6 +137,7 @@ impl Raft {
     }
 
     /// A request leaves; where it is answered in the same step, that too.
+    #[inline]
     fn tell_request(&self, state: &State, request: Message, after: &State, events: &mut Vec<Event>) {
         events.push(Event::Send { from: request.from(), to: request.to(), text: text_of(request) });
         if self.is_answered_at_once(state, request) {
@@ -140,6 +146,7 @@ impl Raft {
     }
 
     /// A message arrives; its answer leaves, and a refusal arrives too.
+    #[inline]
     fn tell_arrival(&self, state: &State, message: Message, after: &State, events: &mut Vec<Event>) {
         let (from, to) = (message.from(), message.to());
         events.push(Event::Receive { from, to, text: text_of(message) });
@@ -156,6 +163,7 @@ impl Raft {
 }
 
 /// What a server's changes say by themselves.
+#[inline]
 fn tell_changes(before: &State, after: &State, server: usize, restarted: bool, events: &mut Vec<Event>) {
     let term = after.term(server);
     match (before.role(server), after.role(server)) {
@@ -191,11 +199,13 @@ fn tell_changes(before: &State, after: &State, server: usize, restarted: bool, e
     }
 }
 
+#[inline]
 fn note(lane: usize, mark: Mark, text: String) -> Event {
     Event::Note { lane, mark, text }
 }
 
 /// A message as text, the same wherever it is told of.
+#[inline]
 fn text_of(message: Message) -> String {
     let parts = message.parts();
     let (term, index, log_term) = (parts.term, parts.index, parts.log_term);
@@ -222,6 +232,7 @@ struct Figure8 {
 }
 
 impl Figure8 {
+    #[inline]
     fn find(model: &Raft, states: &[&State]) -> Option<Self> {
         let nodes = usize::from(model.bounds.nodes);
         let majority = nodes / 2 + 1;

@@ -113,6 +113,7 @@ pub struct ReadableBallot {
     pub heard: Vec<String>,
 }
 
+#[inline]
 fn is_zero(value: &u8) -> bool {
     *value == 0
 }
@@ -125,6 +126,7 @@ const STAINS: [Stain; 5] = [
     (stain::STALE_ELECTED, "stale-elected"),
 ];
 
+#[inline]
 pub(super) fn read(model: &Zab, state: &State) -> ReadableState {
     ReadableState {
         servers: state.servers[..usize::from(model.bounds.servers)].iter().map(read_server).collect(),
@@ -140,6 +142,7 @@ pub(super) fn read(model: &Zab, state: &State) -> ReadableState {
     }
 }
 
+#[inline]
 fn read_server(server: &Server) -> ReadableServer {
     ReadableServer {
         phase: phase::NAMES[usize::from(server.phase)].to_owned(),
@@ -165,6 +168,7 @@ fn read_server(server: &Server) -> ReadableServer {
     }
 }
 
+#[inline]
 fn read_ballot(ballot: Ballot) -> ReadableBallot {
     let heard = |server| match ballot.heard(server) {
         Heard::Nothing => "-".to_owned(),
@@ -179,14 +183,17 @@ fn read_ballot(ballot: Ballot) -> ReadableBallot {
     }
 }
 
+#[inline]
 fn names(history: History) -> Vec<String> {
     history.zxids().map(zxid_name).collect()
 }
 
+#[inline]
 fn bits(set: u8) -> Vec<u8> {
     (0..8).filter(|bit| set >> bit & 1 == 1).collect()
 }
 
+#[inline]
 pub(super) fn write(model: &Zab, readable: &ReadableState) -> Result<State, String> {
     let (found, expected) = (readable.servers.len(), usize::from(model.bounds.servers));
     if found != expected {
@@ -221,6 +228,7 @@ pub(super) fn write(model: &Zab, readable: &ReadableState) -> Result<State, Stri
     Ok(state)
 }
 
+#[inline]
 fn write_server(readable: &ReadableServer, servers: u8) -> Result<Server, String> {
     let phase = phase::NAMES.iter().position(|name| *name == readable.phase);
     let phase = phase
@@ -259,6 +267,7 @@ fn write_server(readable: &ReadableServer, servers: u8) -> Result<Server, String
     Ok(written)
 }
 
+#[inline]
 fn write_plan(sync: &ReadableSync) -> Result<u8, String> {
     let mode = [Mode::Diff, Mode::Trunc, Mode::Snap].into_iter().find(|mode| mode.name() == sync.mode);
     let mode = mode.ok_or_else(|| format!("`{}` is none of DIFF, TRUNC, SNAP", sync.mode))?;
@@ -268,6 +277,7 @@ fn write_plan(sync: &ReadableSync) -> Result<u8, String> {
     Ok(Plan { mode, from: sync.from, to: sync.to }.pack())
 }
 
+#[inline]
 fn write_ballot(readable: &ReadableBallot) -> Result<Ballot, String> {
     let named = 1..=SERVERS_MAX as u8;
     if readable.round > ROUNDS_MAX || !named.contains(&readable.vote) || readable.heard.len() > SERVERS_MAX {
@@ -289,6 +299,7 @@ fn write_ballot(readable: &ReadableBallot) -> Result<Ballot, String> {
     Ok(ballot)
 }
 
+#[inline]
 fn set(bits: &[u8]) -> Result<u8, String> {
     bits.iter().try_fold(
         0,
@@ -298,6 +309,7 @@ fn set(bits: &[u8]) -> Result<u8, String> {
     )
 }
 
+#[inline]
 fn history(names: &[String]) -> Result<History, String> {
     if names.len() > usize::from(HISTORY_MAX) {
         return Err(format!("{} transactions are more than {HISTORY_MAX}", names.len()));
@@ -305,6 +317,7 @@ fn history(names: &[String]) -> Result<History, String> {
     names.iter().try_fold(History::default(), |history, name| Ok(history.with(zxid_of(name)?)))
 }
 
+#[inline]
 fn zxid_of(name: &str) -> Result<Zxid, String> {
     let all = (1..=7).flat_map(|epoch| (0..=3).map(move |counter| zxid(epoch, counter)));
     all.into_iter()

@@ -9,34 +9,41 @@ use super::state::{
 use crate::trace::{Event, Lane, LaneKind, LaneView, LogView, Mark, RecordView, Storyboard};
 
 /// `n1` of the server with index 0.
+#[inline]
 pub(super) fn server_name(index: usize) -> String {
     format!("n{}", index + 1)
 }
 
 /// `x`, `y`, `z` of the first, second, third transaction of an epoch; `0` where a counter ran over.
+#[inline]
 fn value_name(zxid: Zxid) -> &'static str {
     ["0", "x", "y", "z"][usize::from(counter_of(zxid))]
 }
 
 /// `x@2`: the first transaction of epoch 2; `-` of none.
+#[inline]
 pub(super) fn zxid_name(zxid: Zxid) -> String {
     if zxid == 0 { "-".to_owned() } else { format!("{}@{}", value_name(zxid), epoch_of(zxid)) }
 }
 
+#[inline]
 fn names(zxids: impl Iterator<Item = Zxid>) -> String {
     zxids.map(zxid_name).collect::<Vec<_>>().join(" ")
 }
 
 impl Storyboard for Zab {
+    #[inline]
     fn lanes(&self) -> Vec<Lane> {
         let lane = |index| Lane { name: server_name(index), kind: LaneKind::Node };
         (0..usize::from(self.bounds.servers)).map(lane).collect()
     }
 
+    #[inline]
     fn view(&self, state: &State) -> Vec<LaneView> {
         state.servers[..usize::from(self.bounds.servers)].iter().map(|server| self.view_of(server)).collect()
     }
 
+    #[inline]
     fn narrate(&self, before: &State, action: &Action, after: &State) -> Vec<Event> {
         let mut teller = Teller { model: self, before, after, events: Vec::new() };
         teller.cause(*action);
@@ -49,6 +56,7 @@ impl Storyboard for Zab {
 }
 
 impl Zab {
+    #[inline]
     fn view_of(&self, server: &Server) -> LaneView {
         let role = match server.phase {
             phase::LOOKING => "looking",
@@ -94,6 +102,7 @@ impl Zab {
     }
 
     /// What follows the first packet of a synchronisation, or is all of it.
+    #[inline]
     fn sync_text(&self, leader: &Server, plan: Plan) -> String {
         let listed = (plan.from..plan.to).filter(|index| leader.unlisted >> index & 1 == 0);
         let sent = names(listed.map(|index| leader.log.get(index)));
@@ -107,6 +116,7 @@ impl Zab {
 }
 
 /// The first packet of a synchronisation, where it comes alone.
+#[inline]
 fn opening_text(leader: &Server, plan: Plan) -> String {
     let zxid = match plan.mode {
         Mode::Trunc if plan.from == 0 => 0,
@@ -117,14 +127,17 @@ fn opening_text(leader: &Server, plan: Plan) -> String {
     format!("{} {}", plan.mode.name(), zxid_name(zxid))
 }
 
+#[inline]
 fn follower_info(server: &Server) -> String {
     format!("FOLLOWERINFO accepted={}", server.accepted)
 }
 
+#[inline]
 fn leader_info(leader: &Server) -> String {
     format!("LEADERINFO epoch={}", leader.epoch)
 }
 
+#[inline]
 fn ack_epoch(learner: &Server) -> String {
     let last = zxid_name(learner.last());
     match learner.phase {
@@ -142,6 +155,7 @@ struct Teller<'a> {
 
 impl Teller<'_> {
     /// What set the step off.
+    #[inline]
     fn cause(&mut self, action: Action) {
         let before = self.before;
         let was = |server: u8| before.servers[usize::from(server)];
@@ -253,6 +267,7 @@ impl Teller<'_> {
     }
 
     /// What the step did to one server.
+    #[inline]
     fn effects(&mut self, action: Action, server: usize) {
         let (was, is) = (self.before.servers[server], self.after.servers[server]);
         let crashed =
@@ -297,6 +312,7 @@ impl Teller<'_> {
     }
 
     /// What leaves in this step, to arrive in a later one.
+    #[inline]
     fn sendings(&mut self, action: Action) {
         if self.model.bounds.is_full_election() {
             return;
@@ -353,6 +369,7 @@ impl Teller<'_> {
     }
 
     /// A packet of its leader arrives at a learner.
+    #[inline]
     fn learner_gets(&mut self, learner: u8, text: impl Fn(&Server, &Server) -> String) {
         let leader = self.before.leader_of(learner.into());
         let text = text(&self.before.servers[leader], &self.before.servers[usize::from(learner)]);
@@ -360,32 +377,39 @@ impl Teller<'_> {
     }
 
     /// A packet of a learner arrives at its leader.
+    #[inline]
     fn leader_gets(&mut self, learner: u8, text: String) {
         self.receive(learner.into(), self.before.leader_of(learner.into()), text);
     }
 
+    #[inline]
     fn send(&mut self, from: usize, to: usize, text: String) {
         self.events.push(Event::Send { from, to, text });
     }
 
+    #[inline]
     fn receive(&mut self, from: usize, to: usize, text: String) {
         self.events.push(Event::Receive { from, to, text });
     }
 
+    #[inline]
     fn note(&mut self, lane: usize, mark: Mark, text: String) {
         self.events.push(Event::Note { lane, mark, text });
     }
 }
 
+#[inline]
 fn proposal(zxid: Zxid) -> String {
     format!("PROPOSAL {}", zxid_name(zxid))
 }
 
+#[inline]
 fn commit(zxid: Zxid) -> String {
     format!("COMMIT {}", zxid_name(zxid))
 }
 
 /// The transactions of `log` from `index` on.
+#[inline]
 fn tail(log: History, index: u8) -> String {
     names(log.zxids().skip(index.into()))
 }

@@ -229,10 +229,12 @@ impl Family for ZkController {
         flaws::CONTROLS
     }
 
+    #[inline]
     fn readable(&self, state: &State) -> ReadableState {
         readable::read(self, state)
     }
 
+    #[inline]
     fn state_from(&self, readable: &ReadableState) -> Result<State, String> {
         readable::write(self, readable)
     }

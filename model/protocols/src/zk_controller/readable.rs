@@ -131,6 +131,7 @@ const STAINS: [Stain; 4] = [
     (EPOCH_WENT_BACK, "epoch-went-back"),
 ];
 
+#[inline]
 pub(super) fn read(model: &ZkController, state: &State) -> ReadableState {
     let brokers = usize::from(model.bounds.brokers);
     let partitions = usize::from(model.bounds.partitions);
@@ -150,6 +151,7 @@ pub(super) fn read(model: &ZkController, state: &State) -> ReadableState {
     }
 }
 
+#[inline]
 fn read_broker(model: &ZkController, broker: &Broker) -> ReadableBroker {
     let partitions = usize::from(model.bounds.partitions);
     let numbers =
@@ -179,15 +181,18 @@ fn read_broker(model: &ZkController, broker: &Broker) -> ReadableBroker {
     }
 }
 
+#[inline]
 fn read_partition(partition: &Partition) -> ReadablePartition {
     let PartitionState { leader, epoch, isr, version } = partition.unpack();
     ReadablePartition { leader, epoch, isr, version }
 }
 
+#[inline]
 fn read_node(node: &Ephemeral) -> Option<ReadableNode> {
     node.client().map(|broker| ReadableNode { broker: broker + 1, session: node.tie().name().to_owned() })
 }
 
+#[inline]
 fn read_request(request: RequestState) -> ReadableRequest {
     ReadableRequest {
         from: request.from + 1,
@@ -199,6 +204,7 @@ fn read_request(request: RequestState) -> ReadableRequest {
     }
 }
 
+#[inline]
 pub(super) fn write(model: &ZkController, readable: &ReadableState) -> Result<State, String> {
     let brokers = usize::from(model.bounds.brokers);
     let partitions = usize::from(model.bounds.partitions);
@@ -265,6 +271,7 @@ pub(super) fn write(model: &ZkController, readable: &ReadableState) -> Result<St
     Ok(state)
 }
 
+#[inline]
 fn write_broker(model: &ZkController, readable: &ReadableBroker) -> Result<Broker, String> {
     let office = &readable.office;
     let mask = |numbers: &[u8]| -> Result<u8, String> {
@@ -300,6 +307,7 @@ fn write_broker(model: &ZkController, readable: &ReadableBroker) -> Result<Broke
     Ok(broker)
 }
 
+#[inline]
 fn write_partition(model: &ZkController, readable: &ReadablePartition) -> Result<Partition, String> {
     let ReadablePartition { leader, epoch, isr, version } = *readable;
     if leader > model.bounds.brokers || isr >> model.bounds.brokers != 0 {
@@ -311,6 +319,7 @@ fn write_partition(model: &ZkController, readable: &ReadablePartition) -> Result
     Ok(Partition::pack(PartitionState { leader, epoch, isr, version }))
 }
 
+#[inline]
 fn write_node(model: &ZkController, readable: Option<&ReadableNode>) -> Result<Ephemeral, String> {
     let Some(node) = readable else { return Ok(Ephemeral::ABSENT) };
     let tie = Tie::named(&node.session)
@@ -318,6 +327,7 @@ fn write_node(model: &ZkController, readable: Option<&ReadableNode>) -> Result<E
     Ok(Ephemeral::of(broker_index(model, node.broker)?, tie))
 }
 
+#[inline]
 fn broker_index(model: &ZkController, number: u8) -> Result<u8, String> {
     if number == 0 || number > model.bounds.brokers {
         return Err(format!(
@@ -328,6 +338,7 @@ fn broker_index(model: &ZkController, number: u8) -> Result<u8, String> {
     Ok(number - 1)
 }
 
+#[inline]
 fn partition_index(model: &ZkController, partition: u8) -> Result<u8, String> {
     if partition >= model.bounds.partitions {
         return Err(format!("there is no partition {partition}; the first is 0"));
@@ -335,6 +346,7 @@ fn partition_index(model: &ZkController, partition: u8) -> Result<u8, String> {
     Ok(partition)
 }
 
+#[inline]
 fn epoch(value: u8) -> Result<u8, String> {
     if value > EPOCHS_MAX {
         return Err(format!("controller epochs go to {EPOCHS_MAX}, not {value}"));

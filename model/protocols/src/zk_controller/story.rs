@@ -11,6 +11,7 @@ use super::state::{
 use super::{Action, ZkController};
 
 impl Storyboard for ZkController {
+    #[inline]
     fn lanes(&self) -> Vec<Lane> {
         let mut lanes: Vec<Lane> = (1..=self.bounds.brokers)
             .map(|number| Lane { name: format!("b{number}"), kind: LaneKind::Node })
@@ -19,6 +20,7 @@ impl Storyboard for ZkController {
         lanes
     }
 
+    #[inline]
     fn view(&self, state: &State) -> Vec<LaneView> {
         let brokers = &state.brokers[..usize::from(self.bounds.brokers)];
         let mut views: Vec<LaneView> = brokers.iter().map(|broker| self.broker(broker)).collect();
@@ -34,6 +36,7 @@ impl Storyboard for ZkController {
         views
     }
 
+    #[inline]
     fn narrate(&self, before: &State, action: &Action, after: &State) -> Vec<Event> {
         let mut teller = Teller { zk: usize::from(self.bounds.brokers), before, after, events: Vec::new() };
         teller.tell(action);
@@ -41,6 +44,7 @@ impl Storyboard for ZkController {
         teller.events
     }
 
+    #[inline]
     fn landmarks(&self, walk: &Walk<Self>) -> Vec<(usize, String)> {
         let states: Vec<&State> =
             std::iter::once(&walk.start).chain(walk.steps.iter().map(|(_, state)| state)).collect();
@@ -51,6 +55,7 @@ impl Storyboard for ZkController {
 }
 
 impl ZkController {
+    #[inline]
     fn broker(&self, broker: &Broker) -> LaneView {
         let mut fields = vec![("session".to_owned(), broker.link.name().to_owned())];
         if broker.is(UNAWARE) {
@@ -87,12 +92,14 @@ impl ZkController {
 }
 
 /// A set of brokers.
+#[inline]
 fn set(mask: u8) -> String {
     let names: Vec<String> =
         (1..=3).filter(|number| mask >> (number - 1) & 1 != 0).map(|number| format!("b{number}")).collect();
     format!("{{{}}}", names.join(","))
 }
 
+#[inline]
 fn leader(number: u8) -> String {
     match number {
         0 => "none".to_owned(),
@@ -100,10 +107,12 @@ fn leader(number: u8) -> String {
     }
 }
 
+#[inline]
 fn text(state: &PartitionState) -> String {
     format!("leader={} epoch={} isr={} v{}", leader(state.leader), state.epoch, set(state.isr), state.version)
 }
 
+#[inline]
 fn node(node: Ephemeral) -> String {
     let Some(broker) = node.client() else { return "-".to_owned() };
     let session = match node.tie() {
@@ -114,6 +123,7 @@ fn node(node: Ephemeral) -> String {
     format!("b{}{session}", broker + 1)
 }
 
+#[inline]
 fn request(request: &RequestState) -> String {
     let RequestState { controller_epoch, partition, state, .. } = request;
     let PartitionState { leader: number, epoch, isr, .. } = *state;
@@ -132,6 +142,7 @@ struct Teller<'a> {
 }
 
 impl Teller<'_> {
+    #[inline]
     fn tell(&mut self, action: &Action) {
         let (before, after, zk) = (self.before, self.after, self.zk);
         match *action {
@@ -252,6 +263,7 @@ impl Teller<'_> {
         }
     }
 
+    #[inline]
     fn race(&mut self, broker: u8, answered: bool) {
         let (before, after, lane, zk) = (self.before, self.after, usize::from(broker), self.zk);
         let request = "create /controller";
@@ -273,6 +285,7 @@ impl Teller<'_> {
         }
     }
 
+    #[inline]
     fn elect(&mut self, broker: u8, partition: u8) {
         let (before, after, lane, slot) =
             (self.before, self.after, usize::from(broker), usize::from(partition));
@@ -293,6 +306,7 @@ impl Teller<'_> {
         }
     }
 
+    #[inline]
     fn deliver(&mut self, arrived: &RequestState) {
         let (from, to) = (usize::from(arrived.from), usize::from(arrived.to));
         self.events.push(Event::Receive { from, to, text: request(arrived) });
@@ -310,6 +324,7 @@ impl Teller<'_> {
         }
     }
 
+    #[inline]
     fn connect(&mut self, broker: u8) {
         let lane = usize::from(broker);
         let (was, is) = (&self.before.brokers[lane], &self.after.brokers[lane]);
@@ -328,6 +343,7 @@ impl Teller<'_> {
     }
 
     /// What went in this step, and who is told.
+    #[inline]
     fn deletions(&mut self) {
         let (before, after) = (self.before, self.after);
         if before.controller.exists() && !after.controller.exists() {
@@ -346,6 +362,7 @@ impl Teller<'_> {
     }
 
     /// Controllers to whom the news of `/brokers/ids` goes in this step.
+    #[inline]
     fn told(&mut self) {
         for broker in 0..self.zk {
             let news = self.after.brokers[broker].flags & !self.before.brokers[broker].flags;
@@ -355,6 +372,7 @@ impl Teller<'_> {
         }
     }
 
+    #[inline]
     fn lose_events(&mut self, broker: u8) {
         let (from, to) = (self.zk, usize::from(broker));
         let was = &self.before.brokers[to];
@@ -366,6 +384,7 @@ impl Teller<'_> {
         }
     }
 
+    #[inline]
     fn resigned(&mut self, lane: usize) {
         if self.before.brokers[lane].phase.believes() && !self.after.brokers[lane].phase.believes() {
             self.note(lane, Mark::Deposed, "resigns as controller");
@@ -373,6 +392,7 @@ impl Teller<'_> {
     }
 
     /// What the step broke, said where it broke.
+    #[inline]
     fn stains(&mut self) {
         let new = self.after.stain & !self.before.stain;
         let told = [
@@ -388,20 +408,24 @@ impl Teller<'_> {
         }
     }
 
+    #[inline]
     fn ask(&mut self, broker: u8, question: &str, answer: &str) {
         self.go(usize::from(broker), self.zk, question);
         self.go(self.zk, usize::from(broker), answer);
     }
 
+    #[inline]
     fn send(&mut self, text: &str, to: usize) {
         self.events.push(Event::Send { from: self.zk, to, text: text.to_owned() });
     }
 
+    #[inline]
     fn go(&mut self, from: usize, to: usize, text: &str) {
         self.events.push(Event::Send { from, to, text: text.to_owned() });
         self.events.push(Event::Receive { from, to, text: text.to_owned() });
     }
 
+    #[inline]
     fn note(&mut self, lane: usize, mark: Mark, text: &str) {
         self.events.push(Event::Note { lane, mark, text: text.to_owned() });
     }

@@ -60,6 +60,7 @@ pub struct ReadableOffer {
 
 const STAINS: [Stain; 3] = [(STALE_WRITE, "stale-write"), (HERD, "herd"), (REUSED, "number-reused")];
 
+#[inline]
 pub(super) fn read(model: &ZkElection, state: &State) -> ReadableState {
     let candidate = |client: &Client| ReadableCandidate {
         link: client.link.name().to_owned(),
@@ -87,6 +88,7 @@ pub(super) fn read(model: &ZkElection, state: &State) -> ReadableState {
     }
 }
 
+#[inline]
 pub(super) fn write(model: &ZkElection, readable: &ReadableState) -> Result<State, String> {
     let candidates = usize::from(model.bounds.candidates);
     let created = readable.offers.len();

@@ -8,6 +8,7 @@ use super::state::{Client, PARENT, Phase, STALE_WRITE, State};
 use super::{Action, ZkElection};
 
 impl Storyboard for ZkElection {
+    #[inline]
     fn lanes(&self) -> Vec<Lane> {
         let mut lanes: Vec<Lane> = (1..=self.bounds.candidates)
             .map(|number| Lane { name: format!("n{number}"), kind: LaneKind::Node })
@@ -17,6 +18,7 @@ impl Storyboard for ZkElection {
         lanes
     }
 
+    #[inline]
     fn view(&self, state: &State) -> Vec<LaneView> {
         let candidates = &state.clients[..usize::from(self.bounds.candidates)];
         let mut views: Vec<LaneView> = candidates.iter().map(|client| candidate(state, client)).collect();
@@ -39,6 +41,7 @@ impl Storyboard for ZkElection {
         views
     }
 
+    #[inline]
     fn narrate(&self, before: &State, action: &Action, after: &State) -> Vec<Event> {
         let mut teller =
             Teller { zk: usize::from(self.bounds.candidates), before, after, events: Vec::new() };
@@ -46,6 +49,7 @@ impl Storyboard for ZkElection {
         teller.events
     }
 
+    #[inline]
     fn landmarks(&self, walk: &Walk<Self>) -> Vec<(usize, String)> {
         let states: Vec<&State> =
             std::iter::once(&walk.start).chain(walk.steps.iter().map(|(_, state)| state)).collect();
@@ -60,6 +64,7 @@ impl Storyboard for ZkElection {
 }
 
 /// An offer's name in the tree.
+#[inline]
 fn name(state: &State, offer: u8) -> String {
     match offer {
         PARENT => "/election".to_owned(),
@@ -67,6 +72,7 @@ fn name(state: &State, offer: u8) -> String {
     }
 }
 
+#[inline]
 fn offers(state: &State) -> String {
     let offer = |offer: u8| {
         let node = state.offers[usize::from(offer) - 1];
@@ -82,6 +88,7 @@ fn offers(state: &State) -> String {
     format!("{{{}}}", list.join(", "))
 }
 
+#[inline]
 fn candidate(state: &State, client: &Client) -> LaneView {
     let mut fields = vec![("session".to_owned(), client.link.name().to_owned())];
     if client.own != 0 {
@@ -106,6 +113,7 @@ struct Teller<'a> {
 }
 
 impl Teller<'_> {
+    #[inline]
     fn tell(&mut self, action: &Action) {
         let (before, after, zk) = (self.before, self.after, self.zk);
         let is = |client: u8| after.clients[usize::from(client)];
@@ -221,6 +229,7 @@ impl Teller<'_> {
         }
     }
 
+    #[inline]
     fn connect(&mut self, client: u8) {
         let (lane, link) = (usize::from(client), self.before.clients[usize::from(client)].link);
         let answer = match link {
@@ -242,12 +251,14 @@ impl Teller<'_> {
         }
     }
 
+    #[inline]
     fn delete(&mut self, client: u8, own: u8) {
         self.go(usize::from(client), self.zk, &format!("delete {}", name(self.before, own)));
         self.deletions();
     }
 
     /// What went in this step, and who is told.
+    #[inline]
     fn deletions(&mut self) {
         for offer in self.before.children().filter(|offer| !self.after.exists(*offer)) {
             self.note(self.zk, Mark::Expire, &format!("{} is gone", name(self.before, offer)));
@@ -261,6 +272,7 @@ impl Teller<'_> {
         }
     }
 
+    #[inline]
     fn lose_event(&mut self, client: u8) {
         let was = self.before.clients[usize::from(client)];
         if was.phase == Phase::WOKEN {
@@ -269,22 +281,26 @@ impl Teller<'_> {
         }
     }
 
+    #[inline]
     fn ask(&mut self, lane: usize, question: &str, answer: &str) {
         self.go(lane, self.zk, question);
         self.go(self.zk, lane, answer);
     }
 
+    #[inline]
     fn go(&mut self, from: usize, to: usize, text: &str) {
         self.events.push(Event::Send { from, to, text: text.to_owned() });
         self.events.push(Event::Receive { from, to, text: text.to_owned() });
     }
 
+    #[inline]
     fn note(&mut self, lane: usize, mark: Mark, text: &str) {
         self.events.push(Event::Note { lane, mark, text: text.to_owned() });
     }
 }
 
 /// The event of a watch, as text.
+#[inline]
 fn changed(state: &State, target: u8) -> String {
     match target {
         PARENT => "children of /election changed".to_owned(),
