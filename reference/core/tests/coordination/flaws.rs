@@ -1,12 +1,13 @@
-//! Each flaw breaks a claim in the transcript that was written for its rule.
+//! Each flaw violates a property in the transcript that was written for its rule.
 
 use std::collections::BTreeSet;
 
 use highwater_core::coordination::{FLAWS, Rules};
+use highwater_lab::transcript::play;
 
-use crate::script::{Script, path};
+use crate::script::Session;
 
-/// Flaw, transcript, and the claim that breaks in it.
+/// Flaw, transcript, and the property that is violated.
 const TRANSCRIPTS: &[(&str, &str, &str)] = &[
     ("C19", "session_learned_while_catching_up_ends", "ephemeral-session"),
     ("C20", "session_closing_creates_nothing", "ephemeral-session"),
@@ -18,10 +19,10 @@ fn every_flaw_breaks_a_claim_in_its_transcript() {
         let flaw = FLAWS.iter().find(|flaw| flaw.id == *id).expect("a flaw");
         let mut rules = Rules::default();
         (flaw.change)(&mut rules);
-        let text = std::fs::read_to_string(path(name)).expect("a transcript");
-        let mut script = Script::new(rules);
-        let told = goldenscript::generate(&mut script, &text).expect("a transcript");
-        assert!(script.broken.contains(claim), "{id} breaks {:?} in {name}\n{told}", script.broken);
+        let text =
+            std::fs::read_to_string(format!("tests/scripts/coordination/{name}")).expect("a transcript");
+        let broken = play(&mut Session::new(rules), &text).expect("a transcript");
+        assert!(broken.contains(*claim), "{id} breaks {broken:?} in {name}");
     }
 }
 

@@ -1,13 +1,10 @@
-//! Transcripts: what clients ask, and what they are told. One behaviour a file, in `tests/scripts/coordination`.
+//! The verbs of the transcripts in `tests/scripts/coordination`.
 //!
-//! `c1: > create /a x` is a request of the client c1, with the session 1. `c1: > propose …` leaves it uncommitted until `commit`. Whatever any client gets is
-//! told in the order in which it comes, by client. After each command it is looked whether all nodes of sessions still have theirs.
+//! `c1: > create /a x` is a request from client c1, which has session 1. `c1: > propose …` leaves a write uncommitted until `commit`. The output is what each
+//! client receives, in order. After each command, every ephemeral znode must belong to a live session.
 
-use std::collections::BTreeSet;
-use std::error::Error;
 use std::time::Duration;
 
-use goldenscript::{Command, Context, Runner};
 use highwater_core::coordination::{Rules, Settings, is_proposed};
 use highwater_core::{ServerId, Token};
 use highwater_jute::connect::event;
@@ -15,30 +12,27 @@ use highwater_jute::data::perms;
 use highwater_jute::request::*;
 use highwater_jute::response::OpResult;
 use highwater_jute::{Acl, CreateMode, Id, Request, Response, Stat};
+use highwater_lab::transcript::{Args, Outcome, Script, check_folder};
 
 use crate::world::{Frame, World};
 
-type Outcome<T> = Result<T, Box<dyn Error>>;
-
-pub(crate) struct Script {
+pub(crate) struct Session {
     world: World,
-    /// Claims that did not hold.
-    pub(crate) broken: BTreeSet<&'static str>,
 }
 
-impl Script {
+impl Session {
     pub(crate) fn new(rules: Rules) -> Self {
         let settings = Settings { rules, ttl_nodes: true, ..Settings::default() };
-        Self { world: World::new(settings), broken: BTreeSet::new() }
+        Self { world: World::new(settings) }
     }
 
-    /// What a client does.
-    fn act(&mut self, client: Token, words: &[&str]) -> Outcome<()> {
+    /// Runs a client's command.
+    fn act(&mut self, client: Token, words: &[&str]) -> Outcome {
         let session = client as i64;
         match words {
             ["connect"] => self.world.connect(client, session, 10_000),
             ["disconnect"] => self.world.disconnect(client),
-            // At another server, which asks the leader whether the session goes on.
+            // Reconnects to another server, which revalidates the session with the leader.
             ["move", via] => {
                 let via = ServerId(via.parse()?);
                 if !self.world.proposer.adopt(session, 10_000, via, self.world.now) {
@@ -47,7 +41,7 @@ impl Script {
                 self.world.database.disconnect(client);
                 self.world.peers.get_mut(&client).ok_or("which client?")?.via = via;
             }
-            // By way of the server where the client was before.
+            // A request that arrives through the client's previous server.
             ["late", via, words @ ..] => {
                 let peer = self.world.peers.get_mut(&client).ok_or("which client?")?;
                 let now = std::mem::replace(&mut peer.via, ServerId(via.parse()?));
@@ -69,8 +63,8 @@ impl Script {
         Ok(())
     }
 
-    /// What happens to the service.
-    fn happen(&mut self, words: &[&str], output: &mut String) -> Outcome<()> {
+    /// Runs a command that belongs to no client.
+    fn happen(&mut self, words: &[&str], output: &mut String) -> Outcome {
         match words {
             ["commit"] => self.world.commit_all(),
             ["take-over"] => self.world.take_over(),
@@ -101,21 +95,18 @@ impl Script {
     }
 }
 
-impl Runner for Script {
-    type Command = Command;
-
-    fn run(&mut self, command: &Command, context: &Context) -> Outcome<String> {
+impl Script for Session {
+    fn run(&mut self, _verb: &str, args: &mut Args<'_>) -> Outcome<String> {
         let mut output = String::new();
-        // What stands after `>` comes as a name, all of it.
-        let text = if command.args.is_empty() { command.name.clone() } else { command.to_string() };
+        let text = args.line();
         let words: Vec<&str> = text.split(' ').collect();
-        match &context.prefix {
+        match args.prefix {
             Some(client) => self.act(client.trim_start_matches('c').parse()?, &words)?,
             None => self.happen(&words, &mut output)?,
         }
         for (client, peer) in &mut self.world.peers {
-            // Who has asked stands before the line already.
-            let name = Some(format!("c{client}")).filter(|name| context.prefix.as_ref() != Some(name));
+            // The runner already prefixes the output with the requesting client.
+            let name = Some(format!("c{client}")).filter(|name| args.prefix != Some(name.as_str()));
             for frame in peer.inbox.drain(..) {
                 let name = name.iter().map(|name| format!("{name} ")).collect::<String>();
                 output.push_str(&format!("{name}{}\n", tell(frame)));
@@ -123,7 +114,6 @@ impl Runner for Script {
         }
         for (session, path) in self.world.database.ephemerals() {
             if !self.world.database.has_session(session) {
-                self.broken.insert("ephemeral-session");
                 output.push_str(&format!("BROKEN ephemeral-session: {path} is of session {session}\n"));
             }
         }
@@ -255,7 +245,7 @@ fn answer(response: Response) -> String {
     }
 }
 
-/// What differs from a new node's.
+/// Omits the fields that are zero.
 fn tell_stat(stat: &Stat) -> String {
     let mut told = format!("czxid={} mzxid={} pzxid={}", stat.czxid, stat.mzxid, stat.pzxid);
     let rest = [
@@ -272,50 +262,7 @@ fn tell_stat(stat: &Stat) -> String {
     told
 }
 
-pub(crate) fn path(name: &str) -> String {
-    format!("{}/tests/scripts/coordination/{name}", env!("CARGO_MANIFEST_DIR"))
-}
-
-macro_rules! transcripts {
-    ($($name:ident)*) => {
-        $(
-            #[test]
-            fn $name() {
-                let mut script = Script::new(Rules::default());
-                goldenscript::run(&mut script, path(stringify!($name))).expect("a transcript");
-                assert_eq!(script.broken, BTreeSet::new());
-            }
-        )*
-
-        #[test]
-        fn every_transcript_is_run() {
-            let names: BTreeSet<String> = [$(stringify!($name).to_string()),*].into();
-            let files = std::fs::read_dir(path("")).expect("transcripts");
-            let files = files.map(|file| file.expect("a file").file_name().into_string().expect("a name")).collect();
-            assert_eq!(names, files);
-        }
-    };
-}
-
-transcripts! {
-    acl_decides_who_may
-    acl_hides_hashes_of_passwords
-    container_goes_after_its_last_child
-    create_below_ephemeral_refused
-    create_numbers_never_repeat
-    delete_of_parent_refused
-    multi_failed_changes_nothing
-    multi_happens_at_once
-    requests_under_way_see_each_other
-    session_closing_creates_nothing
-    session_heard_of_goes_on
-    session_learned_while_catching_up_ends
-    session_moved_refuses_what_was_under_way
-    session_silent_ends_with_its_nodes
-    stat_counts_changes
-    watch_fires_once_and_first
-    watch_hidden_from_who_may_not_read
-    watch_persistent_fires_until_removed
-    watches_named_again_tell_what_was_missed
-    write_of_another_version_refused
+#[test]
+fn transcripts() {
+    check_folder("tests/scripts/coordination", 20, || Session::new(Rules::default()));
 }

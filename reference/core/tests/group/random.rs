@@ -493,11 +493,11 @@ fn run(choices: &[u32]) -> Result<Run, TestCaseError> {
 /// The same run with all that happened in it.
 fn story(choices: &[u32]) -> String {
     let mut run = Run::new();
-    run.world.transcript = Some(Vec::new());
+    run.world.story.record();
     for choice in choices {
         run.step(*choice);
     }
-    run.world.transcript.unwrap_or_default().join("\n")
+    run.world.story.take()
 }
 
 proptest! {
@@ -530,9 +530,9 @@ fn settling(choices: &[u32]) -> String {
     for choice in choices {
         run.step(*choice);
     }
-    run.world.transcript = Some(Vec::new());
+    run.world.story.record();
     run.calm_down();
-    run.world.transcript.unwrap_or_default().join("\n")
+    run.world.story.take()
 }
 
 /// So that the claims do not hold for want of anything to claim: what a few hundred runs must have come by.

@@ -1,14 +1,12 @@
-//! Transcripts: clients and a coordinator, told step by step. One behaviour a file, in `tests/scripts/group`.
+//! The verbs of the transcripts in `tests/scripts/group`.
 //!
-//! A command is a client's request (`join a`, `commit a t/0=5`), time that passes, or what becomes of the coordinator's writes. A
-//! client knows its member id and its generation from the last answer unless a command says otherwise. A line of output is an
-//! answer (`a <- join ok member=a1 generation=1 ...`; a member id is told as the client's name and a number), or what the coordinator wants appended.
+//! A command is a client's request (`join a`, `commit a t/0=5`), the passing of time, or the outcome of the coordinator's writes. A client takes its member id
+//! and generation from its last response, unless the command sets them. An output line is a response (`a <- join ok member=a1 generation=1 ...`, with the
+//! client's name and a number for the member id), or records that the coordinator appends.
 
-use std::collections::{BTreeMap, BTreeSet};
-use std::error::Error;
+use std::collections::BTreeMap;
 use std::time::Duration;
 
-use goldenscript::{ArgumentConsumer, Command, Context, Runner};
 use highwater_core::Uuid;
 use highwater_core::group::{
     Config, GroupRequest, GroupResponse, Heartbeat, JoinGroup, LeaveGroup, LeavingMember, ListGroups,
@@ -16,40 +14,36 @@ use highwater_core::group::{
     OffsetFetchTopic, SyncGroup,
 };
 use highwater_core::partition::PartitionError;
+use highwater_lab::transcript::{Args, Outcome, Script, check_folder};
 
 use crate::bytes;
 use crate::world::World;
 
-type Outcome<T> = Result<T, Box<dyn Error>>;
-
-/// What a client knows of itself.
+/// A client's identity in its group.
 #[derive(Clone, Default)]
 struct Client {
     member_id: String,
     generation: i32,
 }
 
-struct Script {
+struct Session {
     world: World,
     clients: BTreeMap<String, Client>,
 }
 
-impl Script {
-    fn new() -> Self {
-        Self { world: world(config()), clients: BTreeMap::new() }
-    }
-
-    fn step(&mut self, name: &str, args: &mut ArgumentConsumer<'_>) -> Outcome<()> {
+impl Script for Session {
+    fn run(&mut self, name: &str, args: &mut Args<'_>) -> Outcome<String> {
+        self.world.story.record();
         match name {
             "coordinator" => self.coordinator(args)?,
             "join" => self.join(args)?,
             "sync" => self.sync(args)?,
             "heartbeat" => {
-                let who = next(args, "which client?")?;
+                let who: String = args.pos("client")?;
                 let (member_id, generation_id) = self.identity(&who, args)?;
                 let group_instance_id = args.take_key("instance").map(Into::into);
                 let group_id = group(args);
-                self.ask(
+                self.world.ask(
                     &who,
                     GroupRequest::Heartbeat(Heartbeat {
                         group_id,
@@ -63,18 +57,15 @@ impl Script {
             "commit" => self.commit(args)?,
             "fetch" => self.fetch(args)?,
             "describe" | "delete" => {
-                let mut groups = Vec::new();
-                while let Some(group) = args.next_pos() {
-                    groups.push(group.to_string());
-                }
+                let groups = args.rest().into_iter().map(String::from).collect();
                 let request = if name == "delete" { GroupRequest::Delete } else { GroupRequest::Describe };
-                self.ask("admin", request(groups));
+                self.world.ask("admin", request(groups));
             }
             "list" => {
                 let words = |key: Option<&str>| key.map_or_else(Vec::new, |text| split(text, ','));
                 let states_filter = words(args.take_key("states"));
                 let types_filter = words(args.take_key("types"));
-                self.ask("admin", GroupRequest::List(ListGroups { states_filter, types_filter }));
+                self.world.ask("admin", GroupRequest::List(ListGroups { states_filter, types_filter }));
             }
             "offset-delete" => {
                 let group_id = group(args);
@@ -83,19 +74,14 @@ impl Script {
                     let (topic, index) = place.split_once('/').ok_or("topic/partition")?;
                     topics.push((topic.to_string(), vec![index.parse()?]));
                 }
-                self.ask("admin", GroupRequest::OffsetDelete(OffsetDelete { group_id, topics }));
+                self.world.ask("admin", GroupRequest::OffsetDelete(OffsetDelete { group_id, topics }));
             }
             "forget-topic" => {
-                let topic = next(args, "which topic?")?;
+                let topic: String = args.pos("topic")?;
                 self.world.core.forget_topic(self.world.now, &topic);
                 self.world.settle();
-                self.note();
             }
-            "elapse" => {
-                let time = Duration::from_millis(args.take_key("ms").ok_or("ms=?")?.parse()?);
-                self.world.elapse(time);
-                self.note();
-            }
+            "elapse" => self.world.elapse(Duration::from_millis(args.key("ms")?)),
             "hold" => self.world.holds = true,
             "release" => {
                 let refusal = args.next_pos().map(error).transpose()?;
@@ -116,7 +102,6 @@ impl Script {
             "fail-over" => {
                 let loaded = self.world.fail_over(self.world.log.len())?;
                 self.world.tell(|_| format!("loaded {} records", loaded.applied));
-                self.note();
             }
             "begin-load" => {
                 self.world.core.begin_load(self.world.now);
@@ -125,9 +110,8 @@ impl Script {
             "unlead" => {
                 self.world.core.unlead(self.world.now);
                 self.world.settle();
-                self.note();
             }
-            // The log of some other coordinator: what Kafka wrote.
+            // Loads a log that Kafka wrote.
             "load-samples" => {
                 self.world.log = bytes::samples();
                 self.world.committed = 0;
@@ -137,10 +121,16 @@ impl Script {
             }
             _ => return Err(format!("unknown command {name}").into()),
         }
-        Ok(())
+        if self.world.answered_twice {
+            return Err("a request was answered twice".into());
+        }
+        self.note();
+        Ok(self.world.story.take())
     }
+}
 
-    /// The oldest write is carried out, or fails: before it is appended, or after.
+impl Session {
+    /// Completes the oldest write, or fails it before or after the append.
     fn release(&mut self, refusal: Option<PartitionError>) {
         match refusal {
             Some(PartitionError::RequestTimedOut) => {
@@ -157,12 +147,11 @@ impl Script {
                 self.world.commit();
             }
         }
-        self.note();
     }
 
-    fn coordinator(&mut self, args: &mut ArgumentConsumer<'_>) -> Outcome<()> {
+    fn coordinator(&mut self, args: &mut Args<'_>) -> Outcome {
         let mut config = config();
-        let mut millis = |key: &str, into: &mut Duration| -> Outcome<()> {
+        let mut millis = |key: &str, into: &mut Duration| -> Outcome {
             if let Some(value) = args.take_key(key) {
                 *into = Duration::from_millis(value.parse()?);
             }
@@ -171,19 +160,14 @@ impl Script {
         millis("delay", &mut config.initial_rebalance_delay)?;
         millis("retention", &mut config.offsets_retention)?;
         millis("check", &mut config.offsets_retention_check_interval)?;
-        config.group_max_size = args.take_key("max-size").map_or(Ok(100), str::parse)?;
-        config.offset_metadata_max = args.take_key("metadata-max").map_or(Ok(4096), str::parse)?;
-        self.world = world(config);
+        config.group_max_size = args.key_or("max-size", 100)?;
+        config.offset_metadata_max = args.key_or("metadata-max", 4096)?;
+        self.world = World::new(config);
         self.clients.clear();
         Ok(())
     }
 
-    fn ask(&mut self, who: &str, request: GroupRequest) {
-        self.world.ask(who, request);
-        self.note();
-    }
-
-    /// Clients learn from answers.
+    /// Updates the clients from their responses.
     fn note(&mut self) {
         while let Some((who, _, response)) = self.world.answers.pop_front() {
             if let GroupResponse::Join(response) = response {
@@ -196,27 +180,27 @@ impl Script {
         }
     }
 
-    /// Who a client says it is: what it knows, unless told otherwise.
-    fn identity(&mut self, who: &str, args: &mut ArgumentConsumer<'_>) -> Outcome<(String, i32)> {
+    /// A client's member id and generation, unless the command overrides them.
+    fn identity(&mut self, who: &str, args: &mut Args<'_>) -> Outcome<(String, i32)> {
         let client = self.clients.get(who).cloned().unwrap_or_default();
         let member = match args.take_key("member") {
             Some("none") => String::new(),
             Some(name) => self.world.names.long(name),
             None => client.member_id,
         };
-        let generation = args.take_key("generation").map_or(Ok(client.generation), str::parse)?;
+        let generation = args.key_or("generation", client.generation)?;
         Ok((member, generation))
     }
 
-    fn join(&mut self, args: &mut ArgumentConsumer<'_>) -> Outcome<()> {
-        let who = next(args, "which client?")?;
+    fn join(&mut self, args: &mut Args<'_>) -> Outcome {
+        let who: String = args.pos("client")?;
         let (member_id, _) = self.identity(&who, args)?;
         let protocols = split(args.take_key("protocols").unwrap_or("range:t"), ',');
         let protocol = |text: &String| {
             let (name, metadata) = text.split_once(':').unwrap_or((text, ""));
             (name.to_string(), metadata.as_bytes().into())
         };
-        let version: i16 = args.take_key("version").map_or(Ok(9), str::parse)?;
+        let version: i16 = args.key_or("version", 9)?;
         let subscription = args.take_key("subscribes").map(|topics| subscription(&split(topics, ',')));
         let mut protocols: Vec<_> = protocols.iter().filter(|text| !text.is_empty()).map(protocol).collect();
         if let Some(subscription) = subscription {
@@ -224,8 +208,8 @@ impl Script {
         }
         let request = JoinGroup {
             group_id: group(args),
-            session_timeout_ms: args.take_key("session").map_or(Ok(10_000), str::parse)?,
-            rebalance_timeout_ms: args.take_key("rebalance").map_or(Ok(60_000), str::parse)?,
+            session_timeout_ms: args.key_or("session", 10_000)?,
+            rebalance_timeout_ms: args.key_or("rebalance", 60_000)?,
             member_id,
             group_instance_id: args.take_key("instance").map(Into::into),
             protocol_type: args.take_key("type").unwrap_or("consumer").into(),
@@ -236,12 +220,12 @@ impl Script {
             requires_known_member_id: version >= 4,
             supports_skipping_assignment: version >= 9,
         };
-        self.ask(&who, GroupRequest::Join(request));
+        self.world.ask(&who, GroupRequest::Join(request));
         Ok(())
     }
 
-    fn sync(&mut self, args: &mut ArgumentConsumer<'_>) -> Outcome<()> {
-        let who = next(args, "which client?")?;
+    fn sync(&mut self, args: &mut Args<'_>) -> Outcome {
+        let who: String = args.pos("client")?;
         let (member_id, generation_id) = self.identity(&who, args)?;
         let request = SyncGroup {
             group_id: group(args),
@@ -258,12 +242,12 @@ impl Script {
                 assignments
             },
         };
-        self.ask(&who, GroupRequest::Sync(request));
+        self.world.ask(&who, GroupRequest::Sync(request));
         Ok(())
     }
 
     /// `leave a b`: these clients; `leave instance=i`: a static member, by an administrator.
-    fn leave(&mut self, args: &mut ArgumentConsumer<'_>) -> Outcome<()> {
+    fn leave(&mut self, args: &mut Args<'_>) -> Outcome {
         let group_id = group(args);
         let mut members = Vec::new();
         if let Some(instance) = args.take_key("instance") {
@@ -276,27 +260,27 @@ impl Script {
             members.push(LeavingMember { member_id, ..Default::default() });
         }
         let who = names.first().copied().unwrap_or("admin").to_string();
-        self.ask(&who, GroupRequest::Leave(LeaveGroup { group_id, members }));
+        self.world.ask(&who, GroupRequest::Leave(LeaveGroup { group_id, members }));
         Ok(())
     }
 
-    /// `commit a t/0=5`: as a member; `commit nobody t/0=5`: as nobody.
-    fn commit(&mut self, args: &mut ArgumentConsumer<'_>) -> Outcome<()> {
-        let who = next(args, "which client?")?;
+    /// `commit a t/0=5` commits as a member, `commit nobody t/0=5` from outside the group.
+    fn commit(&mut self, args: &mut Args<'_>) -> Outcome {
+        let who: String = args.pos("client")?;
         let (mut member_id, mut generation_id) = self.identity(&who, args)?;
         if who == "nobody" {
             (member_id, generation_id) = (String::new(), NO_GENERATION);
         }
         let group_id = group(args);
         let metadata = args.take_key("metadata").map(str::to_string);
-        let topic_id = Uuid(args.take_key("topic-id").map_or(Ok(0), str::parse)?);
+        let topic_id = Uuid(args.key_or("topic-id", 0)?);
         let request = OffsetCommit {
             group_id,
             generation_id,
             member_id,
             group_instance_id: args.take_key("instance").map(Into::into),
-            retention_time_ms: args.take_key("retention").map_or(Ok(-1), str::parse)?,
-            names_missing_group: args.take_key("version").map_or(Ok(9), str::parse::<i16>)? >= 9,
+            retention_time_ms: args.key_or("retention", -1)?,
+            names_missing_group: args.key_or("version", 9)? >= 9,
             topics: {
                 let mut topics = Vec::new();
                 while let Some((place, offset)) = args.next_key() {
@@ -316,14 +300,14 @@ impl Script {
                 topics
             },
         };
-        self.ask(&who, GroupRequest::OffsetCommit(request));
+        self.world.ask(&who, GroupRequest::OffsetCommit(request));
         Ok(())
     }
 
-    fn fetch(&mut self, args: &mut ArgumentConsumer<'_>) -> Outcome<()> {
+    fn fetch(&mut self, args: &mut Args<'_>) -> Outcome {
         let group_id = group(args);
-        let require_stable = args.take_key("stable").is_some();
-        let topic_id = Uuid(args.take_key("topic-id").map_or(Ok(0), str::parse)?);
+        let require_stable = args.flag("stable");
+        let topic_id = Uuid(args.key_or("topic-id", 0)?);
         let mut topics = Vec::new();
         while let Some(place) = args.next_pos() {
             let (name, index) = place.split_once('/').ok_or("topic/partition")?;
@@ -334,20 +318,14 @@ impl Script {
             });
         }
         let topics = (!topics.is_empty()).then_some(topics);
-        self.ask("reader", GroupRequest::OffsetFetch(OffsetFetch { group_id, topics, require_stable }));
+        self.world.ask("reader", GroupRequest::OffsetFetch(OffsetFetch { group_id, topics, require_stable }));
         Ok(())
     }
 }
 
-/// Kafka's, except that nobody waits for others to join a group that was empty.
+/// Kafka's defaults, without the initial rebalance delay.
 fn config() -> Config {
     Config { initial_rebalance_delay: Duration::ZERO, ..Config::default() }
-}
-
-fn world(config: Config) -> World {
-    let mut world = World::new(config);
-    world.transcript = Some(Vec::new());
-    world
 }
 
 /// A ConsumerProtocolSubscription, version 0.
@@ -362,11 +340,7 @@ fn subscription(topics: &[String]) -> Vec<u8> {
     bytes
 }
 
-fn next(args: &mut ArgumentConsumer<'_>, what: &'static str) -> Outcome<String> {
-    Ok(args.next_pos().ok_or(what)?.to_string())
-}
-
-fn group(args: &mut ArgumentConsumer<'_>) -> String {
+fn group(args: &mut Args<'_>) -> String {
     args.take_key("group").unwrap_or("g").into()
 }
 
@@ -385,89 +359,10 @@ fn error(name: &str) -> Outcome<PartitionError> {
     })
 }
 
-impl Runner for Script {
-    type Command = Command;
-
-    fn run(&mut self, command: &Command, _: &Context) -> Outcome<String> {
-        let mut args = command.consume_args();
-        self.step(&command.name, &mut args)?;
-        args.reject_next()?;
-        let lines = self.world.transcript.as_mut().map(std::mem::take).unwrap_or_default();
-        if self.world.answered_twice {
-            return Err("a request was answered twice".into());
-        }
-        Ok(lines.iter().map(|line| format!("{line}\n")).collect())
-    }
-}
-
-/// Where a transcript stands.
-fn path(name: &str) -> String {
-    format!("{}/tests/scripts/group/{name}", env!("CARGO_MANIFEST_DIR"))
-}
-
-macro_rules! transcripts {
-    ($($name:ident)*) => {
-        $(
-            #[test]
-            fn $name() {
-                goldenscript::run(&mut Script::new(), path(stringify!($name))).expect("a transcript");
-            }
-        )*
-
-        #[test]
-        fn every_transcript_is_run() {
-            let names: BTreeSet<String> = [$(stringify!($name).to_string()),*].into();
-            let files = std::fs::read_dir(path("")).expect("transcripts");
-            let files = files.map(|file| file.expect("a file").file_name().into_string().expect("a name")).collect();
-            assert_eq!(names, files);
-        }
-    };
-}
-
-transcripts! {
-    assignment_brought_twice_is_the_first
-    assignment_overtaken_by_a_rebalance_is_not_given_out
-    assignment_that_cannot_be_written_is_not_given_out
-    commit_is_acknowledged_and_read_when_written
-    commit_of_group_without_members
-    commit_says_how_long_to_keep
-    commit_that_fails_leaves_what_was
-    commit_with_too_much_metadata
-    delete_group_only_if_empty
-    delete_group_rests_on_nothing_under_way
-    delete_group_that_fails_leaves_it
-    delete_group_that_times_out_is_repeated
-    delete_group_that_times_out_is_repeated_though_nobody_asks
-    delete_offsets_of_topics_not_read
-    fail_over_goes_on_with_what_is_written
-    followers_wait_for_the_leaders_assignment
-    generation_of_the_past_is_told
-    generation_without_assignments_is_forgotten
-    group_size_is_limited
-    initial_delay_is_prolonged_while_members_come
-    join_sync_heartbeat_of_one_member
-    leave_begins_a_rebalance_and_the_last_empties
-    leave_of_several_at_once
-    load_is_waited_for
-    load_of_kafkas_records
-    member_id_required_before_joining
-    offset_of_another_topic_of_the_name_is_not_found
-    offsets_expire_of_topics_no_longer_read
-    offsets_expire_with_the_group
-    offsets_of_simple_groups_expire_one_by_one
-    protocol_is_what_most_prefer
-    rebalance_drops_who_does_not_join
-    repeated_join_is_answered_as_before
-    requests_are_checked
-    session_ends_of_silent_member
-    session_rests_while_answer_is_owed
-    static_leader_comes_back_and_does_not_assign
-    static_member_comes_back_without_rebalance
-    static_member_replaced_before_assignment_begins_a_rebalance
-    static_member_that_cannot_be_written_begins_a_rebalance
-    static_member_with_other_protocols_begins_a_rebalance
-    static_members_absent_are_not_dropped
-    sync_timeout_drops_who_does_not_ask
-    unknown_member_is_told
-    unlead_answers_who_waits
+#[test]
+fn transcripts() {
+    check_folder("tests/scripts/group", 45, || Session {
+        world: World::new(config()),
+        clients: BTreeMap::new(),
+    });
 }

@@ -8,6 +8,7 @@ use highwater_core::group::{
 };
 use highwater_core::partition::PartitionError;
 use highwater_core::{Dice, Instant, Token};
+use highwater_lab::Story;
 
 use crate::tell::{self, Names};
 
@@ -40,7 +41,7 @@ pub(crate) struct World {
     /// Answers that nobody has looked at yet.
     pub(crate) answers: VecDeque<(String, GroupRequest, GroupResponse)>,
     pub(crate) names: Names,
-    pub(crate) transcript: Option<Vec<String>>,
+    pub(crate) story: Story,
     /// A request was answered that nobody waits for.
     pub(crate) answered_twice: bool,
 }
@@ -62,7 +63,7 @@ impl World {
             waiting: BTreeMap::new(),
             answers: VecDeque::new(),
             names: Names::default(),
-            transcript: None,
+            story: Story::default(),
             answered_twice: false,
         };
         world.core.set_clock(now, DAY_ONE);
@@ -71,9 +72,7 @@ impl World {
     }
 
     pub(crate) fn tell(&mut self, line: impl FnOnce(&mut Names) -> String) {
-        if let Some(transcript) = &mut self.transcript {
-            transcript.push(line(&mut self.names));
-        }
+        self.story.tell(|| line(&mut self.names));
     }
 
     pub(crate) fn ask(&mut self, who: &str, request: GroupRequest) {

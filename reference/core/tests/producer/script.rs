@@ -1,41 +1,32 @@
-//! Transcripts: what is sent, and what a leader makes of it. One behaviour a file, in `tests/scripts/producer`.
+//! The verbs of the transcripts in `tests/scripts/producer`. The output is the leader's verdict on each batch.
 //!
-//! A batch is told by its producer: `7@0 3..4` are the sequences 3 and 4 of producer 7 in epoch 0. `none` is -1: no producer, no sequence.
+//! `7@0 3..4` is a batch with sequences 3 and 4 from producer 7 in epoch 0. `none` is -1: no producer, or no sequence.
 
-use std::collections::BTreeSet;
-use std::error::Error;
-
-use goldenscript::{ArgumentConsumer, Command, Context, Runner};
 use highwater_core::batch::ControlRecord;
 use highwater_core::partition::PartitionError;
 use highwater_core::producer::{Appended, Producer, Verdict};
+use highwater_lab::transcript::{Args, Outcome, Script, check_folder};
 
 use crate::world::{Batch, World, marker};
 
-type Outcome<T> = Result<T, Box<dyn Error>>;
-
-struct Script {
-    world: World,
-}
-
-impl Script {
-    /// `7@0 3`: the next positions name producer, epoch and sequence; how many records, and when, by key.
-    fn batch(args: &mut ArgumentConsumer<'_>) -> Outcome<Batch> {
+impl World {
+    /// `7@0 3 [count=1] [time=0]`: producer, epoch and first sequence.
+    fn batch(args: &mut Args<'_>) -> Outcome<Batch> {
         let (producer, epoch) = name(args)?;
         Ok(Batch {
             producer,
             epoch,
             sequence: sequence(args)?,
-            count: key(args, "count", 1)?,
-            timestamp: key(args, "time", 0)?,
-            transactional: key(args, "transactional", false)?,
+            count: args.key_or("count", 1)?,
+            timestamp: args.key_or("time", 0)?,
+            transactional: args.key_or("transactional", false)?,
         })
     }
 
-    fn send(&mut self, batches: &[Batch]) -> String {
-        let end = self.world.end();
-        match self.world.send(batches) {
-            Ok(Verdict::Append) => format!("appended {end}..{}\n", self.world.end() - 1),
+    fn answer(&mut self, batches: &[Batch]) -> String {
+        let end = self.end();
+        match self.send(batches) {
+            Ok(Verdict::Append) => format!("appended {end}..{}\n", self.end() - 1),
             Ok(Verdict::Duplicate(original)) => format!("duplicate of {}\n", batch(&original)),
             Err(error) => {
                 let named = PartitionError::from(error);
@@ -45,54 +36,50 @@ impl Script {
     }
 }
 
-impl Runner for Script {
-    type Command = Command;
-
-    fn run(&mut self, command: &Command, _: &Context) -> Outcome<String> {
-        let mut args = command.consume_args();
+impl Script for World {
+    fn run(&mut self, verb: &str, args: &mut Args<'_>) -> Outcome<String> {
         let mut output = String::new();
-        match command.name.as_str() {
+        match verb {
             "send" => {
-                let batch = Self::batch(&mut args)?;
-                output = self.send(&[batch]);
+                let batch = Self::batch(args)?;
+                output = self.answer(&[batch]);
             }
             "send-together" => {
                 let mut batches = Vec::new();
                 let (count, timestamp, transactional) = (1, 0, false);
-                while let Some((producer, epoch)) = maybe_name(&mut args)? {
-                    let sequence = sequence(&mut args)?;
+                while let Some((producer, epoch)) = maybe_name(args)? {
+                    let sequence = sequence(args)?;
                     batches.push(Batch { producer, epoch, sequence, count, timestamp, transactional });
                 }
-                output = self.send(&batches);
+                output = self.answer(&batches);
             }
             "replicate" => {
-                let batch = Self::batch(&mut args)?;
-                let end = self.world.end();
-                self.world.append(batch.bytes(end));
+                let batch = Self::batch(args)?;
+                let end = self.end();
+                self.append(batch.bytes(end));
             }
             "end-transaction" => {
-                let (producer, epoch) = name(&mut args)?;
-                let coordinator_epoch = key(&mut args, "coordinator", 0)?;
-                let timestamp = key(&mut args, "time", 0)?;
+                let (producer, epoch) = name(args)?;
+                let coordinator_epoch = args.key_or("coordinator", 0)?;
+                let timestamp = args.key_or("time", 0)?;
                 let record = match args.next_pos() {
                     Some("commit") => ControlRecord::Commit { coordinator_epoch },
                     _ => ControlRecord::Abort { coordinator_epoch },
                 };
-                let end = self.world.end();
-                self.world.append(marker(end, producer, epoch, timestamp, &record));
+                let end = self.end();
+                self.append(marker(end, producer, epoch, timestamp, &record));
             }
-            "snapshot" => self.world.take_snapshot(),
-            "truncate" => self.world.truncate(args.next_pos().ok_or("where?")?.parse()?),
-            "forget-before" => self.world.forget_before(args.next_pos().ok_or("what?")?.parse()?),
-            "restart" => self.world.rebuild(),
+            "snapshot" => self.take_snapshot(),
+            "truncate" => self.truncate(args.pos("offset")?),
+            "forget-before" => self.forget_before(args.pos("offset")?),
+            "restart" => self.rebuild(),
             "expire" => {
-                let (now, after) = (key(&mut args, "now", 0)?, key(&mut args, "after", 0)?);
-                self.world.state.expire(now, after);
+                let (now, after) = (args.key_or("now", 0)?, args.key_or("after", 0)?);
+                self.state.expire(now, after);
             }
-            "status" => output = status(&self.world),
+            "status" => output = status(self),
             other => return Err(format!("unknown command {other}").into()),
         }
-        args.reject_next()?;
         Ok(output)
     }
 }
@@ -123,11 +110,11 @@ fn batch(known: &Appended) -> String {
     format!("{first}..{last} at {}..{} time={}", known.base_offset(), known.last_offset, known.timestamp)
 }
 
-fn name(args: &mut ArgumentConsumer<'_>) -> Outcome<(i64, i16)> {
+fn name(args: &mut Args<'_>) -> Outcome<(i64, i16)> {
     maybe_name(args)?.ok_or_else(|| "which producer and epoch (7@0)?".into())
 }
 
-fn maybe_name(args: &mut ArgumentConsumer<'_>) -> Outcome<Option<(i64, i16)>> {
+fn maybe_name(args: &mut Args<'_>) -> Outcome<Option<(i64, i16)>> {
     let Some(text) = args.next_pos() else { return Ok(None) };
     if text == "none" {
         return Ok(Some((-1, -1)));
@@ -136,59 +123,12 @@ fn maybe_name(args: &mut ArgumentConsumer<'_>) -> Outcome<Option<(i64, i16)>> {
     Ok(Some((producer.parse()?, epoch.parse()?)))
 }
 
-fn sequence(args: &mut ArgumentConsumer<'_>) -> Outcome<i32> {
+fn sequence(args: &mut Args<'_>) -> Outcome<i32> {
     let text = args.next_pos().ok_or("which sequence?")?;
     Ok(if text == "none" { -1 } else { text.parse()? })
 }
 
-fn key<T>(args: &mut ArgumentConsumer<'_>, key: &str, default: T) -> Outcome<T>
-where
-    T: std::str::FromStr<Err: Error + 'static>,
-{
-    Ok(args.take_key(key).map(str::parse).transpose()?.unwrap_or(default))
-}
-
-fn path(name: &str) -> String {
-    format!("{}/tests/scripts/producer/{name}", env!("CARGO_MANIFEST_DIR"))
-}
-
-macro_rules! transcripts {
-    ($($name:ident)*) => {
-        $(
-            #[test]
-            fn $name() {
-                let mut script = Script { world: World::default() };
-                goldenscript::run(&mut script, path(stringify!($name))).expect("a transcript");
-            }
-        )*
-
-        #[test]
-        fn every_transcript_is_run() {
-            let names: BTreeSet<String> = [$(stringify!($name).to_string()),*].into();
-            let files = std::fs::read_dir(path("")).expect("transcripts");
-            let files = files.map(|file| file.expect("a file").file_name().into_string().expect("a name")).collect();
-            assert_eq!(names, files);
-        }
-    };
-}
-
-transcripts! {
-    batch_without_producer_is_always_new
-    batches_together_refused
-    deletion_keeps_producers
-    duplicate_of_last_five_answered
-    duplicate_older_than_five_refused
-    duplicate_with_another_end_refused
-    epoch_newer_begins_at_zero
-    epoch_older_fenced
-    producer_silent_expired
-    producer_unknown_begins_anywhere
-    replication_not_judged
-    restart_knows_newest_of_snapshot
-    sequence_gap_refused
-    sequence_missing_refused
-    sequence_wraps
-    transaction_of_client_refused
-    transaction_of_kafka_followed
-    truncation_forgets_what_was_cut
+#[test]
+fn transcripts() {
+    check_folder("tests/scripts/producer", 18, World::default);
 }
