@@ -1,14 +1,15 @@
-//! Each flaw breaks a claim: in the transcript that was written for its rule, and most of them in random runs too.
+//! Each flaw violates a property in the transcript that was written for its rule. Most do so in random runs too.
 
 use std::collections::BTreeSet;
 
 use highwater_core::Dice;
 use highwater_core::partition::{FLAWS, Rules};
+use highwater_lab::transcript::play;
 
 use crate::random::{Limits, run};
-use crate::script::{Script, path};
+use crate::script::Session;
 
-/// Flaw, the transcript that holds its rule up, and the claim that breaks in it.
+/// Flaw, transcript, and the property that is violated.
 const TRANSCRIPTS: &[(&str, &str, &str)] = &[
     ("B01", "truncation_follower_keeps_committed", "strong-isr"),
     ("B03", "divergence_epoch_unknown_to_leader", "log-matching"),
@@ -39,10 +40,9 @@ fn broken_by(id: &str) -> Rules {
 #[test]
 fn every_flaw_breaks_a_claim_in_its_transcript() {
     for (id, name, claim) in TRANSCRIPTS {
-        let text = std::fs::read_to_string(path(name)).expect("a transcript");
-        let mut script = Script::new(broken_by(id));
-        let told = goldenscript::generate(&mut script, &text).expect("a transcript");
-        assert!(script.broken.contains(claim), "{id} breaks {:?} in {name}\n{told}", script.broken);
+        let text = std::fs::read_to_string(format!("tests/scripts/partition/{name}")).expect("a transcript");
+        let broken = play(&mut Session::new(broken_by(id)), &text).expect("a transcript");
+        assert!(broken.contains(*claim), "{id} breaks {broken:?} in {name}");
     }
 }
 

@@ -1,13 +1,14 @@
-//! The claims of `specs/isr.md`, over the replicas as they really are.
+//! The properties of `specs/isr.md`, checked on the replicas.
 
 use highwater_core::partition::{LeaderRecovery, Role};
 use highwater_core::{NodeId, Offset};
+use highwater_lab::invariant::logs_match;
 
 use crate::world::{Broker, World};
 
 type Claim = (&'static str, fn(&World) -> bool);
 
-/// The claims that do not hold, after a step; the stains of the step included.
+/// The properties that the last step or the current state violates.
 pub(crate) fn broken(world: &World) -> Vec<&'static str> {
     let claims: [Claim; 9] = [
         ("strong-isr", strong_isr),
@@ -24,7 +25,7 @@ pub(crate) fn broken(world: &World) -> Vec<&'static str> {
     world.stains.iter().copied().chain(states).collect()
 }
 
-/// What holds although leaders are elected uncleanly.
+/// The properties that hold even with unclean elections.
 pub(crate) const UNDER_UNCLEAN_ELECTION: &[&str] = &[
     "log-matching",
     "leader-append-only",
@@ -101,10 +102,7 @@ fn read_stability(world: &World) -> bool {
 fn log_matching(world: &World) -> bool {
     let matching = |a: &Broker, b: &Broker| {
         let (start, end) = (a.start.max(b.start), a.end().min(b.end()));
-        let epochs =
-            |offset: &Offset| a.slice(*offset, offset + 1)[0].epoch == b.slice(*offset, offset + 1)[0].epoch;
-        let last_same = (start..end).rev().find(epochs);
-        last_same.is_none_or(|last| same_below(a, b, last + 1))
+        start >= end || logs_match(a.slice(start, end), b.slice(start, end), |record| record.epoch)
     };
     let brokers = &world.brokers;
     (0..brokers.len()).all(|a| (0..a).all(|b| matching(&brokers[a], &brokers[b])))

@@ -1,9 +1,10 @@
-//! Random runs: whatever is possible may happen next, and the claims hold after every step.
+//! Random schedules: any enabled action may come next, and the properties must hold after every step.
 
 use std::time::Duration;
 
 use highwater_core::partition::{Acks, PartitionFetch, Role, Rules, Timer};
 use highwater_core::{NO_EPOCH, Offset};
+use highwater_lab::Driver;
 use proptest::prelude::*;
 
 use crate::invariants;
@@ -20,7 +21,7 @@ pub(crate) struct Limits {
     pub(crate) changes: usize,
     pub(crate) crashes: usize,
     pub(crate) unclean_elections: bool,
-    /// Time passes and timers run out by it; else they run out whenever they like.
+    /// Whether timers fire by the clock. Otherwise they fire at any step.
     pub(crate) timed: bool,
     /// Replicas delete old records.
     pub(crate) retention: bool,
@@ -77,8 +78,8 @@ impl Run {
         Self { world: World::new(limits.settings.clone()), limits, taste, produced: 0, crashes: 0 }
     }
 
-    /// Each run has its own taste, which its seed gives: some lose or repeat nothing, some deliver late. Rare stories come about in
-    /// runs that leave out most of what can happen.
+    /// Swarm testing: the seed switches some kinds of action off and weights others. Rare bugs show in
+    /// runs that leave out most actions.
     fn weight(&self, action: &Action) -> u32 {
         let tastes = |bit: u32| u32::from(self.taste >> bit & 1 == 1);
         match action {
@@ -102,10 +103,10 @@ impl Run {
             self.actions_of_broker(index, &mut actions);
             self.actions_of_controller(index, &mut actions);
         }
-        for (slot, message) in self.world.network.iter().enumerate() {
+        for (slot, message) in self.world.lab.queue.iter().enumerate() {
             actions.push(Action::Deliver { slot });
             actions.push(Action::Lose { slot });
-            if self.world.network.len() < self.limits.messages {
+            if self.world.lab.queue.len() < self.limits.messages {
                 actions.push(Action::Duplicate { slot });
             }
             if matches!(message, Message::Alter { .. }) {
@@ -125,7 +126,7 @@ impl Run {
             let acks = if self.produced % 4 == 3 { Acks::Leader } else { Acks::All };
             actions.push(Action::Produce { index, acks });
         }
-        if core.position().is_some() && self.world.network.len() < self.limits.messages {
+        if core.position().is_some() && self.world.lab.queue.len() < self.limits.messages {
             actions.push(Action::Fetch { index });
         }
         if self.limits.retention && core.high_watermark() > broker.start {
@@ -175,7 +176,7 @@ impl Run {
         }
     }
 
-    /// Does one of the things that may happen next: always the same for the same choice.
+    /// Takes the enabled action that `choice` selects.
     pub(crate) fn step(&mut self, choice: u32) {
         let actions = self.actions();
         let total: u32 = actions.iter().map(|action| self.weight(action)).sum();
@@ -187,7 +188,7 @@ impl Run {
             chosen
         });
         let Some(&action) = chosen else { return };
-        self.world.tell(|| format!("> {action:?}"));
+        self.world.lab.story.tell(|| format!("> {action:?}"));
         self.act(action);
         self.world.note_recovered();
         for index in 0..self.world.brokers.len() {
@@ -209,19 +210,19 @@ impl Run {
             }
             Action::Deliver { slot } => world.deliver(slot),
             Action::Lose { slot } => {
-                // A connection that breaks is noticed by who waits for AlterPartition to be answered.
-                match world.network.remove(slot) {
+                // A leader that waits for an AlterPartition response notices the broken connection.
+                match world.lab.queue.remove(slot) {
                     Message::Alter { request } => world.decided(request, None),
                     Message::Altered { asked, .. } => world.decided(asked, None),
                     _ => {}
                 }
             }
             Action::Duplicate { slot } => {
-                let message = world.network[slot].clone();
-                world.network.push(message);
+                let message = world.lab.queue[slot].clone();
+                world.lab.send(message);
             }
             Action::LoseDecision { slot } => {
-                if let Message::Alter { request } = world.network.remove(slot) {
+                if let Message::Alter { request } = world.lab.queue.remove(slot) {
                     let _ = world.controller.alter(&request);
                     world.decided(request, None);
                 }
@@ -264,7 +265,7 @@ impl Run {
         }
     }
 
-    /// From now on nothing fails: brokers come back, messages arrive, metadata are learnt, somebody leads.
+    /// Stops all faults: brokers restart, messages and metadata arrive, and a leader is elected.
     fn calm_down(&mut self) {
         let world = &mut self.world;
         for index in 0..world.brokers.len() {
@@ -288,15 +289,13 @@ impl Run {
                 world.learn(index, newest);
                 world.fetch(index);
             }
-            while !world.network.is_empty() {
-                world.deliver(0);
-            }
+            world.deliver_all();
             world.note_recovered();
             world.elapse(Duration::from_millis(10));
         }
     }
 
-    /// One leader, everybody follows it and is in the ISR, all logs are the same, all of it is committed.
+    /// Whether there is one leader, every broker is in the ISR, and all logs are equal and fully committed.
     fn has_converged(&self) -> bool {
         let world = &self.world;
         invariants::true_leader(world).is_some_and(|leader| {
@@ -321,7 +320,7 @@ impl Run {
     }
 }
 
-/// Runs until a claim breaks or the choices are used up; the claims and the story, if any broke.
+/// Runs until the choices are used up. If a property is violated, returns it with the story of the run.
 pub(crate) fn run(limits: &Limits, taste: u32, choices: &[u32]) -> Result<Run, String> {
     let mut run = Run::new(limits.clone(), taste);
     for (step, choice) in choices.iter().enumerate() {
@@ -334,15 +333,14 @@ pub(crate) fn run(limits: &Limits, taste: u32, choices: &[u32]) -> Result<Run, S
     Ok(run)
 }
 
-/// The same run with all that happened in it.
+/// Repeats a run and records its story.
 fn story(limits: &Limits, taste: u32, choices: &[u32]) -> String {
     let mut run = Run::new(limits.clone(), taste);
-    run.world.transcript = Some(Vec::new());
+    run.world.lab.story.record();
     for choice in choices {
         run.step(*choice);
     }
-    let lines = run.world.transcript.take().unwrap_or_default();
-    format!("{}\n{}", lines.join("\n"), tell::status(&run.world))
+    run.world.lab.story.take() + &tell::status(&run.world)
 }
 
 fn choices() -> impl Strategy<Value = (u32, Vec<u32>)> {

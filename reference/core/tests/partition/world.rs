@@ -1,4 +1,4 @@
-//! Brokers, each with one replica; a network; a controller. Everything happens in steps that a test chooses.
+//! Brokers with one replica each, and a controller. The test chooses every step.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -7,23 +7,24 @@ use highwater_core::partition::{
     Acks, AlterPartition, AlterPartitionResult, Config, Effect, Partition, PartitionError, PartitionFetch,
     PartitionFetched, Reader, Role, Rules, Timer,
 };
-use highwater_core::{Epoch, EpochCache, EpochStart, Instant, LogView, NO_EPOCH, NodeId, Offset, Token};
+use highwater_core::{Epoch, Instant, NO_EPOCH, NodeId, Offset, Token};
+use highwater_lab::{Driver, Lab, log_view};
 
 use crate::controller::Controller;
 use crate::tell;
 
-/// What stays the same in a run.
+/// The settings of a run.
 #[derive(Debug, Clone)]
 pub(crate) struct Settings {
     pub(crate) replicas: usize,
     pub(crate) min_isr: usize,
     pub(crate) wait_for_joining: bool,
-    /// Records in one answer at most.
+    /// The most records in one fetch response.
     pub(crate) answer_max: usize,
     pub(crate) rules: Rules,
 }
 
-/// A record: what a producer sent, under the leader epoch that it was appended in.
+/// A produced value, with the leader epoch in which it was appended.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Record {
     pub(crate) epoch: Epoch,
@@ -38,20 +39,20 @@ pub(crate) struct Broker {
     pub(crate) start: Offset,
     pub(crate) records: Vec<Record>,
     pub(crate) core: Option<Partition>,
-    /// How far it has applied the metadata.
+    /// The last metadata change that it applied.
     pub(crate) known: usize,
-    /// What it last asked the controller for.
+    /// Its last AlterPartition request.
     pub(crate) asked: Option<AlterPartition>,
-    /// The proposal of which the controller has told it that it is based on what is no more.
+    /// The proposal that the controller rejected as outdated.
     pub(crate) outdated: Option<AlterPartition>,
     pub(crate) checkpoint: Offset,
-    /// Its high watermark as far as it has told.
+    /// The last high watermark that it reported.
     pub(crate) high_watermark: Offset,
     /// It stopped uncleanly and has not been in the ISR since.
     pub(crate) unclean: bool,
 }
 
-/// What is on its way.
+/// A message in flight.
 #[derive(Debug, Clone)]
 pub(crate) enum Message {
     Fetch {
@@ -77,29 +78,25 @@ pub(crate) enum Message {
     },
 }
 
-/// Who sends or receives.
+/// A sender or receiver.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum End {
     Broker(NodeId),
     Controller,
 }
 
-/// The world.
 #[derive(Debug, Clone)]
 pub(crate) struct World {
     pub(crate) settings: Settings,
-    pub(crate) now: Instant,
+    pub(crate) lab: Lab<usize, Message>,
     pub(crate) brokers: Vec<Broker>,
     pub(crate) controller: Controller,
-    pub(crate) network: Vec<Message>,
     pub(crate) acknowledged: BTreeSet<char>,
     pub(crate) read: BTreeSet<char>,
-    /// By retention: nobody needs to hold them.
+    /// Deleted by retention, so no replica needs to hold them.
     pub(crate) deleted: BTreeSet<char>,
-    /// Steps that break a claim that no state shows.
+    /// Ghost variable: properties that a step violated, but that no state shows.
     pub(crate) stains: Vec<&'static str>,
-    /// What happened, a line each, if anybody wants to know.
-    pub(crate) transcript: Option<Vec<String>>,
     tokens: Token,
     producers: BTreeMap<Token, Vec<char>>,
 }
@@ -133,36 +130,20 @@ impl Broker {
     fn truncate(&mut self, end: Offset) {
         self.records.truncate((end - self.start).max(0) as usize);
     }
-
-    fn view(&self) -> LogView {
-        let mut starts: Vec<EpochStart> = Vec::new();
-        for (record, offset) in self.records.iter().zip(self.start..) {
-            if starts.last().is_none_or(|last| last.epoch < record.epoch) {
-                starts.push(EpochStart { epoch: record.epoch, start: offset });
-            }
-        }
-        let epochs = EpochCache::from_starts(starts).expect("epochs grow");
-        if self.records.is_empty() {
-            return LogView::empty_from(self.start, NO_EPOCH);
-        }
-        LogView::recovered(self.start, self.end(), NO_EPOCH, epochs).expect("a sound log")
-    }
 }
 
 impl World {
-    /// Everybody is up and knows that n1 leads epoch 1 with all in the ISR; all logs are empty.
+    /// All brokers are up and in the ISR, n1 leads epoch 1, and all logs are empty.
     pub(crate) fn new(settings: Settings) -> Self {
         let controller = Controller::new(settings.replicas, settings.min_isr);
         let mut world = Self {
-            now: Instant(0),
+            lab: Lab::new(0),
             brokers: Vec::new(),
             controller,
-            network: Vec::new(),
             acknowledged: BTreeSet::new(),
             read: BTreeSet::new(),
             deleted: BTreeSet::new(),
             stains: Vec::new(),
-            transcript: None,
             tokens: 0,
             producers: BTreeMap::new(),
             settings,
@@ -187,12 +168,6 @@ impl World {
         world
     }
 
-    pub(crate) fn tell(&mut self, line: impl FnOnce() -> String) {
-        if let Some(lines) = &mut self.transcript {
-            lines.push(line());
-        }
-    }
-
     pub(crate) fn index(id: NodeId) -> usize {
         id.0 as usize - 1
     }
@@ -211,10 +186,11 @@ impl World {
             alter_retry: Duration::from_millis(10),
             wait_for_joining: self.settings.wait_for_joining,
         };
-        let view = broker.view();
-        let core = Partition::open(config, self.settings.rules, view, broker.checkpoint, self.now);
+        let view = log_view(broker.start, NO_EPOCH, broker.records.iter().map(|record| record.epoch));
+        let core = Partition::open(config, self.settings.rules, view, broker.checkpoint, self.lab.now);
         broker.high_watermark = core.high_watermark();
         broker.core = Some(core);
+        self.lab.start(index);
     }
 
     // ---- clients ----
@@ -227,7 +203,7 @@ impl World {
         acks: Acks,
         timeout: Duration,
     ) -> Result<Offset, PartitionError> {
-        let (now, token) = (self.now, self.tokens);
+        let (now, token) = (self.lab.now, self.tokens);
         self.tokens += 1;
         let core = self.core(index);
         let extent = core.produce(now, token, acks, values.len() as u32, now + timeout)?;
@@ -240,7 +216,7 @@ impl World {
         Ok(extent.base)
     }
 
-    /// A producer sends again what stands from `base` to before `end`.
+    /// A producer retries the records from `base` up to `end`.
     pub(crate) fn repeat(
         &mut self,
         index: usize,
@@ -248,7 +224,7 @@ impl World {
         acks: Acks,
         timeout: Duration,
     ) -> Result<(), PartitionError> {
-        let (now, token) = (self.now, self.tokens);
+        let (now, token) = (self.lab.now, self.tokens);
         self.tokens += 1;
         let held = self.brokers[index].records.iter().skip(base as usize).take((end - base) as usize);
         let values: Vec<char> = held.map(|record| record.value).collect();
@@ -260,13 +236,13 @@ impl World {
         Ok(())
     }
 
-    /// A consumer reads; what it gets, it has read.
+    /// A consumer fetches. The records count as read.
     pub(crate) fn consume(
         &mut self,
         index: usize,
         fetch: &PartitionFetch,
     ) -> (PartitionFetched, Vec<Record>) {
-        let now = self.now;
+        let now = self.lab.now;
         let answer = self.core(index).fetch(now, Reader::Consumer, fetch);
         let records = self.payload(index, &answer);
         self.read.extend(records.iter().map(|record| record.value));
@@ -274,7 +250,7 @@ impl World {
         (answer, records)
     }
 
-    /// A consumer waits for what is at its offset.
+    /// A fetch waits for records at its offset.
     pub(crate) fn wait(&mut self, index: usize, token: Token, reader: Reader, fetch: &PartitionFetch) {
         self.core(index).wait(token, reader, fetch);
         self.settle(index, &[], 0);
@@ -289,65 +265,28 @@ impl World {
 
     // ---- the network ----
 
-    /// A follower sends what it asks next; not if it follows nobody.
+    /// A follower sends its next fetch. Returns false if it has no leader.
     pub(crate) fn fetch(&mut self, index: usize) -> bool {
         let broker = &self.brokers[index];
         let Some((leader, fetch)) = broker.core.as_ref().and_then(Partition::position) else { return false };
         let message = Message::Fetch { from: broker.id, to: leader, broker_epoch: broker.epoch, fetch };
-        self.tell(|| tell::message(&message));
-        self.network.push(message);
+        self.lab.story.tell(|| tell::message(&message));
+        self.lab.send(message);
         true
     }
 
-    /// A message arrives.
-    pub(crate) fn deliver(&mut self, slot: usize) {
-        let message = self.network.remove(slot);
-        match message {
-            Message::Fetch { from, to, broker_epoch, fetch } => {
-                self.serve(World::index(to), from, broker_epoch, fetch);
-            }
-            Message::Answer { from, to, broker_epoch, asked, answer, records } => {
-                let index = World::index(to);
-                let broker = &self.brokers[index];
-                if broker.core.is_some() && broker.epoch == broker_epoch {
-                    let now = self.now;
-                    self.core(index).fetched(now, from, &asked, &answer);
-                    self.settle(index, &records, asked.offset);
-                }
-            }
-            Message::Alter { request } => {
-                let result = Some(self.controller.alter(&request));
-                self.decided(request, result);
-            }
-            Message::Altered { asked, result } => {
-                let index = World::index(asked.leader);
-                let broker = &self.brokers[index];
-                if broker.core.is_some() && broker.epoch == asked.broker_epoch {
-                    let is_open = broker.core.as_ref().is_some_and(|core| core.proposal() == Some(&asked));
-                    if is_open && result == Some(Err(PartitionError::InvalidUpdateVersion)) {
-                        self.brokers[index].outdated = Some(asked.clone());
-                    }
-                    let now = self.now;
-                    self.core(index).altered(now, &asked, result);
-                    self.settle(index, &[], 0);
-                }
-            }
-        }
-        self.note_recovered();
-    }
-
-    /// The controller has decided on a request, or is taken to have.
+    /// Sends the controller's response. `None` means that the outcome is unknown.
     pub(crate) fn decided(&mut self, asked: AlterPartition, result: Option<AlterPartitionResult>) {
         let message = Message::Altered { asked, result };
-        self.tell(|| tell::message(&message));
-        self.network.push(message);
+        self.lab.story.tell(|| tell::message(&message));
+        self.lab.send(message);
     }
 
     fn serve(&mut self, index: usize, from: NodeId, broker_epoch: i64, fetch: PartitionFetch) {
         if self.brokers[index].core.is_none() {
             return;
         }
-        let now = self.now;
+        let now = self.lab.now;
         let to = self.brokers[index].id;
         let reader = Reader::Replica { id: from, broker_epoch };
         let mut answer = self.core(index).fetch(now, reader, &fetch);
@@ -359,8 +298,8 @@ impl World {
         let records = self.payload(index, &answer);
         self.settle(index, &[], 0);
         let message = Message::Answer { from: to, to: from, broker_epoch, asked: fetch, answer, records };
-        self.tell(|| tell::message(&message));
-        self.network.push(message);
+        self.lab.story.tell(|| tell::message(&message));
+        self.lab.send(message);
     }
 
     // ---- metadata ----
@@ -369,7 +308,7 @@ impl World {
     pub(crate) fn learn(&mut self, index: usize, change: usize) {
         self.brokers[index].known = change;
         let metadata = self.controller.published[change].clone();
-        let now = self.now;
+        let now = self.lab.now;
         let core = self.core(index);
         core.set_brokers(&metadata.brokers);
         core.assign(now, &metadata.state);
@@ -378,13 +317,13 @@ impl World {
 
     // ---- faults ----
 
-    /// A broker stops in good order.
+    /// A broker shuts down cleanly.
     pub(crate) fn shut_down(&mut self, index: usize) {
         let broker = &mut self.brokers[index];
         broker.checkpoint = broker.core.take().map_or(0, |core| core.high_watermark());
     }
 
-    /// A broker stops, and keeps of its log what is below `keep` and of its high watermark nothing.
+    /// A broker crashes. It keeps its log below `keep`, and loses its high watermark.
     pub(crate) fn crash(&mut self, index: usize, keep: Offset) {
         let broker = &mut self.brokers[index];
         broker.core = None;
@@ -393,7 +332,7 @@ impl World {
         broker.unclean = true;
     }
 
-    /// A broker that is fenced starts anew. It learns no metadata from before its registration.
+    /// A fenced broker restarts. It gets no metadata from before its registration.
     pub(crate) fn restart(&mut self, index: usize) {
         let broker = &self.brokers[index];
         let epoch = self.controller.register(broker.id, !broker.unclean);
@@ -402,7 +341,7 @@ impl World {
         self.open(index);
     }
 
-    /// Whoever is in the ISR has what it needs, whatever it lost.
+    /// A broker that is back in the ISR has recovered from its unclean shutdown.
     pub(crate) fn note_recovered(&mut self) {
         for broker in &mut self.brokers {
             let member = self.controller.state.isr.contains(&broker.id);
@@ -412,29 +351,25 @@ impl World {
 
     // ---- time ----
 
+    /// Moves the clock in one jump, so that timers can fire late.
     pub(crate) fn elapse(&mut self, time: Duration) {
-        self.now = self.now + time;
-        let now = self.now;
+        self.lab.now = self.lab.now + time;
         for index in 0..self.brokers.len() {
-            if let Some(core) = &mut self.brokers[index].core {
-                if core.deadline().is_some_and(|at| at <= now) {
-                    core.elapse(now);
-                    assert!(core.deadline().is_none_or(|at| at > now), "time does not pass: {core:?}");
-                }
-                self.settle(index, &[], 0);
+            if self.deadline(index).is_some_and(|at| at <= self.lab.now) {
+                self.wake(index);
             }
         }
     }
 
     pub(crate) fn expire(&mut self, index: usize, timer: Timer) {
-        let now = self.now;
+        let now = self.lab.now;
         self.core(index).expire(now, timer);
         self.settle(index, &[], 0);
     }
 
     // ---- effects ----
 
-    /// Carries out what the core wants, in order; `incoming` are the records of the answer that it handles, from `base` on.
+    /// Applies the core's effects in order. `incoming` are the records of the response being handled, from offset `base`.
     pub(crate) fn settle(&mut self, index: usize, incoming: &[Record], base: Offset) {
         while let Some(effect) = self.core(index).poll() {
             let leads = self.brokers[index].leads();
@@ -473,7 +408,7 @@ impl World {
                         self.stains.push("refused-proposal-not-repeated");
                     }
                     broker.asked = Some(request.clone());
-                    self.network.push(Message::Alter { request: request.clone() });
+                    self.lab.send(Message::Alter { request: request.clone() });
                 }
                 Effect::Produced { token, result } => {
                     if let Some(values) = self.producers.remove(token)
@@ -490,12 +425,12 @@ impl World {
                 }
                 Effect::Wake { .. } => {}
             }
-            self.tell(|| tell::effect(id, &effect));
+            self.lab.story.tell(|| tell::effect(id, &effect));
         }
         self.check_log(index);
     }
 
-    /// The core's view of the log is the log.
+    /// Asserts that the core's view matches the log.
     fn check_log(&self, index: usize) {
         let broker = &self.brokers[index];
         let core = broker.core.as_ref().expect("a running broker");
@@ -505,5 +440,62 @@ impl World {
             assert_eq!(log.epochs().epoch_at(offset), Some(record.epoch), "{core:?}");
         }
         assert!(log.start() <= core.high_watermark() && core.high_watermark() <= log.end(), "{core:?}");
+    }
+}
+
+impl Driver for World {
+    type Id = usize;
+    type Event = Message;
+    type Violation = String;
+
+    fn lab(&mut self) -> &mut Lab<usize, Message> {
+        &mut self.lab
+    }
+
+    fn receive(&mut self, message: Message) {
+        match message {
+            Message::Fetch { from, to, broker_epoch, fetch } => {
+                self.serve(World::index(to), from, broker_epoch, fetch);
+            }
+            Message::Answer { from, to, broker_epoch, asked, answer, records } => {
+                let index = World::index(to);
+                let broker = &self.brokers[index];
+                if broker.core.is_some() && broker.epoch == broker_epoch {
+                    let now = self.lab.now;
+                    self.core(index).fetched(now, from, &asked, &answer);
+                    self.settle(index, &records, asked.offset);
+                }
+            }
+            Message::Alter { request } => {
+                let result = Some(self.controller.alter(&request));
+                self.decided(request, result);
+            }
+            Message::Altered { asked, result } => {
+                let index = World::index(asked.leader);
+                let broker = &self.brokers[index];
+                if broker.core.is_some() && broker.epoch == asked.broker_epoch {
+                    let is_open = broker.core.as_ref().is_some_and(|core| core.proposal() == Some(&asked));
+                    if is_open && result == Some(Err(PartitionError::InvalidUpdateVersion)) {
+                        self.brokers[index].outdated = Some(asked.clone());
+                    }
+                    let now = self.lab.now;
+                    self.core(index).altered(now, &asked, result);
+                    self.settle(index, &[], 0);
+                }
+            }
+        }
+        self.note_recovered();
+    }
+
+    fn deadline(&self, index: usize) -> Option<Instant> {
+        self.brokers[index].core.as_ref()?.deadline()
+    }
+
+    fn wake(&mut self, index: usize) {
+        let now = self.lab.now;
+        let core = self.core(index);
+        core.elapse(now);
+        assert!(core.deadline().is_none_or(|at| at > now), "a timer is still due: {core:?}");
+        self.settle(index, &[], 0);
     }
 }
