@@ -1,14 +1,16 @@
-//! Random schedules against the claims: a small stand-in for the simulation, which knows far more faults.
+//! Random schedules that check the properties. The simulation has many more kinds of fault.
+
+use std::time::Duration;
 
 use highwater_core::Dice;
 use highwater_core::NodeId;
 use highwater_core::quorum::{Config, Input, Quorum, Rules, Timer};
+use highwater_lab::Driver;
 
-use crate::script::elapse;
 use crate::world::{Violation, World, cluster};
 
-/// Random steps, then a stable network in which `stopped` of the voters stay down: soon all others must follow one leader and have
-/// what it appends.
+/// Takes random steps, then runs on a stable network with `stopped` voters down. The others must soon follow one leader and
+/// replicate its records.
 pub(crate) fn converge(
     rules: Rules,
     seed: u64,
@@ -35,16 +37,16 @@ pub(crate) fn converge(
         world.flush(id);
     }
     for _ in 0..stopped {
-        // Which voters, the seed decides.
+        // The seed decides which.
         let voters_up = ids.len() as u64 - observers.unsigned_abs() as u64;
         world.crash(ids.remove((seed % voters_up) as usize));
     }
-    elapse(&mut world, 10_000, true);
+    world.pass(Duration::from_secs(10));
     let leads = |id: &NodeId| world.core(*id).is_some_and(Quorum::is_active);
     let leaders: Vec<NodeId> = ids.iter().copied().filter(leads).collect();
     let [leader] = leaders[..] else { return Err(format!("liveness: {leaders:?} lead\n{}", world.status())) };
     world.append(leader, None);
-    elapse(&mut world, 10, true);
+    world.pass(Duration::from_millis(10));
     let end = world.core(leader).and_then(Quorum::high_watermark);
     for id in ids {
         let core = world.core(id).expect("it is up");
@@ -55,7 +57,7 @@ pub(crate) fn converge(
     world.check()
 }
 
-/// Takes random steps. What was violated, at which step.
+/// Takes random steps. Returns the first violation, with its step.
 pub(crate) fn wander(
     rules: Rules,
     seed: u64,
@@ -87,13 +89,13 @@ pub(crate) fn wander(
 
 fn take_step(world: &mut World, dice: &mut Dice, nodes: i32, wipes: bool) {
     let id = NodeId(1 + dice.below(nodes as u64) as i32);
-    let messages = world.network.len();
+    let messages = world.lab.queue.len();
     let index = if messages == 0 { 0 } else { dice.below(messages as u64) as usize };
     let up = world.core(id).is_some();
     match dice.below(100) {
         0..70 if messages > 0 => world.deliver(index),
         70..72 if messages > 0 => world.duplicate(index),
-        72..76 if messages > 0 => world.lose(index, dice_even(index)),
+        72..76 if messages > 0 => world.lose(index, index.is_multiple_of(2)),
         76..82 if up => {
             let timers: Vec<Timer> = world.core(id).expect("it is up").timers().collect();
             if !timers.is_empty() {
@@ -119,10 +121,6 @@ fn take_step(world: &mut World, dice: &mut Dice, nodes: i32, wipes: bool) {
         _ => {}
     }
     if messages > 40 {
-        world.network.remove(0);
+        world.lab.queue.remove(0);
     }
-}
-
-fn dice_even(index: usize) -> bool {
-    index.is_multiple_of(2)
 }

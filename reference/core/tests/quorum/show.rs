@@ -1,11 +1,12 @@
-//! How transcripts spell what happens.
+//! Formats roles, messages and effects for transcripts.
 
-use std::fmt::Write as _;
+use std::fmt::{self, Write as _};
 
 use highwater_core::quorum::{Effect, ElectionState, EpochResponse, Quorum, Request, Response, RoleName};
 use highwater_core::{NodeId, Offset};
+use highwater_lab::transcript;
 
-use crate::world::{Body, Envelope, Record};
+use crate::world::{Body, Record};
 
 /// `follower of n1, epoch 2`
 pub(crate) fn role(quorum: &Quorum) -> String {
@@ -20,36 +21,37 @@ pub(crate) fn role(quorum: &Quorum) -> String {
     }
 }
 
-/// `n1 -> n2 Vote epoch=1 end=0`
-pub(crate) fn envelope(envelope: &Envelope, arrow: &str) -> String {
-    let Envelope { from, to, body } = envelope;
-    let told = match body {
-        Body::Request(asked) => request(asked),
-        Body::Response { request: asked, response: answer, records: came } => answered(asked, answer, came),
-    };
-    format!("{from} {arrow} {to} {told}")
-}
-
-/// The name of a message, by which scripts choose.
-pub(crate) fn kind(body: &Body) -> &'static str {
-    match body {
-        Body::Request(Request::Vote(request)) if request.pre_vote => "PreVote",
-        Body::Request(Request::Vote(_)) => "Vote",
-        Body::Request(Request::BeginQuorumEpoch(_)) => "BeginQuorumEpoch",
-        Body::Request(Request::EndQuorumEpoch(_)) => "EndQuorumEpoch",
-        Body::Request(Request::Fetch(_)) => "Fetch",
-        Body::Request(Request::FetchSnapshot(_)) => "FetchSnapshot",
-        Body::Response { request: Request::Vote(request), .. } if request.pre_vote => "PreVoted",
-        Body::Response { response: Response::Vote(_), .. } => "Voted",
-        Body::Response { response: Response::BeginQuorumEpoch(_), .. } => "Begun",
-        Body::Response { response: Response::EndQuorumEpoch(_), .. } => "Ended",
-        Body::Response { response: Response::Fetch(_), .. } => "Fetched",
-        Body::Response { response: Response::FetchSnapshot(_), .. } => "Snapshot",
+/// `Vote epoch=1 end=0`
+impl fmt::Display for Body {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let name = transcript::Body::kind(self);
+        f.write_str(&match self {
+            Body::Request(asked) => request(name, asked),
+            Body::Response { response, records, .. } => answered(name, response, records),
+        })
     }
 }
 
-fn request(asked: &Request) -> String {
-    let name = kind(&Body::Request(asked.clone()));
+impl transcript::Body for Body {
+    fn kind(&self) -> &'static str {
+        match self {
+            Body::Request(Request::Vote(request)) if request.pre_vote => "PreVote",
+            Body::Request(Request::Vote(_)) => "Vote",
+            Body::Request(Request::BeginQuorumEpoch(_)) => "BeginQuorumEpoch",
+            Body::Request(Request::EndQuorumEpoch(_)) => "EndQuorumEpoch",
+            Body::Request(Request::Fetch(_)) => "Fetch",
+            Body::Request(Request::FetchSnapshot(_)) => "FetchSnapshot",
+            Body::Response { request: Request::Vote(request), .. } if request.pre_vote => "PreVoted",
+            Body::Response { response: Response::Vote(_), .. } => "Voted",
+            Body::Response { response: Response::BeginQuorumEpoch(_), .. } => "Begun",
+            Body::Response { response: Response::EndQuorumEpoch(_), .. } => "Ended",
+            Body::Response { response: Response::Fetch(_), .. } => "Fetched",
+            Body::Response { response: Response::FetchSnapshot(_), .. } => "Snapshot",
+        }
+    }
+}
+
+fn request(name: &str, asked: &Request) -> String {
     match asked {
         Request::Vote(vote) => {
             format!("{name} epoch={} end={}", vote.epoch, position(vote.last_offset, vote.last_epoch))
@@ -73,9 +75,7 @@ fn request(asked: &Request) -> String {
     }
 }
 
-fn answered(asked: &Request, answer: &Response, came: &[Record]) -> String {
-    let name =
-        kind(&Body::Response { request: asked.clone(), response: answer.clone(), records: Vec::new() });
+fn answered(name: &str, answer: &Response, came: &[Record]) -> String {
     let (epoch, leader) = answer.epoch_and_leader();
     let mut told = format!("{name} epoch={epoch}");
     if let Some(leader) = leader {
@@ -112,7 +112,7 @@ fn answered(asked: &Request, answer: &Response, came: &[Record]) -> String {
     told
 }
 
-/// What a core wants done, as far as it is not told elsewhere.
+/// An effect, unless the transcript shows it in another way.
 pub(crate) fn effect(effect: &Effect) -> Option<String> {
     match effect {
         Effect::SaveElection(ElectionState { epoch, leader, voted }) => {
