@@ -2,6 +2,7 @@
 
 #[cfg(feature = "flaws")]
 mod flaws;
+#[cfg(feature = "flaws")]
 #[path = "../harness/mod.rs"]
 mod harness;
 mod high_watermark;

@@ -9,11 +9,11 @@ use std::hash::{DefaultHasher, Hash, Hasher};
 
 use highwater_core::ServerId;
 use highwater_core::zab::{RoleName, Rules, Timer};
+use highwater_lab::Driver;
 
-use crate::script::settle;
 use crate::world::{Body, Violation, World, ensemble};
 
-/// How often what may happen.
+/// How often each fault may happen.
 #[derive(Debug, Clone, Copy, Hash)]
 pub(crate) struct Budget {
     pub(crate) transactions: u8,
@@ -36,7 +36,7 @@ enum Action {
     Expire(ServerId, Timer),
 }
 
-/// What was seen of all schedules.
+/// What the search reached.
 #[derive(Debug, Default)]
 pub(crate) struct Seen {
     pub(crate) states: usize,
@@ -44,7 +44,7 @@ pub(crate) struct Seen {
     pub(crate) epoch_max: u32,
 }
 
-/// Goes through all schedules of three servers. The first violation, if there is any, with what led to it.
+/// Explores all schedules of three servers. Returns the first violation, with the state that shows it.
 pub(crate) fn search(rules: Rules, budget: Budget) -> Result<Seen, Violation> {
     let mut world = ensemble(rules, 3, 0, |_| {});
     for id in (1..=3).map(ServerId) {
@@ -52,7 +52,7 @@ pub(crate) fn search(rules: Rules, budget: Budget) -> Result<Seen, Violation> {
     }
     notify(&mut world);
     if !budget.blank {
-        settle(&mut world);
+        world.deliver_all();
     }
     for id in (1..=budget.slow).map(ServerId) {
         world.member(id).slow_disk = true;
@@ -86,15 +86,16 @@ pub(crate) fn search(rules: Rules, budget: Budget) -> Result<Seen, Violation> {
 
 /// Lets all notifications arrive.
 fn notify(world: &mut World) {
-    while let Some(index) = world.network.iter().position(|envelope| matches!(envelope.body, Body::Notice(_)))
-    {
+    let next =
+        |world: &World| world.lab.queue.iter().position(|envelope| matches!(envelope.body, Body::Notice(_)));
+    while let Some(index) = next(world) {
         world.deliver(index);
     }
 }
 
 fn actions(world: &World, budget: Budget) -> Vec<Action> {
     let mut actions: Vec<Action> =
-        (0..world.network.len()).filter(|&index| world.is_next(index)).map(Action::Deliver).collect();
+        (0..world.lab.queue.len()).filter(|&index| world.is_ready(index)).map(Action::Deliver).collect();
     for (&id, member) in &world.members {
         if member.is_flushing() {
             actions.push(Action::Flush(id));

@@ -3,6 +3,7 @@
 mod exhaustive;
 #[cfg(feature = "flaws")]
 mod flaws;
+#[cfg(feature = "flaws")]
 #[path = "../harness/mod.rs"]
 mod harness;
 mod history;

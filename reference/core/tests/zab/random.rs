@@ -1,16 +1,18 @@
-//! Random schedules against the claims: a small stand-in for the simulation, which knows far more faults.
+//! Random schedules that check the properties. The ensemble's simulation has many more kinds of fault.
+
+use std::time::Duration;
 
 use highwater_core::zab::{Input, Rules, Timer, Zab};
 use highwater_core::{Dice, ServerId};
+use highwater_lab::Driver;
 
-use crate::script::run;
 use crate::world::{Violation, World, ensemble, leader};
 
 pub(crate) const TIMERS: [Timer; 6] =
     [Timer::Notify, Timer::Conclude, Timer::Connect, Timer::Silence, Timer::Establish, Timer::Beat];
 
-/// Random steps, then a stable network in which `stopped` of the participants stay down: soon all others must follow one leader and have
-/// what it proposes.
+/// Takes random steps, then runs on a stable network with `stopped` participants down. The others must soon follow one leader and
+/// deliver its proposals.
 pub(crate) fn converge(
     rules: Rules,
     seed: u64,
@@ -20,7 +22,7 @@ pub(crate) fn converge(
         Ok(world) => world,
         Err((step, violation)) => return Err(format!("step {step}: {violation}")),
     };
-    world.isolated.clear();
+    world.lab.isolated.clear();
     let mut ids: Vec<ServerId> = world.members.keys().copied().collect();
     for &id in &ids {
         world.member(id).slow_disk = false;
@@ -30,18 +32,19 @@ pub(crate) fn converge(
         world.flush(id);
     }
     for _ in 0..stopped {
-        // Which, the seed decides.
+        // The seed decides which.
         let up = ids.len() as u64 - u64::from(observers);
         world.crash(ids.remove((seed % up) as usize));
     }
-    run(&mut world, 180_000);
+    world.pass(Duration::from_secs(180));
     world.check()?;
     let Some(leader) = leader(&world) else {
         return Err(format!("leader-established: none\n{}", world.status()));
     };
     keep_up(&world, &ids, leader)?;
     if world.propose_any(leader) {
-        run(&mut world, 10);
+        world.pass(Duration::from_millis(10));
+        world.check()?;
         keep_up(&world, &ids, leader)?;
     }
     world.check()
@@ -60,7 +63,7 @@ fn keep_up(world: &World, ids: &[ServerId], leader: ServerId) -> Result<(), Viol
     Ok(())
 }
 
-/// Takes random steps. What was violated, at which step.
+/// Takes random steps. Returns the first violation, with its step.
 pub(crate) fn wander(
     rules: Rules,
     seed: u64,
@@ -89,7 +92,7 @@ pub(crate) fn wander(
 
 fn take_step(world: &mut World, dice: &mut Dice, servers: u8) {
     let id = ServerId(1 + dice.below(u64::from(servers)) as u8);
-    let next: Vec<usize> = (0..world.network.len()).filter(|&index| world.is_next(index)).collect();
+    let next: Vec<usize> = (0..world.lab.queue.len()).filter(|&index| world.is_ready(index)).collect();
     let index = if next.is_empty() { None } else { Some(next[dice.below(next.len() as u64) as usize]) };
     let up = world.core(id).is_some();
     match (dice.below(1000), index) {
@@ -101,7 +104,7 @@ fn take_step(world: &mut World, dice: &mut Dice, servers: u8) {
                 .filter(|&timer| world.core(id).is_some_and(|zab| zab.runs_out(timer).is_some()));
             let running: Vec<Timer> = running.collect();
             let timer = running[dice.below(running.len() as u64) as usize];
-            // Patience is mostly long enough.
+            // These timeouts fire rarely.
             if !matches!(timer, Timer::Silence | Timer::Establish) || dice.below(8) == 0 {
                 world.expire(id, timer);
             }
@@ -120,13 +123,13 @@ fn take_step(world: &mut World, dice: &mut Dice, servers: u8) {
             }
         }
         (993..995, _) => {
-            world.isolated.insert(id);
+            world.lab.isolated.insert(id);
         }
-        (995..998, _) => world.isolated.clear(),
+        (995..998, _) => world.lab.isolated.clear(),
         (998.., _) if up => world.snapshot(id),
         _ => {}
     }
-    if world.network.len() > 200 {
+    if world.lab.queue.len() > 200 {
         world.lose(0);
     }
 }

@@ -1,8 +1,11 @@
-//! How transcripts spell what happens.
+//! Formats roles, messages and effects for transcripts.
+
+use std::fmt;
 
 use highwater_core::zab::{Effect, Notification, Packet, RoleName, Run, Zab};
+use highwater_lab::transcript;
 
-use crate::world::{Body, Envelope, Txn};
+use crate::world::{Body, Txn};
 
 /// `following s3, epoch 2`
 pub(crate) fn state(zab: &Zab) -> String {
@@ -16,44 +19,47 @@ pub(crate) fn state(zab: &Zab) -> String {
     }
 }
 
-/// `s1 -> s2 Looking round=1 s1@0.0/0`
-pub(crate) fn envelope(envelope: &Envelope, arrow: &str) -> String {
-    let Envelope { from, to, body } = envelope;
-    let told = match body {
-        Body::Notice(notification) => notice(notification),
-        Body::Packet { packet: Packet::Proposals(_), txns: came, .. } => format!("Proposals {}", txns(came)),
-        Body::Packet { packet: Packet::Informs(_), txns: came, .. } => format!("Informs {}", txns(came)),
-        Body::Packet { packet: Packet::Snapshot { through }, txns: came, .. } => {
-            format!("Snapshot through {through} {}", txns(came))
-        }
-        Body::Packet { packet, .. } => describe(packet),
-        Body::Call | Body::End { .. } => kind(body).to_owned(),
-    };
-    format!("{from} {arrow} {to} {told}")
+/// `Looking round=1 s1@0.0/0`
+impl fmt::Display for Body {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&match self {
+            Body::Notice(notification) => notice(notification),
+            Body::Packet { packet: Packet::Proposals(_), txns: came, .. } => {
+                format!("Proposals {}", txns(came))
+            }
+            Body::Packet { packet: Packet::Informs(_), txns: came, .. } => format!("Informs {}", txns(came)),
+            Body::Packet { packet: Packet::Snapshot { through }, txns: came, .. } => {
+                format!("Snapshot through {through} {}", txns(came))
+            }
+            Body::Packet { packet, .. } => describe(packet),
+            Body::Call | Body::End { .. } => transcript::Body::kind(self).to_owned(),
+        })
+    }
 }
 
-/// The name of a message, by which scripts choose.
-pub(crate) fn kind(body: &Body) -> &'static str {
-    match body {
-        Body::Notice(_) => "Notice",
-        Body::Call => "Call",
-        Body::End { .. } => "End",
-        Body::Packet { packet, .. } => match packet {
-            Packet::LearnerInfo { .. } => "LearnerInfo",
-            Packet::LeaderInfo { .. } => "LeaderInfo",
-            Packet::AckEpoch { .. } => "AckEpoch",
-            Packet::Diff { .. } => "Diff",
-            Packet::Truncate { .. } => "Truncate",
-            Packet::Snapshot { .. } => "Snapshot",
-            Packet::Proposals(_) => "Proposals",
-            Packet::Commits(_) => "Commits",
-            Packet::Informs(_) => "Informs",
-            Packet::NewLeader { .. } => "NewLeader",
-            Packet::AckNewLeader { .. } => "AckNewLeader",
-            Packet::Acks(_) => "Acks",
-            Packet::UpToDate => "UpToDate",
-            Packet::Ping { .. } => "Ping",
-        },
+impl transcript::Body for Body {
+    fn kind(&self) -> &'static str {
+        match self {
+            Body::Notice(_) => "Notice",
+            Body::Call => "Call",
+            Body::End { .. } => "End",
+            Body::Packet { packet, .. } => match packet {
+                Packet::LearnerInfo { .. } => "LearnerInfo",
+                Packet::LeaderInfo { .. } => "LeaderInfo",
+                Packet::AckEpoch { .. } => "AckEpoch",
+                Packet::Diff { .. } => "Diff",
+                Packet::Truncate { .. } => "Truncate",
+                Packet::Snapshot { .. } => "Snapshot",
+                Packet::Proposals(_) => "Proposals",
+                Packet::Commits(_) => "Commits",
+                Packet::Informs(_) => "Informs",
+                Packet::NewLeader { .. } => "NewLeader",
+                Packet::AckNewLeader { .. } => "AckNewLeader",
+                Packet::Acks(_) => "Acks",
+                Packet::UpToDate => "UpToDate",
+                Packet::Ping { .. } => "Ping",
+            },
+        }
     }
 }
 
@@ -89,7 +95,7 @@ fn describe(packet: &Packet) -> String {
     }
 }
 
-/// What a core wants done, as far as it is not told elsewhere.
+/// An effect, unless the transcript shows it in another way.
 pub(crate) fn effect(effect: &Effect) -> Option<String> {
     match effect {
         Effect::SaveAccepted { epoch } => Some(format!("saves accepted epoch {epoch}")),

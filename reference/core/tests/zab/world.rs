@@ -1,10 +1,6 @@
-//! Several cores, their disks and a network, in memory: the driver that the tests share.
-//!
-//! Nothing happens by itself but what a core's effects demand: messages wait in the network until they are delivered or dropped, and
-//! timers run out when they are told to. Each step is held to the claims of `specs/zab.md`.
+//! The lab's driver for Zab cores, with logs in memory. Each step is checked against the properties of `specs/zab.md`.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::fmt::Write as _;
 use std::hash::{Hash, Hasher};
 
 use highwater_core::zab::{
@@ -12,23 +8,24 @@ use highwater_core::zab::{
     Run, Saved, Timer, Zab,
 };
 use highwater_core::{Instant, ServerId, Zxid};
+use highwater_lab::invariant::{commits_agree, on_majority};
+use highwater_lab::{Driver, Lab, Log};
 
 use crate::show;
 
-/// A transaction: no two have the same value.
+/// A transaction. Values are unique.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub(crate) struct Txn {
     pub(crate) zxid: Zxid,
     pub(crate) value: String,
 }
 
-/// What outlives a crash, but for transactions beyond `flushed`.
+/// What survives a crash, except for the log's unflushed tail.
 #[derive(Debug, Clone, Default, Hash)]
 struct Disk {
     epochs: Epochs,
-    /// All transactions from the first on, also those that only a snapshot has.
-    log: Vec<Txn>,
-    flushed: usize,
+    /// All transactions, including those that only a snapshot has.
+    log: Log<Txn>,
     snapshot: Zxid,
 }
 
@@ -38,28 +35,22 @@ pub(crate) struct Member {
     pub(crate) config: Config,
     pub(crate) zab: Option<Zab>,
     disk: Disk,
-    /// What its tree adds up to.
+    /// How many transactions it has applied.
     delivered: usize,
-    /// The most that was in it since it started.
+    /// The most that it has served with since it started.
     delivered_most: usize,
-    /// Whether flushes are done only when told to.
+    /// Whether a flush waits for [`World::flush`].
     pub(crate) slow_disk: bool,
     flush: Option<(Zxid, u32)>,
     starts: u32,
 }
 
-/// A message in flight.
-#[derive(Debug, Clone, Hash)]
-pub(crate) struct Envelope {
-    pub(crate) from: ServerId,
-    pub(crate) to: ServerId,
-    pub(crate) body: Body,
-}
+pub(crate) type Envelope = highwater_lab::transcript::Envelope<ServerId, Body>;
 
 #[derive(Debug, Clone, Hash)]
 pub(crate) enum Body {
     Notice(Notification),
-    /// Somebody wants to connect.
+    /// A connection attempt.
     Call,
     Packet {
         link: Link,
@@ -72,46 +63,37 @@ pub(crate) enum Body {
     },
 }
 
-/// What went wrong: which claim, and how.
+/// The violated property, and how.
 pub(crate) type Violation = String;
 
 #[derive(Debug, Clone)]
 pub(crate) struct World {
-    pub(crate) now: Instant,
+    pub(crate) lab: Lab<ServerId, Envelope>,
     pub(crate) rules: Rules,
     pub(crate) members: BTreeMap<ServerId, Member>,
-    pub(crate) network: Vec<Envelope>,
-    /// What comes from or goes to these waits.
-    pub(crate) isolated: BTreeSet<ServerId>,
-    /// What happened, for transcripts; nothing is written if it is none.
-    pub(crate) story: Option<String>,
     links: BTreeMap<Link, (ServerId, ServerId)>,
-    /// How many there were of each pair: their numbers do not depend on what others did meanwhile.
+    /// Connections so far for each pair, so that link numbers do not depend on other pairs.
     connections: BTreeMap<(ServerId, ServerId), u64>,
-    /// What was ever delivered.
+    /// All transactions that were ever delivered.
     pub(crate) committed: Vec<Txn>,
     /// In which epoch each of these was first delivered.
     delivered_in: Vec<u32>,
     proposed: BTreeMap<Zxid, String>,
-    /// Who led which epoch.
+    /// The leader of each epoch.
     leaders: BTreeMap<u32, ServerId>,
-    /// Who has accepted an epoch from which leader, and in which of that one's lives.
+    /// The servers that accepted an epoch, by epoch, leader and the leader's incarnation.
     accepted: BTreeMap<(u32, ServerId, u32), BTreeSet<ServerId>>,
-    /// Connections on which the leader has heard who the learner is, and what it had accepted.
+    /// Connections on which the leader has received LearnerInfo.
     introduced: BTreeSet<Link>,
-    violation: Option<Violation>,
     values: u32,
 }
 
 impl World {
     pub(crate) fn new(rules: Rules) -> Self {
         Self {
-            now: Instant(0),
+            lab: Lab::new(0),
             rules,
             members: BTreeMap::new(),
-            network: Vec::new(),
-            isolated: BTreeSet::new(),
-            story: None,
             links: BTreeMap::new(),
             connections: BTreeMap::new(),
             committed: Vec::new(),
@@ -120,7 +102,6 @@ impl World {
             leaders: BTreeMap::new(),
             accepted: BTreeMap::new(),
             introduced: BTreeSet::new(),
-            violation: None,
             values: 0,
         }
     }
@@ -149,35 +130,37 @@ impl World {
     }
 
     pub(crate) fn start(&mut self, id: ServerId) -> Result<(), OpenError> {
-        let (now, rules) = (self.now, self.rules);
+        let (now, rules) = (self.lab.now, self.rules);
         let member = self.member(id);
         let saved = member.disk.saved();
         member.delivered = member.disk.up_to(saved.committed);
         member.delivered_most = member.delivered;
         member.starts += 1;
         let zab = Zab::open(member.config.clone(), rules, saved, now)?;
-        member.zab = Some(zab);
-        self.tell(format!("{id} starts with {}", show::state(self.core(id).expect("it is up"))));
+        self.lab.story.tell(|| format!("{id} starts with {}", show::state(&zab)));
+        self.member(id).zab = Some(zab);
+        self.lab.start(id);
         self.carry_out(id, &[]);
         Ok(())
     }
 
-    /// Starts a server again, which must find its disk in order.
+    /// Restarts a server. It is a violation if it rejects its own disk.
     pub(crate) fn restart(&mut self, id: ServerId) {
         if let Err(error) = self.start(id) {
             self.violate("epochs-in-order", format!("{id} cannot start: {error}"));
         }
     }
 
-    /// Stops a server. What it had not flushed is gone; what it has sent is under way.
+    /// Stops a server. It loses its unflushed transactions, but the messages that it sent stay in flight.
     pub(crate) fn crash(&mut self, id: ServerId) {
         let member = self.members.get_mut(&id).expect("a member");
-        let lost = member.disk.log.split_off(member.disk.flushed);
+        let lost = member.disk.log.crash();
         member.zab = None;
         member.flush = None;
+        self.lab.crash(id);
         let told = if lost.is_empty() { String::new() } else { format!(", losing {}", show::txns(&lost)) };
-        self.tell(format!("{id} stops{told}"));
-        self.network.retain(|envelope| {
+        self.lab.story.tell(|| format!("{id} stops{told}"));
+        self.lab.queue.retain(|envelope| {
             envelope.to != id && !matches!(envelope.body, Body::Call if envelope.from == id)
         });
         let links: Vec<Link> = self
@@ -189,12 +172,12 @@ impl World {
         links.into_iter().for_each(|link| self.hang_up(link, id));
     }
 
-    /// Breaks a connection: what is under way on it is lost, and both ends learn it.
+    /// Breaks a connection. Its messages are lost, and both ends find out.
     pub(crate) fn cut(&mut self, link: Link) {
         if let Some((learner, leader)) = self.links.remove(&link) {
-            self.network.retain(|envelope| envelope.body.link() != Some(link));
+            self.lab.queue.retain(|envelope| envelope.body.link() != Some(link));
             for (from, to) in [(learner, leader), (leader, learner)] {
-                self.network.push(Envelope { from, to, body: Body::End { link } });
+                self.lab.send(Envelope { from, to, body: Body::End { link } });
             }
         }
     }
@@ -209,52 +192,41 @@ impl World {
     }
 
     pub(crate) fn expire(&mut self, id: ServerId, timer: Timer) {
-        let now = self.now;
+        let now = self.lab.now;
         self.act(id, &[], |zab| zab.expire(now, timer));
     }
 
-    pub(crate) fn elapse(&mut self, id: ServerId) {
-        let now = self.now;
-        self.act(id, &[], |zab| zab.elapse(now));
-    }
-
     pub(crate) fn input(&mut self, id: ServerId, input: Input) {
-        let now = self.now;
+        let now = self.lab.now;
         self.act(id, &[], |zab| zab.handle(now, input));
     }
 
-    /// Does the flush that a server with a slow disk waits for.
+    /// Completes the pending flush of a server with a slow disk.
     pub(crate) fn flush(&mut self, id: ServerId) {
         let member = self.member(id);
         if let Some((through, turn)) = member.flush.take() {
-            member.disk.flushed = member.disk.flushed.max(member.disk.up_to(through));
+            member.disk.log.flushed = member.disk.log.flushed.max(member.disk.up_to(through));
             self.input(id, Input::Flushed { through, turn });
         }
     }
 
-    /// Proposes transactions at a leader. Whether it leads.
+    /// Proposes transactions. Returns false if the server does not lead.
     pub(crate) fn propose(&mut self, id: ServerId, values: &[&str]) -> bool {
-        let now = self.now;
+        let now = self.lab.now;
         let count = u32::try_from(values.len()).expect("a few");
-        let Some(zab) = self.member(id).zab.as_mut() else { return false };
-        let before = show::state(zab);
-        let appended = zab.append(now, count);
-        let after = show::state(zab);
-        if before != after {
-            self.tell(format!("  {id} is {after}"));
-        }
+        let Some(appended) = self.call(id, |zab| zab.append(now, count)) else { return false };
         if let Ok(run) = appended {
             let named = run.zxids().zip(values);
             let txns: Vec<Txn> =
                 named.map(|(zxid, value)| Txn { zxid, value: (*value).to_owned() }).collect();
-            self.tell(format!("{id} proposes {}", show::txns(&txns)));
+            self.lab.story.tell(|| format!("{id} proposes {}", show::txns(&txns)));
             for txn in &txns {
                 let known = self.proposed.insert(txn.zxid, txn.value.clone());
                 if let Some(known) = known {
                     self.violate("integrity", format!("{} is {known} and {}", txn.zxid, txn.value));
                 }
             }
-            self.member(id).disk.log.extend(txns);
+            self.member(id).disk.log.records.extend(txns);
         }
         self.carry_out(id, &[]);
         appended.is_ok()
@@ -267,7 +239,7 @@ impl World {
         self.propose(id, &[&value])
     }
 
-    /// The tree of a server is saved, and the log that it holds dropped.
+    /// Takes a snapshot, and drops the log that it covers.
     pub(crate) fn snapshot(&mut self, id: ServerId) {
         let member = self.member(id);
         let Some(zab) = &mut member.zab else { return };
@@ -275,84 +247,52 @@ impl World {
         let through = zab.committed().min(zab.history().flushed());
         member.disk.snapshot = member.disk.snapshot.max(zab.forget_through(through));
         let through = member.disk.snapshot;
-        self.tell(format!("{id} has a snapshot through {through}"));
+        self.lab.story.tell(|| format!("{id} has a snapshot through {through}"));
     }
 
-    /// Learners that lack what is committed by now get a snapshot from this server, as if its log were longer.
+    /// Makes this server send a snapshot to learners that lack anything committed so far.
     pub(crate) fn spare_log(&mut self, id: ServerId) {
         if let Some(zab) = &mut self.member(id).zab {
             zab.send_log_from(zab.committed());
         }
     }
 
-    /// Whether a message can arrive at present: on a connection, it is the first of its direction.
-    pub(crate) fn is_next(&self, index: usize) -> bool {
-        let envelope = &self.network[index];
-        let is_before = |earlier: &Envelope| {
-            earlier.to == envelope.to
-                && earlier.body.link().is_some()
-                && earlier.body.link() == envelope.body.link()
-        };
-        !self.isolated.contains(&envelope.from)
-            && !self.isolated.contains(&envelope.to)
-            && !self.network[..index].iter().any(is_before)
-    }
-
-    /// Delivers a message of the network, by its place in it.
-    pub(crate) fn deliver(&mut self, index: usize) {
-        let envelope = self.network.remove(index);
-        let Envelope { from, to, body } = &envelope;
-        let (from, to) = (*from, *to);
-        let is_up = self.core(to).is_some();
-        self.tell(show::envelope(&envelope, if is_up { "->" } else { "-x" }));
-        match body.clone() {
-            Body::Notice(notification) if is_up => self.input(to, Input::Notification { from, notification }),
-            Body::Notice(_) => self.input(from, Input::Unreachable { server: to }),
-            Body::Call if is_up => {
-                let count = self.connections.entry((from, to)).or_default();
-                *count += 1;
-                let link = Link(u64::from(from.0) << 40 | u64::from(to.0) << 32 | *count);
-                self.links.insert(link, (from, to));
-                self.input(from, Input::Connected { link, to });
-            }
-            Body::Call => self.input(from, Input::Refused { to }),
-            Body::Packet { link, packet, txns } => {
-                let now = self.now;
-                self.note_packet((from, to), link, &packet);
-                self.act(to, &txns, |zab| zab.handle(now, Input::Packet { link, packet }));
-            }
-            Body::End { link } => self.input(to, Input::Broken { link }),
-        }
-    }
-
-    /// Loses a message, if it is one that can be lost without its connection.
+    /// Drops a message. If it is on a connection, the connection breaks.
     pub(crate) fn lose(&mut self, index: usize) {
-        if let Some(link) = self.network[index].body.link() {
+        if let Some(link) = self.lab.queue[index].body.link() {
             return self.cut(link);
         }
-        let envelope = self.network.remove(index);
-        self.tell(show::envelope(&envelope, "-x"));
+        let envelope = self.lab.queue.remove(index);
+        self.lab.story.tell(|| envelope.show("-x"));
         if matches!(envelope.body, Body::Call) {
             self.input(envelope.from, Input::Refused { to: envelope.to });
         }
     }
 
-    /// Lets a core do something, and carries out what it wants.
-    fn act(&mut self, id: ServerId, came: &[Txn], action: impl FnOnce(&mut Zab)) {
-        let Some(zab) = self.member(id).zab.as_mut() else { return };
-        let before = show::state(zab);
-        action(zab);
-        let after = show::state(zab);
-        if before != after {
-            self.tell(format!("  {id} is {after}"));
+    /// Calls a core if it is up, and records a change of role.
+    fn call<T>(&mut self, id: ServerId, action: impl FnOnce(&mut Zab) -> T) -> Option<T> {
+        let zab = self.members.get_mut(&id)?.zab.as_mut()?;
+        let before = self.lab.story.is_recording().then(|| show::state(zab));
+        let result = action(zab);
+        if before.is_some_and(|before| before != show::state(zab)) {
+            self.lab.story.tell(|| format!("  {id} is {}", show::state(zab)));
         }
-        self.carry_out(id, came);
+        Some(result)
+    }
+
+    /// Calls a core, and applies its effects. `came` are the transactions of the packet being handled.
+    fn act(&mut self, id: ServerId, came: &[Txn], action: impl FnOnce(&mut Zab)) {
+        if self.call(id, action).is_some() {
+            self.carry_out(id, came);
+        }
     }
 
     fn carry_out(&mut self, id: ServerId, came: &[Txn]) {
         while let Some(effect) = self.member(id).zab.as_mut().and_then(Zab::poll) {
-            if let Some(told) = show::effect(&effect) {
-                self.tell(format!("  {id} {told}"));
+            if self.lab.story.is_recording()
+                && let Some(told) = show::effect(&effect)
+            {
+                self.lab.story.tell(|| format!("  {id} {told}"));
             }
             self.carry_out_one(id, came, effect);
         }
@@ -371,21 +311,19 @@ impl World {
                 let wanted = |txn: &&Txn| run.begin() <= txn.zxid && txn.zxid <= run.end();
                 let txns: Vec<Txn> = came.iter().filter(wanted).cloned().collect();
                 assert_eq!(txns.len() as u64, run.count(), "{id} appends what came");
-                member.disk.log.extend(txns);
+                member.disk.log.records.extend(txns);
             }
             Effect::Truncate { through } => {
                 let kept = member.disk.up_to(through);
                 member.disk.log.truncate(kept);
-                member.disk.flushed = member.disk.flushed.min(kept);
                 member.flush = None;
                 if member.delivered > kept {
                     self.violate("committed-log-monotonicity", format!("{id} cuts what it has delivered"));
                 }
             }
             Effect::Restore { through } => {
-                member.disk.log = came.to_vec();
+                member.disk.log = Log::flushed(came.to_vec());
                 member.disk.snapshot = through;
-                member.disk.flushed = came.len();
                 member.delivered = came.len();
                 member.flush = None;
             }
@@ -396,27 +334,27 @@ impl World {
             }
             Effect::Notify { to, notification } => {
                 let body = Body::Notice(notification);
-                if self.isolated.contains(&id) || self.isolated.contains(&to) {
-                    // Of what cannot be delivered, only the last is kept.
+                if !self.lab.reaches(id, to) {
+                    // Only the latest undeliverable notification is kept.
                     let is_same = |old: &Envelope| {
                         old.from == id && old.to == to && matches!(old.body, Body::Notice(_))
                     };
-                    self.network.retain(|old| !is_same(old));
+                    self.lab.queue.retain(|old| !is_same(old));
                 }
-                self.network.push(Envelope { from: id, to, body });
+                self.lab.send(Envelope { from: id, to, body });
             }
-            Effect::Connect { to } => self.network.push(Envelope { from: id, to, body: Body::Call }),
+            Effect::Connect { to } => self.lab.send(Envelope { from: id, to, body: Body::Call }),
             Effect::Send { link, packet } => {
                 let txns = match packet {
                     Packet::Proposals(run) | Packet::Informs(run) => member.disk.read(run),
-                    Packet::Snapshot { .. } => member.disk.log[..member.delivered].to_vec(),
+                    Packet::Snapshot { .. } => member.disk.log.records[..member.delivered].to_vec(),
                     _ => Vec::new(),
                 };
                 if let Packet::LeaderInfo { epoch } = packet {
                     self.note_proposed_epoch(id, epoch);
                 }
                 if let Some(to) = self.other_end(link, id) {
-                    self.network.push(Envelope { from: id, to, body: Body::Packet { link, packet, txns } });
+                    self.lab.send(Envelope { from: id, to, body: Body::Packet { link, packet, txns } });
                 }
             }
             Effect::Close { link, reason } => {
@@ -435,74 +373,106 @@ impl World {
         self.links.get(&link).map(|&(learner, leader)| if learner == id { leader } else { learner })
     }
 
-    /// One end closes a connection: the other gets what is under way, and then learns it.
+    /// One end closes a connection. The other receives what is in flight, and then finds out.
     fn hang_up(&mut self, link: Link, id: ServerId) {
         if let Some(other) = self.other_end(link, id) {
             self.links.remove(&link);
-            self.network.push(Envelope { from: id, to: other, body: Body::End { link } });
+            self.lab.send(Envelope { from: id, to: other, body: Body::End { link } });
         }
-        self.network.retain(|envelope| envelope.to != id || envelope.body.link() != Some(link));
+        self.lab.queue.retain(|envelope| envelope.to != id || envelope.body.link() != Some(link));
     }
 
-    fn tell(&mut self, line: String) {
-        if let Some(story) = &mut self.story {
-            story.push_str(&line);
-            story.push('\n');
-        }
-    }
-
-    /// What each server is and has.
+    /// A line for each server.
     pub(crate) fn status(&self) -> String {
-        let mut status = String::new();
-        for (id, member) in &self.members {
+        let line = |(id, member): (&ServerId, &Member)| {
             let state = member.zab.as_ref().map_or_else(|| "down".to_owned(), show::state);
             let epochs = member.disk.epochs;
-            let committed = member.disk.log[..member.delivered.min(member.disk.log.len())].last();
+            let committed =
+                member.disk.log.records[..member.delivered.min(member.disk.log.records.len())].last();
             let committed = committed.map_or(Zxid::ZERO, |txn| txn.zxid);
-            let log = show::txns(&member.disk.log);
-            writeln!(
-                status,
-                "{id} {state}, epochs {}/{}, log {log}, committed {committed}",
+            let log = show::txns(&member.disk.log.records);
+            format!(
+                "{id} {state}, epochs {}/{}, log {log}, committed {committed}\n",
                 epochs.accepted, epochs.current
             )
-            .expect("a string takes all");
-        }
-        status
+        };
+        self.members.iter().map(line).collect()
     }
 }
 
-/// The claims.
-impl World {
-    pub(crate) fn check(&mut self) -> Result<(), Violation> {
-        match self.violation.take() {
-            Some(violation) => Err(violation),
-            None => self.check_durable(),
+impl Driver for World {
+    type Id = ServerId;
+    type Event = Envelope;
+    type Violation = Violation;
+
+    fn lab(&mut self) -> &mut Lab<ServerId, Envelope> {
+        &mut self.lab
+    }
+
+    fn deadline(&self, id: ServerId) -> Option<Instant> {
+        self.core(id)?.deadline()
+    }
+
+    fn wake(&mut self, id: ServerId) {
+        let now = self.lab.now;
+        self.act(id, &[], |zab| zab.elapse(now));
+    }
+
+    /// A cut delays messages, and a connection delivers them in order.
+    fn is_ready(&self, index: usize) -> bool {
+        let envelope = &self.lab.queue[index];
+        let link = envelope.body.link();
+        let is_before = |earlier: &Envelope| earlier.to == envelope.to && earlier.body.link() == link;
+        self.lab.reaches(envelope.from, envelope.to)
+            && (link.is_none() || !self.lab.queue.iter().take(index).any(is_before))
+    }
+
+    fn receive(&mut self, envelope: Envelope) {
+        let (from, to) = (envelope.from, envelope.to);
+        let is_up = self.core(to).is_some();
+        self.lab.story.tell(|| envelope.show(if is_up { "->" } else { "-x" }));
+        match envelope.body {
+            Body::Notice(notification) if is_up => self.input(to, Input::Notification { from, notification }),
+            Body::Notice(_) => self.input(from, Input::Unreachable { server: to }),
+            Body::Call if is_up => {
+                let count = self.connections.entry((from, to)).or_default();
+                *count += 1;
+                let link = Link(u64::from(from.0) << 40 | u64::from(to.0) << 32 | *count);
+                self.links.insert(link, (from, to));
+                self.input(from, Input::Connected { link, to });
+            }
+            Body::Call => self.input(from, Input::Refused { to }),
+            Body::Packet { link, packet, txns } => {
+                let now = self.lab.now;
+                self.note_packet((from, to), link, &packet);
+                self.act(to, &txns, |zab| zab.handle(now, Input::Packet { link, packet }));
+            }
+            Body::End { link } => self.input(to, Input::Broken { link }),
         }
+    }
+}
+
+/// The properties.
+impl World {
+    /// Returns the first violation. Also checks that every delivered transaction is on disk at a quorum.
+    pub(crate) fn check(&mut self) -> Result<(), Violation> {
+        self.lab.check()?;
+        let voters = &self.members.values().next().expect("a member").config.participants;
+        let logs: Vec<&[Txn]> = voters.iter().map(|id| self.members[id].disk.log.durable()).collect();
+        if on_majority(&self.committed, &logs) {
+            return Ok(());
+        }
+        Err(format!("committed-durable: fewer than a quorum hold all {} transactions", self.committed.len()))
     }
 
     fn violate(&mut self, claim: &str, how: String) {
-        self.violation.get_or_insert_with(|| format!("{claim}: {how}"));
-    }
-
-    /// Whatever was delivered is on disk at a quorum.
-    fn check_durable(&self) -> Result<(), Violation> {
-        let voters = &self.members.values().next().expect("a member").config.participants;
-        let count = self.committed.len();
-        let holds = |id: &&ServerId| {
-            let disk = &self.members[id].disk;
-            disk.flushed >= count && disk.log[..count] == self.committed[..]
-        };
-        if voters.iter().filter(holds).count() * 2 > voters.len() {
-            return Ok(());
-        }
-        Err(format!("committed-durable: fewer than a quorum hold all {count} transactions"))
+        self.lab.report(Err(format!("{claim}: {how}")));
     }
 
     fn note_delivered(&mut self, id: ServerId) {
         let member = &self.members[&id];
-        let delivered = member.disk.log[..member.delivered].to_vec();
-        let common = delivered.len().min(self.committed.len());
-        if delivered[..common] != self.committed[..common] {
+        let delivered = member.disk.log.records[..member.delivered].to_vec();
+        if !commits_agree(&mut self.committed, &delivered) {
             let how =
                 format!("{id} delivers {}, not {}", show::txns(&delivered), show::txns(&self.committed));
             self.violate("process-consistency", how);
@@ -515,13 +485,10 @@ impl World {
         if !delivered.windows(2).all(follows) {
             self.violate("primary-order", format!("{id} delivers {}", show::txns(&delivered)));
         }
-        if delivered.len() > self.committed.len() {
-            self.delivered_in.resize(delivered.len(), self.members[&id].disk.epochs.current);
-            self.committed = delivered;
-        }
+        self.delivered_in.resize(self.committed.len(), self.members[&id].disk.epochs.current);
     }
 
-    /// Who serves has all that it had delivered before.
+    /// A server that starts serving must have everything that it delivered before.
     fn note_serving(&mut self, id: ServerId) {
         let member = self.member(id);
         let (now, before) = (member.delivered, member.delivered_most);
@@ -549,8 +516,8 @@ impl World {
         }
     }
 
-    /// No epoch is proposed that a quorum has accepted from another leader. But a learner that introduced itself before it accepted one
-    /// elsewhere is still heard after it has left: then nothing comes of it, since the epoch finds no quorum any more.
+    /// No leader proposes an epoch that a quorum has accepted from another. The exception is harmless: a learner's LearnerInfo may still
+    /// count after it has left for another leader, but then the epoch cannot get a quorum.
     fn note_proposed_epoch(&mut self, id: ServerId, epoch: u32) {
         let (starts, voters) = (self.members[&id].starts, self.members[&id].config.participants.len());
         self.accepted.entry((epoch, id, starts)).or_default().insert(id);
@@ -591,14 +558,14 @@ impl Member {
     }
 }
 
-/// Two worlds with equal hashes go on alike, as far as the claims can see.
+/// Worlds with equal hashes behave the same, as far as the properties can tell.
 impl Hash for World {
     fn hash<H: Hasher>(&self, state: &mut H) {
         for member in self.members.values() {
             (&member.zab, &member.disk, member.delivered, member.delivered_most, member.flush).hash(state);
         }
-        // Only on one connection is there an order.
-        let mut network: Vec<&Envelope> = self.network.iter().collect();
+        // Messages are ordered only within a connection.
+        let mut network: Vec<&Envelope> = self.lab.queue.iter().collect();
         network.sort_by_key(|envelope| (envelope.from, envelope.to, envelope.body.link()));
         (network, &self.links, &self.committed, &self.delivered_in, &self.leaders, &self.accepted)
             .hash(state);
@@ -608,16 +575,21 @@ impl Hash for World {
 impl Disk {
     /// How many transactions there are up to `zxid`.
     fn up_to(&self, zxid: Zxid) -> usize {
-        self.log.iter().take_while(|txn| txn.zxid <= zxid).count()
+        self.log.records.iter().take_while(|txn| txn.zxid <= zxid).count()
     }
 
     fn read(&self, run: Run) -> Vec<Txn> {
-        self.log.iter().filter(|txn| run.begin() <= txn.zxid && txn.zxid <= run.end()).cloned().collect()
+        self.log
+            .records
+            .iter()
+            .filter(|txn| run.begin() <= txn.zxid && txn.zxid <= run.end())
+            .cloned()
+            .collect()
     }
 
     fn saved(&self) -> Saved {
         let mut history = History::empty_from(self.snapshot);
-        for txn in &self.log[self.up_to(self.snapshot)..] {
+        for txn in &self.log.records[self.up_to(self.snapshot)..] {
             if history.append(Run::one(txn.zxid)).is_err() {
                 // Only a flaw leaves a gap. What is behind it is lost to a server that starts.
                 break;
@@ -637,7 +609,7 @@ impl Body {
     }
 }
 
-/// `participants` servers, s1 and on, and so many observers after them.
+/// Participants s1, s2, ..., followed by the observers. None is started.
 pub(crate) fn ensemble(
     rules: Rules,
     participants: u8,
@@ -655,7 +627,7 @@ pub(crate) fn ensemble(
     world
 }
 
-/// The one that leads, if there is exactly one.
+/// The leader, if there is exactly one.
 pub(crate) fn leader(world: &World) -> Option<ServerId> {
     let leads = |id: &&ServerId| world.core(**id).is_some_and(|zab| zab.role() == RoleName::Leading);
     let leaders: Vec<&ServerId> = world.members.keys().filter(leads).collect();
