@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use highwater_core::quorum::VoteRequest;
+use highwater_lab::Driver;
 use highwater_log::disk::{Failure, Loss, Operation, SimulatedDisk};
 use highwater_quorum::{
     Config, Input, Instant, NodeId, Output, ProposeError, Replica, ReplicaKey, Request, Response, Uuid,
@@ -46,7 +47,7 @@ fn proposals_between_two_polls_are_one_batch() {
     let replica = world.replicas.get_mut(&leader).expect("it runs");
     for number in 0..100 {
         let record = Bytes::from(format!("record {number}"));
-        replica.handle(world.now, Input::Propose { token: 1_000_000 + number, record });
+        replica.handle(world.lab.now, Input::Propose { token: 1_000_000 + number, record });
     }
     world.until("an answer", |world| world.proposed.len() == 100);
     assert!(world.disks[&leader].operations().syncs < flushes + 10);
@@ -58,12 +59,12 @@ fn proposals_between_two_polls_are_one_batch() {
 fn proposal_of_a_leader_that_is_cut_off_is_unknown() {
     let mut world = World::new(4);
     let leader = world.leader();
-    world.cut.insert(leader);
+    world.lab.isolated.insert(leader);
     let token = world.propose(leader, "lost");
     world.commit("kept");
     world.until("an answer", |world| world.proposed.contains_key(&token));
     assert_eq!(world.proposed[&token], Err(ProposeError::Unknown));
-    world.cut.clear();
+    world.lab.isolated.clear();
     world.agree(1);
     assert_eq!(world.records(leader), ["kept"]);
 }
@@ -86,7 +87,7 @@ fn read_of_a_leader_that_is_cut_off_is_refused() {
     let mut world = World::new(6);
     world.commit("one");
     let old = world.leader();
-    world.cut.insert(old);
+    world.lab.isolated.insert(old);
     let token = world.ask_to_read(old);
     world.commit("two");
     world.until("an answer", |world| world.read.contains_key(&token));
@@ -164,7 +165,7 @@ fn vote_that_was_given_outlives_the_power() {
         pre_vote: false,
     };
     let replica = world.replicas.get_mut(&voter).expect("it runs");
-    replica.handle(world.now, Input::Request { token: 1_000_000, request: Request::Vote(vote) });
+    replica.handle(world.lab.now, Input::Request { token: 1_000_000, request: Request::Vote(vote) });
     let granted = |output| match output {
         Output::Reply { response: Response::Vote(vote), .. } => Some(vote.granted),
         _ => None,
@@ -184,9 +185,9 @@ fn leader_that_resigns_names_a_successor() {
     let old = world.leader();
     world.handle(old, Input::Resign);
     assert!(!world.replicas[&old].status().serves);
-    let begin = world.now;
+    let begin = world.lab.now;
     assert_ne!(world.leader(), old);
-    let took = world.now.since(begin);
+    let took = world.lab.now.since(begin);
     assert!(took < Duration::from_secs(1), "{took:?}, expected sooner than any timeout");
 }
 

@@ -1,13 +1,15 @@
-//! Random worlds: crashes with and without loss of power, cuts, lost messages, proposals and reads all the while.
+//! Random runs with crashes, power loss, cuts and lost messages, under continuous proposals and reads.
 //!
-//! - What was answered as committed is in all state machines in the end, once, at its place.
-//! - What was refused is in none.
-//! - All agree on what they have in common, at any time, and in the end on everything.
-//! - A read holds at least what had been answered before it was asked.
+//! - A record acknowledged as committed ends up in every state machine, once, at its position.
+//! - A rejected record is in none.
+//! - State machines always agree on their common prefix, and in the end on everything.
+//! - A read sees everything that was acknowledged before it began.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use highwater_lab::Driver;
+use highwater_lab::invariant::commits_agree;
 use highwater_log::disk::Loss;
 use highwater_quorum::{Config, ProposeError, Token};
 
@@ -40,17 +42,17 @@ fn random_worlds_keep_what_they_promise() {
 fn lived(seed: u64) -> (World, Ledger) {
     let config = Config { snapshot_bytes: 3_000, fetch_bytes_max: 900, ..Config::new("world", 1, [1, 2, 3]) };
     let mut world = World::configured(seed, config);
-    let mut ledger = Ledger::default();
-    world.loss = world.dice.below(10);
+    let (mut ledger, mut applied) = (Ledger::default(), Vec::new());
+    world.lab.loss = world.lab.dice.below(10);
     for round in 0..120 {
-        let id = 1 + world.dice.below(3) as i32;
-        match world.dice.below(24) {
+        let id = 1 + world.lab.dice.below(3) as i32;
+        match world.lab.dice.below(24) {
             0 if world.replicas.len() == 3 => world.crash(id, Loss::Any),
             1 if world.replicas.len() == 3 => world.crash(id, Loss::Nothing),
             2 => {
-                world.cut.insert(id);
+                world.lab.isolated.insert(id);
             }
-            3..6 => world.cut.clear(),
+            3..6 => world.lab.isolated.clear(),
             6..9 => restart(&mut world),
             _ => {}
         }
@@ -58,25 +60,27 @@ fn lived(seed: u64) -> (World, Ledger) {
             if !world.replicas.contains_key(&id) {
                 continue;
             }
-            if world.dice.below(2) == 0 {
+            if world.lab.dice.below(2) == 0 {
                 let record = format!("round {round} at {id}");
                 let token = world.propose(id, &record);
                 ledger.proposals.insert(token, record);
             }
-            if world.dice.below(4) == 0 {
+            if world.lab.dice.below(4) == 0 {
                 let known = world.proposed.values().flatten().map(|done| done.answer).max().unwrap_or(0);
                 let token = world.ask_to_read(id);
                 ledger.reads.insert(token, known);
             }
         }
-        let pause = Duration::from_millis(world.dice.below(400));
-        world.run(pause);
-        agreed_so_far(seed, &world);
+        let pause = Duration::from_millis(world.lab.dice.below(400));
+        world.pass(pause);
+        for replica in world.replicas.values() {
+            assert!(commits_agree(&mut applied, &replica.machine().0), "seed {seed}: two orders");
+        }
     }
-    world.cut.clear();
-    world.loss = 0;
+    world.lab.isolated.clear();
+    world.lab.loss = 0;
     restart(&mut world);
-    // Who led before all was healed may still believe that it does.
+    // A leader from before the healing may not know yet that it is deposed.
     let last = loop {
         if let Ok(last) = world.try_to_commit("last") {
             break last;
@@ -94,15 +98,6 @@ fn restart(world: &mut World) {
     }
 }
 
-fn agreed_so_far(seed: u64, world: &World) {
-    for replica in world.replicas.values() {
-        for other in world.replicas.values() {
-            let mut pairs = replica.machine().0.iter().zip(&other.machine().0);
-            assert!(pairs.all(|(one, two)| one == two), "seed {seed}: two orders");
-        }
-    }
-}
-
 fn check(seed: u64, world: &World, ledger: &Ledger) {
     let records = world.records(1);
     for (token, record) in &ledger.proposals {
@@ -112,7 +107,7 @@ fn check(seed: u64, world: &World, ledger: &Ledger) {
                 assert_eq!(records.get(done.answer - 1), Some(record), "seed {seed}: at its place");
                 assert_eq!(times, 1, "seed {seed}: {record}");
             }
-            // It died before it could say.
+            // The outcome is unknown.
             Some(Err(ProposeError::Unknown)) | None => assert!(times <= 1, "seed {seed}: {record}"),
             Some(Err(_)) => assert_eq!(times, 0, "seed {seed}: {record} was refused"),
         }

@@ -1,11 +1,11 @@
-//! Replicas over simulated disks and a network that loses, delays and reorders: a world from a seed.
+//! The lab's driver for three replicas on simulated disks. The network delays and reorders messages.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::io::{self, Read, Write};
 use std::time::Duration;
 
 use bytes::Bytes;
-use highwater_core::Dice;
+use highwater_lab::{Driver, Lab};
 use highwater_log::disk::{Loss, SimulatedDisk};
 use highwater_quorum::{
     Committed, Config, Epoch, Input, Instant, NodeId, Offset, Output, ProposeError, Replica, Request,
@@ -17,7 +17,7 @@ use highwater_quorum::{
 pub(crate) struct Journal(pub(crate) Vec<String>);
 
 impl StateMachine for Journal {
-    /// How many there are.
+    /// The number of records so far.
     type Answer = usize;
 
     fn apply(&mut self, _offset: Offset, _epoch: Epoch, record: &[u8]) -> usize {
@@ -37,31 +37,24 @@ impl StateMachine for Journal {
 pub(crate) type Proposed = Result<Committed<usize>, ProposeError>;
 
 #[derive(Debug)]
-enum Mail {
-    Request { from: i32, correlation: u64, request: Request },
-    Response { correlation: u64, response: Response, bytes: Bytes },
-    Flush,
+pub(crate) enum Event {
+    Request { from: i32, to: i32, correlation: u64, request: Request },
+    Response { to: i32, correlation: u64, response: Response, bytes: Bytes },
+    Flush(i32),
 }
 
 pub(crate) struct World {
-    pub(crate) now: Instant,
-    pub(crate) dice: Dice,
+    pub(crate) lab: Lab<i32, Event>,
     pub(crate) config: Config,
     pub(crate) disks: BTreeMap<i32, SimulatedDisk>,
     pub(crate) replicas: BTreeMap<i32, Replica<SimulatedDisk, Journal>>,
-    /// Members that hear nothing and are not heard.
-    pub(crate) cut: BTreeSet<i32>,
-    /// The log of this member is not flushed, though it wants to be.
+    /// The member whose flush requests are ignored.
     pub(crate) unflushed: Option<i32>,
-    /// Of a hundred messages so many are lost.
-    pub(crate) loss: u64,
     pub(crate) proposed: BTreeMap<Token, Proposed>,
-    /// What was read: how many records there were.
+    /// The number of records that each read saw.
     pub(crate) read: BTreeMap<Token, Result<usize, ProposeError>>,
     pub(crate) stopped: BTreeMap<i32, String>,
-    mail: BTreeMap<(Instant, u64), (i32, Mail)>,
     callers: BTreeMap<Token, (i32, u64)>,
-    last: u64,
 }
 
 impl World {
@@ -72,21 +65,17 @@ impl World {
 
     pub(crate) fn configured(seed: u64, config: Config) -> Self {
         let mut world = Self {
-            now: Instant(0),
-            dice: Dice::new(seed),
+            lab: Lab::new(seed),
             config,
             disks: BTreeMap::new(),
             replicas: BTreeMap::new(),
-            cut: BTreeSet::new(),
             unflushed: None,
-            loss: 0,
             proposed: BTreeMap::new(),
             read: BTreeMap::new(),
             stopped: BTreeMap::new(),
-            mail: BTreeMap::new(),
             callers: BTreeMap::new(),
-            last: 0,
         };
+        world.lab.delay = 100..15_100;
         for id in [1, 2, 3] {
             let disk = SimulatedDisk::new(seed ^ id as u64);
             Replica::<_, Journal>::format(&world.config_of(id), &disk).expect("a blank disk");
@@ -101,69 +90,64 @@ impl World {
     }
 
     pub(crate) fn start(&mut self, id: i32) {
-        let (disk, seed) = (self.disks[&id].clone(), self.dice.roll());
-        let opened = Replica::open(self.config_of(id), disk, Journal::default(), seed, self.now);
+        let (disk, seed) = (self.disks[&id].clone(), self.lab.dice.roll());
+        let opened = Replica::open(self.config_of(id), disk, Journal::default(), seed, self.lab.now);
         self.replicas.insert(id, opened.expect("a disk of its own"));
+        self.lab.start(id);
         self.pump(id);
     }
 
-    /// The process dies, and the disk loses what it may.
+    /// Kills a member. Its disk loses what `loss` says.
     pub(crate) fn crash(&mut self, id: i32, loss: Loss) {
         self.replicas.remove(&id);
         self.disks[&id].crash(loss);
-        // What it was to flush, nobody does any more.
-        self.mail.retain(|_, (to, mail)| *to != id || !matches!(mail, Mail::Flush));
-    }
-
-    fn token(&mut self) -> Token {
-        self.last += 1;
-        self.last
+        self.lab.crash(id);
     }
 
     pub(crate) fn propose(&mut self, id: i32, record: &str) -> Token {
-        let token = self.token();
+        let token = self.lab.token();
         let record = Bytes::from(record.to_owned());
         self.handle(id, Input::Propose { token, record });
         token
     }
 
     pub(crate) fn ask_to_read(&mut self, id: i32) -> Token {
-        let token = self.token();
+        let token = self.lab.token();
         self.handle(id, Input::Read { token });
         token
     }
 
     pub(crate) fn handle(&mut self, id: i32, input: Input) {
-        let now = self.now;
-        if let Some(replica) = self.replicas.get_mut(&id) {
-            replica.handle(now, input);
-            self.pump(id);
-        }
+        self.act(id, |replica, now| replica.handle(now, input));
     }
 
-    fn post(&mut self, from: i32, to: i32, mail: Mail) {
-        let is_flush = matches!(mail, Mail::Flush);
-        let is_cut = self.cut.contains(&from) || self.cut.contains(&to);
-        if !is_flush && (is_cut || self.dice.below(100) < self.loss) {
-            return;
+    /// Calls a replica if it is up, and handles its outputs.
+    fn act(&mut self, id: i32, action: impl FnOnce(&mut Replica<SimulatedDisk, Journal>, Instant)) {
+        if let Some(replica) = self.replicas.get_mut(&id) {
+            action(replica, self.lab.now);
+            self.pump(id);
         }
-        let at = self.now + Duration::from_micros(100 + self.dice.below(15_000));
-        let number = self.token();
-        self.mail.insert((at, number), (to, mail));
     }
 
     fn pump(&mut self, id: i32) {
         while let Some(output) = self.replicas.get_mut(&id).and_then(Replica::poll) {
             match output {
                 Output::Send { to, correlation, request } => {
-                    self.post(id, to.0, Mail::Request { from: id, correlation, request });
+                    if self.lab.reaches(id, to.0) {
+                        self.lab.send(Event::Request { from: id, to: to.0, correlation, request });
+                    }
                 }
                 Output::Reply { token, response, bytes } => {
                     let (to, correlation) = self.callers.remove(&token).expect("answered once");
-                    self.post(id, to, Mail::Response { correlation, response, bytes });
+                    if self.lab.reaches(id, to) {
+                        self.lab.send(Event::Response { to, correlation, response, bytes });
+                    }
                 }
                 Output::Flush if self.unflushed == Some(id) => {}
-                Output::Flush => self.post(id, id, Mail::Flush),
+                Output::Flush => {
+                    let at = self.lab.arrival();
+                    self.lab.schedule_for(id, at, Event::Flush(id));
+                }
                 Output::Proposed { token, result } => {
                     assert!(self.proposed.insert(token, result).is_none(), "answered twice");
                 }
@@ -180,66 +164,16 @@ impl World {
         }
     }
 
-    /// The next that happens.
-    pub(crate) fn step(&mut self) {
-        let deadlines = self.replicas.iter().filter_map(|(id, replica)| Some((replica.deadline()?, *id)));
-        let (deadline, id) = deadlines.min().unwrap_or((Instant(u64::MAX), 0));
-        match self.mail.first_entry() {
-            Some(first) if first.key().0 <= deadline => {
-                let ((at, _), (to, mail)) = first.remove_entry();
-                self.now = self.now.max(at);
-                self.deliver(to, mail);
-            }
-            _ => {
-                assert!(self.replicas.contains_key(&id), "nothing can happen any more");
-                self.now = self.now.max(deadline);
-                self.replicas.get_mut(&id).expect("it was just found").elapse(self.now);
-                self.pump(id);
-            }
-        }
+    /// Runs until `done` holds. Panics after a minute of virtual time.
+    pub(crate) fn until(&mut self, what: &str, done: impl FnMut(&Self) -> bool) {
+        assert!(self.pass_until(Duration::from_secs(60), done), "{what}: not within a minute");
     }
 
-    fn deliver(&mut self, to: i32, mail: Mail) {
-        match mail {
-            Mail::Request { from, correlation, request } => {
-                let token = self.token();
-                self.callers.insert(token, (from, correlation));
-                self.handle(to, Input::Request { token, request });
-            }
-            Mail::Response { correlation, response, bytes } => {
-                self.handle(to, Input::Response { correlation, response, bytes });
-            }
-            Mail::Flush => {
-                let now = self.now;
-                if let Some(replica) = self.replicas.get_mut(&to) {
-                    replica.flush(now);
-                    self.pump(to);
-                }
-            }
-        }
-    }
-
-    pub(crate) fn run(&mut self, time: Duration) {
-        let end = self.now + time;
-        while self.now < end {
-            self.step();
-        }
-    }
-
-    /// Goes on until that is so, which has to come about within a minute of the world's time.
-    pub(crate) fn until(&mut self, what: &str, mut is_so: impl FnMut(&Self) -> bool) {
-        let end = self.now + Duration::from_secs(60);
-        while !is_so(self) {
-            assert!(self.now < end, "{what}: not within a minute");
-            self.step();
-        }
-    }
-
-    /// Goes on until a member leads, and says which.
+    /// Runs until a member leads, and returns it.
     pub(crate) fn leader(&mut self) -> i32 {
         let serving = |world: &Self| {
             let serves = |(id, replica): (&i32, &Replica<_, _>)| {
-                (replica.status().serves && !world.cut.contains(id)).then_some(*id)
+                (replica.status().serves && !world.lab.isolated.contains(id)).then_some(*id)
             };
             world.replicas.iter().find_map(serves)
         };
@@ -247,7 +181,7 @@ impl World {
         serving(self).expect("just seen")
     }
 
-    /// Proposes at the leader and goes on until that is answered.
+    /// Proposes at the leader, and waits for the result.
     pub(crate) fn try_to_commit(&mut self, record: &str) -> Proposed {
         let leader = self.leader();
         let token = self.propose(leader, record);
@@ -255,7 +189,7 @@ impl World {
         self.proposed[&token]
     }
 
-    /// As that, where nothing disturbs the leader.
+    /// The same, but the proposal must succeed.
     pub(crate) fn commit(&mut self, record: &str) -> Committed<usize> {
         self.try_to_commit(record).expect("a leader that is not disturbed")
     }
@@ -264,7 +198,7 @@ impl World {
         &self.replicas[&id].machine().0
     }
 
-    /// Goes on until all have applied the same, that many records.
+    /// Runs until all members have applied the same `count` records.
     pub(crate) fn agree(&mut self, count: usize) {
         self.until("agreement", |world| {
             let ids = [1, 2, 3];
@@ -274,5 +208,37 @@ impl World {
                     && world.records(*id) == world.records(1)
             })
         });
+    }
+}
+
+impl Driver for World {
+    type Id = i32;
+    type Event = Event;
+    type Violation = String;
+
+    fn lab(&mut self) -> &mut Lab<i32, Event> {
+        &mut self.lab
+    }
+
+    fn receive(&mut self, event: Event) {
+        match event {
+            Event::Request { from, to, correlation, request } => {
+                let token = self.lab.token();
+                self.callers.insert(token, (from, correlation));
+                self.handle(to, Input::Request { token, request });
+            }
+            Event::Response { to, correlation, response, bytes } => {
+                self.handle(to, Input::Response { correlation, response, bytes });
+            }
+            Event::Flush(id) => self.act(id, Replica::flush),
+        }
+    }
+
+    fn deadline(&self, id: i32) -> Option<Instant> {
+        self.replicas.get(&id)?.deadline()
+    }
+
+    fn wake(&mut self, id: i32) {
+        self.act(id, Replica::elapse);
     }
 }
