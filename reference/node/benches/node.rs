@@ -57,7 +57,7 @@ fn batch() -> (Bytes, u64) {
 }
 
 fn produce_and_fetch() {
-    let mut cluster = Cluster::start(1, |_| {});
+    let (_scratch, mut cluster) = Cluster::start(1, |_| {});
     let partition = cluster.create_topic("figures", 1, 1)[0];
     let (records, count) = batch();
     let bytes = records.len();
@@ -103,13 +103,12 @@ fn rate(what: &str, records: u64, bytes: u64, took: Duration) {
 }
 
 fn partitions(count: i32) {
-    let mut cluster = Cluster::start(1, |_| {});
+    let (_scratch, mut cluster) = Cluster::start(1, |_| {});
     let before = memory();
     let began = Clock::now();
     let topics = 10;
-    for topic in 0..topics {
-        cluster.create_topic(&format!("topic-{topic}"), count / topics, 1);
-    }
+    let create = |topic| cluster.create_topic(&format!("topic-{topic}"), count / topics, 1);
+    let created: Vec<TopicPartition> = (0..topics).flat_map(create).collect();
     println!(
         "{count} partitions: created in {:.2?}, {} MiB more ({} in all), {} open files",
         began.elapsed(),
@@ -118,11 +117,13 @@ fn partitions(count: i32) {
         files(),
     );
     let began = Clock::now();
-    let steps = cluster.run_for(Duration::from_secs(60));
+    cluster.work.clear();
+    cluster.run_for(Duration::from_secs(60));
+    let steps: u64 = cluster.work.values().map(|work| work.steps).sum();
     println!("  a minute of idling: {steps} steps, {:.2?} of work", began.elapsed());
     let (records, _) = batch();
     let began = Clock::now();
-    for partition in cluster.partitions.clone() {
+    for partition in created {
         let partitions = vec![(partition, records.clone())];
         let request = Produce { acks: Acks::Leader, timeout_ms: 1_000, partitions };
         cluster.ask(0, ClientRequest::Produce(request));
@@ -145,14 +146,14 @@ fn partitions(count: i32) {
         files()
     );
     cluster.settle();
-    cluster.kill(0);
+    cluster.remove(0);
     let began = Clock::now();
     cluster.open(0);
     println!("  opened after a kill in {:.2?}", began.elapsed());
 }
 
 fn followers(idle: i32) {
-    let mut cluster = Cluster::start(2, |config| config.min_insync_replicas = 2);
+    let (_scratch, mut cluster) = Cluster::start(2, |config| config.min_insync_replicas = 2);
     let busy = cluster.create_topic("busy", 1, 2)[0];
     let before = acknowledged_by_all(&mut cluster, busy);
     println!("a batch of 16 KiB acknowledged by all: {before:.2?} of work beside no other partition");
@@ -160,9 +161,9 @@ fn followers(idle: i32) {
     cluster.run_for(Duration::from_secs(5));
     let beside = acknowledged_by_all(&mut cluster, busy);
     println!("  {beside:.2?} beside {idle} that idle");
-    cluster.reset_work();
+    cluster.work.clear();
     cluster.run_for(Duration::from_secs(60));
-    for (node, work) in cluster.work() {
+    for (node, work) in &cluster.work {
         println!("  {node}: a minute of idling takes {} steps, {:.2?} of work", work.steps, work.total);
     }
 }
@@ -172,7 +173,7 @@ fn acknowledged_by_all(cluster: &mut Cluster, partition: TopicPartition) -> Dura
     let (records, _) = batch();
     let batches = 200;
     let began = Clock::now();
-    let leader = cluster.leader(partition);
+    let leader = cluster.leader(partition).expect("a leader");
     for _ in 0..batches {
         let partitions = vec![(partition, records.clone())];
         let request = Produce { acks: Acks::All, timeout_ms: 30_000, partitions };
@@ -185,21 +186,23 @@ fn acknowledged_by_all(cluster: &mut Cluster, partition: TopicPartition) -> Dura
 }
 
 fn election(count: i32) {
-    let mut cluster = Cluster::start(3, |_| {});
+    let (_scratch, mut cluster) = Cluster::start(3, |_| {});
     cluster.create_topic("figures", count, 3);
     cluster.run_for(Duration::from_secs(2));
     let led = cluster.led_by(0);
-    cluster.kill(0);
-    cluster.reset_work();
+    cluster.remove(0);
+    cluster.work.clear();
     let began = Clock::now();
-    let took = cluster.run_until(Duration::from_secs(60), |cluster| {
+    let died = cluster.lab.now;
+    cluster.run_until("new leaders", Duration::from_secs(60), |cluster| {
         cluster.led_by(1) + cluster.led_by(2) == count as usize
     });
+    let took = cluster.lab.now.since(died);
     println!(
         "{led} of {count} leaders die: all led again after {took:.2?} of the cluster's time, {:.2?} of work",
         began.elapsed()
     );
-    for (node, work) in cluster.work() {
+    for (node, work) in &cluster.work {
         println!(
             "  {node}: {} steps, {:.2?} in all, the longest {:.2?}",
             work.steps, work.total, work.longest

@@ -5,6 +5,7 @@ use std::time::Duration;
 use highwater_core::NodeId;
 use highwater_core::controller::{ControllerRequest, ControllerResponse, RegisterBroker};
 use highwater_core::partition::Acks;
+use highwater_lab::Driver;
 use highwater_node::message::{ClientRequest, ClientResponse, PeerRequest, PeerResponse};
 use highwater_node::{Role, Roles};
 
@@ -82,14 +83,14 @@ fn broker_told_to_stop_leads_nothing_before_it_does() {
     let others: Vec<i32> = (1..=3).filter(|&id| id != leaving).collect();
     let partition = cluster.create_topic(1, "orders", &[leaving, others[0], others[1]]);
     cluster.produce(leaving, partition, Acks::All, "a").expect("acknowledged");
-    let now = cluster.now;
+    let now = cluster.lab.now;
     cluster.shut_down(leaving, SOON);
     assert_eq!(cluster.stopped[&NodeId(leaving)], None);
     assert_ne!(cluster.node(leaving).replica(partition).expect("a replica").role, Role::Leader);
     // The others go on at once: nobody had to wait for a session to end.
     let leader = cluster.leader(partition).expect("another leader");
     assert_eq!(cluster.produce(leader, partition, Acks::All, "b"), Ok(1));
-    assert!(cluster.now.since(now) < Duration::from_secs(5), "{:?}", cluster.now.since(now));
+    assert!(cluster.lab.now.since(now) < Duration::from_secs(5), "{:?}", cluster.lab.now.since(now));
 }
 
 #[test]
@@ -122,7 +123,11 @@ fn same_inputs_give_the_same_outputs() {
         cluster.run_until_isr(partition, &[1, 3]);
         cluster.restart(2).expect("the disk is sound");
         cluster.run_until_isr(partition, &[1, 2, 3]);
-        (cluster.now, cluster.events, format!("{:?}", cluster.nodes[&NodeId(2)].metadata()))
+        (
+            cluster.lab.now,
+            cluster.work.values().map(|work| work.steps).sum::<u64>(),
+            format!("{:?}", cluster.nodes[&NodeId(2)].metadata()),
+        )
     };
     assert_eq!(run(), run());
 }

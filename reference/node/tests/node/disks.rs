@@ -8,6 +8,7 @@ use highwater_core::controller::{ControllerRequest, ControllerResponse, NewTopic
 use highwater_core::partition::Acks;
 use highwater_core::quorum::{ReplicaKey, Response};
 use highwater_core::{Instant, NodeId, Uuid};
+use highwater_lab::Driver;
 use highwater_log::METADATA;
 use highwater_log::disk::{Disk, File, Loss, SimulatedDisk};
 use highwater_log::files::quorum_state;
@@ -90,7 +91,7 @@ fn node_whose_role_contradicts_the_voters_is_refused() {
 fn full_disk_stops_the_node_and_nothing_else_is_said() {
     let mut cluster = settled();
     let partition = cluster.create_topic(1, "orders", &[1, 2, 3]);
-    let now = cluster.now;
+    let now = cluster.lab.now;
     let node = cluster.nodes.get_mut(&NodeId(1)).expect("a node");
     let request = produce_request(partition, Acks::Leader, &["a"]);
     // Answered, but nobody has taken the answer yet.

@@ -217,14 +217,14 @@ fn deletion_is_answered_once_all_replicas_start_there() {
     });
     let partition = with_records(&mut cluster, 5);
     cluster.run_for(Duration::from_secs(1));
-    let asked = cluster.now;
+    let asked = cluster.lab.now;
     let answer = deleted(cluster.ask(1, delete_request(partition, Some(3), 30_000)));
     assert_eq!(answer, Ok(3));
     for id in 1..=3 {
         assert_eq!(start(&cluster, id, partition), 3, "node {id}");
     }
     // Followers are told at once, though their fetches could wait for longer.
-    assert!(cluster.now.since(asked) < Duration::from_millis(100), "{:?}", cluster.now.since(asked));
+    assert!(cluster.lab.now.since(asked) < Duration::from_millis(100), "{:?}", cluster.lab.now.since(asked));
     let earliest = listed(cluster.ask(1, offset_request(partition, OffsetAt::Earliest)));
     assert_eq!(earliest, Ok(Some(ListedOffset { timestamp: -1, offset: 3, leader_epoch: 0 })));
 }

@@ -6,6 +6,7 @@ use highwater_core::controller::{
     ConfigChange, ConfigOperation, ConfigResource, ControllerRequest, NewTopic, TopicReference,
 };
 use highwater_core::partition::{Acks, PartitionError};
+use highwater_lab::Driver;
 use highwater_node::Role;
 use highwater_node::message::{ClientRequest, ListedOffset, LogId, OffsetAt, PeerResponse, Produce};
 
@@ -62,14 +63,14 @@ fn produce_of_bytes_that_are_no_batch_is_refused() {
 fn consumer_that_waits_is_answered_when_a_record_is_committed() {
     let mut cluster = settled();
     let partition = cluster.create_topic(1, "orders", &[1, 2, 3]);
-    let asked = cluster.now;
+    let asked = cluster.lab.now;
     let waiting = cluster.send(1, fetch_request(partition, 0, 20_000));
     cluster.run_for(Duration::from_secs(2));
     assert!(cluster.answer(waiting).is_none(), "answered before there was anything to say");
     cluster.produce(1, partition, Acks::All, "a").expect("acknowledged");
     cluster.run_for(Duration::from_millis(10));
     let Some(answer) = cluster.answer(waiting) else {
-        panic!("no answer {:?} after the fetch", cluster.now.since(asked));
+        panic!("no answer {:?} after the fetch", cluster.lab.now.since(asked));
     };
     let (fetched, bytes) = fetched(answer);
     assert_eq!((fetched.error, fetched.high_watermark), (None, 1));
@@ -80,10 +81,10 @@ fn consumer_that_waits_is_answered_when_a_record_is_committed() {
 fn consumer_that_waits_in_vain_is_answered_at_its_deadline() {
     let mut cluster = settled();
     let partition = cluster.create_topic(1, "orders", &[1, 2, 3]);
-    let asked = cluster.now;
+    let asked = cluster.lab.now;
     let (fetched, bytes) = cluster.fetch(1, partition, 0, 700);
     assert_eq!((fetched.error, bytes.len()), (None, 0));
-    assert_eq!(cluster.now.since(asked), Duration::from_millis(700));
+    assert_eq!(cluster.lab.now.since(asked), Duration::from_millis(700));
 }
 
 #[test]
@@ -151,7 +152,7 @@ fn partition_is_not_starved_by_others_of_its_leader() {
         }
     }
     // 80 batches one at a time, two messages of a millisecond each.
-    let began = cluster.now;
+    let began = cluster.lab.now;
     let ends = |cluster: &Cluster| -> Vec<i64> {
         partitions
             .iter()
@@ -162,7 +163,7 @@ fn partition_is_not_starved_by_others_of_its_leader() {
     let found = ends(&cluster);
     assert!(found.iter().all(|&end| end <= 2), "{found:?}");
     cluster.run_until("all answers", SOON, |cluster| ends(cluster).iter().all(|&end| end == 10));
-    assert!(cluster.now.since(began) < Duration::from_secs(1), "{:?}", cluster.now.since(began));
+    assert!(cluster.lab.now.since(began) < Duration::from_secs(1), "{:?}", cluster.lab.now.since(began));
 }
 
 #[test]

@@ -203,7 +203,7 @@ fn duplicate_is_recognised_after_a_kill() {
 #[test]
 fn duplicate_is_recognised_after_a_stop_in_good_order() {
     let (mut cluster, partition) = lone();
-    let now = cluster.now;
+    let now = cluster.lab.now;
     cluster.nodes.get_mut(&NodeId(1)).expect("a node").handle(now, Input::ShutDown);
     cluster.run_until("a stop", SOON, |cluster| cluster.node(1).stopped());
     cluster.kill(1);

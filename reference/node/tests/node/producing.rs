@@ -102,7 +102,7 @@ fn topic_of_log_append_time_has_its_batches_stamped() {
     let configs = [("message.timestamp.type", "LogAppendTime")];
     let partition = cluster.create_topic_with(1, "orders", &[&[1, 2, 3]], &configs)[0];
     cluster.run_for(Duration::from_secs(5));
-    let now_ms = cluster.now.0 as i64 / 1000;
+    let now_ms = cluster.lab.now.0 as i64 / 1000;
     let answers = produce(&mut cluster, 1, Acks::All, vec![(partition, records(&["a", "b"]))]);
     let produced = answers[0].1.as_ref().expect("appended");
     assert_eq!(produced.log_append_time, now_ms);

@@ -6,6 +6,7 @@ use std::time::Duration;
 use highwater_core::controller::{ControllerRequest, TopicReference};
 use highwater_core::partition::{Acks, PartitionFetch};
 use highwater_core::{NodeId, Offset};
+use highwater_lab::Driver;
 use highwater_node::message::{
     ClientRequest, FetchSession, FetchSessionError, Input, Output, PeerRequest, PeerResponse, ReplicaFetch,
     ReplicaFetchPartition, ReplicaFetched, TopicPartition,
@@ -54,7 +55,7 @@ fn partition_epoch(cluster: &Cluster, partition: TopicPartition) -> i32 {
 
 /// What node 1 says to a request at once.
 fn said_at_once(cluster: &mut Cluster, from: i32, fetch: &ReplicaFetch) -> Option<PeerResponse> {
-    let now = cluster.now;
+    let now = cluster.lab.now;
     let node = cluster.nodes.get_mut(&NodeId(1)).expect("a node");
     let (token, request) = (u64::MAX, PeerRequest::Fetch(fetch.clone()));
     node.handle(now, Input::Request { token, from: NodeId(from), request });
@@ -119,10 +120,14 @@ fn answer_says_only_what_changed() {
 fn records_are_acknowledged_one_after_the_other_without_delay() {
     let (mut cluster, partitions) = with_partitions(20, |_| {});
     for index in 0..30 {
-        let began = cluster.now;
+        let began = cluster.lab.now;
         cluster.produce(1, partitions[index % 3], Acks::All, "a").expect("acknowledged");
         // A message takes a millisecond.
-        assert!(cluster.now.since(began) < Duration::from_millis(20), "{:?}", cluster.now.since(began));
+        assert!(
+            cluster.lab.now.since(began) < Duration::from_millis(20),
+            "{:?}",
+            cluster.lab.now.since(began)
+        );
     }
 }
 
@@ -340,8 +345,8 @@ type Held = BTreeMap<TopicPartition, PartitionFetch>;
 
 /// Goes on for so long, and holds each fetch of a follower to what a full one would name at that moment.
 fn run_watched(cluster: &mut Cluster, time: Duration, held: &mut BTreeMap<(NodeId, NodeId), Held>) {
-    let end = cluster.now + time;
-    while cluster.now < end {
+    let end = cluster.lab.now + time;
+    while cluster.lab.now < end {
         cluster.requests.clear();
         cluster.step();
         for (from, to, request) in std::mem::take(&mut cluster.requests) {

@@ -5,6 +5,7 @@ use std::time::Duration;
 use highwater_core::controller::{ConfigResource, ControllerRequest, NewTopic, TOPIC_CONFIG};
 use highwater_core::partition::Acks;
 use highwater_core::{NodeId, Offset};
+use highwater_lab::Driver;
 use highwater_log::disk::{Failure, Operation};
 use highwater_node::message::{ClientRequest, Input, LogId, TopicPartition};
 use highwater_node::{ConfigSource, Roles, TopicConfigEntry};
@@ -227,7 +228,7 @@ fn leader_of_the_quorum_knows_voters_and_observers_and_when_they_fetched() {
     let leader = cluster.active().expect("a leader");
     let replicas = cluster.node(leader).quorum_replicas();
     let end = cluster.node(leader).metadata().log.end();
-    let now = cluster.now;
+    let now = cluster.lab.now;
     let ids: Vec<(i32, bool)> = replicas.iter().map(|replica| (replica.key.id.0, replica.is_voter)).collect();
     assert_eq!(ids, [(1, true), (2, true), (3, true), (4, false)]);
     for replica in &replicas {
@@ -240,7 +241,7 @@ fn leader_of_the_quorum_knows_voters_and_observers_and_when_they_fetched() {
     assert!(cluster.node(follower).quorum_replicas().is_empty());
     // Who is gone stays where it was.
     cluster.crash(follower);
-    let gone_at = cluster.now;
+    let gone_at = cluster.lab.now;
     cluster.run_for(Duration::from_secs(5));
     let replicas = cluster.node(leader).quorum_replicas();
     let gone = replicas.iter().find(|replica| replica.key.id.0 == follower).expect("a voter");

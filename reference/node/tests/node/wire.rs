@@ -89,10 +89,10 @@ fn fetch_that_nobody_answers_is_given_up_and_sent_again() {
     });
     let partition = cluster.create_topic(1, "orders", &[1, 2, 3]);
     cluster.lose_one(|to, response| matches!(response, PeerResponse::Fetch(_)) && to == NodeId(2));
-    let asked = cluster.now;
+    let asked = cluster.lab.now;
     assert_eq!(cluster.produce(1, partition, Acks::All, "a"), Ok(0));
     // A second until it counts as lost, another until the leader is asked again.
-    let took = cluster.now.since(asked);
+    let took = cluster.lab.now.since(asked);
     assert!((Duration::from_secs(1)..Duration::from_secs(3)).contains(&took), "{took:?}");
 }
 
