@@ -77,10 +77,10 @@ fn learner_behind_its_leaders_snapshot_gets_the_log_if_that_is_less() {
             config
         });
         let mut world = World::calm(Dice::new(1), configs.collect(), 3);
-        world.pass(1_000_000)?;
+        world.run_for(1_000_000)?;
         let last = world.node(0).expect("it runs").status().logged;
         world.end(0, Loss::Nothing);
-        world.pass(3_000_000)?;
+        world.run_for(3_000_000)?;
         for server in [1, 2] {
             if !starts_anew {
                 continue;
@@ -90,9 +90,9 @@ fn learner_behind_its_leaders_snapshot_gets_the_log_if_that_is_less() {
             let snapshot = world.node(server).expect("it runs").database().last_zxid();
             assert!(last < snapshot, "{last} is not before the snapshot as of {snapshot}");
         }
-        world.pass(1_000_000)?;
+        world.run_for(1_000_000)?;
         world.start(0)?;
-        world.pass(1_000_000)?;
+        world.run_for(1_000_000)?;
         let node = world.node(0).expect("it runs");
         assert_eq!(node.status().mode, Mode::Following);
         // What came as a snapshot is not in its log.

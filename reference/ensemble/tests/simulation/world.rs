@@ -1,9 +1,8 @@
-//! Servers, clients, a network between them, and one queue of events in virtual time.
+//! The lab's driver for an ensemble on simulated disks, with its connections and clients.
 
 mod faults;
 
-use std::cmp::Reverse;
-use std::collections::{BTreeMap, BinaryHeap};
+use std::collections::BTreeMap;
 use std::net::{IpAddr, Ipv4Addr};
 use std::time::Duration;
 
@@ -12,6 +11,7 @@ use highwater_core::Dice;
 use highwater_ensemble::{
     ClientId, Config, Flusher, Input, Instant, LinkId, Mode, Output, Replica, ServerId,
 };
+use highwater_lab::{Driver, Lab};
 use highwater_log::disk::SimulatedDisk;
 
 use crate::checks::{Checks, Seen};
@@ -19,29 +19,23 @@ use crate::client::Client;
 
 use self::faults::FAULTS_END;
 
-/// By then all must be well again.
+/// The ensemble must have recovered by then, in microseconds.
 const END: u64 = 60_000_000;
 
 type Node = Replica<SimulatedDisk>;
 
 pub(crate) struct World {
-    now: u64,
-    dice: Dice,
-    events: BinaryHeap<Reverse<(u64, u64, Box<Event>)>>,
-    entered: u64,
+    lab: Lab<usize, Event>,
     servers: Vec<Server>,
     /// Connections between servers.
     connections: Vec<Connection>,
-    /// Those of clients, by number: which client, which server in which life, and when the last bytes arrive either way.
+    /// Connections of clients, by number.
     client_connections: BTreeMap<u64, ClientConnection>,
     clients: Vec<Client>,
-    /// `cut[a][b]`: nothing of `a` reaches `b`.
-    cut: Vec<Vec<bool>>,
-    /// Notifications that could not be delivered: the latest of each server, in which life, to each.
-    kept: BTreeMap<(usize, usize), (u32, Bytes)>,
+    /// The latest undeliverable notification from each server to each other.
+    kept: BTreeMap<(usize, usize), Bytes>,
     checks: Checks,
     steps: u64,
-    next_id: u64,
     is_told: bool,
     wanted_ms: i32,
 }
@@ -50,17 +44,13 @@ struct Server {
     config: Config,
     disk: SimulatedDisk,
     node: Option<Node>,
-    /// Counts starts: what was meant for an earlier one comes to nothing.
-    life: u32,
-    paused_until: u64,
-    alarm: u64,
     seen: Seen,
-    /// Whether its disk takes no more: a server that stops over that is started again.
+    /// Whether its disk is full. A server that stops for that reason is restarted.
     is_full: bool,
 }
 
 struct Connection {
-    ends: [(usize, u32, LinkId); 2],
+    ends: [(usize, LinkId); 2],
     /// When the last bytes arrive at each end.
     last: [u64; 2],
     /// Whether each end still has it.
@@ -71,67 +61,61 @@ struct Connection {
 
 struct ClientConnection {
     client: usize,
-    server: usize,
-    life: u32,
+    /// `None` once that server has crashed.
+    server: Option<usize>,
     last: [u64; 2],
 }
 
-#[derive(Debug)]
-enum Event {
-    Alarm {
-        server: usize,
-        life: u32,
-        at: u64,
-    },
-    Input {
-        server: usize,
-        life: u32,
-        input: Input,
-    },
-    Flush {
-        server: usize,
-        life: u32,
-        flusher: Flusher<SimulatedDisk>,
-    },
-    Dial {
-        from: usize,
-        life: u32,
-        to: usize,
-    },
-    Start {
-        server: usize,
-    },
-    /// There is room on its disk again.
-    Room {
-        server: usize,
-    },
-    /// A client acts.
-    Act {
-        client: usize,
-    },
-    ToClient {
-        connection: u64,
-        bytes: Option<Bytes>,
-    },
+pub(crate) enum Event {
+    Input(usize, Input),
+    Flush(usize, Flusher<SimulatedDisk>),
+    /// From the first server to the second.
+    Dial(usize, usize),
+    Start(usize),
+    /// The server's disk has room again.
+    Room(usize),
+    /// The client takes its next step.
+    Act(usize),
+    /// Bytes arrive on a client's connection, or it closes.
+    ToClient(u64, Option<Bytes>),
     Fault,
-    Heal,
-    Settled,
 }
 
-impl PartialEq for Event {
-    fn eq(&self, _: &Self) -> bool {
-        true
+impl Driver for World {
+    type Id = usize;
+    type Event = Event;
+    type Violation = String;
+
+    fn lab(&mut self) -> &mut Lab<usize, Event> {
+        &mut self.lab
     }
-}
-impl Eq for Event {}
-impl PartialOrd for Event {
-    fn partial_cmp(&self, other: &Self) -> Option<std::cmp::Ordering> {
-        Some(self.cmp(other))
+
+    fn receive(&mut self, event: Event) {
+        let (now, mut result) = (self.lab.now, Ok(()));
+        match event {
+            Event::Input(server, input) => result = self.call(server, |node| node.handle(now, input)),
+            Event::Flush(server, flusher) => {
+                result = self.call(server, |node| node.flushed(now, flusher.run()))
+            }
+            Event::Dial(from, to) => self.dial(from, to),
+            Event::Start(server) => result = self.start(server),
+            Event::Room(server) => self.make_room(server),
+            Event::Act(client) => self.act(client),
+            Event::ToClient(connection, bytes) => result = self.deliver_to_client(connection, bytes),
+            Event::Fault => self.fault(),
+        }
+        self.lab.report(result);
     }
-}
-impl Ord for Event {
-    fn cmp(&self, _: &Self) -> std::cmp::Ordering {
-        std::cmp::Ordering::Equal
+
+    /// A timer that is already due fires a microsecond later, so that time moves on.
+    fn deadline(&self, server: usize) -> Option<Instant> {
+        Some(self.node(server)?.deadline()?.max(self.lab.after(1)))
+    }
+
+    fn wake(&mut self, server: usize) {
+        let now = self.lab.now;
+        let result = self.call(server, |node| node.elapse(now));
+        self.lab.report(result);
     }
 }
 
@@ -160,48 +144,39 @@ impl World {
         let configs: Vec<Config> = servers.collect();
         let clients = 2 + dice.below(4) as usize;
         let mut world = Self::calm(dice, configs, clients);
-        world.push(600_000, Event::Fault);
-        world.push(FAULTS_END, Event::Heal);
+        world.schedule_in(600_000, Event::Fault);
         world
     }
 
-    /// One in which nothing breaks by itself.
+    /// A world without faults.
     pub(crate) fn calm(mut dice: Dice, configs: Vec<Config>, clients: usize) -> Self {
         let size = configs.len();
         let server = |config| Server {
             config,
             disk: SimulatedDisk::new(dice.roll()),
             node: None,
-            life: 0,
-            paused_until: 0,
-            alarm: u64::MAX,
             seen: Seen::default(),
             is_full: false,
         };
         let servers: Vec<Server> = configs.into_iter().map(server).collect();
         let mut world = Self {
-            now: 0,
-            dice,
-            events: BinaryHeap::new(),
-            entered: 0,
+            lab: Lab::new(dice.roll()),
             servers,
             connections: Vec::new(),
             client_connections: BTreeMap::new(),
             clients: (0..clients).map(Client::new).collect(),
-            cut: vec![vec![false; size]; size],
             kept: BTreeMap::new(),
             checks: Checks::default(),
             steps: 0,
-            next_id: 1,
             is_told: std::env::var_os("HIGHWATER_TRACE").is_some(),
             wanted_ms: 1000,
         };
         for server in 0..size {
-            let at = world.dice.below(50_000);
-            world.push(at, Event::Start { server });
+            let at = world.lab.dice.below(50_000);
+            world.schedule_in(at, Event::Start(server));
         }
         for client in 0..clients {
-            world.push(100_000, Event::Act { client });
+            world.schedule_in(100_000, Event::Act(client));
         }
         world
     }
@@ -214,38 +189,33 @@ impl World {
         self.servers.iter().filter_map(|server| Some(server.node.as_ref()?.database().digest())).collect()
     }
 
+    /// Runs with faults until `FAULTS_END`, then heals everything and waits for the ensemble to recover.
     pub(crate) fn run(&mut self) -> Result<(), String> {
-        while let Some(Reverse((at, _, event))) = self.events.pop() {
-            self.now = self.now.max(at);
-            if matches!(*event, Event::Settled) {
-                match self.unsettled() {
-                    None => {
-                        self.tell(|| format!("all is well after {} steps; {:?}", self.steps, self.checks));
-                        return Ok(());
-                    }
-                    Some(why) if self.now >= END => return Err(format!("all is well, but {why}")),
-                    Some(_) => self.push_in(200_000, Event::Settled),
-                }
-                continue;
+        self.run_for(FAULTS_END)?;
+        self.heal();
+        self.run_for(1_000_000)?;
+        while let Some(why) = self.unsettled() {
+            if self.lab.now.0 >= END {
+                return Err(format!("all faults are healed, but {why}"));
             }
-            self.happen(*event)?;
+            self.run_for(200_000)?;
         }
-        Err("nothing happens any more".to_owned())
+        self.tell(|| format!("all is well after {} steps; {:?}", self.steps, self.checks));
+        Ok(())
     }
 
-    /// Lets so much time pass.
-    pub(crate) fn pass(&mut self, micros: u64) -> Result<(), String> {
-        let end = self.now + micros;
-        while let Some(Reverse((at, _, event))) = self.events.pop() {
-            if at > end {
-                self.push(at, *event);
-                break;
-            }
-            self.now = self.now.max(at);
-            self.happen(*event)?;
-        }
-        self.now = end;
-        Ok(())
+    pub(crate) fn run_for(&mut self, micros: u64) -> Result<(), String> {
+        self.pass(Duration::from_micros(micros));
+        self.lab.check()
+    }
+
+    fn schedule_in(&mut self, micros: u64, event: Event) {
+        self.lab.schedule(self.lab.after(micros), event);
+    }
+
+    /// Schedules an input for the running incarnation of a server, at a time in microseconds.
+    fn give(&mut self, server: usize, at: u64, input: Input) {
+        self.lab.schedule_for(server, Instant(at), Event::Input(server, input));
     }
 
     /// A server, if it runs.
@@ -253,29 +223,20 @@ impl World {
         self.servers[server].node.as_ref()
     }
 
-    fn push(&mut self, at: u64, event: Event) {
-        self.entered += 1;
-        self.events.push(Reverse((at, self.entered, Box::new(event))));
-    }
-
-    fn push_in(&mut self, micros: u64, event: Event) {
-        self.push(self.now + micros, event);
-    }
-
     #[expect(clippy::print_stderr, reason = "what a test prints is shown if it fails")]
     fn tell(&self, what: impl FnOnce() -> String) {
         if self.is_told {
-            eprintln!("{:>9.3} ms  {}", self.now as f64 / 1000.0, what());
+            eprintln!("{:>9.3} ms  {}", self.lab.now.0 as f64 / 1000.0, what());
         }
     }
 
     /// How long a message takes.
     fn latency(&mut self) -> u64 {
-        let slow = self.dice.below(50) == 0;
-        50 + self.dice.below(if slow { 30_000 } else { 800 })
+        let slow = self.lab.dice.below(50) == 0;
+        50 + self.lab.dice.below(if slow { 30_000 } else { 800 })
     }
 
-    /// What is missing until all is well.
+    /// Why the ensemble has not recovered yet, if it has not.
     fn unsettled(&self) -> Option<String> {
         let nodes: Vec<&Node> = self.servers.iter().filter_map(|server| server.node.as_ref()).collect();
         let states: Vec<_> = nodes.iter().map(|node| node.status()).collect();
@@ -291,82 +252,34 @@ impl World {
             .map(|client| format!("client {client} is not served"))
     }
 
-    // ---- events ----
-
-    fn happen(&mut self, event: Event) -> Result<(), String> {
-        // Who stands still gets everything later.
-        let (server, life) = match &event {
-            Event::Alarm { server, life, .. }
-            | Event::Input { server, life, .. }
-            | Event::Flush { server, life, .. } => (*server, Some(*life)),
-            Event::Dial { from, life, .. } => (*from, Some(*life)),
-            _ => (0, None),
-        };
-        if let Some(life) = life {
-            let known = &self.servers[server];
-            if known.life != life || known.node.is_none() {
-                return Ok(());
-            }
-            if known.paused_until > self.now {
-                self.push(known.paused_until, event);
-                return Ok(());
-            }
-        }
-        let now = Instant(self.now);
-        match event {
-            Event::Alarm { server, at, .. } => {
-                if self.servers[server].alarm == at {
-                    self.servers[server].alarm = u64::MAX;
-                    self.step(server, |node| node.elapse(now))?;
-                }
-            }
-            Event::Input { server, input, .. } => self.step(server, |node| node.handle(now, input))?,
-            Event::Flush { server, flusher, .. } => {
-                self.step(server, |node| node.flushed(now, flusher.run()))?
-            }
-            Event::Dial { from, to, .. } => self.dial(from, to),
-            Event::Start { server } => self.start(server)?,
-            Event::Act { client } => self.act(client),
-            Event::ToClient { connection, bytes } => self.deliver_to_client(connection, bytes)?,
-            Event::Fault => self.fault(),
-            Event::Room { server } => self.make_room(server),
-            Event::Heal => self.heal(),
-            Event::Settled => {}
-        }
-        Ok(())
-    }
-
     pub(crate) fn start(&mut self, server: usize) -> Result<(), String> {
         let applied = self.checks.applied;
-        let seed = self.dice.roll();
+        let seed = self.lab.dice.roll();
         let known = &mut self.servers[server];
         if known.node.is_some() {
             return Ok(());
         }
-        known.life += 1;
-        known.alarm = u64::MAX;
-        known.paused_until = 0;
         known.seen = Seen::from(applied);
-        match Replica::open(known.config.clone(), known.disk.clone(), seed, Instant(self.now)) {
+        match Replica::open(known.config.clone(), known.disk.clone(), seed, self.lab.now) {
             Ok(node) => known.node = Some(node),
             Err(error) if known.is_full => {
                 self.tell(|| format!("s{} does not start: {error}", server + 1));
-                self.push_in(300_000, Event::Start { server });
+                self.schedule_in(300_000, Event::Start(server));
                 return Ok(());
             }
             Err(error) => return Err(format!("server {} does not start: {error}", server + 1)),
         }
         self.tell(|| format!("s{} starts", server + 1));
+        self.lab.start(server);
         self.notify_again();
-        self.step(server, |_| {})
+        self.call(server, |_| {})
     }
 
-    /// Lets a server do something, and carries out what it wants.
-    fn step(&mut self, server: usize, act: impl FnOnce(&mut Node)) -> Result<(), String> {
+    /// Calls a server, handles its outputs, and checks the invariants.
+    fn call(&mut self, server: usize, act: impl FnOnce(&mut Node)) -> Result<(), String> {
         self.steps += 1;
         let Some(mut node) = self.servers[server].node.take() else { return Ok(()) };
         act(&mut node);
-        let life = self.servers[server].life;
         while let Some(output) = node.poll() {
             if let Output::Stopped(why) = output {
                 self.servers[server].node = Some(node);
@@ -374,32 +287,31 @@ impl World {
             }
             if let Output::Flush = output {
                 if let Some(flusher) = node.flusher() {
-                    let micros = 30 + self.dice.below(1500);
-                    self.push_in(micros, Event::Flush { server, life, flusher });
+                    let micros = 30 + self.lab.dice.below(1500);
+                    self.lab.schedule_for(server, self.lab.after(micros), Event::Flush(server, flusher));
                 }
                 continue;
             }
-            self.carry_out(server, life, output);
+            self.carry_out(server, output);
         }
         let known = &mut self.servers[server];
         self.checks.look(&mut known.seen, &node)?;
-        let deadline = node.deadline().map_or(u64::MAX, |at| at.0.max(self.now + 1));
         known.node = Some(node);
-        if deadline < known.alarm {
-            known.alarm = deadline;
-            self.push(deadline, Event::Alarm { server, life, at: deadline });
-        }
         Ok(())
     }
 
-    fn carry_out(&mut self, server: usize, life: u32, output: Output) {
+    fn carry_out(&mut self, server: usize, output: Output) {
         match output {
             Output::ClientSend { client, bytes, .. } => self.server_says(client.0, Some(bytes)),
             Output::CloseClient { client } => self.server_says(client.0, None),
             Output::Notify { to, frame } => self.notify(server, usize::from(to.0) - 1, frame),
             Output::Dial { to } => {
                 let micros = self.latency();
-                self.push_in(micros, Event::Dial { from: server, life, to: usize::from(to.0) - 1 });
+                self.lab.schedule_for(
+                    server,
+                    self.lab.after(micros),
+                    Event::Dial(server, usize::from(to.0) - 1),
+                );
             }
             Output::LinkSend { link, bytes, report } => self.send(server, link, Some(bytes), report),
             Output::CloseLink { link } => self.send(server, link, None, false),
@@ -410,74 +322,64 @@ impl World {
 
     // ---- between servers ----
 
-    /// The latest for each server is kept until it can be delivered, as the driver has to.
+    /// Keeps the latest notification for each server until it can be delivered, as the real driver does.
     fn notify(&mut self, server: usize, to: usize, frame: Bytes) {
         let micros = self.latency();
-        if self.servers[to].node.is_some() && !self.cut[server][to] && !self.cut[to][server] {
-            let (from, life) = (ServerId(server as u8 + 1), self.servers[to].life);
-            return self.push_in(
-                micros,
-                Event::Input { server: to, life, input: Input::Notification { from, frame } },
-            );
+        if self.can_connect(server, to) {
+            let from = ServerId(server as u8 + 1);
+            return self.give(to, self.lab.now.0 + micros, Input::Notification { from, frame });
         }
-        let life = self.servers[server].life;
-        self.kept.insert((server, to), (life, frame));
-        if self.dice.below(2) == 0 {
+        self.kept.insert((server, to), frame);
+        if self.lab.dice.below(2) == 0 {
             let input = Input::Unreachable { server: ServerId(to as u8 + 1) };
-            self.push_in(micros, Event::Input { server, life, input });
+            self.give(server, self.lab.now.0 + micros, input);
         }
     }
 
     fn notify_again(&mut self) {
-        for ((server, to), (life, frame)) in std::mem::take(&mut self.kept) {
-            if self.servers[server].life == life && self.servers[server].node.is_some() {
-                self.notify(server, to, frame);
-            }
+        for ((server, to), frame) in std::mem::take(&mut self.kept) {
+            self.notify(server, to, frame);
         }
+    }
+
+    fn can_connect(&self, from: usize, to: usize) -> bool {
+        self.node(to).is_some() && self.lab.reaches(from, to) && self.lab.reaches(to, from)
     }
 
     fn dial(&mut self, from: usize, to: usize) {
-        let life = self.servers[from].life;
         let dialled = ServerId(to as u8 + 1);
-        if self.cut[from][to] || self.cut[to][from] || self.servers[to].node.is_none() {
-            let micros = if self.dice.below(2) == 0 { 300 } else { 400_000 };
-            return self.push_in(
-                micros,
-                Event::Input { server: from, life, input: Input::DialFailed { to: dialled } },
-            );
+        if !self.can_connect(from, to) {
+            let micros = if self.lab.dice.below(2) == 0 { 300 } else { 400_000 };
+            return self.give(from, self.lab.now.0 + micros, Input::DialFailed { to: dialled });
         }
-        let ends = [from, to].map(|server| {
-            self.next_id += 1;
-            (server, self.servers[server].life, LinkId(self.next_id))
-        });
-        let at = self.now + 1;
+        let ends = [from, to].map(|server| (server, LinkId(self.lab.token())));
+        let at = self.lab.now.0 + 1;
         self.connections.push(Connection { ends, last: [at; 2], open: [true; 2], is_broken: false });
         for (end, dialled) in [(1, None), (0, Some(dialled))] {
-            let (server, life, link) = ends[end];
-            self.push(at, Event::Input { server, life, input: Input::LinkOpened { link, dialled } });
+            let (server, link) = ends[end];
+            self.give(server, at, Input::LinkOpened { link, dialled });
         }
     }
 
-    /// Bytes, or the end, go from a server on a link.
+    /// Sends bytes on a link, or closes it.
     fn send(&mut self, server: usize, link: LinkId, bytes: Option<Bytes>, report: bool) {
-        let is_it = |connection: &Connection| connection.ends.iter().position(|end| end.2 == link);
+        let is_it = |connection: &Connection| connection.ends.iter().position(|end| end.1 == link);
         let found = self.connections.iter().enumerate().rev().find_map(|(at, each)| Some((at, is_it(each)?)));
         let Some((at, from)) = found else { return };
         let latency = self.latency();
-        let pieces = if self.dice.below(8) == 0 { 3 } else { 1 };
+        let pieces = if self.lab.dice.below(8) == 0 { 3 } else { 1 };
         let connection = &mut self.connections[at];
-        let (to, to_life, to_link) = connection.ends[1 - from];
-        let life = connection.ends[from].1;
-        let arrives = connection.last[1 - from].max(self.now + latency);
+        let (to, to_link) = connection.ends[1 - from];
+        let arrives = connection.last[1 - from].max(self.lab.now.0 + latency);
         connection.last[1 - from] = arrives;
         let reaches = !connection.is_broken && connection.open[1 - from];
         if bytes.is_none() {
             connection.open[from] = false;
         }
         if report {
-            self.push_in(latency, Event::Input { server, life, input: Input::LinkDrained { link } });
+            self.give(server, self.lab.now.0 + latency, Input::LinkDrained { link });
         }
-        if self.cut[server][to] {
+        if !self.lab.reaches(server, to) {
             return self.break_connection(at);
         }
         if !reaches {
@@ -486,35 +388,35 @@ impl World {
         let Some(mut bytes) = bytes else {
             let input = Input::LinkClosed { link: to_link };
             self.connections[at].open[1 - from] = false;
-            return self.push(arrives, Event::Input { server: to, life: to_life, input });
+            return self.give(to, arrives, input);
         };
         for _ in 1..pieces {
-            let piece = bytes.split_to(self.dice.below(bytes.len() as u64 + 1) as usize);
+            let piece = bytes.split_to(self.lab.dice.below(bytes.len() as u64 + 1) as usize);
             let input = Input::LinkBytes { link: to_link, bytes: piece };
-            self.push(arrives, Event::Input { server: to, life: to_life, input });
+            self.give(to, arrives, input);
         }
         let input = Input::LinkBytes { link: to_link, bytes };
-        self.push(arrives, Event::Input { server: to, life: to_life, input });
+        self.give(to, arrives, input);
     }
 
-    /// Both ends find out, each in its time.
+    /// Each end finds out after its own delay.
     fn break_connection(&mut self, at: usize) {
         if std::mem::replace(&mut self.connections[at].is_broken, true) {
             return;
         }
         for end in 0..2 {
             if std::mem::replace(&mut self.connections[at].open[end], false) {
-                let (server, life, link) = self.connections[at].ends[end];
-                let micros = if self.dice.below(2) == 0 { 200 } else { self.dice.below(1_500_000) };
-                let arrives = self.connections[at].last[end].max(self.now + micros);
-                self.push(arrives, Event::Input { server, life, input: Input::LinkClosed { link } });
+                let (server, link) = self.connections[at].ends[end];
+                let micros = if self.lab.dice.below(2) == 0 { 200 } else { self.lab.dice.below(1_500_000) };
+                let arrives = self.connections[at].last[end].max(self.lab.now.0 + micros);
+                self.give(server, arrives, Input::LinkClosed { link });
             }
         }
     }
 
-    fn break_all(&mut self, is_hit: impl Fn(&Connection) -> bool) {
+    fn break_connections_of(&mut self, server: usize) {
         for at in 0..self.connections.len() {
-            if is_hit(&self.connections[at]) {
+            if self.connections[at].ends.iter().any(|end| end.0 == server) {
                 self.break_connection(at);
             }
         }
@@ -524,30 +426,28 @@ impl World {
     // ---- clients ----
 
     fn act(&mut self, client: usize) {
-        let pause = 500 + self.dice.below(30_000);
-        self.push_in(pause, Event::Act { client });
+        let pause = 500 + self.lab.dice.below(30_000);
+        self.schedule_in(pause, Event::Act(client));
         let (servers, clients) = (self.servers.len() as u64, self.clients.len());
         let known = &mut self.clients[client];
         if let Some(connection) = known.connection {
-            if known.patience < self.now {
+            if known.patience < self.lab.now.0 {
                 known.disconnected();
                 return self.end_client(connection);
             }
-            let frame = known.ask(&mut self.dice, clients);
+            let frame = known.ask(&mut self.lab.dice, clients);
             return frame.map_or((), |frame| self.client_says(connection, frame));
         }
-        let server = self.dice.below(servers) as usize;
+        let server = self.lab.dice.below(servers) as usize;
         if self.servers[server].node.is_none() {
             return;
         }
-        self.next_id += 1;
-        let (connection, life) = (self.next_id, self.servers[server].life);
-        let last = [self.now; 2];
-        self.client_connections.insert(connection, ClientConnection { client, server, life, last });
+        let (connection, last) = (self.lab.token(), [self.lab.now.0; 2]);
+        self.client_connections.insert(connection, ClientConnection { client, server: Some(server), last });
         let address = IpAddr::V4(Ipv4Addr::LOCALHOST);
         let input = Input::ClientOpened { client: ClientId(connection), address };
-        self.push_in(1, Event::Input { server, life, input });
-        self.clients[client].patience = self.now + 700_000;
+        self.give(server, self.lab.now.0 + 1, input);
+        self.clients[client].patience = self.lab.now.0 + 700_000;
         let frame = self.clients[client].connect(connection, self.wanted_ms);
         self.client_says(connection, frame);
     }
@@ -555,28 +455,32 @@ impl World {
     fn client_says(&mut self, connection: u64, frame: Vec<u8>) {
         let latency = self.latency();
         let Some(known) = self.client_connections.get_mut(&connection) else { return };
-        let at = known.last[0].max(self.now + latency);
+        let at = known.last[0].max(self.lab.now.0 + latency);
         known.last[0] = at;
-        let (server, life) = (known.server, known.life);
-        let input = Input::ClientFrame { client: ClientId(connection), frame: frame.into() };
-        self.push(at, Event::Input { server, life, input });
-    }
-
-    fn end_client(&mut self, connection: u64) {
-        if let Some(known) = self.client_connections.remove(&connection) {
-            let at = known.last[0].max(self.now + 100);
-            let input = Input::ClientClosed { client: ClientId(connection) };
-            self.push(at, Event::Input { server: known.server, life: known.life, input });
+        if let Some(server) = known.server {
+            self.give(server, at, Input::ClientFrame { client: ClientId(connection), frame: frame.into() });
         }
     }
 
-    /// Bytes, or the end, go to a client.
+    fn end_client(&mut self, connection: u64) {
+        if let Some(ClientConnection { server: Some(server), last, .. }) =
+            self.client_connections.remove(&connection)
+        {
+            self.give(
+                server,
+                last[0].max(self.lab.now.0 + 100),
+                Input::ClientClosed { client: ClientId(connection) },
+            );
+        }
+    }
+
+    /// Sends bytes to a client, or closes its connection.
     fn server_says(&mut self, connection: u64, bytes: Option<Bytes>) {
         let latency = self.latency();
         if let Some(known) = self.client_connections.get_mut(&connection) {
-            let at = known.last[1].max(self.now + latency);
+            let at = known.last[1].max(self.lab.now.0 + latency);
             known.last[1] = at;
-            self.push(at, Event::ToClient { connection, bytes });
+            self.lab.schedule(Instant(at), Event::ToClient(connection, bytes));
         }
     }
 
@@ -590,7 +494,7 @@ impl World {
             Some(bytes) => client.take(&bytes, &mut self.checks)?,
             None => true,
         };
-        client.patience = self.now + client.timeout() * 2 / 3;
+        client.patience = self.lab.now.0 + client.timeout() * 2 / 3;
         if is_over {
             client.disconnected();
             self.end_client(connection);
