@@ -1,13 +1,13 @@
-//! Brokers with their agents around one tree. Everything is delivered at once, but what a test holds back.
+//! The lab's driver for brokers' agents around one znode tree. Messages arrive at once, except at a paused broker.
 
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
-use std::time::Duration;
+use std::collections::{BTreeMap, BTreeSet};
 
 use highwater_core::controller::{
     ControllerRequest, ControllerResponse, Endpoint, Heartbeat, NewTopic, RegisterBroker,
 };
 use highwater_core::partition::{AlterPartition, AlterPartitionResult, LeaderRecovery, PartitionState};
 use highwater_core::{Instant, NodeId, Token, Uuid};
+use highwater_lab::{Driver, Lab};
 use highwater_node::message::Told;
 use highwater_node::{NodeConfig, Roles};
 use highwater_wire::ErrorCode;
@@ -15,10 +15,10 @@ use highwater_zookeeper_mode::{Agent, Answer, Config, Effect, Input, Order, Rule
 
 use crate::tree::Tree;
 
-/// More steps than that mean that it never comes to rest.
+/// More steps than this are a livelock.
 const STEPS_MAX: usize = 10_000;
 
-/// What a broker was told, as its node would have it.
+/// The metadata that a broker's node would have.
 #[derive(Debug, Default)]
 pub(crate) struct Known {
     pub(crate) partitions: BTreeMap<(String, i32), PartitionState>,
@@ -34,11 +34,10 @@ pub(crate) struct Broker {
     pub(crate) known: Known,
     pub(crate) replies: BTreeMap<Token, Option<ControllerResponse>>,
     pub(crate) reports: Vec<String>,
-    /// The epoch in which it believes to be registered.
+    /// The broker epoch of its last registration.
     pub(crate) epoch: Option<i64>,
-    /// It hears nothing: neither of ZooKeeper nor of others.
+    /// It receives nothing, from ZooKeeper or from other brokers.
     pub(crate) is_paused: bool,
-    inbox: VecDeque<Input>,
     seen: BTreeMap<Watched, Vec<(String, i64)>>,
     is_gone: bool,
 }
@@ -46,13 +45,12 @@ pub(crate) struct Broker {
 pub(crate) struct World {
     pub(crate) tree: Tree,
     pub(crate) brokers: BTreeMap<i32, Broker>,
-    /// What came of orders, by controller epoch.
+    /// The results of the controller's requests, by controller epoch.
     pub(crate) obeyed: Vec<(i32, ErrorCode)>,
-    /// The answer to the next transaction of this broker is lost.
+    /// The response to this broker's next transaction is lost.
     pub(crate) loses_answer_of: Option<i32>,
-    now: Instant,
+    lab: Lab<i32, (i32, Input)>,
     next_session: i64,
-    next_token: Token,
     orders: BTreeMap<Token, i32>,
 }
 
@@ -63,14 +61,13 @@ impl World {
             brokers: BTreeMap::new(),
             obeyed: Vec::new(),
             loses_answer_of: None,
-            now: Instant(0),
+            lab: Lab::new(0),
             next_session: 0x100,
-            next_token: 0,
             orders: BTreeMap::new(),
         }
     }
 
-    /// With so many brokers, registered one after the other: the first is the controller.
+    /// Registers `count` brokers in turn. The first becomes the controller.
     pub(crate) fn with_brokers(count: i32, rules: Rules) -> Self {
         let mut world = Self::new();
         for id in 1..=count {
@@ -87,18 +84,19 @@ impl World {
         node.leader_rebalance_interval = None;
         let config = Config { node, inter_broker_listener: "PLAINTEXT".into() };
         let broker = Broker {
-            agent: Agent::new(config, rules, 7 + id as u64, self.now),
+            agent: Agent::new(config, rules, 7 + id as u64, self.lab.now),
             session: 0,
             known: Known::default(),
             replies: BTreeMap::new(),
             reports: Vec::new(),
             epoch: None,
             is_paused: false,
-            inbox: VecDeque::new(),
             seen: BTreeMap::new(),
             is_gone: false,
         };
         self.brokers.insert(id, broker);
+        self.lab.crash(id);
+        self.lab.start(id);
         self.connect(id);
     }
 
@@ -114,9 +112,9 @@ impl World {
         let session = self.next_session;
         let broker = self.broker(id);
         (broker.session, broker.seen) = (session, BTreeMap::new());
-        broker.inbox.push_back(Input::Session(session));
-        // Each watch tells once that it is set.
-        broker.inbox.extend(Watched::ALL.map(Input::Changed));
+        self.give(id, Input::Session(session));
+        // Each watch fires once when it is set.
+        Watched::ALL.into_iter().for_each(|watched| self.give(id, Input::Changed(watched)));
     }
 
     pub(crate) fn broker(&mut self, id: i32) -> &mut Broker {
@@ -127,6 +125,7 @@ impl World {
     pub(crate) fn kill(&mut self, id: i32) {
         let session = self.broker(id).session;
         self.broker(id).is_gone = true;
+        self.lab.crash(id);
         self.tree.end(session);
         self.settle();
     }
@@ -137,15 +136,10 @@ impl World {
         self.tree.end(session);
     }
 
-    fn token(&mut self) -> Token {
-        self.next_token += 1;
-        self.next_token
-    }
-
-    /// What the node of a broker asks.
+    /// Sends a request from a broker's node to its agent.
     pub(crate) fn ask(&mut self, id: i32, request: ControllerRequest) -> Option<ControllerResponse> {
-        let token = self.token();
-        self.broker(id).inbox.push_back(Input::OfNode { token, request });
+        let token = self.lab.token();
+        self.give(id, Input::OfNode { token, request });
         self.settle();
         self.broker(id).replies.remove(&token).flatten()
     }
@@ -185,7 +179,7 @@ impl World {
         self.ask(id, ControllerRequest::Heartbeat(heartbeat))
     }
 
-    /// Has a broker create a topic whose partitions have these replicas.
+    /// Creates a topic through a broker, with a partition for each list of replicas.
     pub(crate) fn create(&mut self, id: i32, name: &str, replicas: &[&[i32]]) -> Option<ControllerResponse> {
         let topic = NewTopic {
             name: name.into(),
@@ -197,7 +191,7 @@ impl World {
         self.ask(id, ControllerRequest::CreateTopics { topics: vec![topic], validate_only: false })
     }
 
-    /// Has the leader of a partition, as it knows itself, ask for an ISR.
+    /// Sends an AlterPartition from a leader, based on its own metadata.
     pub(crate) fn alter(&mut self, leader: i32, topic: &str, isr: &[i32]) -> Option<AlterPartitionResult> {
         let broker = self.broker(leader);
         let state = broker.known.partitions[&(topic.to_owned(), 0)].clone();
@@ -218,14 +212,14 @@ impl World {
         }
     }
 
-    /// A watch does not tell a broker of what has changed so far.
+    /// Makes a broker miss the changes so far on one watch.
     #[cfg(feature = "flaws")]
     pub(crate) fn misses(&mut self, id: i32, watched: Watched) {
         let now = self.tree.seen(watched);
         self.broker(id).seen.insert(watched, now);
     }
 
-    /// Somebody who says that it is the controller tells a broker.
+    /// Delivers a forged request from a controller.
     #[cfg(feature = "flaws")]
     pub(crate) fn order(&mut self, id: i32, order: Order) {
         let from = NodeId(id);
@@ -233,7 +227,7 @@ impl World {
         self.settle();
     }
 
-    /// Who believes to be the controller, and in which epoch.
+    /// The brokers that act as controller, with their epochs.
     pub(crate) fn controllers(&self) -> Vec<(i32, i32)> {
         let alive = self.brokers.iter().filter(|(_, broker)| !broker.is_gone);
         alive.filter_map(|(id, broker)| Some((*id, broker.agent.controller_epoch()?))).collect()
@@ -247,70 +241,42 @@ impl World {
         (state["leader"].as_i64().expect("a leader"), isr)
     }
 
-    /// Delivers all there is until nothing is left to do.
+    /// Runs until nothing is left to do.
     pub(crate) fn settle(&mut self) {
-        for _ in 0..STEPS_MAX {
-            if !self.step() {
-                return;
-            }
-        }
-        panic!("it never comes to rest");
+        assert!(!self.is_restless(STEPS_MAX), "it never comes to rest");
     }
 
-    /// Whether there was something to do in each of so many steps.
-    #[cfg(feature = "flaws")]
+    /// Takes up to `steps` steps. Returns whether it could take them all.
     pub(crate) fn is_restless(&mut self, steps: usize) -> bool {
-        (0..steps).all(|_| self.step())
+        (0..steps).all(|_| {
+            self.fire_watches();
+            self.step()
+        })
     }
 
-    fn step(&mut self) -> bool {
-        let ids: Vec<i32> = self.brokers.keys().copied().collect();
-        let mut any = false;
-        for id in ids {
-            if self.broker(id).is_gone || self.broker(id).is_paused {
-                continue;
-            }
-            any |= self.watch(id);
-            if let Some(input) = self.broker(id).inbox.pop_front() {
-                let now = self.now;
-                self.broker(id).agent.handle(now, input);
-                any = true;
-            }
-            while let Some(effect) = self.broker(id).agent.poll() {
-                self.carry_out(id, effect);
-                any = true;
+    /// Notifies each running broker of the changes that it has not seen.
+    fn fire_watches(&mut self) {
+        for (&id, broker) in self.brokers.iter_mut().filter(|(_, broker)| !broker.is_paused) {
+            for watched in Watched::ALL {
+                let state = self.tree.seen(watched);
+                if broker.seen.insert(watched, state.clone()).is_some_and(|before| before != state) {
+                    self.lab.schedule_for(id, self.lab.now, (id, Input::Changed(watched)));
+                }
             }
         }
-        if !any {
-            let deadlines = self.brokers.values().filter(|broker| !broker.is_gone && !broker.is_paused);
-            let next = deadlines.filter_map(|broker| broker.agent.deadline()).min();
-            // Only what is tried again soon; nothing waits longer here.
-            if let Some(next) = next.filter(|next| *next < self.now + Duration::from_secs(1)) {
-                self.now = self.now.max(next);
-                let now = self.now;
-                self.brokers
-                    .values_mut()
-                    .filter(|broker| !broker.is_paused)
-                    .for_each(|each| each.agent.elapse(now));
-                return true;
-            }
-        }
-        any
     }
 
-    /// Watches tell of what changed, as long as their session lasts.
-    fn watch(&mut self, id: i32) -> bool {
-        let mut changed = Vec::new();
-        for watched in Watched::ALL {
-            let now = self.tree.seen(watched);
-            let broker = self.broker(id);
-            if broker.seen.insert(watched, now.clone()).is_some_and(|before| before != now) {
-                changed.push(Input::Changed(watched));
-            }
+    fn give(&mut self, id: i32, input: Input) {
+        self.lab.schedule_for(id, self.lab.now, (id, input));
+    }
+
+    /// Calls an agent, and applies its effects.
+    fn act(&mut self, id: i32, action: impl FnOnce(&mut Agent, Instant)) {
+        let now = self.lab.now;
+        action(&mut self.broker(id).agent, now);
+        while let Some(effect) = self.broker(id).agent.poll() {
+            self.carry_out(id, effect);
         }
-        let any = !changed.is_empty();
-        self.broker(id).inbox.extend(changed);
-        any
     }
 
     fn carry_out(&mut self, id: i32, effect: Effect) {
@@ -323,7 +289,7 @@ impl World {
                     self.loses_answer_of = None;
                     answer = Answer::Lost;
                 }
-                self.broker(id).inbox.push_back(Input::Answer { number, answer });
+                self.give(id, Input::Answer { number, answer });
             }
             Effect::Tell(told) => self.broker(id).known.take(told),
             Effect::Reply { token, response } => {
@@ -331,18 +297,18 @@ impl World {
             }
             Effect::Forward { token, to, request } => {
                 // The controller answers the node itself; here it is asked at once.
-                let inner = self.token();
+                let inner = self.lab.token();
                 self.orders.insert(inner, id);
-                self.broker(to.0).inbox.push_back(Input::OfOthers { token: inner, request });
+                self.give(to.0, Input::OfOthers { token: inner, request });
                 self.settle();
                 let response = self.broker(to.0).replies.remove(&inner).flatten();
                 self.broker(id).replies.insert(token, response);
             }
             Effect::AskToStop { to, broker_epoch } => {
-                let token = self.token();
+                let token = self.lab.token();
                 self.orders.insert(token, id);
                 let input = Input::ControlledShutdown { token, broker: NodeId(id), broker_epoch };
-                self.broker(to.0).inbox.push_back(input);
+                self.give(to.0, input);
             }
             Effect::Shutdown { token, still_led } => self.still_led(token, still_led),
             Effect::Order { to, order, .. } => {
@@ -351,11 +317,9 @@ impl World {
                     Order::UpdateMetadata(request) => request.controller_epoch,
                     Order::StopReplica(request) => request.controller_epoch,
                 };
-                let token = self.token();
+                let token = self.lab.token();
                 self.orders.insert(token, epoch);
-                if let Some(broker) = self.brokers.get_mut(&to.0) {
-                    broker.inbox.push_back(Input::Order { token, order });
-                }
+                self.give(to.0, Input::Order { token, order });
             }
             Effect::Obeyed { token, error } => {
                 let epoch = self.orders.remove(&token).expect("it was ordered");
@@ -368,7 +332,35 @@ impl World {
 
     fn still_led(&mut self, token: Token, still_led: StillLed) {
         let asker = self.orders.remove(&token).expect("somebody asked");
-        self.broker(asker).inbox.push_back(Input::StillLed(still_led));
+        self.give(asker, Input::StillLed(still_led));
+    }
+}
+
+impl Driver for World {
+    type Id = i32;
+    type Event = (i32, Input);
+    type Violation = String;
+
+    fn lab(&mut self) -> &mut Lab<i32, (i32, Input)> {
+        &mut self.lab
+    }
+
+    fn receive(&mut self, (id, input): (i32, Input)) {
+        self.act(id, |agent, now| agent.handle(now, input));
+    }
+
+    /// Only retries fire, which are due within a second.
+    fn deadline(&self, id: i32) -> Option<Instant> {
+        let broker = &self.brokers[&id];
+        broker.agent.deadline().filter(|at| !broker.is_paused && *at < self.lab.after(1_000_000))
+    }
+
+    fn wake(&mut self, id: i32) {
+        self.act(id, Agent::elapse);
+    }
+
+    fn is_ready(&self, index: usize) -> bool {
+        !self.brokers[&self.lab.queue[index].0].is_paused
     }
 }
 
