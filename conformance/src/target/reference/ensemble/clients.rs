@@ -20,17 +20,17 @@ use crate::scenario::{Change, Client as Name, Member};
 use crate::target::Fault;
 use crate::target::ensemble::tree::split;
 
-/// So long does a session live without its client.
+/// The session timeout.
 const SESSION: Duration = Duration::from_secs(4);
-/// How often a client looks what it has to do.
+/// How often a client checks its timers.
 const TICK: u64 = 50_000;
-/// How long it takes from a client to a server, in microseconds.
+/// The delay from a client to a server, in microseconds.
 const WAY: u64 = 1_000;
 /// How long a client that is bound to a server waits between attempts to connect.
 const BACKOFF: u64 = 500_000;
 /// How long a session may take to end.
 const ENDING: Duration = Duration::from_secs(20);
-/// Who ends the sessions of others. No client of a scenario has this name.
+/// The client that closes other clients' sessions. No scenario uses this name.
 const GHOST: Name = Name(0);
 
 /// What a client tries in an audit, and no server may accept.
@@ -54,21 +54,21 @@ struct Connection {
     is_open: bool,
 }
 
-/// A client, which has a session, or wants one.
+/// A client, with or without a session.
 #[derive(Default)]
 struct Client {
-    /// The only server that it speaks to.
+    /// The only server that it connects to, if it is bound to one.
     only: Option<Member>,
     session: Option<(i64, Vec<u8>)>,
     connection: Option<u64>,
-    /// Whether the server has answered, and it may ask.
+    /// Whether the server has accepted the connection.
     is_connected: bool,
     /// How many connections it has tried.
     tries: usize,
     came: Vec<u8>,
     last_seen: i64,
     last_xid: i32,
-    /// What it has asked last.
+    /// Its last request.
     asked: Option<(i32, OpCode)>,
     answer: Option<Result<u64, Fault>>,
     /// In an audit, the node that it wrote last.
@@ -118,7 +118,7 @@ impl Stage {
     /// Changes nodes in one request.
     pub(super) fn change(&mut self, name: Name, changes: &[Change], within: Duration) -> Result<u64, Fault> {
         // Varies the requests around the write.
-        let dice = fastrand::Rng::with_seed(self.now).u8(..18);
+        let dice = fastrand::Rng::with_seed(self.lab.now.0).u8(..18);
         let variant = dice % 6;
         if self.clients.audits && dice < 6 {
             self.move_on(name);
@@ -181,7 +181,7 @@ impl Stage {
     pub(super) fn close(&mut self, name: Name) -> Result<(), Fault> {
         self.ask(name, &Request::CloseSession(()));
         if self.clients.audits {
-            // A write behind the end of its session must have no effect.
+            // A write after the end of its session must have no effect.
             let path = "/after-close".to_owned();
             self.write(
                 name,
@@ -190,20 +190,20 @@ impl Stage {
         }
         let is_over =
             |stage: &Self| stage.clients.all.get(&name).is_none_or(|client| client.connection.is_none());
-        // In an audit, later steps are to meet a close that is still on its way.
+        // In an audit, later steps should overlap a close that is still in flight.
         self.run(if self.clients.audits { Duration::from_micros(TICK) } else { SESSION }, is_over)?;
         self.kill(name);
         Ok(())
     }
 
-    /// Ends the client without a word.
+    /// Ends the client without closing its session.
     pub(super) fn kill(&mut self, name: Name) {
         if let Some(connection) = self.clients.all.remove(&name).and_then(|client| client.connection) {
             self.push(WAY, Event::FromClient { connection, frame: None });
         }
     }
 
-    /// Ends the session of a client that lives: whoever knows its password can take it and close it.
+    /// Ends the session of a live client, by taking it over with its password and closing it.
     pub(super) fn expire(&mut self, name: Name) -> Result<(), Fault> {
         let client = self.clients.all.get(&name);
         let Some((session, password)) = client.and_then(|client| client.session.clone()) else {
@@ -214,8 +214,8 @@ impl Stage {
             let mut running = stage.servers.iter().filter_map(|server| stage.node(server.name));
             running.all(|node| !node.database().has_session(session))
         };
-        let until = self.now + ENDING.as_micros() as u64;
-        while self.now < until {
+        let until = self.lab.now.0 + ENDING.as_micros() as u64;
+        while self.lab.now.0 < until {
             let ghost = Client { session: Some((session, password.clone())), last_seen, ..Client::default() };
             self.clients.all.insert(GHOST, ghost);
             if self.wait_for_session(GHOST, Duration::from_secs(1)).is_ok() {
@@ -232,7 +232,7 @@ impl Stage {
 
     // ---- what clients do by themselves ----
 
-    /// Each connects if it has no connection, gives up one that is silent, and says that it lives.
+    /// Each client connects if it has no connection, drops a silent one, and pings.
     pub(super) fn tick(&mut self) {
         self.push(TICK, Event::Tick);
         let time = SESSION.as_micros() as u64;
@@ -240,14 +240,16 @@ impl Stage {
             let Some(client) = self.clients.all.get_mut(&name) else { continue };
             match client.connection {
                 // In an audit, a client that is turned away backs off: its attempts would be most of the work.
-                None if self.clients.audits && client.only.is_some() && self.now < client.said + BACKOFF => {}
+                None if self.clients.audits
+                    && client.only.is_some()
+                    && self.lab.now.0 < client.said + BACKOFF => {}
                 None => self.dial_server(name),
-                Some(connection) if self.now > client.heard + time * 2 / 3 => {
+                Some(connection) if self.lab.now.0 > client.heard + time * 2 / 3 => {
                     client.lose();
                     self.push(WAY, Event::FromClient { connection, frame: None });
                 }
-                Some(connection) if client.is_connected && self.now > client.said + time / 3 => {
-                    client.said = self.now;
+                Some(connection) if client.is_connected && self.lab.now.0 > client.said + time / 3 => {
+                    client.said = self.lab.now.0;
                     let ping = encode(&RequestHeader { xid: xid::PING, op: OpCode::Ping.number() });
                     self.push(WAY, Event::FromClient { connection, frame: Some(ping.into()) });
                 }
@@ -271,7 +273,7 @@ impl Stage {
         self.clients.last_number += 1;
         let connection = self.clients.last_number;
         client.connection = Some(connection);
-        (client.heard, client.said) = (self.now, self.now);
+        (client.heard, client.said) = (self.lab.now.0, self.lab.now.0);
         let (session_id, password) = client.session.clone().unwrap_or((0, vec![0; 16]));
         let request = ConnectRequest {
             protocol_version: 0,
@@ -316,7 +318,7 @@ impl Stage {
         let client = self.clients.all.get_mut(&name).filter(|client| client.is_connected)?;
         let (connection, session, xid) =
             (client.connection?, client.session.as_ref()?.0, client.last_xid + 1);
-        (client.last_xid, client.said) = (xid, self.now);
+        (client.last_xid, client.said) = (xid, self.lab.now.0);
         let mut frame = encode(&RequestHeader { xid, op: request.op().number() });
         request.write(&mut frame);
         self.push(WAY, Event::FromClient { connection, frame: Some(frame.into()) });
@@ -348,7 +350,7 @@ impl Stage {
         if bytes.is_none() {
             self.clients.connections.remove(&connection);
         }
-        let now = self.now;
+        let now = self.lab.now.0;
         let client = self.clients.all.get_mut(&name);
         let Some(client) = client.filter(|client| client.connection == Some(connection)) else {
             return Ok(());
@@ -376,7 +378,7 @@ impl Stage {
         Ok(())
     }
 
-    /// The server of these clients has ended: they hear of it at once.
+    /// Disconnects the clients of a server that has ended.
     pub(super) fn lose_clients_of(&mut self, node: Member) {
         let known = std::mem::take(&mut self.clients.connections);
         let (lost, kept) = known.into_iter().partition(|(_, known)| known.server == node);
@@ -404,7 +406,7 @@ impl Client {
             }
             let answer = ConnectResponse::read(&mut &frame[..]).map_err(|error| error.to_string())?;
             self.is_connected = answer.session_id != 0;
-            // One that is over is followed by a new one.
+            // An expired session is replaced by a new one.
             self.session = self.is_connected.then_some((answer.session_id, answer.password));
         }
         Ok(())
@@ -431,7 +433,7 @@ impl Client {
     }
 }
 
-/// Why a multi came to nothing, if it did.
+/// Why a multi failed, if it did.
 pub(super) fn failed(response: &Response) -> Option<ErrorCode> {
     let Response::Multi(response) = response else { return None };
     let mut errors = response.results.iter().filter_map(|result| match result {
@@ -441,7 +443,7 @@ pub(super) fn failed(response: &Response) -> Option<ErrorCode> {
     errors.find(|error| *error != ErrorCode::RuntimeInconsistency)
 }
 
-/// What the service said, by ZooKeeper's name, if it is known that nothing was done.
+/// The service's error by its ZooKeeper name, if the request is known to have had no effect.
 fn told(error: ErrorCode) -> Fault {
     refusal(error)
         .map_or_else(|| Fault::InDoubt(error.name().to_owned()), |name| Fault::Refused(name.to_owned()))

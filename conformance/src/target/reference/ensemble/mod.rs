@@ -1,4 +1,4 @@
-//! An ensemble of the reference in simulated time: servers of the coordination service as they ship, over simulated disks and a simulated network, with clients that speak ZooKeeper's
+//! The reference's ensemble in virtual time: the shipped coordination servers on simulated disks and a simulated network, with clients that speak ZooKeeper's
 //! protocol.
 //!
 //! ```text
@@ -7,11 +7,11 @@
 //!                       ├─────► clients: sessions, requests
 //!                       └─────► monitor: what must hold after each step of a server
 //! ```
-//! All that servers say to each other is ZooKeeper's own packets, cut out of their streams, so that a scenario can name each: PROPOSAL, NEWLEADER, … What is only looked at takes no time
+//! Servers exchange ZooKeeper's own packets. The streams are split into packets so that a scenario can name each: PROPOSAL, NEWLEADER, … Inspecting a server takes no time
 //! and makes no transaction.
 //!
-//! # What is not here
-//! Candidates, which are clients of the library `highwater-election` and need a real network; the lines between clients and servers.
+//! # Not covered
+//! Election candidates, which use the library `highwater-election` and need a real network; faults between clients and servers.
 
 mod clients;
 mod monitor;
@@ -96,19 +96,19 @@ impl Builder for ReferenceEnsemble {
         if !stage.run(SERVING, |stage| stage.leader().is_some())? {
             return Err(Fault::Violated(format!("no leader {} s after the start", SERVING.as_secs())));
         }
-        // Of servers with one history the last wins.
+        // Among servers with the same history, the highest id wins.
         if stage.leader() != last {
             return Err(Fault::Violated(
                 "another leader than the last of servers that are all blank".to_owned(),
             ));
         }
-        // Until the leader has been heard of since: before that, learners are as patient as while they join.
-        stage.pass(HEARD)?;
+        // Waits for the first ping. Before it, learners still use the longer `initLimit`.
+        stage.run_for(HEARD)?;
         Ok(Box::new(Ensemble { stage, copy: None, trials: Trials::default() }))
     }
 }
 
-/// As the suite configures the servers that it starts as processes.
+/// The same configuration that the suite gives to real server processes.
 fn configs(setup: &Setup) -> Result<Vec<Config>, Fault> {
     let ids: Vec<u8> = setup.ensemble.iter().map(|member| member.0).collect();
     let observes = |id: &u8| setup.observers.contains(&Member(*id));
@@ -160,7 +160,7 @@ struct Ensemble {
 
 impl System for Ensemble {
     fn self_check(&mut self) -> Result<(), Fault> {
-        let now = highwater_core::Instant(self.stage.now);
+        let now = self.stage.lab.now;
         for server in &self.stage.servers {
             if let Some(node) = &server.node {
                 self.trials.server(node.zab(), node.database(), now).map_err(Fault::Violated)?;
@@ -203,7 +203,7 @@ impl Lifecycle for Ensemble {
         self.stage.end(node, Loss::Nothing)
     }
 
-    /// ZooKeeper's servers know no other end: they are told to, and end at once.
+    /// ZooKeeper has no graceful shutdown: a server ends at once.
     fn stop(&mut self, node: Member) -> Result<(), Fault> {
         self.stage.end(node, Loss::Nothing)
     }
@@ -223,11 +223,11 @@ impl Lifecycle for Ensemble {
 
 impl Clock for Ensemble {
     fn pass(&mut self, time: Duration) -> Result<(), Fault> {
-        self.stage.pass(time)
+        self.stage.run_for(time)
     }
 
     fn elapsed(&mut self) -> Option<Duration> {
-        Some(Duration::from_micros(self.stage.now))
+        Some(Duration::from_micros(self.stage.lab.now.0))
     }
 }
 
@@ -289,7 +289,7 @@ impl Servers for Ensemble {
                 Mode::Observing => Role::Observer,
                 Mode::Leading | Mode::Standalone => Role::Leader,
             };
-            // As ZooKeeper has it, an epoch begins with a zxid of its own.
+            // In ZooKeeper, an epoch begins with a zxid of its own.
             let begun = node.zab().established().map_or(Zxid::ZERO, |epoch| Zxid { epoch, counter: 0 });
             ServerView { role, zxid: i64::from(status.zxid.max(begun)).cast_unsigned() }
         }))
@@ -316,8 +316,8 @@ impl Servers for Ensemble {
         let silent = || Fault::InDoubt(format!("{node} serves nobody"));
         let server =
             self.stage.node(node).filter(|node| node.status().mode != Mode::Looking).ok_or_else(silent)?;
-        // Reading is a client's affair: watches are set by it. So it is done in a copy.
-        let key = (node, self.stage.now, server.database().last_zxid());
+        // A read can set watches, so it runs on a copy.
+        let key = (node, self.stage.lab.now.0, server.database().last_zxid());
         self.copy.take_if(|(known, _)| *known != key);
         let (_, database) = self.copy.get_or_insert_with(|| (key, server.database().clone()));
         let reader = Reader { connection: 0, session: 0, identities: &anybody() };

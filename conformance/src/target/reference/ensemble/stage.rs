@@ -1,4 +1,4 @@
-//! Servers as they ship, disks, a network and clients, in virtual time. Nothing here is left to chance: every way takes the same time.
+//! The lab's driver for the suite's ensembles: servers, disks, a network and clients. Nothing is random; every message takes the same time.
 
 use std::collections::VecDeque;
 use std::time::Duration;
@@ -7,6 +7,7 @@ use bytes::Bytes;
 use highwater_ensemble::{
     Config, Flusher, Input, Instant, LinkId, Mode, OpenError, Output, Replica, ServerId,
 };
+use highwater_lab::{Driver, Lab};
 use highwater_log::disk::{Loss, SimulatedDisk};
 
 use super::clients::Clients;
@@ -19,18 +20,18 @@ use crate::target::ensemble::Notice;
 /// A server without its network.
 pub(super) type Node = Replica<SimulatedDisk>;
 
-/// How long it takes from one to another, in microseconds.
+/// How long a message takes, in microseconds.
 const WAY: u64 = 1_000;
 /// How long a flush takes.
 const FLUSH: u64 = 2_000;
-/// How long it takes until who connects to a host that does not answer gives up.
+/// The connect timeout for a host that does not respond.
 const SILENCE: u64 = 400_000;
-/// So many things happen at one moment at most: more are a loop without end.
+/// More steps than this at one instant are a livelock.
 const MOMENT_MAX: u32 = 100_000;
 
-/// So many connections in a row without any fault are a livelock, which would take minutes to wait out.
+/// This many connections in a row without a fault are a livelock, which would take minutes to wait out.
 const DIALS_MAX: u32 = 1_000;
-/// The time of what does not happen.
+/// The time of an alarm that is not set.
 const NEVER: u64 = u64::MAX;
 
 /// The rules of both cores.
@@ -41,21 +42,20 @@ pub(super) struct Rules {
     pub(super) tree: highwater_core::coordination::Rules,
 }
 
-/// In what ships they are constants.
+/// Without the feature `flaws` the rules are constants.
 #[cfg(not(feature = "flaws"))]
 #[derive(Debug, Clone, Copy, Default)]
 pub(super) struct Rules;
 
 /// Servers and all that is between them.
 pub(super) struct Stage {
-    pub(super) now: u64,
+    /// Its processes are indexes into `servers`.
+    pub(super) lab: Lab<usize, Event, Fault>,
     pub(super) servers: Vec<Server>,
     pub(super) network: Network,
     pub(super) clients: Clients,
     pub(super) monitor: Monitor,
     rules: Rules,
-    /// The latest first.
-    events: Vec<(u64, Event)>,
     seed: u64,
     /// Connections made since the last fault.
     dials: u32,
@@ -67,24 +67,24 @@ pub(super) struct Server {
     config: Config,
     disk: SimulatedDisk,
     pub(super) node: Option<Box<Node>>,
-    /// Counts starts: what was meant for an earlier one comes to nothing.
+    /// Its incarnation. Events for an earlier one are dropped.
     pub(super) life: u32,
-    /// When it wants to be woken, as of its last step; `NEVER` while it is down or stands still.
+    /// Its next deadline; `NEVER` while it is down or paused.
     alarm: u64,
-    /// What waits for a server that stands still.
+    /// Inputs that wait while it is paused.
     still: Option<VecDeque<Given>>,
 }
 
-/// What comes to a server.
+/// An input, or a completed flush.
 enum Given {
     Input(Input),
     Flush(Flusher<SimulatedDisk>, u64),
 }
 
 pub(super) enum Event {
-    /// Something comes to the end of its way.
+    /// A message or flush arrives.
     Arrives { way: Way, piece: Piece },
-    /// Who was dialled does not answer, or refuses.
+    /// A connection attempt times out or is refused.
     Undialled { from: Member, life: u32, to: Member },
     /// A connection is made.
     Dial { from: Member, life: u32, to: Member },
@@ -92,11 +92,11 @@ pub(super) enum Event {
     Unreachable { from: Member, life: u32, to: Member },
     /// All that was given to a link is written.
     Drained { server: Member, life: u32, link: LinkId },
-    /// Bytes of a client come to a server, or the end of its connection.
+    /// A client's frame arrives, or its connection closes.
     FromClient { connection: u64, frame: Option<Bytes> },
     /// The same the other way.
     ToClient { connection: u64, bytes: Option<Bytes> },
-    /// A client looks what it has to do.
+    /// Clients check their timers.
     Tick,
 }
 
@@ -112,6 +112,32 @@ pub(super) fn member(id: ServerId) -> Member {
     Member(id.0)
 }
 
+impl Driver for Stage {
+    type Id = usize;
+    type Event = Event;
+    type Violation = Fault;
+
+    fn lab(&mut self) -> &mut Lab<usize, Event, Fault> {
+        &mut self.lab
+    }
+
+    fn receive(&mut self, event: Event) {
+        let result = self.happen(event);
+        self.lab.report(result);
+    }
+
+    fn deadline(&self, index: usize) -> Option<Instant> {
+        let alarm = self.servers[index].alarm;
+        Some(Instant(if alarm > self.lab.now.0 { alarm } else { self.lab.now.0 + 1 }))
+    }
+
+    fn wake(&mut self, index: usize) {
+        let now = self.lab.now;
+        let result = self.call(self.servers[index].name, |node| node.elapse(now));
+        self.lab.report(result);
+    }
+}
+
 impl Stage {
     /// Starts these servers on blank disks, all at once.
     pub(super) fn new(configs: Vec<Config>, rules: Rules, seed: u64) -> Result<Self, Fault> {
@@ -120,68 +146,48 @@ impl Stage {
             Server { name: member(config.id), config, disk, node: None, life: 0, alarm: NEVER, still: None }
         });
         let mut stage = Self {
-            now: 0,
+            lab: Lab::new(seed),
             servers: servers.collect(),
             network: Network::default(),
             clients: Clients::default(),
             monitor: Monitor::default(),
             rules,
-            events: Vec::new(),
             seed,
             dials: 0,
         };
         stage.push(0, Event::Tick);
         stage.servers.sort_by_key(|server| server.name);
-        for node in stage.servers.iter().map(|server| server.name).collect::<Vec<_>>() {
-            stage.start(node)?;
+        for index in 0..stage.servers.len() {
+            stage.lab.start(index);
+            stage.start(stage.servers[index].name)?;
         }
         Ok(stage)
     }
 
     pub(super) fn push(&mut self, micros: u64, event: Event) {
-        let due = self.now + micros;
-        let place = self.events.iter().position(|(other, _)| *other <= due);
-        self.events.insert(place.unwrap_or(self.events.len()), (due, event));
+        self.lab.schedule(self.lab.after(micros), event);
     }
 
-    /// Lets time pass.
-    pub(super) fn pass(&mut self, time: Duration) -> Result<(), Fault> {
+    pub(super) fn run_for(&mut self, time: Duration) -> Result<(), Fault> {
         self.run(time, |_| false).map(drop)
     }
 
-    /// Lets time pass until it is so, or the time is up. Whether it is so.
-    pub(super) fn run(&mut self, time: Duration, is_so: impl Fn(&Self) -> bool) -> Result<bool, Fault> {
-        let end = self.now + u64::try_from(time.as_micros()).unwrap_or(u64::MAX / 2);
-        let mut at_once = 0;
-        while !is_so(self) {
-            let (mut alarm, mut sleeper) = (NEVER, Member(0));
-            for server in &self.servers {
-                let at = if server.alarm > self.now { server.alarm } else { self.now + 1 };
-                if at < alarm {
-                    (alarm, sleeper) = (at, server.name);
-                }
-            }
-            let event = self.events.last().map_or(NEVER, |(due, _)| *due);
-            let next = alarm.min(event);
-            if next > end {
-                self.now = end;
-                return Ok(false);
-            }
-            // A timer that is not set anew comes again after a microsecond.
-            at_once = if next > self.now + 1 { 0 } else { at_once + 1 };
-            if at_once > MOMENT_MAX {
-                let found = format!("{MOMENT_MAX} things that happen at one moment, and no end of it");
-                return Err(Fault::Violated(found));
-            }
-            self.now = self.now.max(next);
-            if alarm < event {
-                let now = Instant(self.now);
-                self.step(sleeper, |node| node.elapse(now))?;
-            } else if let Some((_, event)) = self.events.pop() {
-                self.happen(event)?;
-            }
+    /// Runs until `done` holds or the time is up. Returns whether it holds.
+    pub(super) fn run(&mut self, time: Duration, done: impl Fn(&Self) -> bool) -> Result<bool, Fault> {
+        let (mut last, mut at_once) = (self.lab.now.0, 0);
+        let is_done = self.pass_until(time, |stage| {
+            // A timer that is not reset fires again after a microsecond.
+            at_once = if stage.lab.now.0 > last + 1 { 0 } else { at_once + 1 };
+            last = stage.lab.now.0;
+            at_once > MOMENT_MAX || done(stage)
+        });
+        self.lab.check()?;
+        if at_once > MOMENT_MAX {
+            return Err(Fault::Violated(format!(
+                "{MOMENT_MAX} things that happen at one moment, and no end of it"
+            )));
         }
-        Ok(true)
+        Ok(is_done)
     }
 
     fn happen(&mut self, event: Event) -> Result<(), Fault> {
@@ -191,7 +197,7 @@ impl Stage {
                 self.give(from, life, Given::Input(Input::DialFailed { to: id(to) }))?;
             }
             Event::Dial { from, life, to } => self.dial(from, life, to)?,
-            // Who is up by now was reached by what was kept for it.
+            // A server that has started since has received the notification that was kept for it.
             Event::Unreachable { to, .. } if self.is_up(to) => {}
             Event::Unreachable { from, life, to } => {
                 self.give(from, life, Given::Input(Input::Unreachable { server: id(to) }))?;
@@ -220,7 +226,7 @@ impl Stage {
         self.find(node).is_some_and(|server| server.node.is_some())
     }
 
-    /// Whether all that run serve, and who leads.
+    /// The leader, if all servers are up and serving.
     pub(super) fn leader(&self) -> Option<Member> {
         let mut leader = None;
         for server in &self.servers {
@@ -241,7 +247,7 @@ impl Stage {
     }
 
     pub(super) fn start(&mut self, node: Member) -> Result<(), Fault> {
-        let (now, rules, seed) = (Instant(self.now), self.rules, self.seed.wrapping_mul(31));
+        let (now, rules, seed) = (self.lab.now, self.rules, self.seed.wrapping_mul(31));
         let server = self.server(node)?;
         if server.node.is_some() {
             return Ok(());
@@ -251,15 +257,15 @@ impl Stage {
         let (config, disk) = (server.config.clone(), server.disk.clone());
         self.monitor.begin(&config, &disk);
         let opened = open(rules, config, disk, seed, now);
-        // A server that does not start over what it wrote itself is broken by its own doing.
+        // A server must be able to open what it wrote itself.
         let refused = |error| Fault::Violated(format!("{node} does not start over what it wrote: {error}"));
         self.server(node)?.node = Some(Box::new(opened.map_err(refused)?));
         let kept = self.network.begins(node);
         self.send_all(kept);
-        self.step(node, |_| {})
+        self.call(node, |_| {})
     }
 
-    /// The process ends; of a machine that fails, what was not flushed is lost.
+    /// Ends the process. Its disk loses what `loss` says.
     pub(super) fn end(&mut self, node: Member, loss: Loss) -> Result<(), Fault> {
         let server = self.server(node)?;
         server.node = None;
@@ -277,7 +283,7 @@ impl Stage {
     pub(super) fn wipe(&mut self, node: Member) -> Result<(), Fault> {
         self.end(node, Loss::Everything)?;
         self.monitor.wipe(node);
-        let seed = self.seed.wrapping_add(self.now);
+        let seed = self.seed.wrapping_add(self.lab.now.0);
         self.server(node)?.disk = SimulatedDisk::new(seed);
         self.start(node)
     }
@@ -290,7 +296,7 @@ impl Stage {
     }
 
     pub(super) fn resume(&mut self, node: Member) -> Result<(), Fault> {
-        self.monitor.resume(node, self.now);
+        self.monitor.resume(node, self.lab.now.0);
         let server = self.server(node)?;
         let life = server.life;
         server.alarm = server.node.as_deref().map_or(NEVER, alarm);
@@ -300,9 +306,9 @@ impl Stage {
         Ok(())
     }
 
-    /// Hands something to a server, once it does not stand still.
+    /// Passes an input to a server, or queues it while the server is paused.
     fn give(&mut self, node: Member, life: u32, given: Given) -> Result<(), Fault> {
-        let now = Instant(self.now);
+        let now = self.lab.now;
         let server = self.server(node)?;
         if server.life != life || server.node.is_none() {
             return Ok(());
@@ -313,12 +319,12 @@ impl Stage {
         }
         match given {
             Given::Input(input) => {
-                self.monitor.input(node, &input, self.now);
-                self.step(node, |node| node.handle(now, input))
+                self.monitor.input(node, &input, self.lab.now.0);
+                self.call(node, |node| node.handle(now, input))
             }
             Given::Flush(flusher, covers) => {
                 let flushed = self.monitor.flush(node, flusher, covers);
-                self.step(node, |node| node.flushed(now, flushed))
+                self.call(node, |node| node.flushed(now, flushed))
             }
         }
     }
@@ -327,8 +333,8 @@ impl Stage {
         self.give(node, life, Given::Input(input))
     }
 
-    /// Lets a server do something, and carries out what it wants.
-    fn step(&mut self, node: Member, act: impl FnOnce(&mut Node)) -> Result<(), Fault> {
+    /// Calls a server, handles its outputs, and runs the monitor.
+    fn call(&mut self, node: Member, act: impl FnOnce(&mut Node)) -> Result<(), Fault> {
         let server = self.server(node)?;
         let life = server.life;
         let Some(mut replica) = server.node.take() else { return Ok(()) };
@@ -345,7 +351,7 @@ impl Stage {
                 output => self.carry_out(node, life, output)?,
             }
         }
-        let judged = self.monitor.judge(node, &replica, self.now);
+        let judged = self.monitor.judge(node, &replica, self.lab.now.0);
         let server = self.server(node)?;
         server.alarm = alarm(&replica);
         server.node = Some(replica);
@@ -406,14 +412,14 @@ impl Stage {
         self.push(WAY, Event::Unreachable { from, life, to });
     }
 
-    /// A server is told what another never said.
+    /// Delivers a forged notification.
     pub(super) fn tell(&mut self, notice: &Notice) -> Result<(), Fault> {
         let state: i32 = match notice.state {
             State::Looking => 0,
             State::Following => 1,
             State::Leading => 2,
         };
-        // As ZooKeeper has it on the port of the election, of the version without the ensemble's members.
+        // ZooKeeper's election format, in the version without the member list.
         let mut frame = state.to_be_bytes().to_vec();
         for number in [u64::from(notice.leader.0), notice.zxid, notice.round, notice.epoch] {
             frame.extend_from_slice(&number.to_be_bytes());
@@ -449,12 +455,12 @@ impl Stage {
 
     fn arrive(&mut self, way: Way, piece: Piece) -> Result<(), Fault> {
         match self.network.admit(way, piece) {
-            Some(piece) => self.deliver(way, piece),
+            Some(piece) => self.hand_over(way, piece),
             None => Ok(()),
         }
     }
 
-    fn deliver(&mut self, way: Way, piece: Piece) -> Result<(), Fault> {
+    fn hand_over(&mut self, way: Way, piece: Piece) -> Result<(), Fault> {
         if !matches!(piece.kind, Kind::Ping | Kind::Notification | Kind::Other)
             && let Some((from, to)) = self.network.ends_of(way)
         {
@@ -480,10 +486,10 @@ impl Stage {
         }
     }
 
-    /// Lets what waited behind something go on.
+    /// Delivers the messages that were queued behind a held one.
     fn go_on(&mut self, way: Way) -> Result<(), Fault> {
         while let Some(piece) = self.network.next(way) {
-            self.deliver(way, piece)?;
+            self.hand_over(way, piece)?;
         }
         Ok(())
     }
@@ -493,15 +499,15 @@ impl Stage {
         self.network.ways().into_iter().try_for_each(|way| self.go_on(way))
     }
 
-    /// What is held back arrives. Whether there was any.
+    /// Delivers a held message. Returns whether there was one.
     pub(super) fn deliver_held(&mut self, post: &Post) -> Result<bool, Fault> {
         let Some((way, piece)) = self.network.release(post) else { return Ok(false) };
-        self.deliver(way, piece)?;
+        self.hand_over(way, piece)?;
         self.go_on(way)?;
         Ok(true)
     }
 
-    /// What is held back is lost; a packet, with its connection. Whether there was any.
+    /// Drops a held message, and its connection if it has one. Returns whether there was one.
     pub(super) fn lose_held(&mut self, post: &Post) -> Result<bool, Fault> {
         let Some((way, _)) = self.network.release(post) else { return Ok(false) };
         self.dials = 0;
