@@ -1,29 +1,29 @@
-//! Worlds from a seed: whole clusters of nodes in one process, under faults, with every invariant checked at each step.
+//! Deterministic simulation: whole clusters in one process, under faults, with every invariant checked at each step.
 //!
-//! A world holds 3 to 5 nodes ([`highwater_node`]), each on a simulated disk, a network between them, clients around them, and one
-//! queue of events in virtual time. Which event comes next, how long a message takes, what breaks when: all of that follows from the seed. So a
-//! seed *is* a test, and the same seed is the same test for ever (as long as the code is).
+//! A world has 3 to 5 nodes ([`highwater_node`]) on simulated disks, a network and clients. It runs on the event loop of [`highwater_lab`],
+//! in virtual time. The seed decides the order of events, every delay and every fault, so the same seed
+//! repeats the same run as long as the code is unchanged.
 //!
 //! - [`run`] runs one [`Scenario`]; [`Scenario::from_seed`] draws one.
-//! - [`sweep`] runs many seeds on several threads. What it returns does not depend on how many.
-//! - [`shrink`] makes a scenario that failed as small as it can and keeps the same invariant broken.
-//! - [`pace`] lets one thing after another go wrong, and says what clients notice.
-//! - [`stage::Stage`] is a cluster without chance, which does what it is told step by step.
+//! - [`sweep`] runs many seeds on several threads. Its result does not depend on the number of threads.
+//! - [`shrink`] minimises a failing scenario while the same invariant stays violated.
+//! - [`pace`] injects one fault at a time, and measures what clients notice.
+//! - [`stage::Stage`] is a cluster without random faults, driven step by step.
 //! - [`Invariant`] lists what is checked; each has a file in `invariant/`.
 //!
 //! # What is checked when
-//! After every step of a node the world takes what the node changed into its books (`ledger`) and checks the invariants on that: what
-//! a step did not touch is not looked at again. Logs are compared by chained digests of their batches, so that two prefixes compare in one step
-//! whatever their length.
+//! After every step of a node, its changes are recorded in the `ledger` and the invariants are checked on those changes
+//! only. Logs are compared by chained digests of their batches, so comparing two prefixes takes constant time
+//! at any length.
 //!
-//! # What breaks
-//! Messages are lost, late, doubled; connections break; nodes are cut off, both ways or one. Nodes crash with or without the loss (and tearing)
-//! of what they had not flushed, stop cleanly, stand still, run on clocks that are off; disks are full, fail, vanish. Leaders are moved and topics come and
-//! go meanwhile. Every seed switches some of that on and the rest off ([`scenario::Profile`]).
+//! # Faults
+//! Messages are lost, delayed or duplicated; connections break; links are cut in one or both directions. Nodes crash with or without losing (or tearing)
+//! unflushed writes, stop cleanly, pause, or have skewed clocks; disks fill up, fail or are wiped. Meanwhile leaders move, and topics are created and
+//! deleted. Each seed enables a subset of these ([`scenario::Profile`]).
 //!
-//! # What is not here
-//! Idempotent producers, transactions and consumer groups, so clients never retry. Voters that come and go. Reassignment of replicas.
-//! A disk that forgets what it had flushed, unless all of it is lost at once; a network that alters messages.
+//! # Not covered
+//! Transactions, consumer groups, voter changes and replica reassignment.
+//! A disk that loses only part of its flushed data; a network that corrupts messages.
 
 mod chance;
 mod clock;
@@ -34,7 +34,6 @@ mod ledger;
 mod network;
 mod numbered;
 pub mod pace;
-mod queue;
 pub mod report;
 mod rules;
 mod run;

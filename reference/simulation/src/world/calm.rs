@@ -1,7 +1,7 @@
-//! Where nothing breaks: nobody is given up, and who asks is answered as soon as messages can bring it about.
+//! Checks for runs without faults: no leader is replaced, and each response comes as soon as message delays allow.
 //!
-//! Whoever waits in such a world would wait several times as long if nobody woke it, so that an answer that only the end of a wait brought
-//! is seen. Safety says nothing of all this: a cluster that elects a new leader each second loses nothing.
+//! Every timeout in such a world is several times longer than that, so a missed wake-up shows as a late
+//! response. Safety checks cannot see this: a cluster that elects a new leader every second loses nothing.
 
 use highwater_core::Epoch;
 use highwater_core::batch;
@@ -12,19 +12,19 @@ use super::{Part, World};
 use crate::ledger::METADATA;
 use crate::{Invariant, Violation};
 
-/// So long after all has formed a new follower may still rest, since its leader did not know that it leads when it first asked.
+/// For this long after the cluster forms, a follower may still be backing off because its first fetch came before its leader knew that it leads.
 const RESTS_US: u64 = 200_000;
 
-/// The epochs of a log: of its leader, and of its state.
+/// The leader epoch and partition epoch of a log.
 type Epochs = (Epoch, i32);
 
 impl World {
-    /// How long an answer may take, if that is claimed now.
+    /// How long a response may take, if a limit applies now.
     fn patience_us(&self) -> Option<u64> {
         self.scenario.shape.limits.answer_us.filter(|_| self.part == Part::Faults)
     }
 
-    /// An answer came to who asked at `since_us`.
+    /// Checks the latency of a response to a request sent at `since_us`.
     pub(super) fn expect_prompt(
         &self,
         client: u32,
@@ -49,7 +49,7 @@ impl World {
                 let headers = answers.iter().flat_map(|answer| batch::batches(&answer.records).flatten());
                 let mut new =
                     headers.map(|batch| *batch.header()).filter(|header| header.end_offset() > *from);
-                // Who waits for what nobody has sent yet may wait as long as it said.
+                // A fetch for records that do not exist yet may take its full wait.
                 let Some(first) = new.next() else { return Ok(()) };
                 since_us = since_us.max(u64::try_from(first.base_timestamp).unwrap_or(0) * 1_000);
             }
@@ -64,14 +64,14 @@ impl World {
             }
             _ => {}
         }
-        let took_us = self.now_us - since_us;
+        let took_us = self.lab.now.0 - since_us;
         if took_us > patience_us {
             return Err(self.late(client, took_us, patience_us));
         }
         Ok(())
     }
 
-    /// A client gave up.
+    /// A client's request timed out.
     pub(super) fn expect_patience(&self, client: u32) -> Result<(), Violation> {
         let waited_us = self.scenario.shape.timing.client_timeout * 1_000;
         self.patience_us().map_or(Ok(()), |patience_us| Err(self.late(client, waited_us, patience_us)))
@@ -103,7 +103,7 @@ impl World {
         std::iter::once((quorum, 0)).chain(states).collect()
     }
 
-    /// The part ends in which things would break.
+    /// Runs at the end of the fault phase.
     pub(super) fn expect_calm(&self) -> Result<(), Violation> {
         if self.patience_us().is_none() {
             return Ok(());

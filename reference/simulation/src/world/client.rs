@@ -1,4 +1,4 @@
-//! Clients: they produce, consume and administrate, one request at a time, and never retry what may have been done, unless they are idempotent
+//! Clients produce, consume and administer, one request at a time. They never retry a request that may have taken effect, unless they are idempotent
 //! producers.
 
 use std::collections::VecDeque;
@@ -10,7 +10,7 @@ use highwater_core::controller::{
     TopicReference,
 };
 use highwater_core::partition::{Acks, PartitionFetch, PartitionFetched};
-use highwater_core::{Epoch, NO_EPOCH, NodeId, Offset};
+use highwater_core::{Epoch, Instant, NO_EPOCH, NodeId, Offset};
 use highwater_node::message::{
     ClientRequest, ClientResponse, ClusterView, Fetch, FetchPartition, FetchReader, Produce, TopicPartition,
 };
@@ -25,7 +25,7 @@ use crate::ledger::{Batch, LogIndex};
 use crate::scenario::Operation;
 use crate::{Invariant, Violation, invariant};
 
-/// How many operations a client keeps in mind while it is busy.
+/// How many operations a busy client queues.
 const WAITING_MAX: usize = 4;
 /// How many bytes a consumer asks for.
 const FETCH_BYTES: u32 = 4096;
@@ -36,11 +36,11 @@ pub(super) struct Client {
     id: u32,
     view: Option<ClusterView>,
     waiting: VecDeque<Operation>,
-    /// The request that is not answered yet.
+    /// The request in flight.
     asking: Option<Asking>,
     /// Counts requests.
     number: u64,
-    /// From where it reads on.
+    /// Its read positions.
     positions: FxHashMap<LogIndex, Offset>,
     /// What it needs to produce idempotently, if it does.
     pub(super) producer: Option<Producer>,
@@ -55,15 +55,15 @@ struct Asking {
 
 #[derive(Debug)]
 pub(super) enum Wants {
-    /// To know the cluster, before this.
+    /// Metadata, needed for this operation.
     View(Operation),
-    /// To know the cluster, before what is under way is sent again.
+    /// Metadata, needed to retry the batch in flight.
     ViewAgain,
     /// Batch `batch` to be appended.
     Append { batch: u64, log: LogIndex, acks: i8 },
     /// Records from here on.
     Records { log: LogIndex, from: Offset },
-    /// Something of a controller.
+    /// A controller's response.
     Change,
 }
 
@@ -85,7 +85,7 @@ impl Client {
         (self.id, self.number)
     }
 
-    /// It asks and waits for nothing any more.
+    /// Drops its request in flight and its queued operations.
     pub(super) fn rest(&mut self) {
         self.waiting.clear();
         self.asking = None;
@@ -96,7 +96,7 @@ impl Client {
         self.asking.is_none() && self.waiting.is_empty()
     }
 
-    /// It asks anew what there is.
+    /// Makes it fetch metadata again.
     pub(super) fn forget_view(&mut self) {
         self.view = None;
     }
@@ -120,7 +120,7 @@ impl Client {
 }
 
 impl World {
-    /// A client wants something; it does so when it is done with what it does.
+    /// Queues an operation for a client.
     pub(super) fn operate(&mut self, client: u32, wants: Operation) -> Result<(), Violation> {
         let Some(index) = self.clients.iter().position(|known| known.id == client) else { return Ok(()) };
         if self.clients[index].waiting.len() < WAITING_MAX {
@@ -133,7 +133,7 @@ impl World {
         Ok(())
     }
 
-    /// Takes up what waits, if the client is free.
+    /// Starts the next queued operation, if the client is idle.
     fn go_on(&mut self, index: usize) {
         while self.clients[index].asking.is_none() {
             if self.clients[index].producer.as_ref().is_some_and(Producer::is_due) {
@@ -173,16 +173,17 @@ impl World {
         client.number += 1;
         let (id, number) = (client.id, client.number);
         let waits = !matches!(wants, Wants::Append { acks: 0, .. });
-        client.asking = waits.then_some(Asking { number, since_us: self.now_us, wants });
-        let at = self.now_us + self.network.client_delay(u64::from(id), number * 2);
-        self.queue.push(at, Event::Asked { to: node, client: id, number, request: Box::new(request) });
+        client.asking = waits.then_some(Asking { number, since_us: self.lab.now.0, wants });
+        let at = self.lab.now.0 + self.network.client_delay(u64::from(id), number * 2);
+        self.lab
+            .schedule(Instant(at), Event::Asked { to: node, client: id, number, request: Box::new(request) });
         if waits {
             let patience = self.scenario.shape.timing.client_timeout * 1_000;
-            self.queue.push(self.now_us + patience, Event::GivesUp { client: id, number });
+            self.lab.schedule(self.lab.after(patience), Event::GivesUp { client: id, number });
         }
     }
 
-    /// Sends the request of an operation, if there is anybody to send it to.
+    /// Sends the request of an operation, if a receiver is known.
     fn begin(&mut self, index: usize, wants: Operation) {
         match wants {
             Operation::Produce { partition, acks, records } => self.produce(index, partition, acks, records),
@@ -241,7 +242,7 @@ impl World {
             _ => Acks::All,
         };
         let timeout_ms = u32::try_from(self.scenario.shape.timing.client_timeout / 2).unwrap_or(u32::MAX);
-        let records = encode(batch, records, self.now_us, None);
+        let records = encode(batch, records, self.lab.now.0, None);
         let partitions = vec![(partition, records)];
         let request = ClientRequest::Produce(Produce { acks: acks_asked, timeout_ms, partitions });
         self.ask(index, leader, request, Wants::Append { batch, log, acks });
@@ -257,7 +258,7 @@ impl World {
         let fetch = PartitionFetch { leader_epoch: epoch, offset: from, last_epoch: NO_EPOCH };
         let partitions = vec![FetchPartition { partition, fetch, max_bytes: FETCH_BYTES }];
         let reader = FetchReader::Consumer;
-        // Where it is looked at how long that takes, a consumer waits for what comes.
+        // When latency is being measured, a consumer waits for new records.
         let calm = self.scenario.shape.limits.answer_us.is_some() || self.watch.is_some();
         let max_wait_ms = if calm { self.scenario.shape.timing.client_timeout as u32 / 2 } else { 20 };
         let fetch = Fetch { reader, max_wait_ms, min_bytes: 1, max_bytes: FETCH_BYTES, partitions };
@@ -329,7 +330,7 @@ impl World {
         })
     }
 
-    /// A node answers a client, at this moment: what it gives is judged by what it holds now.
+    /// Checks a response to a client against the node's state at the moment it is sent.
     pub(super) fn answering(
         &mut self,
         node: usize,
@@ -364,7 +365,7 @@ impl World {
         }
     }
 
-    /// A node acknowledges records to a producer that asked for all.
+    /// A node acknowledges records to a producer with `acks=all`.
     pub(super) fn acknowledges(&mut self, node: usize, log: LogIndex, base: Offset) -> Result<(), Violation> {
         if self.ledger.logs[log].tainted.is_none() && self.ledger.logs[log].state.is_some() {
             invariant::acknowledged(&mut self.ledger, node, log, base)?;
@@ -404,7 +405,7 @@ impl World {
             return Ok(());
         };
         self.counts.operations += 1;
-        let (now_us, since_us) = (self.now_us, asking.since_us);
+        let (now_us, since_us) = (self.lab.now.0, asking.since_us);
         self.expect_prompt(client, asking.since_us, &asking.wants, &response)?;
         match (asking.wants, response) {
             (Wants::View(operation), ClientResponse::Metadata(view)) => {
@@ -455,7 +456,7 @@ impl World {
         fetched: &PartitionFetched,
         bytes: &Bytes,
     ) -> Result<(), Violation> {
-        let (now_us, tainted) = (self.now_us, self.ledger.logs[log].tainted.is_some());
+        let (now_us, tainted) = (self.lab.now.0, self.ledger.logs[log].tainted.is_some());
         if fetched.error.is_some() {
             self.clients[index].view = None;
             if tainted {
@@ -479,7 +480,7 @@ impl World {
         Ok(())
     }
 
-    /// A client has waited long enough for this.
+    /// A client's request times out.
     pub(super) fn gives_up(&mut self, client: u32, number: u64) -> Result<(), Violation> {
         let Some(index) = self.clients.iter().position(|known| known.id == client) else { return Ok(()) };
         let waiting = self.clients[index].asking.take_if(|asking| asking.number == number);
@@ -495,7 +496,7 @@ impl World {
     }
 }
 
-/// A batch as the books have it.
+/// A batch as the ledger has it.
 fn shadow_of(header: &BatchHeader) -> Batch {
     Batch {
         base: header.base_offset,
@@ -505,7 +506,7 @@ fn shadow_of(header: &BatchHeader) -> Batch {
     }
 }
 
-/// The bytes of a batch: each record says which it is.
+/// The bytes of a batch. Each record holds its batch number and position.
 pub(super) fn encode(number: u64, records: u32, now_us: u64, producer: Option<(i64, i16, i32)>) -> Bytes {
     let mut builder = BatchBuilder::new(0, NO_EPOCH);
     if let Some((id, epoch, sequence)) = producer {
@@ -520,7 +521,7 @@ pub(super) fn encode(number: u64, records: u32, now_us: u64, producer: Option<(i
     Bytes::from(builder.build())
 }
 
-/// Which record of which batch it is; none that anybody sent, if it is not one of ours.
+/// Reads the batch number and position of a record. A foreign record gets values that no client sent.
 fn decode(value: &[u8]) -> (u64, u32) {
     match (value.first_chunk::<8>(), value.get(8..).and_then(|rest| rest.first_chunk::<4>())) {
         (Some(number), Some(index)) => (u64::from_be_bytes(*number), u32::from_be_bytes(*index)),

@@ -1,4 +1,4 @@
-//! What is waiting to happen in a world.
+//! The events of a world.
 
 use highwater_core::NodeId;
 use highwater_log::disk::SimulatedDisk;
@@ -8,41 +8,41 @@ use highwater_node::message::{ClientRequest, ClientResponse, LogId, PeerRequest,
 use super::World;
 use crate::scenario::Happening;
 
-/// An event. Nodes are named by index; a life is one start of a node.
+/// An event. Nodes are named by index; a life is one incarnation of a node.
 #[derive(Debug)]
-pub(super) enum Event {
+pub(crate) enum Event {
     /// A node starts.
     Start { node: usize },
     /// A request arrives.
     Request { to: usize, from: usize, life: u32, correlation: u64, request: Box<PeerRequest> },
-    /// An answer arrives.
+    /// A response arrives.
     Response { to: usize, from: usize, life: u32, correlation: u64, response: Box<PeerResponse> },
     /// The connection of a request is found broken.
     Failed { to: usize, life: u32, correlation: u64 },
     /// A request of a client arrives.
     Asked { to: usize, client: u32, number: u64, request: Box<ClientRequest> },
-    /// A request from outside arrives, as if of another node.
+    /// A probe arrives, posing as a request from another node.
     Probed { to: usize, from: NodeId, number: u64, request: Box<PeerRequest> },
-    /// An answer arrives at a client.
+    /// A response arrives at a client.
     Answered { client: u32, number: u64, response: Box<ClientResponse> },
-    /// A client has waited long enough.
+    /// A client's request times out.
     GivesUp { client: u32, number: u64 },
     /// A node's timer.
     Timer { node: usize, life: u32 },
-    /// A disk has done what it was asked for.
+    /// A flush completes.
     Flushed { node: usize, life: u32, log: LogId, flusher: Option<Flusher<SimulatedDisk>> },
     /// A cut ends.
     Heals { from: Vec<usize>, to: Vec<usize>, both_ways: bool },
     /// A node that should have stopped by now is killed.
     Killed { node: usize, life: u32, down_us: u64 },
-    /// Something happens from outside.
+    /// A fault or operation of the scenario.
     Happens(Box<Happening>),
-    /// The world looks whether it is where it should be.
+    /// Checks whether the cluster has formed or settled.
     Look,
 }
 
 impl Event {
-    /// The node that has to be awake for it.
+    /// The node whose pause delays the event.
     pub(super) fn node(&self) -> Option<usize> {
         match self {
             Event::Request { to, .. }
@@ -62,7 +62,7 @@ impl Event {
 }
 
 impl World {
-    /// An event for people.
+    /// The event as a line of the trace.
     pub(super) fn told(&self, event: &Event) -> String {
         let name = |node: &usize| self.ledger.ids[*node];
         match event {
@@ -91,7 +91,7 @@ impl World {
     }
 }
 
-/// A message for people: at most so many characters, and no bytes of records.
+/// A message, truncated for the trace.
 fn brief(message: &impl std::fmt::Debug) -> String {
     let mut text = format!("{message:?}");
     if let Some((at, _)) = text.char_indices().nth(400) {

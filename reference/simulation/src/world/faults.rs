@@ -1,4 +1,4 @@
-//! Faults as they strike.
+//! Injects faults.
 
 use highwater_log::disk::{Failure, Loss, Operation};
 use highwater_node::message::Input;
@@ -9,11 +9,11 @@ use crate::Violation;
 use crate::ledger::{self, METADATA, members};
 use crate::scenario::{Fault, FaultKind, Tail};
 
-/// What a full disk still takes, in bytes.
+/// The room left on a full disk, in bytes.
 const LEFT_ON_A_FULL_DISK: u64 = 300;
 
 impl World {
-    /// Something breaks. What would be more than the protocol claims to stand is made less, where loss is not legal.
+    /// Injects a fault. Unless data loss is allowed, one that exceeds the protocol's assumptions is weakened.
     pub(super) fn fault(&mut self, fault: Fault) -> Result<(), Violation> {
         let kind = fault.kind();
         match fault {
@@ -27,7 +27,7 @@ impl World {
                     self.network.cut(&to, &from, true);
                 }
                 self.counts.fault(kind);
-                self.queue.push(self.now_us + for_us, Event::Heals { from, to, both_ways });
+                self.lab.schedule(self.lab.after(for_us), Event::Heals { from, to, both_ways });
                 Ok(())
             }
             Fault::Crash { node, tail, down_us } => {
@@ -43,27 +43,27 @@ impl World {
             }
             Fault::ShutDown { node, down_us } => {
                 let Some(node) = self.up(node) else { return Ok(()) };
-                if self.nodes[node].leaving.is_some() || self.nodes[node].paused_until > self.now_us {
+                if self.nodes[node].leaving.is_some() || self.nodes[node].paused_until > self.lab.now.0 {
                     return Ok(());
                 }
                 self.counts.fault(kind);
                 self.nodes[node].leaving = Some(down_us);
                 let patience = (self.scenario.shape.timing.controlled_shutdown_timeout + 1_000) * 1_000;
                 let life = self.nodes[node].life;
-                self.queue.push(self.now_us + patience, Event::Killed { node, life, down_us });
+                self.lab.schedule(self.lab.after(patience), Event::Killed { node, life, down_us });
                 self.drive(node, Input::ShutDown)
             }
             Fault::Pause { node, for_us } => {
                 let Some(node) = self.up(node) else { return Ok(()) };
                 self.counts.fault(kind);
-                let until = self.now_us + for_us;
+                let until = self.lab.now.0 + for_us;
                 self.nodes[node].paused_until = self.nodes[node].paused_until.max(until);
                 Ok(())
             }
             Fault::Jump { node, by_us } => {
                 let Some(node) = self.up(node) else { return Ok(()) };
                 self.counts.fault(kind);
-                self.nodes[node].clock.jump(self.now_us, by_us);
+                self.nodes[node].clock.jump(self.lab.now.0, by_us);
                 self.set_timer(node);
                 Ok(())
             }
@@ -106,7 +106,7 @@ impl World {
         }
     }
 
-    /// The indices of these nodes, those that there are.
+    /// The indexes of those of these nodes that exist.
     fn indices(&self, nodes: &[i32]) -> Vec<usize> {
         nodes.iter().filter_map(|&id| self.index(id)).collect()
     }
@@ -120,15 +120,15 @@ impl World {
         self.index(id).filter(|&node| self.nodes[node].is_up())
     }
 
-    /// The disk fails from now on: the node stops of itself, or is stopped in the end.
+    /// Makes the disk fail. The node stops by itself, or is killed after a while.
     fn disk_fails(&mut self, node: usize, for_us: u64) {
         self.nodes[node].disk_fails = true;
         self.nodes[node].leaving.get_or_insert(for_us);
         let life = self.nodes[node].life;
-        self.queue.push(self.now_us + for_us.max(1), Event::Killed { node, life, down_us: 1 });
+        self.lab.schedule(self.lab.after(for_us.max(1)), Event::Killed { node, life, down_us: 1 });
     }
 
-    /// Whether replication stands it that this node loses what it has not flushed: no partition may then have `min.insync.replicas`
+    /// Whether replication tolerates the loss of this node's unflushed writes. No partition may then have `min.insync.replicas`
     /// replicas that lost their tails and are not back in the ISR.
     fn may_lose_tail(&self, node: usize) -> bool {
         self.scenario.shape.loss_is_legal
@@ -172,7 +172,7 @@ impl World {
         others + 1 < self.ledger.min_isr(log) && !last
     }
 
-    /// Whether this node may lose its disk: a majority of the voters must keep theirs, and replication must stand it.
+    /// Whether this node may lose its disk: a majority of the voters must keep theirs, and replication must tolerate it.
     fn may_lose_disk(&self, node: usize) -> bool {
         let voters = self.ledger.voters;
         let wiped = members(voters).filter(|&voter| voter != node && self.nodes[voter].wiped > 0).count();

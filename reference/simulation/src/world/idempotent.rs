@@ -1,14 +1,15 @@
-//! Clients that send what is not acknowledged again: idempotent producers (KIP-98).
+//! Idempotent producers (KIP-98): clients that retry unacknowledged batches.
 //!
-//! Such a client has one batch under way, asks for acks=all, and sends the very same bytes again until the batch is acknowledged, to whoever leads
-//! by what it knows. Copies of what it sent arrive late, as no connection of its own keeps them in order. Each of its batches must be in the log
+//! Such a client has one batch in flight, uses acks=all, and resends the same bytes to the leader that it knows until the batch is
+//! acknowledged. Duplicates arrive late and out of order. Each of its batches must be in the log
 //! once, and all in the order in which they were sent ([`History`](crate::history::History)).
 //!
-//! Now and then it gives a batch up, and goes on in the next epoch of its producer, as Kafka's clients do after `delivery.timeout.ms` (KIP-360).
-//! Then the batch may be there or not, but never behind one that was sent after it.
+//! Sometimes it gives up a batch and bumps its producer epoch, as Kafka's clients do after `delivery.timeout.ms` (KIP-360).
+//! That batch may or may not be in the log, but never after one that was sent later.
 
 use bytes::Bytes;
 use highwater_core::Dice;
+use highwater_core::Instant;
 use highwater_core::partition::{Acks, PartitionError};
 use highwater_node::message::{ClientRequest, Produce, TopicPartition};
 use rustc_hash::FxHashMap;
@@ -20,10 +21,10 @@ use crate::chance::{Draw, Purpose, keyed};
 use crate::ledger::LogIndex;
 use crate::{Invariant, Violation};
 
-/// How often an attempt that failed is the last one of its batch.
+/// How often a failed attempt makes the client give up its batch.
 const GIVES_UP_PERMILLE: u32 = 30;
 
-/// What an idempotent producer knows.
+/// The state of an idempotent producer.
 #[derive(Debug)]
 pub(super) struct Producer {
     id: i64,
@@ -33,7 +34,7 @@ pub(super) struct Producer {
     open: Option<Unacknowledged>,
 }
 
-/// A batch under way.
+/// A batch in flight.
 #[derive(Debug)]
 struct Unacknowledged {
     batch: u64,
@@ -42,7 +43,7 @@ struct Unacknowledged {
     records: Bytes,
     count: u32,
     attempts: u64,
-    /// It is sent again when the client does something next.
+    /// Whether the retry waits for the client's next operation.
     rests: bool,
 }
 
@@ -51,24 +52,24 @@ impl Producer {
         Self { id: 1_000 + i64::from(client), epoch: 0, next: FxHashMap::default(), open: None }
     }
 
-    /// Whether something is to be sent again now.
+    /// Whether a retry is due.
     pub(super) fn is_due(&self) -> bool {
         self.open.as_ref().is_some_and(|open| !open.rests)
     }
 
-    /// Whether a batch is under way.
+    /// Whether a batch is in flight.
     pub(super) fn is_busy(&self) -> bool {
         self.open.is_some()
     }
 
-    /// What rested is sent again.
+    /// Makes a waiting retry due.
     pub(super) fn wake(&mut self) {
         if let Some(open) = &mut self.open {
             open.rests = false;
         }
     }
 
-    /// Goes on in the next epoch, without what is under way.
+    /// Gives up the batch in flight, and bumps the epoch.
     fn bump(&mut self) {
         self.epoch += 1;
         self.next.clear();
@@ -82,11 +83,11 @@ impl World {
         keyed(self.scenario.seed, Purpose::Clients, purpose << 32 | u64::from(id), number)
     }
 
-    /// Sends the next batch of an idempotent producer, to whoever leads the partition.
+    /// Sends an idempotent producer's next batch to the partition's leader.
     pub(super) fn produce_idempotently(&mut self, index: usize, partition: u32, records: u32) {
         let Some((partition, log, leader, _)) = self.choose(index, partition) else { return };
         let (client, _) = self.clients[index].name();
-        let now_us = self.now_us;
+        let now_us = self.lab.now.0;
         let Some(producer) = &mut self.clients[index].producer else { return };
         let batch = self.history.send(log, -1, records);
         self.history.in_order_of(batch, client);
@@ -98,7 +99,7 @@ impl World {
         self.send_open(index, leader);
     }
 
-    /// Sends what is under way once more, if it is known to whom.
+    /// Resends the batch in flight, if the leader is known.
     pub(super) fn send_again(&mut self, index: usize) {
         let Some(open) = self.clients[index].producer.as_mut().and_then(|producer| producer.open.as_mut())
         else {
@@ -127,9 +128,10 @@ impl World {
         let (permille, late_us) = (rates.copies_permille, rates.copies_ms_max.max(1) * 1_000);
         let mut dice = self.dice_of(index, 2);
         if dice.permille(permille) {
-            let at = self.now_us + dice.below(late_us);
+            let at = self.lab.now.0 + dice.below(late_us);
             let (client, number) = self.clients[index].name();
-            self.queue.push(at, Event::Asked { to: leader, client, number, request: Box::new(copy) });
+            self.lab
+                .schedule(Instant(at), Event::Asked { to: leader, client, number, request: Box::new(copy) });
         }
     }
 
@@ -143,7 +145,7 @@ impl World {
         }
     }
 
-    /// A batch was refused: whether it is one of an idempotent producer, which sends it again.
+    /// Handles a rejected batch. Returns whether it is an idempotent producer's, which retries it.
     pub(super) fn open_refused(
         &mut self,
         index: usize,
@@ -153,7 +155,7 @@ impl World {
         let Some(producer) = &mut self.clients[index].producer else { return Ok(false) };
         let Some(open) = producer.open.as_ref().filter(|open| open.batch == batch) else { return Ok(false) };
         match error {
-            // Nobody but this client has its id, and it never goes back to an older epoch.
+            // No other client has this id, and this one never returns to an older epoch.
             PartitionError::InvalidProducerEpoch
             | PartitionError::InvalidRecord
             | PartitionError::InvalidTxnState => {
@@ -163,7 +165,7 @@ impl World {
                     "that it is taken, or refused because of who leads, or of what is missing",
                 ));
             }
-            // Replication lost by right what this one comes behind.
+            // The preceding batch was lost in a way that the protocol allows.
             PartitionError::OutOfOrderSequenceNumber if self.ledger.logs[open.log].tainted.is_some() => {
                 producer.bump();
             }
@@ -172,7 +174,7 @@ impl World {
         Ok(true)
     }
 
-    /// An attempt has failed: the next one comes when the client does something again, or at once where nothing fails any more.
+    /// Handles a failed attempt. The retry comes with the client's next operation, or at once if faults have ended.
     pub(super) fn rest(&mut self, index: usize) {
         let settling = self.part == Part::Settling;
         let mut dice = self.dice_of(index, 3);

@@ -1,10 +1,10 @@
-//! A world: a cluster, its clients, and all that comes between them, in one thread and in virtual time.
+//! A world: a cluster, its network and its clients, on one thread in virtual time.
 //!
-//! A world is a function of its [`Scenario`] and of nothing else: no clock, no address of memory, no order of a hash map, no thread
-//! shows in what it does. It runs in three parts:
+//! A run depends only on its [`Scenario`], never on a clock, a memory address, the order of a hash map or a
+//! thread. It has three phases:
 //! 1. **Forming**: the nodes start, elect a leader, register; the first topics are created. Nothing breaks yet.
-//! 2. **Faults**: what the scenario says, for so many steps. After each step the invariants are checked on what the step changed.
-//! 3. **Settling**: all is healed, and the cluster must converge and serve within a stated time.
+//! 2. **Faults**: the scenario runs for its number of steps. After each step the invariants are checked on what changed.
+//! 3. **Settling**: all faults are healed, and the cluster must converge and serve within a time limit.
 
 mod calm;
 mod client;
@@ -19,12 +19,12 @@ mod post;
 mod settle;
 mod stage;
 
-use highwater_core::{Epoch, NodeId, Offset};
+use highwater_core::{Epoch, Instant, NodeId, Offset};
+use highwater_lab::{Driver, Lab};
 use highwater_node::Rules;
 
 use crate::ledger::Ledger;
 use crate::network::Network;
-use crate::queue::Queue;
 use crate::report::{Counts, Outcome, Place};
 use crate::scenario::{Drawing, Happening, Scenario, Script, What};
 use crate::{Invariant, Violation};
@@ -39,43 +39,40 @@ pub use post::{Delivery, Letter};
 
 /// How long a cluster may take to form, in microseconds.
 const FORMING_US: u64 = 60_000_000;
-/// How often the world looks whether the cluster has formed or settled.
+/// How often the world checks whether the cluster has formed or settled.
 const LOOK_US: u64 = 20_000;
 
 /// A world.
 pub(crate) struct World {
     scenario: Scenario,
     rules: Rules,
-    now_us: u64,
-    /// When the part under faults began.
+    lab: Lab<usize, Event, Violation>,
+    /// When the fault phase began.
     faults_from_us: u64,
     /// The epochs of all logs then.
     formed_with: Vec<(Epoch, i32)>,
     part: Part,
-    queue: Queue<Event>,
     network: Network,
     nodes: Vec<Running>,
     clients: Vec<Client>,
     ledger: Ledger,
     history: crate::history::History,
     source: Source,
-    /// What was done so far, to write it down.
+    /// The faults and operations so far, for the script.
     done: Vec<Happening>,
-    next_token: u64,
-    /// The committed metadata below are in the books.
+    /// The ledger has applied the committed metadata below this offset.
     applied: Offset,
     settling: settle::Settling,
     counts: Counts,
-    trace: Option<String>,
-    /// Whether a leader may be elected that lacks records.
+    /// Whether unclean elections are allowed.
     unclean_allowed: bool,
-    /// Who asks from outside.
+    /// The client of a stage.
     guest: stage::Guest,
-    /// What waits for nodes that stand still until they are told to go on.
+    /// Events for nodes that are paused until they are resumed.
     held: Vec<Event>,
-    /// What is kept back of what nodes say to each other.
+    /// Held messages between nodes.
     post: post::Post,
-    /// What clients notice, where somebody looks at that.
+    /// Latency measurements, if they are wanted.
     watch: Option<pace::Watch>,
     monitored: Option<monitor::Monitored>,
 }
@@ -113,6 +110,28 @@ impl Source {
     }
 }
 
+impl Driver for World {
+    type Id = usize;
+    type Event = Event;
+    type Violation = Violation;
+
+    fn lab(&mut self) -> &mut Lab<usize, Event, Violation> {
+        &mut self.lab
+    }
+
+    fn receive(&mut self, event: Event) {
+        let result = self.handle(event);
+        self.lab.report(result);
+    }
+
+    /// Timers are events here (`set_timer`), because each node has its own clock.
+    fn deadline(&self, _node: usize) -> Option<Instant> {
+        None
+    }
+
+    fn wake(&mut self, _node: usize) {}
+}
+
 impl World {
     /// A world before its first step.
     pub(crate) fn new(scenario: Scenario, rules: Rules, trace: bool) -> Self {
@@ -134,11 +153,10 @@ impl World {
         let unclean_allowed = shape.topics.unclean || shape.loss_is_legal;
         let mut world = Self {
             rules,
-            now_us: 0,
+            lab: Lab::new(scenario.seed),
             faults_from_us: 0,
             formed_with: Vec::new(),
             part: Part::Forming,
-            queue: Queue::new(),
             network,
             nodes: Vec::new(),
             clients,
@@ -146,11 +164,9 @@ impl World {
             history: crate::history::History::default(),
             source,
             done: Vec::new(),
-            next_token: 0,
             applied: 0,
             settling: settle::Settling::default(),
             counts: Counts::default(),
-            trace: trace.then(String::new),
             unclean_allowed,
             guest: stage::Guest::default(),
             held: Vec::new(),
@@ -159,6 +175,9 @@ impl World {
             monitored: None,
             scenario,
         };
+        if trace {
+            world.lab.story.record();
+        }
         world.nodes =
             (0..world.scenario.shape.nodes.len()).map(|index| Running::new(&world.scenario, index)).collect();
         for (member, running) in world.ledger.nodes.iter_mut().zip(&world.nodes) {
@@ -173,50 +192,53 @@ impl World {
         self.run_until(|world| world.part == Part::Over)
     }
 
-    /// The nodes are about to start.
+    /// Schedules the start of the nodes.
     fn open(&mut self) {
         self.counts.worlds = 1;
         for node in 0..self.nodes.len() {
-            self.queue.push(node as u64 * 700, Event::Start { node });
+            self.lab.schedule(Instant(node as u64 * 700), Event::Start { node });
         }
-        self.queue.push(LOOK_US, Event::Look);
+        self.lab.schedule(Instant(LOOK_US), Event::Look);
     }
 
-    /// Takes one step after the other until it is `done`.
+    /// Takes steps until `done` holds.
     fn run_until(&mut self, done: impl Fn(&World) -> bool) -> Result<(), Violation> {
         while !done(self) {
             self.part_ends()?;
-            let Some((at_us, event)) = self.next() else { break };
-            self.now_us = self.now_us.max(at_us);
-            self.step(event)?;
+            if let Some((at_us, happening)) = self.next_happening() {
+                self.lab.now.0 = self.lab.now.0.max(at_us);
+                self.receive(Event::Happens(Box::new(happening)));
+            } else if !self.step() {
+                break;
+            }
+            self.lab.check()?;
         }
         Ok(())
     }
 
-    /// The next event, or the next that happens from outside if that is earlier.
-    fn next(&mut self) -> Option<(u64, Event)> {
-        if self.part == Part::Faults
-            && let Some(at_us) = self.source.next_at()
-        {
-            let at_us = self.faults_from_us + at_us;
-            if self.queue.next_at().is_none_or(|queued| at_us <= queued) {
-                let happening = self.source.take().expect("it was there");
-                return Some((at_us, Event::Happens(Box::new(happening))));
-            }
+    /// The scenario's next fault or operation, unless a queued event is earlier.
+    fn next_happening(&mut self) -> Option<(u64, Happening)> {
+        if self.part != Part::Faults {
+            return None;
         }
-        self.queue.pop()
+        let at_us = self.faults_from_us + self.source.next_at()?;
+        if self.lab.queue.next_at().is_some_and(|queued| queued.0 < at_us) {
+            return None;
+        }
+        Some((at_us, self.source.take()?))
     }
 
     fn part_ends(&mut self) -> Result<(), Violation> {
         match self.part {
-            Part::Forming if self.now_us > FORMING_US => Err(Violation::new(
+            Part::Forming if self.lab.now.0 > FORMING_US => Err(Violation::new(
                 Invariant::Liveness,
                 "a cluster that has not formed, without any fault",
                 format!("a leader, all brokers and all topics within {} s", FORMING_US / 1_000_000),
             )),
             Part::Faults => {
                 let limits = &self.scenario.shape.limits;
-                let late = limits.time_us.is_some_and(|time_us| self.now_us >= self.faults_from_us + time_us);
+                let late =
+                    limits.time_us.is_some_and(|time_us| self.lab.now.0 >= self.faults_from_us + time_us);
                 if self.counts.steps >= limits.steps || late {
                     self.settle()?;
                 }
@@ -226,17 +248,17 @@ impl World {
         }
     }
 
-    /// Nothing is missing: from now on things break.
+    /// Begins the fault phase.
     fn formed(&mut self) {
         self.part = Part::Faults;
-        self.faults_from_us = self.now_us;
+        self.faults_from_us = self.lab.now.0;
         self.formed_with = self.epochs();
         self.network.unleash();
         self.note(|| "the cluster has formed; from now on things break".to_owned());
     }
 
-    fn step(&mut self, event: Event) -> Result<(), Violation> {
-        if self.trace.is_some() && event.is_told() {
+    fn handle(&mut self, event: Event) -> Result<(), Violation> {
+        if self.lab.story.is_recording() && event.is_told() {
             let told = self.told(&event);
             self.note(|| told);
         }
@@ -254,7 +276,7 @@ impl World {
         }
     }
 
-    /// Something was done: an event that counts.
+    /// Counts an event.
     fn count(&mut self) {
         self.counts.events += 1;
         if self.part == Part::Faults {
@@ -262,26 +284,18 @@ impl World {
         }
     }
 
-    fn token(&mut self) -> u64 {
-        self.next_token += 1;
-        self.next_token
-    }
-
-    /// A line of the trace.
+    /// Adds a line to the trace.
     fn note(&mut self, line: impl FnOnce() -> String) {
-        if let Some(trace) = &mut self.trace {
-            use std::fmt::Write as _;
-            let (step, ms, us) = (self.counts.events, self.now_us / 1000, self.now_us % 1000);
-            let _ = writeln!(trace, "{step:>7} {ms:>6}.{us:03} ms  {}", line());
-        }
+        let (step, now_us) = (self.counts.events, self.lab.now.0);
+        self.lab.story.tell(|| format!("{step:>7} {:>6}.{:03} ms  {}", now_us / 1000, now_us % 1000, line()));
     }
 
-    /// Where the world is.
+    /// The current step and time.
     pub(crate) fn place(&self) -> Place {
-        Place { step: self.counts.events, time_us: self.now_us }
+        Place { step: self.counts.events, time_us: self.lab.now.0 }
     }
 
-    /// What the run came to.
+    /// The outcome of the run.
     pub(crate) fn outcome(&mut self, result: Result<(), Violation>) -> Outcome {
         let mischief = self.network.drawn().to_vec();
         let script = match &self.scenario.script {
@@ -290,7 +304,7 @@ impl World {
         };
         self.counts.acknowledged = self.history.acknowledged;
         self.counts.read = self.history.records_read;
-        self.counts.time_us = self.now_us;
+        self.counts.time_us = self.lab.now.0;
         self.counts.forsaken = self.ledger.forsaken;
         for why in self.ledger.logs.iter().filter_map(|log| log.tainted) {
             *self.counts.tainted.entry(why).or_default() += 1;
@@ -302,7 +316,7 @@ impl World {
             violation: result.err(),
             script,
             counts: self.counts.clone(),
-            trace: self.trace.take(),
+            trace: self.lab.story.is_recording().then(|| self.lab.story.take()),
         }
     }
 }

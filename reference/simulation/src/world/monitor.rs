@@ -113,7 +113,7 @@ impl World {
     fn show_step(&self, index: usize, call: impl FnOnce(&mut dyn Monitor, &Moment<'_>)) {
         self.show(|monitor| {
             let Some(node) = &self.nodes[index].node else { return };
-            let (now, step) = (Duration::from_micros(self.now_us), self.counts.events);
+            let (now, step) = (Duration::from_micros(self.lab.now.0), self.counts.events);
             call(monitor, &Moment { now, step, node, committed: &self.ledger.image });
         });
     }
@@ -135,7 +135,7 @@ impl World {
     }
 
     pub(super) fn show_committed(&self) {
-        self.show(|monitor| monitor.committed(Duration::from_micros(self.now_us), &self.ledger.image));
+        self.show(|monitor| monitor.committed(Duration::from_micros(self.lab.now.0), &self.ledger.image));
     }
 
     pub(super) fn show_replicas(&mut self, index: usize) {

@@ -1,10 +1,10 @@
-//! A node in a world: its start, its messages, its timer, its end.
+//! A node in a world: how it starts, handles messages and timers, and stops.
 
 use std::time::Duration;
 
 use highwater_core::controller::ControllerRequest;
 use highwater_core::quorum::ReplicaKey;
-use highwater_core::{NodeId, Token, Uuid};
+use highwater_core::{Instant, NodeId, Token, Uuid};
 use highwater_log::disk::{Failure, Loss, Operation, SimulatedDisk};
 use highwater_node::message::{ClientResponse, Input, Output, PeerRequest, PeerResponse};
 use highwater_node::{Node, NodeConfig, Roles};
@@ -18,9 +18,9 @@ use crate::ledger::{self, METADATA};
 use crate::scenario::{MischiefKind, Scenario, Subject};
 use crate::{Invariant, Violation};
 
-/// How long a process takes until somebody notices that it does not listen.
+/// How long it takes until a connection is refused, in microseconds.
 const REFUSED_US: u64 = 300;
-/// A node stands still until it is told to go on.
+/// The end of a pause that lasts until the node is resumed.
 pub(super) const FOR_GOOD: u64 = u64::MAX;
 
 /// A node, whether it runs or not.
@@ -29,12 +29,12 @@ pub(super) struct Running {
     pub(super) disk: SimulatedDisk,
     config: NodeConfig,
     pub(super) clock: Clock,
-    /// Counts starts.
+    /// Its incarnation.
     pub(super) life: u32,
     formatted: bool,
-    /// It stands still until then.
+    /// The end of its pause.
     pub(super) paused_until: u64,
-    /// What it has to answer, by token.
+    /// The senders of its unanswered requests, by token.
     asked: FxHashMap<Token, Asker>,
     /// When its timer is set for.
     timer_at: Option<u64>,
@@ -42,14 +42,14 @@ pub(super) struct Running {
     pub(super) disk_fails: bool,
     /// Its disk fails all reads.
     pub(super) reads_fail: bool,
-    /// It was told to stop, and starts so long after it has.
+    /// Set during a shutdown: how long it then stays down.
     pub(super) leaving: Option<u64>,
     flushes: u64,
-    /// Its disk was lost so often.
+    /// How many times its disk was wiped.
     pub(super) wiped: u32,
 }
 
-/// Who waits for an answer.
+/// The sender of a request.
 #[derive(Debug, Clone, Copy)]
 enum Asker {
     Node {
@@ -61,7 +61,7 @@ enum Asker {
         client: u32,
         number: u64,
     },
-    /// Whoever asks from outside, in another node's name.
+    /// A probe that poses as another node.
     Probe {
         number: u64,
     },
@@ -175,7 +175,7 @@ fn config(scenario: &Scenario, index: usize) -> NodeConfig {
 }
 
 impl World {
-    /// An event that is about a node, a client or a cut, unless it is a message that is kept back.
+    /// Handles an event for a node, a client or a cut, unless it is a message to hold.
     pub(super) fn happen(&mut self, event: Event) -> Result<(), Violation> {
         match self.keep_back(event) {
             Some(event) => self.take_place(event),
@@ -183,14 +183,14 @@ impl World {
         }
     }
 
-    /// Nothing keeps the event back any more.
+    /// Handles an event that is not held.
     pub(super) fn take_place(&mut self, event: Event) -> Result<(), Violation> {
         if let Some(node) = event.node()
-            && self.nodes[node].paused_until > self.now_us
+            && self.nodes[node].paused_until > self.lab.now.0
         {
             match self.nodes[node].paused_until {
                 FOR_GOOD => self.held.push(event),
-                until => self.queue.push(until, event),
+                until => self.lab.schedule(Instant(until), event),
             }
             return Ok(());
         }
@@ -203,7 +203,7 @@ impl World {
                 }
                 self.count();
                 self.counts.deliveries += 1;
-                let token = self.token();
+                let token = self.lab.token();
                 self.nodes[to].asked.insert(token, Asker::Node { node: from, life, correlation });
                 let from = self.ledger.ids[from];
                 self.drive(to, Input::Request { token, from, request: *request })
@@ -228,7 +228,7 @@ impl World {
                     return Ok(());
                 }
                 self.count();
-                let token = self.token();
+                let token = self.lab.token();
                 self.nodes[to].asked.insert(token, Asker::Client { client, number });
                 self.drive(to, Input::Client { token, request: *request })
             }
@@ -237,7 +237,7 @@ impl World {
                     return Ok(());
                 }
                 self.count();
-                let token = self.token();
+                let token = self.lab.token();
                 self.nodes[to].asked.insert(token, Asker::Probe { number });
                 self.drive(to, Input::Request { token, from, request: *request })
             }
@@ -278,7 +278,7 @@ impl World {
         }
     }
 
-    /// Whether the node still runs in the life that an event is about.
+    /// Whether this incarnation of the node is still running.
     pub(super) fn lives(&self, node: usize, life: u32) -> bool {
         self.nodes[node].is_up() && self.nodes[node].life == life
     }
@@ -298,7 +298,7 @@ impl World {
         running.leaving = None;
         running.asked.clear();
         let dice = keyed(seed, Purpose::Node, index as u64, u64::from(running.life)).roll();
-        let now = running.clock.at(self.now_us);
+        let now = running.clock.at(self.lab.now.0);
         let refused = |what: &str, error: String| {
             Violation::new(
                 Invariant::Stop,
@@ -322,11 +322,11 @@ impl World {
         self.after(index)
     }
 
-    /// Gives a node an input and does what it wants.
+    /// Gives a node an input, and handles its outputs.
     pub(super) fn drive(&mut self, index: usize, input: Input) -> Result<(), Violation> {
         self.show_input(index, &input);
         let running = &mut self.nodes[index];
-        let now = running.clock.at(self.now_us);
+        let now = running.clock.at(self.lab.now.0);
         let Some(node) = &mut running.node else { return Ok(()) };
         node.handle(now, input);
         self.after(index)
@@ -337,16 +337,16 @@ impl World {
             return Ok(());
         }
         let running = &mut self.nodes[index];
-        if running.timer_at.is_none_or(|at| at > self.now_us) {
+        if running.timer_at.is_none_or(|at| at > self.lab.now.0) {
             return Ok(());
         }
         running.timer_at = None;
-        let now = running.clock.at(self.now_us);
+        let now = running.clock.at(self.lab.now.0);
         let Some(node) = &mut running.node else { return Ok(()) };
         if node.deadline().is_some_and(|deadline| deadline <= now) {
             node.elapse(now);
             self.count();
-            if self.trace.is_some() {
+            if self.lab.story.is_recording() {
                 let name = self.ledger.ids[index];
                 self.note(|| format!("{name} finds a timer run out"));
             }
@@ -356,7 +356,7 @@ impl World {
         Ok(())
     }
 
-    /// A node has done something: looks at what it changed, does what it wants, sets its timer.
+    /// After a node's step: checks its changes, handles its outputs, and sets its timer.
     fn after(&mut self, index: usize) -> Result<(), Violation> {
         self.observe(index)?;
         while let Some(output) = self.nodes[index].node.as_mut().and_then(Node::poll) {
@@ -370,11 +370,11 @@ impl World {
     pub(super) fn set_timer(&mut self, index: usize) {
         let running = &mut self.nodes[index];
         let Some(deadline) = running.node.as_ref().and_then(Node::deadline) else { return };
-        // A timer that is due already runs out a microsecond later: time goes on whatever a node wants.
-        let at = running.clock.when(deadline, self.now_us + 1);
+        // A timer that is already due fires a microsecond later, so that time moves on.
+        let at = running.clock.when(deadline, self.lab.now.0 + 1);
         if running.timer_at.is_none_or(|set| at < set) {
             running.timer_at = Some(at);
-            self.queue.push(at, Event::Timer { node: index, life: running.life });
+            self.lab.schedule(Instant(at), Event::Timer { node: index, life: running.life });
         }
     }
 
@@ -407,15 +407,15 @@ impl World {
                     index as u64 | u64::from(life) << 16,
                     running.flushes,
                 );
-                let at = self.now_us + dice.between(disk.flush_us_min, disk.flush_us_max);
-                // Some are done in a step, some beside the node, which goes on meanwhile.
+                let at = self.lab.now.0 + dice.between(disk.flush_us_min, disk.flush_us_max);
+                // Half of the flushes run inside a step of the node, and half in the background.
                 let elsewhere = dice.between(0, 1) == 1;
                 let flusher = running.node.as_mut().filter(|_| elsewhere).and_then(|node| node.flusher(log));
                 if elsewhere && flusher.is_none() {
-                    // Something else had flushed it, which the node has taken note of by this.
+                    // The log was already flushed, and the node has just noticed.
                     return self.observe(index);
                 }
-                self.queue.push(at, Event::Flushed { node: index, life, log, flusher });
+                self.lab.schedule(Instant(at), Event::Flushed { node: index, life, log, flusher });
             }
             Output::Report(line) => {
                 let name = self.ledger.ids[index];
@@ -436,7 +436,7 @@ impl World {
         event: impl Fn(usize, usize) -> Event,
     ) {
         let passage = self.network.send(from, to, subject);
-        let at = self.now_us + passage.delay_us;
+        let at = self.lab.now.0 + passage.delay_us;
         if let Some(mischief) = passage.mischief {
             self.counts.fault(mischief.kind());
         }
@@ -444,21 +444,21 @@ impl World {
             return;
         }
         match passage.mischief {
-            None => self.queue.push(at, event(from, to)),
+            None => self.lab.schedule(Instant(at), event(from, to)),
             Some(MischiefKind::Lost) => {}
             Some(MischiefKind::Broken) => {
-                // Who asked hears of it; of an answer that is who it was for.
+                // The sender of the request is notified, whichever direction broke.
                 let (asker, life) = match event(from, to) {
                     Event::Response { to, life, .. } => (to, life),
                     _ => (from, self.nodes[from].life),
                 };
-                self.queue.push(at, Event::Failed { to: asker, life, correlation });
+                self.lab.schedule(Instant(at), Event::Failed { to: asker, life, correlation });
             }
             Some(MischiefKind::Twice { later_us }) => {
-                self.queue.push(at, event(from, to));
-                self.queue.push(at + later_us, event(from, to));
+                self.lab.schedule(Instant(at), event(from, to));
+                self.lab.schedule(Instant(at + later_us), event(from, to));
             }
-            Some(MischiefKind::Late { by_us }) => self.queue.push(at + by_us, event(from, to)),
+            Some(MischiefKind::Late { by_us }) => self.lab.schedule(Instant(at + by_us), event(from, to)),
         }
     }
 
@@ -477,11 +477,11 @@ impl World {
         });
     }
 
-    /// Nobody listens: who asked hears of it, if anything can reach it.
+    /// Refuses a connection. The sender finds out unless the link to it is cut.
     fn refuse(&mut self, by: usize, asker: usize, life: u32, correlation: u64) {
         if self.network.passes(by, asker) {
-            let at = self.now_us + REFUSED_US;
-            self.queue.push(at, Event::Failed { to: asker, life, correlation });
+            let at = self.lab.now.0 + REFUSED_US;
+            self.lab.schedule(Instant(at), Event::Failed { to: asker, life, correlation });
         }
     }
 
@@ -494,8 +494,8 @@ impl World {
         response: ClientResponse,
     ) -> Result<(), Violation> {
         self.answering(index, client, number, &response)?;
-        let at = self.now_us + self.network.client_delay(u64::from(client), number * 2 + 1);
-        self.queue.push(at, Event::Answered { client, number, response: Box::new(response) });
+        let at = self.lab.now.0 + self.network.client_delay(u64::from(client), number * 2 + 1);
+        self.lab.schedule(Instant(at), Event::Answered { client, number, response: Box::new(response) });
         Ok(())
     }
 
@@ -514,7 +514,7 @@ impl World {
         let down_us = running.leaving;
         let name = self.ledger.ids[index];
         self.note(|| format!("{name} has stopped{}", reason.map_or(String::new(), |why| format!(": {why}"))));
-        // What a clean stop leaves behind is on disk, all of it: the machine may be switched off.
+        // A clean shutdown flushes everything, so it must survive a power loss.
         let clean = down_us.is_some() && !self.nodes[index].disk_fails;
         self.stop(index, if clean { Loss::Everything } else { Loss::Nothing }, clean);
         if let Some(down_us) = down_us {
@@ -525,7 +525,7 @@ impl World {
 
     /// Ends a node at once.
     pub(super) fn stop(&mut self, index: usize, loss: Loss, clean: bool) {
-        // Nor is a stop clean for the controller if the node did not know how it was registered (KIP-966).
+        // The controller also treats a shutdown as unclean if the node did not know its broker epoch (KIP-966).
         if !clean || !self.ledger.is_registered(index) {
             for log in METADATA + 1..self.ledger.logs.len() {
                 if self.ledger.is_assigned(index, log) {
@@ -546,6 +546,6 @@ impl World {
     }
 
     pub(super) fn restart_in(&mut self, index: usize, down_us: u64) {
-        self.queue.push(self.now_us + down_us.max(1), Event::Start { node: index });
+        self.lab.schedule(self.lab.after(down_us.max(1)), Event::Start { node: index });
     }
 }

@@ -1,4 +1,4 @@
-//! What a step of a node changed, taken into the books and judged.
+//! Records in the ledger what a node's step changed, and checks it.
 
 use highwater_core::batch::BatchHeader;
 use highwater_core::{Epoch, Offset};
@@ -12,7 +12,7 @@ use crate::{Invariant, Violation, invariant};
 /// How many bytes are read of a log at once.
 const READ_BYTES: usize = 1 << 20;
 
-/// What a node says about one of its logs.
+/// A node's view of one of its logs.
 #[derive(Debug, Clone, Copy)]
 struct Seen {
     id: LogId,
@@ -52,13 +52,13 @@ impl World {
     pub(super) fn observe(&mut self, index: usize) -> Result<(), Violation> {
         let running = &self.nodes[index];
         if running.disk_fails && running.node.as_ref().is_some_and(Node::stopped) {
-            // What it believes of a log that it could not write counts for nothing: it has stopped.
+            // A node that has stopped may have a wrong view of a log that it failed to write.
             return Ok(());
         }
         if !running.reads_fail {
             return self.look_at(index);
         }
-        // The world's own reads are none of the node's.
+        // Read faults are for the node, not for the checks.
         self.nodes[index].disk.heal();
         let result = self.look_at(index);
         self.nodes[index].fail_reads();
@@ -119,19 +119,19 @@ impl World {
         known.leads = seen.leads;
         known.epoch = seen.epoch;
         known.maximal_isr = seen.maximal_isr;
-        // A new leader of the quorum may start without: it is where it was then.
+        // A new quorum leader may have no high watermark yet; the last known one applies.
         known.high_watermark = seen.high_watermark.unwrap_or(before);
         let after = known.high_watermark;
         if newly_leads {
             if log == METADATA {
                 self.counts.quorum_elections += 1;
-                let now_us = self.now_us;
+                let now_us = self.lab.now.0;
                 self.watch.as_mut().into_iter().for_each(|watch| watch.elected(now_us));
             } else {
                 self.counts.partition_elections += 1;
             }
             let (name, epoch) = (self.ledger.ids[index], seen.epoch);
-            if self.trace.is_some() {
+            if self.lab.story.is_recording() {
                 let of = self.ledger.name(log);
                 self.note(|| format!("{name} leads epoch {epoch} of {of}"));
             }
@@ -143,12 +143,12 @@ impl World {
         {
             self.metadata_committed()?;
         }
-        // Last, for what is forgotten now may have been committed in this very step.
+        // Last, because what is deleted now may have been committed in this step.
         self.ledger.replica_mut(index, log).shadow.forget_before(seen.start);
         invariant::partition_changed(&self.ledger, log)
     }
 
-    /// A log that was dropped, that ends earlier, or has other records at its end.
+    /// Detects a log that was dropped, truncated, or rewritten at its end.
     fn cut_down(&mut self, index: usize, log: LogIndex, seen: &Seen) -> Result<(), Violation> {
         let Some(known) = self.ledger.replica(index, log) else {
             let base = self.ledger.logs[log].committed.mark(seen.start).unwrap_or(0);
@@ -158,7 +158,7 @@ impl World {
         let own_epoch = known.shadow.epoch_before(seen.start);
         let starts_earlier = self.ledger.logs[log].trimmed && seen.start < known.shadow.start();
         if starts_earlier || seen.start > known.shadow.start() && own_epoch != Some(seen.base_epoch) {
-            // The whole log was dropped: it goes on where a snapshot, or the leader's log, begins.
+            // The whole log was dropped. It continues at a snapshot, or at the start of the leader's log.
             let base = self.ledger.logs[log].committed.mark(seen.start).unwrap_or(0);
             self.ledger.replica_mut(index, log).shadow = Shadow::empty_from(seen.start, base);
             return Ok(());
@@ -178,7 +178,7 @@ impl World {
         Ok(())
     }
 
-    /// Up to where the node's log has the epochs that it had: beyond, it was cut and written anew in one step.
+    /// The offset up to which the log's epochs are unchanged. The rest was truncated and rewritten in one step.
     fn common_end(&self, index: usize, log: LogIndex) -> Offset {
         let Some(known) = self.ledger.replica(index, log) else { return 0 };
         let Some(node) = &self.nodes[index].node else { return known.shadow.end() };
@@ -234,7 +234,7 @@ impl World {
         }
     }
 
-    /// Applies to the books what was committed of the metadata log since the last time.
+    /// Applies newly committed metadata to the ledger.
     fn metadata_committed(&mut self) -> Result<(), Violation> {
         let book = &self.ledger.logs[METADATA];
         let from = book.committed.held().partition_point(|held| held.batch.base < self.applied);
@@ -254,7 +254,7 @@ impl World {
     }
 
     fn note_partition(&mut self, log: LogIndex) {
-        if self.trace.is_none() {
+        if !self.lab.story.is_recording() {
             return;
         }
         let name = self.ledger.name(log);
@@ -285,7 +285,7 @@ impl World {
         }
     }
 
-    /// A node has started: its logs are read anew, and compared with what it held.
+    /// Rereads the logs of a node that has started, and compares them with what it held.
     pub(super) fn reopened(&mut self, index: usize, fresh: bool) -> Result<(), Violation> {
         let before = std::mem::take(&mut self.ledger.nodes[index].replicas);
         self.ledger.nodes[index].up = true;
@@ -303,7 +303,7 @@ impl World {
         Ok(())
     }
 
-    /// What a node holds after a restart against what it held before.
+    /// Compares a log after a restart with the log before.
     fn compare(&mut self, index: usize, log: LogIndex, old: &Replica, fresh: bool) -> Result<(), Violation> {
         let is_dropped = log != METADATA && self.ledger.logs[log].state.is_none();
         let empty = Shadow::default();

@@ -1,11 +1,11 @@
-//! A world that is looked at for what its clients notice: see [`pace`](crate::pace).
+//! Measures what clients notice; see [`pace`](crate::pace).
 
 use super::{Part, Source, World};
 use crate::Violation;
 use crate::ledger::METADATA;
 use crate::scenario::Happening;
 
-/// Who is what once the cluster has formed, by `node.id`.
+/// The roles once the cluster has formed, by `node.id`.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Standing {
     /// Leads the quorum.
@@ -18,25 +18,25 @@ pub(crate) struct Standing {
     pub(crate) followers: Vec<i32>,
 }
 
-/// What was noticed, in microseconds.
+/// The measurements. Times are in microseconds.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub(crate) struct Seen {
     /// The longest time in which nothing was acknowledged.
     pub(crate) unacknowledged_us: u64,
     /// The longest time in which no consumer was given a record.
     pub(crate) unread_us: u64,
-    /// From when things went wrong to the last election of the quorum.
+    /// From the first fault to the quorum's last election.
     pub(crate) elected_us: Option<u64>,
     /// Elections of the quorum, and of partitions.
     pub(crate) elections: (u64, u64),
-    /// Records acknowledged, and how long that took all together.
+    /// Records acknowledged, and their total latency.
     pub(crate) acknowledged: u64,
     pub(crate) waited_us: u64,
     /// Messages among nodes, and requests of clients.
     pub(crate) messages: u64,
 }
 
-/// What is noticed meanwhile.
+/// The measurement in progress.
 #[derive(Debug)]
 pub(super) struct Watch {
     wrong_from_us: u64,
@@ -62,7 +62,7 @@ impl Watch {
     }
 }
 
-/// The time since it last was so may be the longest. Nothing is counted before things go wrong.
+/// Updates the longest gap. Nothing is counted before the first fault.
 fn longest(longest_us: &mut u64, last_us: &mut u64, now_us: u64) {
     if let Some(past_us) = now_us.checked_sub(*last_us) {
         *longest_us = (*longest_us).max(past_us);
@@ -71,7 +71,7 @@ fn longest(longest_us: &mut u64, last_us: &mut u64, now_us: u64) {
 }
 
 impl World {
-    /// Lets the cluster form, and then whatever follows from who is what there, until the time under faults is over. Things go wrong `wrong_us` after
+    /// Forms the cluster, then runs the faults chosen from its roles until the fault phase ends. The first fault comes `wrong_us` after
     /// it has formed.
     pub(crate) fn watch(
         &mut self,
@@ -81,7 +81,7 @@ impl World {
         self.open();
         self.run_until(|world| world.part != Part::Forming)?;
         self.source = Source::Written(happens(&self.standing()).into_iter().peekable());
-        let (wrong_from_us, before) = (self.now_us + wrong_us, self.counts.clone());
+        let (wrong_from_us, before) = (self.lab.now.0 + wrong_us, self.counts.clone());
         self.watch = Some(Watch {
             wrong_from_us,
             acknowledged_us: wrong_from_us,
@@ -90,11 +90,11 @@ impl World {
         });
         self.run_until(|world| world.part != Part::Faults)?;
         let mut watch = self.watch.take().expect("it was there");
-        // What has not come by now has not come for so long.
-        longest(&mut watch.seen.unacknowledged_us, &mut watch.acknowledged_us, self.now_us);
-        watch.read(self.now_us);
+        // A gap that is still open counts too.
+        longest(&mut watch.seen.unacknowledged_us, &mut watch.acknowledged_us, self.lab.now.0);
+        watch.read(self.lab.now.0);
         let now = self.counts.clone();
-        // It converges, and serves.
+        // The cluster must still converge and serve.
         self.run_until(|world| world.part == Part::Over)?;
         Ok(Seen {
             elections: (

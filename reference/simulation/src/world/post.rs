@@ -1,7 +1,7 @@
-//! Messages between nodes that are kept back one by one.
+//! Holds individual messages between nodes.
 //!
-//! A message is kept back where it would have arrived: whatever happens to its sender, its receiver or the link between them meanwhile, it is on its way. An answer
-//! belongs to the connection on which it was asked for, and that ends with the process that asked.
+//! A message is held at the point of arrival, so it survives any later fault of its sender, receiver or link. A response
+//! belongs to the connection of its request, which ends with the process that sent the request.
 
 use highwater_core::controller::{ControllerRequest, ControllerResponse};
 use highwater_core::quorum::{Request, Response};
@@ -11,7 +11,7 @@ use super::World;
 use super::event::Event;
 use crate::Violation;
 
-/// What a message between nodes is.
+/// The kind of a message between nodes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Letter {
     /// A follower's fetch of partitions.
@@ -22,7 +22,7 @@ pub enum Letter {
     AlterPartition,
     /// The answer.
     AlterPartitionAnswer,
-    /// A broker says that it lives.
+    /// A broker's heartbeat.
     Heartbeat,
     /// The answer.
     HeartbeatAnswer,
@@ -36,20 +36,20 @@ pub enum Letter {
     MetadataAnswer,
 }
 
-/// What came of a message that was kept back and is to arrive.
+/// The result of delivering a held message.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Delivery {
     /// It has arrived.
     Arrived,
-    /// There is none.
+    /// No such message is held.
     NoneKept,
     /// Its receiver does not run.
     NobodyListens,
-    /// It is an answer, and who asked has ended since.
+    /// It is a response, and the sender of the request has ended.
     NobodyAsks,
 }
 
-/// A kind of messages from one node to another, by index.
+/// A kind of message from one node to another, by index.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Way {
     pub(crate) letter: Letter,
@@ -57,10 +57,10 @@ pub(crate) struct Way {
     pub(crate) to: usize,
 }
 
-/// What is to be kept back, and what is.
+/// Messages to hold, and held messages.
 #[derive(Debug, Default)]
 pub(super) struct Post {
-    /// The next of each is kept back.
+    /// The next message of each is held.
     holding: Vec<Way>,
     /// The next of each that arrives leaves a copy.
     copying: Vec<Way>,
@@ -69,27 +69,27 @@ pub(super) struct Post {
 }
 
 impl World {
-    /// The next message on this way is kept back.
+    /// Holds the next such message.
     pub(crate) fn hold(&mut self, way: Way) {
         self.post.holding.push(way);
     }
 
-    /// The next message on this way that arrives leaves a copy, which is kept back.
+    /// Holds a copy of the next such message that arrives.
     pub(crate) fn copy(&mut self, way: Way) {
         self.post.copying.push(way);
     }
 
-    /// How many messages of this way are kept back.
+    /// How many such messages are held.
     pub(crate) fn kept(&self, way: Way) -> usize {
         self.post.kept.iter().filter(|(kept, _)| *kept == way).count()
     }
 
-    /// The oldest message on this way that is kept back is lost; whether there was one.
+    /// Drops the oldest such held message. Returns whether there was one.
     pub(crate) fn lose(&mut self, way: Way) -> bool {
         self.take_kept(way).is_some()
     }
 
-    /// The oldest message on this way that is kept back arrives.
+    /// Delivers the oldest such held message.
     pub(crate) fn deliver(&mut self, way: Way) -> Result<Delivery, Violation> {
         let Some(event) = self.take_kept(way) else { return Ok(Delivery::NoneKept) };
         match &event {
@@ -97,7 +97,7 @@ impl World {
             _ if !self.nodes[way.to].is_up() => return Ok(Delivery::NobodyListens),
             _ => {}
         }
-        if self.trace.is_some() {
+        if self.lab.story.is_recording() {
             let told = self.told(&event);
             self.note(|| format!("late: {told}"));
         }
@@ -107,7 +107,7 @@ impl World {
         Ok(Delivery::Arrived)
     }
 
-    /// The event, unless it is a message that has to be kept back.
+    /// Returns the event, unless it is a message to hold.
     pub(super) fn keep_back(&mut self, event: Event) -> Option<Event> {
         if self.post.holding.is_empty() && self.post.copying.is_empty() {
             return Some(event);
@@ -121,7 +121,7 @@ impl World {
         self.leave_copy(way, event)
     }
 
-    /// The event, after a copy was kept back if one is wanted.
+    /// Returns the event, and holds a copy if one is wanted.
     fn leave_copy(&mut self, way: Way, event: Event) -> Option<Event> {
         if let Some(place) = self.post.copying.iter().position(|copied| *copied == way) {
             self.post.copying.remove(place);
@@ -136,7 +136,7 @@ impl World {
     }
 }
 
-/// The same message once more.
+/// A copy of a message.
 fn again(event: &Event) -> Option<Event> {
     match event {
         Event::Request { to, from, life, correlation, request } => Some(Event::Request {
@@ -157,7 +157,7 @@ fn again(event: &Event) -> Option<Event> {
     }
 }
 
-/// What an event is on the network.
+/// The kind and ends of an event that is a message.
 fn way_of(event: &Event) -> Option<Way> {
     let (letter, from, to) = match event {
         Event::Request { to, from, request, .. } => (letter_of(request)?, *from, *to),

@@ -1,4 +1,4 @@
-//! What must come true without faults: a cluster forms, and once all is healed it converges and serves.
+//! Liveness: a cluster forms, and after all faults are healed it converges and serves.
 
 use rustc_hash::FxHashSet;
 
@@ -10,7 +10,7 @@ use crate::ledger::{LogIndex, METADATA, members};
 use crate::scenario::Operation;
 use crate::{Invariant, Violation};
 
-/// How far a healed cluster has come.
+/// The progress of a healed cluster.
 #[derive(Debug, Default)]
 pub(super) struct Settling {
     until_us: u64,
@@ -56,13 +56,13 @@ impl Settling {
 }
 
 impl World {
-    /// Looks whether the world is where it should be.
+    /// Checks whether the cluster has formed or settled.
     pub(super) fn look(&mut self) -> Result<(), Violation> {
         match self.part {
             Part::Forming => {
                 self.form();
                 if self.part == Part::Forming {
-                    self.queue.push(self.now_us + LOOK_US, Event::Look);
+                    self.lab.schedule(self.lab.after(LOOK_US), Event::Look);
                 }
                 Ok(())
             }
@@ -92,11 +92,11 @@ impl World {
     }
 
     fn operate_on(&mut self, client: u32, wants: Operation) {
-        // Nothing is judged where a request is sent.
+        // Sending a request checks no invariant.
         let _ = self.operate(client, wants);
     }
 
-    /// Ends the faults: all is healed, everything runs.
+    /// Ends the fault phase: heals everything, and starts all nodes.
     pub(super) fn settle(&mut self) -> Result<(), Violation> {
         self.expect_calm()?;
         self.part = Part::Settling;
@@ -111,15 +111,15 @@ impl World {
         for client in &mut self.clients {
             client.rest();
         }
-        self.settling.until_us = self.now_us + self.scenario.shape.limits.settle_us;
-        self.queue.push(self.now_us + LOOK_US, Event::Look);
+        self.settling.until_us = self.lab.now.0 + self.scenario.shape.limits.settle_us;
+        self.lab.schedule(self.lab.after(LOOK_US), Event::Look);
         self.note(|| "all is healed; from now on the cluster has to converge".to_owned());
         Ok(())
     }
 
     fn look_settling(&mut self) -> Result<(), Violation> {
         let missing = self.missing();
-        if self.now_us > self.settling.until_us {
+        if self.lab.now.0 > self.settling.until_us {
             let missing = missing.unwrap_or_else(|| match self.settling.stage {
                 Stage::Converging => "nothing".to_owned(),
                 Stage::Probing => "a record that is produced with acks=all and acknowledged".to_owned(),
@@ -146,7 +146,7 @@ impl World {
                 Stage::Reading => self.probe(false),
             }
         }
-        self.queue.push(self.now_us + LOOK_US, Event::Look);
+        self.lab.schedule(self.lab.after(LOOK_US), Event::Look);
         Ok(())
     }
 
@@ -172,7 +172,7 @@ impl World {
         if !self.clients[0].is_idle() {
             return;
         }
-        // Topics may have come since it last looked.
+        // Topics may have been created since it last fetched metadata.
         self.clients[0].forget_view();
         let partition = self.settling.next_probe;
         self.settling.next_probe += 1;
@@ -199,7 +199,7 @@ impl World {
         Ok(())
     }
 
-    /// What a converged cluster has and this one has not.
+    /// Why the cluster has not converged yet.
     fn missing(&self) -> Option<String> {
         if let Some(down) = (0..self.nodes.len()).find(|&node| !self.nodes[node].is_up()) {
             return Some(format!("{}, which does not run", self.ledger.ids[down]));
@@ -263,7 +263,7 @@ impl World {
         })
     }
 
-    /// What a partition has not that it should have.
+    /// Why a partition has not converged yet.
     fn partition_missing(&self, log: LogIndex) -> Option<String> {
         let book = &self.ledger.logs[log];
         let state = book.state.as_ref()?;
@@ -272,7 +272,7 @@ impl World {
         let nobody_is_eligible =
             book.isr | book.elr == 0 && book.is_beyond(self.ledger.min_isr(log)) && last_is_gone;
         if state.leader.is_none() && (book.tainted.is_some() || nobody_is_eligible) {
-            // Whoever could lead it has lost what it had: it waits for an operator.
+            // Every possible leader has lost data, so the partition waits for an operator.
             return None;
         }
         let name = self.ledger.name(log);

@@ -1,11 +1,13 @@
-//! A world that does what it is told from outside, step by step: see [`Stage`](crate::stage::Stage).
+//! A world that is driven from outside, step by step; see [`Stage`](crate::stage::Stage).
 //!
-//! Nothing is drawn in it but delays and the dice of its nodes. It stays in its second part for ever: faults are what it is told.
+//! Only delays and the nodes' seeds are random. It stays in the fault phase, and injects the faults that it is told to.
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 use highwater_core::partition::Acks;
-use highwater_core::{NodeId, Offset, Uuid};
+use highwater_core::{Instant, NodeId, Offset, Uuid};
+use highwater_lab::Driver;
 use highwater_log::disk::Loss;
 use highwater_node::message::{
     ClientRequest, ClientResponse, LogId, PeerRequest, PeerResponse, TopicPartition,
@@ -19,14 +21,14 @@ use crate::Violation;
 use crate::ledger::LogIndex;
 use crate::scenario::{Fault, Tail};
 
-/// The client that stands for whoever asks from outside.
+/// The client id of requests from outside.
 pub(super) const GUEST: u32 = u32::MAX;
-/// When a node that was told to stop would start again by itself: never.
+/// The downtime of a node that must not restart by itself.
 const NEVER_US: u64 = 1 << 60;
-/// So long an answer may be under way still when its node is gone.
+/// How long a response may still be in flight after its node has ended.
 const LAST_WORDS_US: u64 = 50_000;
 
-/// Who asks from outside, as many things at a time as it likes.
+/// The client for requests from outside. It may have any number in flight.
 #[derive(Debug, Default)]
 pub(super) struct Guest {
     number: u64,
@@ -36,7 +38,7 @@ pub(super) struct Guest {
     replies: BTreeMap<u64, PeerResponse>,
 }
 
-/// What a guest asked for, as far as the answer is judged.
+/// The kind of a guest's request, as far as its response is checked.
 #[derive(Debug, Clone, Copy)]
 enum Wants {
     Acknowledgement(LogIndex),
@@ -48,7 +50,7 @@ impl World {
     /// Starts the nodes and waits until all are registered.
     pub(crate) fn form_stage(&mut self) -> Result<(), Violation> {
         for running in &mut self.nodes {
-            // Nobody moves leaderships back but who is asked to.
+            // Leaders move only on request.
             running.configure(|config| config.leader_rebalance_interval = None);
         }
         self.open();
@@ -56,25 +58,17 @@ impl World {
     }
 
     pub(crate) fn now_us(&self) -> u64 {
-        self.now_us
+        self.lab.now.0
     }
 
-    /// Goes on until then, or until it is `done`.
+    /// Runs until then, or until `done` holds.
     pub(crate) fn go_on_until(
         &mut self,
         until_us: u64,
         done: impl Fn(&World) -> bool,
     ) -> Result<(), Violation> {
-        while !done(self) {
-            if self.queue.next_at().is_none_or(|at| at > until_us) {
-                self.now_us = self.now_us.max(until_us);
-                break;
-            }
-            let Some((at_us, event)) = self.queue.pop() else { break };
-            self.now_us = self.now_us.max(at_us);
-            self.step(event)?;
-        }
-        Ok(())
+        self.pass_until(Duration::from_micros(until_us.saturating_sub(self.lab.now.0)), done);
+        self.lab.check()
     }
 
     // ---- nodes ----
@@ -106,7 +100,7 @@ impl World {
         self.resume(node);
         let id = self.ledger.ids[node].0;
         self.fault(Fault::ShutDown { node: id, down_us: NEVER_US })?;
-        self.go_on_until(self.now_us + NEVER_US / 2, |world| !world.is_up(node))
+        self.go_on_until(self.lab.now.0 + NEVER_US / 2, |world| !world.is_up(node))
     }
 
     pub(crate) fn start_again(&mut self, node: usize) -> Result<(), Violation> {
@@ -124,7 +118,7 @@ impl World {
         self.start(node)
     }
 
-    /// A node stands still until it is told to go on, or ended.
+    /// Pauses a node until it is resumed or ended.
     pub(crate) fn pause(&mut self, node: usize) {
         self.nodes[node].paused_until = FOR_GOOD;
     }
@@ -134,14 +128,14 @@ impl World {
         self.release(node);
     }
 
-    /// What waited for a node reaches it.
+    /// Requeues the events that waited for a node.
     fn release(&mut self, node: usize) {
         let (its, others) =
             std::mem::take(&mut self.held).into_iter().partition(|event| event.node() == Some(node));
         self.held = others;
         let its: Vec<Event> = its;
         for event in its {
-            self.queue.push(self.now_us, event);
+            self.lab.schedule(self.lab.now, event);
         }
     }
 
@@ -155,13 +149,13 @@ impl World {
         self.unclean_allowed = true;
     }
 
-    /// Why records of the partition may be lost by right.
+    /// Why the protocol allows the partition to have lost records, if it does.
     pub(crate) fn lost_by_right(&mut self, partition: TopicPartition) -> Option<&'static str> {
         let log = self.ledger.log(LogId::Partition(partition));
         self.ledger.logs[log].tainted
     }
 
-    /// The partition needs so many in-sync replicas.
+    /// Sets the partition's `min.insync.replicas`.
     pub(crate) fn needs_in_sync(&mut self, partition: TopicPartition, count: usize) {
         let log = self.ledger.log(LogId::Partition(partition));
         self.ledger.logs[log].min_isr = Some(count);
@@ -169,7 +163,7 @@ impl World {
 
     // ---- requests from outside ----
 
-    /// Asks a node that runs, and waits for so long. No answer if there is none by then, or the node ends.
+    /// Sends a request to a running node, and waits up to `within_us`. Returns `None` on a timeout, or if the node ends.
     pub(crate) fn ask_as_guest(
         &mut self,
         node: usize,
@@ -180,17 +174,20 @@ impl World {
         self.guest.number += 1;
         let number = self.guest.number;
         self.guest.waiting.insert(number, wants);
-        let at = self.now_us + self.network.client_delay(u64::from(GUEST), number * 2);
-        self.queue.push(at, Event::Asked { to: node, client: GUEST, number, request: Box::new(request) });
+        let at = self.lab.now.0 + self.network.client_delay(u64::from(GUEST), number * 2);
+        self.lab.schedule(
+            Instant(at),
+            Event::Asked { to: node, client: GUEST, number, request: Box::new(request) },
+        );
         let life = self.nodes[node].life;
-        let until = self.now_us + within_us;
+        let until = self.lab.now.0 + within_us;
         let is_answered = move |world: &World| world.guest.answers.contains_key(&number);
         self.go_on_until(until, |world| is_answered(world) || !world.lives(node, life))?;
-        self.go_on_until(until.min(self.now_us + LAST_WORDS_US), is_answered)?;
+        self.go_on_until(until.min(self.lab.now.0 + LAST_WORDS_US), is_answered)?;
         Ok(self.guest.answers.remove(&number))
     }
 
-    /// Asks a node that runs in another's name, and waits for so long.
+    /// Sends a request that poses as one from another node, and waits up to `within_us`.
     pub(crate) fn ask_as_peer(
         &mut self,
         node: usize,
@@ -200,10 +197,10 @@ impl World {
     ) -> Result<Option<PeerResponse>, Violation> {
         self.guest.number += 1;
         let number = self.guest.number;
-        let at = self.now_us + self.network.client_delay(u64::from(GUEST), number * 2);
-        self.queue.push(at, Event::Probed { to: node, from, number, request: Box::new(request) });
+        let at = self.lab.now.0 + self.network.client_delay(u64::from(GUEST), number * 2);
+        self.lab.schedule(Instant(at), Event::Probed { to: node, from, number, request: Box::new(request) });
         let life = self.nodes[node].life;
-        let until = self.now_us + within_us;
+        let until = self.lab.now.0 + within_us;
         self.go_on_until(until, |world| {
             world.guest.replies.contains_key(&number) || !world.lives(node, life)
         })?;
@@ -228,7 +225,7 @@ impl World {
         }
     }
 
-    /// A node answers the guest at this moment, whether that waits still or not.
+    /// Checks a response to the guest when it is sent, even if the guest no longer waits.
     pub(super) fn answering_guest(
         &mut self,
         node: usize,
