@@ -1,4 +1,4 @@
-//! A replica: a partition core with its log and what its broker keeps on disk, and the driver that carries out what the core wants.
+//! A replica: a partition core, its log, its broker's state on disk, and the driver that applies the core's effects.
 
 use std::time::Duration;
 
@@ -6,13 +6,14 @@ use highwater_core::partition::{
     Acks, AlterPartitionResult, Config, Effect, Partition, PartitionError, PartitionFetch, PartitionFetched,
     PartitionState, Reader, Role, Rules, Timer,
 };
-use highwater_core::{Epoch, EpochCache, EpochStart, Extent, Instant, LogView, NO_EPOCH, NodeId, Offset};
+use highwater_core::{Epoch, Extent, Instant, NO_EPOCH, NodeId, Offset};
+use highwater_lab::log_view;
 use highwater_model::isr::state::{RECORDS_MAX, epoch_of, record, value_of};
 
 use super::controller::{Register, Standing};
 use super::message::{Body, CONTROLLER, Message};
 
-/// Time stands still: what runs out does so when the search says so.
+/// The clock is frozen. The search decides when a timer fires.
 pub(crate) const NOW: Instant = Instant(0);
 
 /// The records from offset 0, as the model packs them; 0 past the end.
@@ -29,11 +30,11 @@ pub(crate) struct Replica {
     pub(crate) broker_epoch: u8,
     pub(crate) core: Option<Partition>,
     pub(crate) log: Log,
-    /// The high watermark that a broker wrote down as it shut down.
+    /// The high watermark that the broker saved at shutdown.
     pub(crate) checkpoint: u8,
     /// The marker of a clean shutdown.
     pub(crate) clean: bool,
-    /// What a leader was last told of each broker, which its core knows as well; nothing of who does not lead.
+    /// The broker states that a leader was last given, which its core also holds. Empty for other roles.
     pub(crate) told: Vec<Standing>,
 }
 
@@ -46,16 +47,16 @@ pub enum Event {
     Fetch,
     /// The member of the ISR with this index has been behind for too long.
     Lag(u8),
-    /// A proposal of unknown outcome is made again.
+    /// A proposal with an unknown outcome is retried.
     Retry,
     /// Its broker shuts down.
     ShutDown,
-    /// Its broker crashes, and its log keeps so many records.
+    /// Its broker crashes.
     Crash {
-        /// How many.
+        /// The number of records that survive.
         kept: u8,
     },
-    /// Its broker is back, registered anew.
+    /// Its broker restarts and registers again.
     Start,
 }
 
@@ -63,22 +64,22 @@ pub enum Event {
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Group {
     pub(crate) min_isr: u8,
-    /// Whether who does not lead is told no more than it looks at.
+    /// Whether a replica that does not lead gets only the metadata that it reads.
     pub(crate) thrift: bool,
     pub(crate) rules: Rules,
 }
 
-/// What a replica does.
+/// The result of a replica's step.
 #[derive(Debug)]
 pub(crate) struct Outcome {
     pub(crate) replica: Replica,
     pub(crate) said: Vec<Message>,
-    /// Values whose producers are told that they are safe, a mask.
+    /// A mask of the values that were acknowledged with `acks=all`.
     pub(crate) promised: u8,
 }
 
 impl Event {
-    /// A small number of its own, above 0.
+    /// A small positive number that identifies the event.
     pub(crate) fn number(self) -> u64 {
         match self {
             Self::Fetch => 1,
@@ -138,7 +139,7 @@ impl Replica {
         self.core.as_ref().map(Partition::role)
     }
 
-    /// How far it is committed as far as it knows.
+    /// Its high watermark, or the saved one while it is down.
     pub(crate) fn high_watermark(&self) -> u8 {
         self.core.as_ref().map_or(self.checkpoint, |core| small(core.high_watermark()))
     }
@@ -155,7 +156,7 @@ impl Replica {
 }
 
 impl Group {
-    /// The replica of a broker that has learned what there is to know.
+    /// The replica of a broker with up-to-date metadata.
     pub(crate) fn first(&self, index: u8, register: &Register) -> Replica {
         let blank = Replica {
             index,
@@ -178,7 +179,9 @@ impl Group {
             alter_retry: Duration::ZERO,
             wait_for_joining: false,
         };
-        let core = Partition::open(config, self.rules, shape(&replica.log), replica.checkpoint.into(), NOW);
+        let records = &replica.log[..len(&replica.log).into()];
+        let view = log_view(0, NO_EPOCH, records.iter().map(|record| epoch_of(*record).into()));
+        let core = Partition::open(config, self.rules, view, replica.checkpoint.into(), NOW);
         Replica { broker_epoch, core: Some(core), checkpoint: 0, clean: false, ..replica.clone() }
     }
 
@@ -201,7 +204,7 @@ impl Group {
             Event::Produce(value) => {
                 let token = u64::from(value);
                 let produced = match core.produce(NOW, token, Acks::All, 1, NOW) {
-                    // Another producer is content with less, and is promised nothing.
+                    // Falls back to `acks=1`, which guarantees nothing.
                     Err(PartitionError::NotEnoughReplicas) => {
                         unpromised = 1 << value;
                         core.produce(NOW, token, Acks::Leader, 1, NOW)
@@ -245,7 +248,7 @@ impl Group {
             if core.role() == Role::Leader {
                 after.told.clone_from(&register.brokers);
             } else {
-                // Only leaders look, and they are told again as they begin to lead.
+                // Only leaders read broker states, and they get them again when elected.
                 core.set_brokers(&[]);
                 after.told.clear();
             }
@@ -253,7 +256,7 @@ impl Group {
         self.carry_out(after, 0)
     }
 
-    /// The replica after `message` arrived, and what it said.
+    /// The replica after `message` arrives, and the messages that it sends.
     pub(crate) fn hear(&self, replica: &Replica, message: &Message) -> Outcome {
         let mut after = replica.clone();
         let Some(core) = &mut after.core else {
@@ -284,7 +287,7 @@ impl Group {
         outcome
     }
 
-    /// The replica after its proposal, or what came of it, was lost.
+    /// The replica after its proposal, or the response, is lost.
     pub(crate) fn miss(&self, replica: &Replica, message: &Message) -> Outcome {
         let mut after = replica.clone();
         let (Body::Alter(asked) | Body::Altered { asked, .. }) = &message.body else {
@@ -296,7 +299,7 @@ impl Group {
         self.carry_out(after, 0)
     }
 
-    /// Carries out what the core wants, in order. `arrived` is the record that came with what is being handled.
+    /// Applies the core's effects in order. `arrived` is the record of the response being handled.
     fn carry_out(&self, mut replica: Replica, arrived: u8) -> Outcome {
         let (mut said, mut promised) = (Vec::new(), 0);
         while let Some(effect) = replica.core.as_mut().and_then(Partition::poll) {
@@ -317,7 +320,7 @@ impl Group {
             }
         }
         if let Some(core) = &mut replica.core {
-            // Nothing rests on it: what is acknowledged is in logs, not on disks.
+            // Flushes at once: acknowledgements depend on replication, not on flushes.
             core.flushed(core.log().end());
             assert_eq!(core.log().end(), i64::from(len(&replica.log)), "the core knows the end of the log");
         }
@@ -326,7 +329,7 @@ impl Group {
 }
 
 impl Replica {
-    /// An answer to a fetch with one record at most, as it leaves.
+    /// Limits a fetch response to one record, and reads that record.
     fn fill(&self, mut answer: PartitionFetched) -> (PartitionFetched, u8) {
         let Some(first) = answer.records.first().copied() else { return (answer, 0) };
         let found = self.log[usize::from(small(first.base))];
@@ -335,27 +338,14 @@ impl Replica {
         (answer, found)
     }
 
-    /// What it would ask now.
+    /// Its next fetch.
     pub(crate) fn position(&self) -> Option<PartitionFetch> {
         self.core.as_ref()?.position().map(|(_, fetch)| fetch)
     }
 }
 
-/// Of metadata what a follower looks at: not who else is in sync.
+/// The metadata that a follower reads: without the ISR and ELR.
 fn plain(register: &Register) -> PartitionState {
     let (isr, elr) = (Vec::new(), Vec::new());
     PartitionState { isr, elr, partition_epoch: register.since, ..register.partition.clone() }
-}
-
-/// What a core is told of a log that was found on disk.
-fn shape(log: &Log) -> LogView {
-    let mut starts: Vec<EpochStart> = Vec::new();
-    for (offset, record) in (0..).zip(log.iter().take_while(|record| **record != 0)) {
-        let epoch = Epoch::from(epoch_of(*record));
-        if starts.last().is_none_or(|last| last.epoch < epoch) {
-            starts.push(EpochStart { epoch, start: offset });
-        }
-    }
-    let epochs = EpochCache::from_starts(starts).expect("a log's epochs only grow");
-    LogView::recovered(0, len(log).into(), NO_EPOCH, epochs).expect("made of the log itself")
 }

@@ -1,32 +1,33 @@
-//! One voter: the core as it ships, its disk, and a driver that carries out what the core wants.
+//! One voter: the shipped core, its disk, and the driver that applies the core's effects.
 
 use highwater_core::quorum::{
     Config, Effect, ElectionState, FetchResponse, Input, Quorum, ReplicaKey, Request, Response, Rules, Timer,
 };
-use highwater_core::{Dice, Epoch, EpochCache, EpochStart, Extent, Instant, LogView, NO_EPOCH, NodeId, Uuid};
+use highwater_core::{Dice, Epoch, Extent, Instant, NO_EPOCH, NodeId, Uuid};
+use highwater_lab::log_view;
 use highwater_model::kraft::state::{Log, record, record_epoch};
 
 use super::message::{Body, Message};
 
-/// The only moment there is: timers run out when the search says so.
+/// The clock is frozen. The search decides when a timer fires.
 const NOW: Instant = Instant(0);
 
 /// A voter.
 ///
-/// - `log`, as far as `flushed`, and `election` are on disk; all else goes with the process.
+/// - `election`, and `log` up to `flushed`, are on disk. A crash loses everything else.
 /// - `core.log()` has the shape of `log`.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub(crate) struct Voter {
-    /// The index of the voter: a core's hash leaves out who it is.
+    /// The index of the voter, which a core's hash omits.
     pub(crate) index: u8,
     pub(crate) core: Quorum,
     pub(crate) election: ElectionState,
     pub(crate) log: Log,
     /// Records below survive a crash.
     pub(crate) flushed: u8,
-    /// A flush is under way, and when it is done, records below survive a crash.
+    /// The end offset of the flush in progress.
     pub(crate) flushing: Option<u8>,
-    /// A fetch that the core wants sent, and that has not left yet: whom it goes to, and what it says.
+    /// A fetch that has not been sent yet, with its receiver.
     pub(crate) waiting: Option<(u8, Request)>,
     /// The directory that holds the log; another one once the disk was lost.
     pub(crate) directory: u8,
@@ -35,21 +36,21 @@ pub(crate) struct Voter {
 /// What can happen to a voter, apart from messages.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub enum Event {
-    /// A timer runs out.
+    /// A timer fires.
     Expire(Timer),
-    /// The flush under way is done.
+    /// The flush in progress completes.
     Flushed,
     /// The fetch that waits is sent.
     Transmit,
     /// A client's record of this value arrives.
     Append(u8),
-    /// The node is to stop leading.
+    /// The leader resigns.
     Resign,
     /// It stops and starts again, with this many records.
     Restart {
-        /// How many: at least those that are flushed.
+        /// The number of records that survive: at least the flushed ones.
         kept: u8,
-        /// Whether that is not all.
+        /// Whether any are lost.
         lost: bool,
     },
     /// It comes back with a blank disk.
@@ -69,7 +70,7 @@ pub(crate) struct Group {
 }
 
 impl Event {
-    /// A small number of its own, above 0.
+    /// A small positive number that identifies the event.
     pub(crate) fn number(self) -> u64 {
         match self {
             Self::Flushed => 1,
@@ -109,18 +110,18 @@ pub(crate) fn small(offset: i64) -> u8 {
 }
 
 impl Group {
-    /// A voter that was never started before, and what it says as it starts.
+    /// A voter at its first start, and the messages that it sends.
     pub(crate) fn first(&self, index: u8) -> (Voter, Vec<Said>) {
         self.open(index, 0, ElectionState::default(), Log::default())
     }
 
-    /// A voter as it starts over what is on its disk.
+    /// Starts a voter from its disk.
     fn open(&self, index: u8, directory: u8, election: ElectionState, log: Log) -> (Voter, Vec<Said>) {
         let voters = (0..self.voters).map(|other| key_of(other, 0)).collect();
         let timeless = Config::timeless(key_of(index, directory), voters);
         let fetch_max_wait_ms = if self.thrift { 0 } else { timeless.fetch_max_wait_ms };
         let config = Config { pre_vote: self.pre_vote, fetch_max_wait_ms, ..timeless };
-        let view = shape(log);
+        let view = log_view(0, NO_EPOCH, log.records().map(|record| record_epoch(record).into()));
         let core = Quorum::open(config, self.rules, election, view, None, Dice::new(0), NOW)
             .expect("what a driver saved can be opened");
         let flushed = log.len();
@@ -130,7 +131,7 @@ impl Group {
         (voter, said)
     }
 
-    /// The voter after `event`, and what it said.
+    /// The voter after `event`, and the messages that it sends.
     pub(crate) fn happen(&self, voter: &Voter, event: Event) -> (Voter, Vec<Said>) {
         let mut after = voter.clone();
         match event {
@@ -159,7 +160,7 @@ impl Group {
         (after, said)
     }
 
-    /// The voter after `message` arrived, whose name is `token`, and what it said.
+    /// The voter after `message` arrives, and the messages that it sends. `token` identifies the message.
     pub(crate) fn hear(&self, voter: &Voter, token: u64, message: &Message) -> (Voter, Vec<Said>) {
         let mut after = voter.clone();
         let (input, arrived) = match message.body.clone() {
@@ -174,13 +175,13 @@ impl Group {
     }
 
     fn carry_out(&self, voter: &mut Voter, arrived: Log) -> Vec<Said> {
-        // One that is under way already is done in its own time.
+        // A flush that is already in progress completes in a step of its own.
         let at_once = self.flushes_at_once && voter.flushing.is_none();
         let mut said = voter.carry_out(arrived, self.thrift);
         while at_once && voter.flush() {
             said.extend(voter.carry_out(Log::default(), self.thrift));
         }
-        // A leader that repeats itself at once has nobody to remember who was silent.
+        // Repeating the announcement at once keeps the set of silent voters out of the state.
         if self.thrift && voter.core.timers().any(|timer| timer == Timer::Beat) {
             voter.core.expire(NOW, Timer::Beat);
             said.extend(voter.carry_out(Log::default(), true));
@@ -192,21 +193,21 @@ impl Group {
     }
 }
 
-/// What a voter says.
+/// A message that a voter sends.
 #[derive(Debug)]
 pub(crate) enum Said {
     /// A request.
     Ask {
-        /// Whom.
+        /// The receiver.
         to: u8,
-        /// What.
+        /// The content.
         request: Request,
     },
-    /// The answer to the request of this name.
+    /// A response.
     Answer {
-        /// The name of the message that brought the request.
+        /// Identifies the message that carried the request.
         token: u64,
-        /// What.
+        /// The content.
         response: Response,
         /// The records that go with it.
         records: Log,
@@ -214,7 +215,7 @@ pub(crate) enum Said {
 }
 
 impl Voter {
-    /// Carries out what the core wants, in order. `arrived` are the records that came with what is being handled. With `waits` a
+    /// Applies the core's effects in order. `arrived` are the records of the response being handled. With `waits`, a
     /// follower's fetch is not sent yet.
     fn carry_out(&mut self, arrived: Log, waits: bool) -> Vec<Said> {
         let mut said = Vec::new();
@@ -224,7 +225,7 @@ impl Voter {
                 Effect::Truncate { end } => {
                     self.log = self.log.prefix(small(end));
                     self.flushed = self.flushed.min(self.log.len());
-                    // What was being flushed of what is cut off is nobody's any more.
+                    // The flush in progress no longer covers the truncated records.
                     self.flushing = self.flushing.map(|through| through.min(self.log.len()));
                 }
                 Effect::AppendLeaderChange { extent, leader, .. } => {
@@ -246,7 +247,7 @@ impl Voter {
                     self.waiting = Some((index_of(to), request));
                 }
                 Effect::Send { to, mut request } => {
-                    // Their order only says how long each waits, and there is no time.
+                    // The order only sets their backoff, and the clock is frozen.
                     if let Request::EndQuorumEpoch(end) = &mut request {
                         end.successors.sort_unstable();
                     }
@@ -270,7 +271,7 @@ impl Voter {
         said
     }
 
-    /// Finishes the flush that is under way, if one is.
+    /// Completes the flush in progress, if there is one.
     fn flush(&mut self) -> bool {
         let Some(through) = self.flushing.take() else { return false };
         self.flushed = self.flushed.max(through);
@@ -284,7 +285,7 @@ impl Voter {
         self.log = self.log.with(record);
     }
 
-    /// An answer with the first of the records that it may bring.
+    /// Limits a fetch response to one record, and reads that record.
     fn fill(&self, response: Response) -> (Response, Log) {
         let Response::Fetch(mut fetched) = response else { return (response, Log::default()) };
         let mut records = Log::default();
@@ -298,17 +299,4 @@ impl Voter {
         }
         (Response::Fetch(fetched), records)
     }
-}
-
-/// What a core is told of a log that was found on disk.
-fn shape(log: Log) -> LogView {
-    let mut starts: Vec<EpochStart> = Vec::new();
-    for (offset, record) in (0..).zip(log.records()) {
-        let epoch = Epoch::from(record_epoch(record));
-        if starts.last().is_none_or(|last| last.epoch < epoch) {
-            starts.push(EpochStart { epoch, start: offset });
-        }
-    }
-    let epochs = EpochCache::from_starts(starts).expect("a log's epochs only grow");
-    LogView::recovered(0, log.len().into(), NO_EPOCH, epochs).expect("made of the log itself")
 }
