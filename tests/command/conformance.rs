@@ -146,7 +146,7 @@ fn nonsense_is_refused_with_what_there_is() {
         &["KH-99: no case", "the nearest is K"],
     );
     contains(&ends(2, &["conformance", "--target", "model", "--flaw", "Q1"]), &["no flaw Q1"]);
-    contains(&ends(2, &["conformance", "--target", "model:x"]), &["behind the colon"]);
+    contains(&ends(2, &["conformance", "--target", "model:x"]), &["after the colon"]);
     contains(
         &ends(2, &["conformance", "--target", "exec:"]),
         &["expected the command that starts the adapter"],

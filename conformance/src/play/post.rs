@@ -113,7 +113,7 @@ mod tests {
                 failure(&format!("{step} alter-partition n1 -> n3\n")),
                 Some(format!(
                     "line 6: {step} alter-partition n1 -> n3: found nothing of the kind held back, expected alter-partition n1 -> n3; \
-                     say hold or copy before it is sent, within 2 s"
+                     add a `hold` or `copy` step before it is sent, within 2 s"
                 ))
             );
         }

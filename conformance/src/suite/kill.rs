@@ -242,9 +242,8 @@ mod tests {
             "{complaints:?}"
         );
         assert!(
-            complaints.contains(
-                &"KH-01 says that it kills A06, and passes with it; mend its line kills:".to_owned()
-            )
+            complaints
+                .contains(&"KH-01 should kill A06, but passes with it; correct its `kills:` line".to_owned())
         );
         // With E40 a leader is elected alone, and with E41 it commits alone, whatever is played.
         let dies = |flaw: &&Flaw| matches!(flaw.id, "E40" | "E41");
@@ -260,7 +259,7 @@ mod tests {
         let complaints = of(text).complaints("A01 no case yet").expect("complaints");
         assert!(
             complaints.contains(
-                &"A01 stands in conformance/survivors.txt, and KH-01 kills it; take it out there".to_owned()
+                &"A01 is listed in conformance/survivors.txt, but KH-01 kills it; remove the line".to_owned()
             ),
             "{complaints:?}"
         );

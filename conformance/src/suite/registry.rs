@@ -230,6 +230,6 @@ mod tests {
         let registry = Registry::default();
         assert_eq!(registry.open("model", Some("A01")).expect("a target").flaw.as_deref(), Some("A01"));
         assert!(registry.open("model", Some("A99")).expect_err("no flaw").contains("no flaw A99"));
-        assert!(registry.open("model:x", None).expect_err("no target").contains("behind the colon"));
+        assert!(registry.open("model:x", None).expect_err("no target").contains("after the colon"));
     }
 }

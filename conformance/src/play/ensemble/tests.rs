@@ -111,7 +111,7 @@ fn what_is_held_on_a_connection_holds_what_follows_it() {
 #[test]
 fn message_that_is_not_held_is_waited_for_and_missed() {
     let missed = failure("deliver snap n3 -> n1\n");
-    let expected = "line 4: deliver snap n3 -> n1: found nothing of the kind held back, expected snap n3 -> n1; say hold or copy before it is \
+    let expected = "line 4: deliver snap n3 -> n1: found nothing of the kind held back, expected snap n3 -> n1; add a `hold` or `copy` step before it is \
                     sent, within 5 s";
     assert_eq!(missed.as_deref(), Some(expected));
     let sent = failure("hold ping n3 -> n1\nexpect not held ping n3 -> n1 for 2s\n");

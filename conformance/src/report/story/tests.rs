@@ -36,7 +36,7 @@ fn failure_is_told_with_its_messages_and_what_became_of_nodes() {
         "✝ n1 is killed",
         "+ n1 is given x",
         "✗ lost",
-        "✓ n1 knows what is below 2 to be committed",
+        "✓ n1 moves its high watermark to 2",
         "⊘ n1 in epoch 3, committing offset 1 of epoch 1",
         "expected  older entries to be committed only with one of its own epoch (kraft/commit/1)",
         "again     again",
@@ -124,7 +124,7 @@ fn cluster_is_told_by_who_leads_and_what_clients_were_told() {
         "✝ n1 is killed",
         "★ n2 leads t in epoch 1",
         "✓ clients a in t: acknowledged at offset 0",
-        "✓ n2 knows what is below 1 of t to be committed",
+        "✓ n2 moves the high watermark of t to 1",
         "⊘ clients found nothing",
         "(isr/safety/4)",
     ] {
