@@ -21,6 +21,7 @@ use crate::produce::Produces;
 use crate::replica::{Emitted, Replica};
 use crate::sessions::Sessions;
 use crate::waiting::WaitingFetches;
+use crate::{KRAFT_FEATURE, KRAFT_VERSION};
 
 /// The feature of eligible leader replicas (KIP-966).
 pub(crate) const ELR_FEATURE: &str = "eligible.leader.replicas.version";
@@ -58,6 +59,8 @@ pub(crate) struct Broker<D: Disk> {
     pub(crate) published: Option<i64>,
     /// A log's start moved in this step. It is checkpointed before anybody hears of it.
     pub(crate) start_moved: bool,
+    /// Whether its driver can follow voters that change, so that it registers with support for `kraft.version` 1.
+    pub(crate) offers_kraft_version: bool,
     alterations: Alterations,
 }
 
@@ -139,6 +142,7 @@ impl<D: Disk> Broker<D> {
             to_make_armed: None,
             published: None,
             start_moved: false,
+            offers_kraft_version: false,
             alterations: Alterations::default(),
         }
     }
@@ -192,6 +196,9 @@ impl<D: Disk> Broker<D> {
                         if image.features().contains_key(name) {
                             register.features.insert(name.to_owned(), (0, highest));
                         }
+                    }
+                    if self.offers_kraft_version {
+                        register.features.insert(KRAFT_FEATURE.to_owned(), (0, KRAFT_VERSION));
                     }
                     (Caller::Register(attempt), ControllerRequest::RegisterBroker(*register))
                 }

@@ -36,7 +36,8 @@ pub struct NodeConfig {
     pub cluster_id: String,
     /// The identity of this node's one log directory: `directory.id` of `meta.properties`.
     pub directory_id: Uuid,
-    /// `controller.quorum.voters`. A node is a controller if and only if it is one of them.
+    /// `controller.quorum.voters`. A node is a controller if and only if it is one of them. Voters in the log or a snapshot take their
+    /// place. With [`Node::open_with_contacts`](crate::Node::open_with_contacts) there may be none.
     pub voters: Vec<ReplicaKey>,
     /// Whether the cluster has no metadata quorum, but controllers that ZooKeeper elects (`zookeeper.connect`). The node is a broker then, and is
     /// told of the cluster by [`Input::Told`](crate::message::Input::Told).

@@ -21,7 +21,7 @@
 //! | offsets | | ListOffsets, OffsetsForLeaderEpoch |
 //! | deletes | deletions that wait for followers | DeleteRecords (KIP-107) |
 //! | settings | | what topics are configured to, by whom, and what that means |
-//! | followers | when who fetched | what the quorum's leader knows of its followers |
+//! | voters | | changes of the quorum's voters (KIP-853), and registrations of controllers |
 //! | zookeeper_metadata | | ZooKeeper mode: turns the requests of the controller into metadata records |
 //! | serve | | what the node knows of the cluster; refusals of who is no broker |
 //! | ports | time, outputs, timers, what is outstanding | what all of these share |
@@ -71,7 +71,6 @@ mod deletes;
 mod fetcher;
 mod fetching;
 mod follow;
-mod followers;
 mod lead;
 mod lifecycle;
 pub mod message;
@@ -94,14 +93,16 @@ mod timers;
 mod unidentified;
 mod validate;
 mod view;
+mod voters;
 mod waiting;
 mod zookeeper_metadata;
 
 pub use config::{NodeConfig, Roles};
-pub use followers::QuorumReplica;
 pub use highwater_log::shared::LogReader;
 pub use highwater_log::{Flushed, Flusher};
+pub use highwater_quorum::log::{KRAFT_VERSION, QuorumReplica, voter};
 pub use node::{Node, OpenError, Rules};
 pub use settings::{ConfigSource, ConfigValue, TopicConfigEntry, config_type};
 pub use view::{ReplicaView, Role};
+pub use voters::KRAFT_FEATURE;
 pub use zookeeper_metadata::ELECTED;

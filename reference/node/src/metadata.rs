@@ -9,7 +9,6 @@ use highwater_core::{Epoch, NO_EPOCH, NodeId, Offset};
 use highwater_log::disk::Disk;
 use highwater_quorum::log::{Left, QuorumLog};
 
-use crate::followers::Followers;
 use crate::message::{LogId, PeerRequest, PeerResponse};
 use crate::node::Node;
 use crate::ports::{Asked, Fatal};
@@ -30,8 +29,6 @@ pub(crate) struct Metadata<D: Disk> {
     pub(crate) applied_epoch: Epoch,
     /// Its timestamp, in milliseconds since 1970.
     pub(crate) applied_timestamp: i64,
-    /// Who fetches, while this node leads.
-    pub(crate) followers: Followers,
     /// Without a quorum: the controller that was heard of last.
     pub(crate) elected: Option<NodeId>,
     /// Whether `image` has all topics that there are; without a quorum, that has to be told first.
@@ -46,7 +43,6 @@ impl<D: Disk> Metadata<D> {
             applied: 0,
             applied_epoch: NO_EPOCH,
             applied_timestamp: -1,
-            followers: Followers::none(),
             elected: None,
             is_complete: true,
         }
@@ -91,6 +87,8 @@ impl<D: Disk> Node<D> {
             Left::Flush => self.ports.flush(LogId::Metadata),
             Left::Committed => {}
             Left::Lead { epoch, start } => {
+                // The first leader of a quorum records the voters behind its LeaderChange record.
+                let start = self.quorum().recorded_voters().map_or(start, |(offset, _)| offset.max(start));
                 if let Some(control) = &mut self.control {
                     control.core.lead(self.ports.now, epoch, start);
                 }

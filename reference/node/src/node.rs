@@ -10,12 +10,12 @@ use highwater_core::{Epoch, Instant, NodeId, Offset, Token, batch, partition};
 use highwater_log::disk::Disk;
 use highwater_log::shared::LogReader;
 use highwater_log::{DataDirectory, Flusher};
+use highwater_quorum::log::QuorumReplica;
 
 use crate::broker::Broker;
 use crate::config::NodeConfig;
 use crate::control::Control;
 use crate::fetching;
-use crate::followers::QuorumReplica;
 use crate::message::{
     ClientRequest, ClientResponse, Input, LogId, Output, PeerRequest, PeerResponse, TopicPartition,
 };
@@ -107,7 +107,7 @@ impl<D: Disk> Node<D> {
         seed: u64,
         now: Instant,
     ) -> Result<Self, OpenError> {
-        crate::open::open(config, rules, disk, seed, now)
+        crate::open::open(config, None, rules, disk, seed, now)
     }
 
     /// Takes an input at the time `now`, which never goes back.
@@ -136,7 +136,7 @@ impl<D: Disk> Node<D> {
     }
 
     /// One step, after which nothing is left to do; or the node stops.
-    fn step(&mut self, now: Instant, step: impl FnOnce(&mut Self) -> Result<(), Fatal>) {
+    pub(crate) fn step(&mut self, now: Instant, step: impl FnOnce(&mut Self) -> Result<(), Fatal>) {
         if self.phase == Phase::Stopped {
             return;
         }
@@ -194,9 +194,6 @@ impl<D: Disk> Node<D> {
     fn take_request(&mut self, token: Token, from: NodeId, request: PeerRequest) -> Result<(), Fatal> {
         match request {
             PeerRequest::Quorum(request) => {
-                if let quorum::Request::Fetch(fetch) = &request {
-                    self.metadata.followers.note(self.ports.now, self.metadata.quorum.core(), fetch);
-                }
                 self.metadata.quorum.handle(self.ports.now, quorum::Input::Request { token, request })?;
                 self.drain_quorum()
             }
@@ -564,7 +561,7 @@ impl<D: Disk> Node<D> {
 
     /// The replicas of the metadata log, voters first, as its leader knows them; none unless this node is that.
     pub fn quorum_replicas(&self) -> Vec<QuorumReplica> {
-        self.metadata.followers.view(self.ports.now, self.metadata.quorum.core())
+        self.metadata.quorum.replicas(self.ports.now)
     }
 
     /// How many bytes the batches of a log take, if there is such a log.

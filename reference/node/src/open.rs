@@ -4,11 +4,11 @@ use std::collections::BTreeMap;
 
 use highwater_core::controller::{self, Controller, Image, MetadataVersion};
 use highwater_core::partition::Partition;
-use highwater_core::quorum::{self, ElectionState, Quorum, SnapshotId};
-use highwater_core::{Dice, Instant, NO_EPOCH, Uuid};
+use highwater_core::quorum::{self, ElectionState, Membership, Quorum, SnapshotId};
+use highwater_core::{Dice, Instant, NO_EPOCH, NodeId, Uuid};
 use highwater_log::disk::Disk;
 use highwater_log::{DataDirectory, METADATA, PartitionDirectory};
-use highwater_quorum::log::{LogSettings, QuorumLog};
+use highwater_quorum::log::{LogSettings, QuorumLog, voter_history};
 
 use crate::broker::{Broker, ELR_FEATURE};
 use crate::config::NodeConfig;
@@ -29,19 +29,26 @@ impl From<Fatal> for OpenError {
     }
 }
 
-/// See [`Node::open`].
+/// See [`Node::open`]; with `contacts`, [`Node::open_with_contacts`].
 pub(crate) fn open<D: Disk>(
     config: NodeConfig,
+    contacts: Option<Vec<NodeId>>,
     rules: Rules,
     disk: D,
     seed: u64,
     now: Instant,
 ) -> Result<Node<D>, OpenError> {
-    check(&config)?;
+    let mut membership = Membership::default();
+    membership.never_votes = !config.roles.controller;
+    membership.may_be_upgraded = contacts.is_some() && !config.zookeeper;
+    membership.contacts = contacts.unwrap_or_default();
+    let offers_kraft_version = membership.may_be_upgraded;
+    check(&config, &membership)?;
     let store::Opened { mut directory, previous_broker_epoch, election, latest_snapshot } =
         store::open(&config, &disk)?;
     let mut ports = Ports::new(now, Dice::new(seed));
-    let metadata = open_metadata(&config, rules.quorum, &directory, election, latest_snapshot, &mut ports)?;
+    let metadata =
+        open_metadata(&config, membership, rules.quorum, &directory, election, latest_snapshot, &mut ports)?;
     let control = config.roles.controller.then(|| {
         let (image, applied) = (metadata.image.clone(), metadata.applied);
         let dice = Dice::new(ports.dice.roll());
@@ -56,7 +63,9 @@ pub(crate) fn open<D: Disk>(
         let replicas = open_replicas(&config, rules, &metadata.image, &directory, partitions, &mut ports)?;
         let incarnation = Uuid(u128::from(ports.dice.roll()) << 64 | u128::from(ports.dice.roll()));
         let lifecycle = Lifecycle::new(&config, incarnation, previous_broker_epoch, &mut ports);
-        Some(Broker::new(lifecycle, disk.adopted_directories(), replicas, unidentified.waiting))
+        let mut broker = Broker::new(lifecycle, disk.adopted_directories(), replicas, unidentified.waiting);
+        broker.offers_kraft_version = offers_kraft_version;
+        Some(broker)
     } else {
         None
     };
@@ -79,7 +88,7 @@ pub(crate) fn open<D: Disk>(
 }
 
 /// Refuses what contradicts itself.
-fn check(config: &NodeConfig) -> Result<(), OpenError> {
+fn check(config: &NodeConfig, membership: &Membership) -> Result<(), OpenError> {
     let refuse = |place: &str, message: String| Err(OpenError { place: place.to_owned(), message });
     let id = config.node_id.0;
     if id < 0 {
@@ -87,6 +96,9 @@ fn check(config: &NodeConfig) -> Result<(), OpenError> {
     }
     if !config.roles.broker && !config.roles.controller {
         return refuse("process.roles", "found none, expected broker, controller or both".to_owned());
+    }
+    if config.voters.is_empty() && !membership.contacts.is_empty() {
+        return Ok(());
     }
     let votes = config.voters.iter().any(|voter| voter.id == config.node_id);
     match (config.roles.controller, votes) {
@@ -108,6 +120,7 @@ fn check(config: &NodeConfig) -> Result<(), OpenError> {
 
 fn open_metadata<D: Disk>(
     config: &NodeConfig,
+    mut membership: Membership,
     rules: quorum::Rules,
     directory: &DataDirectory<D>,
     election: ElectionState,
@@ -124,7 +137,9 @@ fn open_metadata<D: Disk>(
     }
     let dice = Dice::new(ports.dice.roll());
     let settings = quorum_config(config);
-    let core = Quorum::open(settings, rules, election, log.view().clone(), latest, dice, ports.now);
+    membership.history = voter_history(directory.disk(), &log, latest).map_err(Fatal::from)?;
+    let core =
+        Quorum::open_with(settings, membership, rules, election, log.view().clone(), latest, dice, ports.now);
     let core = core.map_err(|error| OpenError { place: METADATA.to_owned(), message: error.to_string() })?;
     let settings = LogSettings {
         fetch_bytes_max: config.quorum_fetch_max_bytes,

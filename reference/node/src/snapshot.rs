@@ -29,7 +29,8 @@ impl<D: Disk> Node<D> {
         }
         let snapshot = SnapshotId { end: self.metadata.applied, epoch: self.metadata.applied_epoch };
         let (now, contained) = (self.config.timestamp_ms(self.ports.now), self.metadata.applied_timestamp);
-        let bytes = store::snapshot_of(snapshot, &self.metadata.image, now, contained);
+        let voters = self.quorum().voters_below(snapshot.end);
+        let bytes = store::snapshot_of(snapshot, &self.metadata.image, voters, now, contained);
         self.metadata.quorum.take_snapshot(self.ports.now, snapshot, &bytes)?;
         self.drain_quorum()
     }

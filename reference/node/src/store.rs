@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use highwater_core::batch::Record;
+use highwater_core::batch::{Record, Voter};
 use highwater_core::controller::{Image, MetadataRecord, MetadataVersion};
 use highwater_core::quorum::{ElectionState, SnapshotId};
 use highwater_core::{NodeId, Offset, Uuid};
@@ -86,7 +86,7 @@ pub(crate) fn format<D: Disk>(config: &NodeConfig, disk: &D) -> Result<(), OpenE
 pub(crate) fn open<D: Disk>(config: &NodeConfig, disk: &D) -> Result<Opened<D>, OpenError> {
     check_directory_id(config, disk)?;
     let election = quorum_state::load(disk, METADATA)?.unwrap_or_default();
-    let latest_snapshot = snapshot::list(disk, METADATA)?.into_iter().max();
+    let latest_snapshot = snapshot::latest(disk, METADATA)?;
     let directory = DataDirectory::open(disk, &config.cluster_id, config.node_id)?;
     let previous_broker_epoch = directory.clean_shutdown().and_then(|clean| clean.broker_epoch).unwrap_or(-1);
     Ok(Opened { directory, previous_broker_epoch, election, latest_snapshot })
@@ -225,14 +225,20 @@ pub(crate) fn delete_replicas<D: Disk>(
 // ---- snapshots ----
 
 /// The bytes of a snapshot of an image. `contained` is the timestamp of the last record in it, in milliseconds since 1970, like `now`.
-pub(crate) fn snapshot_of(id: SnapshotId, image: &Image, now: i64, contained: i64) -> Vec<u8> {
+pub(crate) fn snapshot_of(
+    id: SnapshotId,
+    image: &Image,
+    voters: Option<&[Voter]>,
+    now: i64,
+    contained: i64,
+) -> Vec<u8> {
     let version = image.metadata_version().unwrap_or(MetadataVersion::DEFAULT);
     let encode = |record: MetadataRecord| {
         let mut value = Vec::new();
         record.encode(version.of(&record), &mut value);
         value
     };
-    snapshot::encode(id, now, contained, image.records().into_iter().map(encode))
+    snapshot::encode_with_voters(id, now, contained, voters, image.records().into_iter().map(encode))
 }
 
 /// What a snapshot adds up to, and the timestamp of the last record in it.

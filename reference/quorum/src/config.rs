@@ -19,6 +19,8 @@ pub struct Config {
     /// All members that vote, the same everywhere. A directory of [`Uuid::ZERO`] stands for any; with the id that [`Replica::format`] gave it, a
     /// member whose disk was lost cannot vote twice in an epoch.
     ///
+    /// In a quorum whose voters can change, these are only the members to ask for the leader.
+    ///
     /// [`Replica::format`]: crate::Replica::format
     pub voters: Vec<ReplicaKey>,
     /// How long a member without a leader waits before it campaigns, at least; chance adds up to as much again. 1 s.

@@ -79,13 +79,17 @@
 //! - **Clocks decide nothing** but when to give up waiting. A quorum whose clocks are wrong may elect too often, and errs in nothing.
 //! - A disk error stops the member; nothing that it had not said yet is said.
 //!
+//! # Voters that change
+//! Set up the first member with [`Replica::format_standalone`], and every other with [`Replica::format_joining`]. On the leader, [`Member::add_voter`] and
+//! [`Member::remove_voter`] then change the voters, one at a time (KIP-853). To replace a lost disk, remove the voter, format it as joining, and add it.
+//!
 //! # Files
 //! The disk holds what that of a Kafka controller does: `meta.properties`, and in `__cluster_metadata-0` the log, `quorum-state` and snapshots
 //! `OFFSET-EPOCH.checkpoint`. A record is a record's value; a snapshot's state is cut into the values of its records. `highwater dump-log`
 //! and Kafka's DumpLogSegments read them.
 //!
 //! # What is not implemented
-//! - Changes of the voters (KIP-853): they are the same from the start. Where voters are configured by id alone, a member that lost its disk and is
+//! - Changes of the voters of a quorum that was set up by [`Replica::format`]. Where those are configured by id alone, a member that lost its disk and is
 //!   formatted anew has forgotten its votes and what it acknowledged, and may undo what was promised. Where they are configured with the
 //!   ids of their directories ([`Config::voters`]), it is an observer, which replicates and counts for nothing, until all members are restarted with its
 //!   new one: do that only while the others are whole.
@@ -106,7 +110,7 @@ mod message;
 mod replica;
 mod waiting;
 
-pub use highwater_core::quorum::{ReplicaKey, Request, Response, RoleName};
+pub use highwater_core::quorum::{ChangeError, ReplicaKey, Request, Response, RoleName, VoterChange};
 pub use highwater_core::{Epoch, Instant, NodeId, Offset, Token, Uuid};
 pub use highwater_log::{Flushed, Flusher, disk};
 
@@ -114,7 +118,7 @@ pub use config::{Config, Fatal, OpenError};
 pub use machine::StateMachine;
 #[cfg(feature = "member")]
 pub use member::{Addresses, Inbox, Member, Stopped, Tcp, Transport};
-pub use message::{Committed, Input, Output, ProposeError, Status};
+pub use message::{Committed, Input, Output, ProposeError, Status, VoterError};
 pub use replica::Replica;
 
 #[cfg(doctest)]

@@ -3,7 +3,7 @@
 use std::fmt;
 
 use bytes::Bytes;
-use highwater_core::quorum::{Request, Response, RoleName};
+use highwater_core::quorum::{ChangeError, Request, Response, RoleName};
 use highwater_core::{Epoch, NodeId, Offset, Token};
 
 /// What a driver tells a replica.
@@ -77,6 +77,7 @@ pub enum Output<A> {
         result: Result<Committed<A>, ProposeError>,
     },
     /// Whether [`Replica::machine`](crate::Replica::machine) holds now, before the next input, all that was committed when the read was asked for.
+    /// Also the end of a [change of the voters](crate::Replica::change_voters).
     Readable {
         /// Which.
         token: Token,
@@ -153,6 +154,29 @@ impl fmt::Display for ProposeError {
 }
 
 impl std::error::Error for ProposeError {}
+
+/// Why a voter was not added or removed.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum VoterError {
+    /// Nothing was done.
+    Refused(ChangeError),
+    /// The member lost the lead or stopped. The change may still be committed.
+    Unknown,
+}
+
+impl fmt::Display for VoterError {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Refused(why) => why.fmt(f),
+            Self::Unknown => f.write_str(
+                "this member lost the lead or stopped, and the change may still be committed; ask the new leader for its voters",
+            ),
+        }
+    }
+}
+
+impl std::error::Error for VoterError {}
 
 /// How a member stands.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -5,7 +5,9 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use highwater_core::batch::{self, BatchBuilder};
-use highwater_core::quorum::{self, Quorum, Request, Rules, SnapshotId};
+use highwater_core::quorum::{
+    self, ChangeError, Membership, Quorum, ReplicaKey, Request, Rules, SnapshotId, VoterChange,
+};
 use highwater_core::{Dice, Epoch, Instant, NO_EPOCH, NodeId, Offset, Token, Uuid};
 use highwater_log::disk::Disk;
 use highwater_log::files::meta_properties::{self, MetaProperties};
@@ -14,7 +16,7 @@ use highwater_log::files::snapshot::{self, SnapshotReader};
 use highwater_log::{DataDirectory, Flushed, Flusher, Log, LogConfig, METADATA};
 
 use crate::config::{Config, Fatal, OpenError};
-use crate::log::{Left, LogSettings, QuorumLog};
+use crate::log::{Left, LogSettings, QuorumLog, voter, voter_history};
 use crate::machine::StateMachine;
 use crate::message::{Committed, Input, Output, ProposeError, Status};
 use crate::waiting::{Outstanding, Waiter, Waiting};
@@ -73,6 +75,35 @@ impl<D: Disk, S: StateMachine> Replica<D, S> {
         Ok(meta_properties::load(disk)?.and_then(|found| found.directory_id).unwrap_or_default())
     }
 
+    /// As [`Replica::format`], for the first member of a quorum whose voters can change. It is the only voter until it adds others.
+    ///
+    /// # Errors
+    /// If the disk is another's.
+    pub fn format_standalone(config: &Config, disk: &D) -> Result<Uuid, OpenError> {
+        Self::format_dynamic(config, disk, true)
+    }
+
+    /// As [`Replica::format`], for a member that joins a quorum whose voters can change, or that has lost its disk. It asks the members in
+    /// [`Config::voters`] for the leader, and observes until it is added.
+    ///
+    /// # Errors
+    /// If the disk is another's.
+    pub fn format_joining(config: &Config, disk: &D) -> Result<Uuid, OpenError> {
+        Self::format_dynamic(config, disk, false)
+    }
+
+    fn format_dynamic(config: &Config, disk: &D, votes: bool) -> Result<Uuid, OpenError> {
+        if meta_properties::load(disk)?.is_some() {
+            return Self::format(config, disk);
+        }
+        let key = ReplicaKey { id: config.id, directory: Uuid(uuid::Uuid::new_v4().as_u128()) };
+        let voters = Vec::from_iter(votes.then(|| voter(key, Vec::new())));
+        snapshot::save_initial(disk, METADATA, config.clock_origin_ms, &voters)?;
+        let (cluster_id, directory_id) = (config.cluster_id.clone(), Some(key.directory));
+        DataDirectory::format(disk, &MetaProperties { cluster_id, node_id: config.id, directory_id })?;
+        Ok(key.directory)
+    }
+
     /// Opens the disk of this member. The state machine is `blank`, unless there is a snapshot. `seed` should differ from start to start.
     ///
     /// # Errors
@@ -107,7 +138,7 @@ impl<D: Disk, S: StateMachine> Replica<D, S> {
     ) -> Result<Self, OpenError> {
         check(&config)?;
         let election = quorum_state::load(&disk, METADATA)?.unwrap_or_default();
-        let latest = snapshot::list(&disk, METADATA)?.into_iter().max();
+        let latest = snapshot::latest(&disk, METADATA)?;
         // Before the log is opened, so that a damaged snapshot is refused before anything is mended.
         let loaded = latest.map(|id| load_snapshot(&disk, id)).transpose()?;
         let (machine, contained) = match &loaded {
@@ -126,7 +157,11 @@ impl<D: Disk, S: StateMachine> Replica<D, S> {
         let outstanding = Outstanding::from(dice.roll() >> 16);
         let view = log.view().clone();
         let core = config.of_core(directory_id);
-        let core = Quorum::open(core, rules, election, view, latest, dice, now)
+        let mut membership = Membership::default();
+        membership.history = voter_history(&disk, &log, latest)?;
+        membership.contacts =
+            config.voters.iter().map(|voter| voter.id).filter(|id| *id != config.id).collect();
+        let core = Quorum::open_with(core, membership, rules, election, view, latest, dice, now)
             .map_err(|error| OpenError { place: METADATA.to_owned(), message: error.to_string() })?;
         let mut replica = Self {
             log: QuorumLog::new(settings, disk, core, log),
@@ -159,6 +194,27 @@ impl<D: Disk, S: StateMachine> Replica<D, S> {
     /// Takes an input.
     pub fn handle(&mut self, now: Instant, input: Input) {
         self.step(now, |replica| replica.take(input));
+    }
+
+    /// Adds or removes a voter. Unless it is refused, it ends in [`Output::Readable`] with the token: without an error once it is committed, or
+    /// with [`ProposeError::Unknown`].
+    ///
+    /// # Errors
+    /// Why nothing was done.
+    pub fn change_voters(
+        &mut self,
+        now: Instant,
+        token: Token,
+        change: &VoterChange,
+    ) -> Result<(), ChangeError> {
+        let mut result = Err(ChangeError::NotLeader);
+        self.step(now, |replica| {
+            result = replica.log.change_voters(now, change)?.map(|extent| {
+                replica.waiting.push(extent.end - 1, extent.epoch, Waiter::Change(token));
+            });
+            Ok(())
+        });
+        result
     }
 
     /// Lets time pass: what is due is done.
@@ -431,6 +487,7 @@ impl<D: Disk, S: StateMachine> Replica<D, S> {
             self.outputs.push_back(match waiter {
                 Waiter::Proposal(token) => Output::Proposed { token, result: Err(ProposeError::Unknown) },
                 Waiter::Read(token) => Output::Readable { token, result: Err(why) },
+                Waiter::Change(token) => Output::Readable { token, result: Err(ProposeError::Unknown) },
             });
         }
     }
@@ -456,7 +513,9 @@ impl<D: Disk, S: StateMachine> Replica<D, S> {
     fn apply(&mut self, batch: &batch::RecordBatch<'_>) -> Result<(), Fatal> {
         let header = *batch.header();
         let epoch = header.leader_epoch;
-        if !header.is_control() {
+        if header.is_control() {
+            self.answer(header.end_offset() - 1, epoch, None);
+        } else {
             let records = batch.records().map_err(|error| Fatal::new("applying the log", error))?;
             for record in records {
                 let record = record.map_err(|error| Fatal::new("applying the log", error))?;
@@ -477,6 +536,9 @@ impl<D: Disk, S: StateMachine> Replica<D, S> {
                 Waiter::Read(token) => {
                     let result = if is_it { Ok(()) } else { Err(self.not_leader()) };
                     Output::Readable { token, result }
+                }
+                Waiter::Change(token) => {
+                    Output::Readable { token, result: is_it.then_some(()).ok_or(ProposeError::Unknown) }
                 }
                 Waiter::Proposal(token) => {
                     let answer = answer.take().filter(|_| is_it);
@@ -511,7 +573,9 @@ impl<D: Disk, S: StateMachine> Replica<D, S> {
         }
         let id = SnapshotId { end: self.applied, epoch: self.applied_epoch };
         let at = self.settings.timestamp_ms(self.now);
-        let bytes = snapshot::encode(id, at, self.applied_ms, state.chunks(SNAPSHOT_RECORD));
+        let voters = self.log.core().voters_below(id.end);
+        let bytes =
+            snapshot::encode_with_voters(id, at, self.applied_ms, voters, state.chunks(SNAPSHOT_RECORD));
         self.log.take_snapshot(self.now, id, &bytes)?;
         Ok(true)
     }

@@ -12,6 +12,8 @@ pub(crate) enum Waiter {
     Proposal(Token),
     /// For one that was appended after it was asked.
     Read(Token),
+    /// For its VotersRecord.
+    Change(Token),
 }
 
 /// Those that wait for records that this member appended while it leads, in the order of offsets.

@@ -2,9 +2,13 @@
 
 use std::io::{self, Read, Write};
 use std::net::SocketAddr;
+use std::time::Duration;
 
 use highwater_quorum::disk::RealDisk;
-use highwater_quorum::{Config, Epoch, Member, Offset, ProposeError, Replica, RoleName, StateMachine, Tcp};
+use highwater_quorum::{
+    ChangeError, Config, Epoch, Member, NodeId, Offset, ProposeError, Replica, ReplicaKey, RoleName,
+    StateMachine, Tcp, Uuid, VoterError,
+};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};
 
@@ -99,4 +103,58 @@ async fn nonsense_ends_its_own_connection_only() {
         assert!(read.is_err() || answer.is_empty(), "{bytes:?} was answered: {answer:?}");
     }
     assert_eq!(commit(&member).await, 1);
+}
+
+/// Polls until there is something.
+async fn eventually<T>(attempt: impl AsyncFn() -> Option<T>) -> T {
+    let poll = async {
+        loop {
+            match attempt().await {
+                Some(found) => return found,
+                None => tokio::time::sleep(Duration::from_millis(5)).await,
+            }
+        }
+    };
+    tokio::time::timeout(Duration::from_secs(60), poll).await.expect("within a minute")
+}
+
+#[tokio::test]
+async fn member_joins_by_a_snapshot_and_takes_over_from_the_first() {
+    let homes = [tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap()];
+    let listen = async |address: &str| TcpListener::bind(address).await.ok();
+    let listeners = [listen("127.0.0.1:0").await.unwrap(), listen("127.0.0.1:0").await.unwrap()];
+    let addresses =
+        Tcp::fixed((1..).zip(listeners.iter().map(|each| each.local_addr().unwrap().to_string())));
+    let start = |id: i32, listener| {
+        // A snapshot after every record, so that the voters are found in nothing else.
+        let config = Config { snapshot_bytes: 1, ..Config::new("member-test", id, [1]) };
+        let disk = RealDisk::open(homes[id as usize - 1].path()).unwrap();
+        let format = if id == 1 {
+            Replica::<_, Count>::format_standalone
+        } else {
+            Replica::<_, Count>::format_joining
+        };
+        let key = ReplicaKey { id: NodeId(id), directory: format(&config, &disk).unwrap() };
+        let tcp = Tcp::new(&config, listener, addresses.clone());
+        (Member::start(config, disk, Count::default(), tcp).unwrap(), key)
+    };
+    let [one, two] = listeners;
+    let (first, first_key) = start(1, one);
+    assert_eq!(commit(&first).await, 1);
+    let absent = ReplicaKey { id: NodeId(2), directory: Uuid(7) };
+    assert_eq!(first.add_voter(absent).await, Err(VoterError::Refused(ChangeError::NotCaughtUp)));
+
+    let (second, second_key) = start(2, two);
+    eventually(async || first.add_voter(second_key).await.ok()).await;
+    assert_eq!(first.voters().await.unwrap(), [first_key, second_key]);
+    assert_eq!(commit(&first).await, 2);
+    first.remove_voter(first_key).await.unwrap();
+    assert_eq!(eventually(async || second.propose("x").await.ok()).await.answer, 3);
+    assert_eq!(first.status().await.unwrap().role, RoleName::Observer);
+
+    first.stop().await.unwrap();
+    second.stop().await.unwrap();
+    let (second, _) = start(2, listen("127.0.0.1:0").await.unwrap());
+    assert_eq!(second.voters().await.unwrap(), [second_key]);
+    assert_eq!(commit(&second).await, 4);
 }

@@ -54,7 +54,7 @@
 //! - Reassignment of replicas (KIP-455): adding and removing replicas of a foreign log are kept, and never completed.
 //! - Directories that fail while their broker lives, and cordoned ones (KIP-858, KIP-1066): heartbeats do not carry
 //!   them. A replica whose directory is gone gets another when it is back in the ISR, without AssignReplicasToDirs.
-//! - Registration of controllers (KIP-919): known in the log, never written. Voters are static.
+//! - Checks of feature levels against the registrations of controllers (KIP-919).
 //! - Access control, quotas, SCRAM, delegation tokens, policies. A feature other than `metadata.version` and
 //!   `eligible.leader.replicas.version` cannot be set.
 //! - Configuration of single brokers is kept and does not bear on elections. Tiered storage has no configuration.
@@ -290,6 +290,28 @@ impl Controller {
             assert_eq!(extent.base, active.appended, "nobody but the active controller appends metadata");
             active.appended = extent.end;
         }
+    }
+
+    /// The quorum appended control records of its own at `extent`, between two decisions.
+    pub fn skip(&mut self, extent: Extent) {
+        match &mut self.role {
+            Role::Standby => {}
+            Role::Claiming(claim) => claim.start = extent.end - 1,
+            Role::Active(active) => {
+                assert_eq!(extent.base, active.next, "every decision was appended before");
+                active.decisions.push_back(Decided {
+                    start: extent.base,
+                    end: extent.end,
+                    journal: Vec::new(),
+                });
+                (active.appended, active.next, self.applied) = (extent.end, extent.end, extent.end);
+            }
+        }
+    }
+
+    /// Records the registration of a controller (KIP-919). Whether this controller is active, and so did.
+    pub fn register_controller(&mut self, registration: RegisterControllerRecord) -> bool {
+        self.decide(|decision| decision.record(registration)).is_some()
     }
 
     /// The quorum refused the records of the [`Effect::Append`] just taken: this controller does not lead any more.

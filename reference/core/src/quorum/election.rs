@@ -48,10 +48,17 @@ impl Quorum {
         }
         let identity = self.rules().identity();
         let anyone = self.rules().candidates() == Candidates::Anyone;
-        if !self.is_voter() || !anyone && self.voters().index_of(request.candidate, identity).is_none() {
+        let may_stand = match self.is_dynamic() {
+            // `kraft/voters/6`
+            true => request.candidate.id != self.me().id,
+            false => anyone || self.voters().index_of(request.candidate, identity).is_some(),
+        };
+        if !self.may_be_counted() || !may_stand {
             return Some(QuorumError::InconsistentVoterSet);
         }
-        if !is_same(request.voter, self.me(), identity) {
+        // A blank disk must not stand in for the lost one of a static voter.
+        let is_mistaken = self.voters().count() == 0 && request.voter != self.me();
+        if is_mistaken || !is_same(request.voter, self.me(), identity) {
             return Some(QuorumError::InvalidVoterKey);
         }
         (request.epoch < self.epoch).then_some(QuorumError::FencedLeaderEpoch)
@@ -152,7 +159,7 @@ impl Quorum {
         if epoch < self.epoch {
             return Some(QuorumError::FencedLeaderEpoch);
         }
-        if self.voters().index(leader).is_none() {
+        if !self.is_dynamic() && self.voters().index(leader).is_none() {
             return Some(QuorumError::InconsistentVoterSet);
         }
         let other = epoch == self.epoch && self.election().leader.is_some_and(|known| known != leader);
@@ -177,6 +184,9 @@ impl Quorum {
 impl Quorum {
     /// The time of an election has come: asks whether it would win it, or campaigns.
     pub(super) fn stand(&mut self, now: Instant) {
+        if !self.may_campaign() {
+            return self.ask_around(now);
+        }
         if !self.config().pre_vote {
             return self.campaign(now);
         }
@@ -374,7 +384,8 @@ impl Quorum {
         let mut leader = candidate.win(start, self.voters().count());
         self.arm(&mut leader, now);
         self.become_role(Role::Leader(leader));
-        let extent = Extent { epoch: self.epoch, base: start, end: start.saturating_add(1) };
+        let count = 1 + self.record_initial_voters(start);
+        let extent = Extent { epoch: self.epoch, base: start, end: start.saturating_add(count) };
         let (leader, voters) = (self.me().id, self.voters().ids().collect());
         self.effects.push_back(Effect::AppendLeaderChange { extent, leader, voters, granting });
         self.append_own(extent);
@@ -383,7 +394,7 @@ impl Quorum {
         }
     }
 
-    fn arm(&self, leader: &mut Leader, now: Instant) {
+    pub(super) fn arm(&self, leader: &mut Leader, now: Instant) {
         let config = self.config();
         let others = self.own().map_or(self.voters().majority(), |_| self.voters().majority() - 1);
         if others > 0 && self.rules().check_quorum() == CheckQuorum::OfOthers {

@@ -21,25 +21,32 @@ impl Quorum {
         request: Request,
         response: Response,
     ) {
-        let Some(voter) = self.voters().index(from) else { return };
+        let voter = self.voters().index(from);
+        if voter.is_none() && !self.is_dynamic() && self.leader() != Some(from) {
+            return;
+        }
         let (epoch, leader) = response.epoch_and_leader();
         // Whoever grants a vote says thereby that the leader it knew, if any, is no obstacle.
         let is_grant = matches!(&response, Response::Vote(vote) if vote.granted);
-        self.learn(now, epoch, leader.filter(|_| !is_grant));
-        match (&request, response) {
-            (Request::Vote(request), Response::Vote(response)) => {
+        // A node outside the voter set names a dead leader for ever. That must not end every pre-vote round against that leader.
+        let is_doubted = self.is_dynamic()
+            && epoch == self.epoch
+            && matches!(&self.role, Role::Prospective(prospective) if prospective.leader == leader);
+        self.learn(now, epoch, leader.filter(|_| !is_grant && !is_doubted));
+        match (&request, response, voter) {
+            (Request::Vote(request), Response::Vote(response), Some(voter)) => {
                 self.handle_vote_response(now, voter, request, &response);
             }
-            (Request::BeginQuorumEpoch(request), Response::BeginQuorumEpoch(response)) => {
+            (Request::BeginQuorumEpoch(request), Response::BeginQuorumEpoch(response), Some(voter)) => {
                 self.handle_begin_response(voter, request, &response);
             }
-            (Request::EndQuorumEpoch(request), Response::EndQuorumEpoch(_)) => {
+            (Request::EndQuorumEpoch(request), Response::EndQuorumEpoch(_), Some(voter)) => {
                 self.handle_end_response(voter, request)
             }
-            (Request::Fetch(request), Response::Fetch(response)) => {
+            (Request::Fetch(request), Response::Fetch(response), _) => {
                 self.handle_fetched(now, from, request, &response)
             }
-            (Request::FetchSnapshot(request), Response::FetchSnapshot(response)) => {
+            (Request::FetchSnapshot(request), Response::FetchSnapshot(response), _) => {
                 self.handle_snapshot_part(now, from, request, &response);
             }
             // An answer to something else than was asked is none.
@@ -82,6 +89,10 @@ impl Quorum {
     ) {
         let is_outstanding = self.is_outstanding(from, request);
         if response.error.is_some() {
+            if self.is_dynamic() {
+                // Many of those asked may be former voters, or this node itself.
+                self.search_on(now, request);
+            }
             // What another fetch took the place of leaves that outstanding.
             if is_outstanding && response.error != Some(QuorumError::RequestTimedOut) {
                 self.handle_refusal(now, response.error, response.epoch);
@@ -210,6 +221,7 @@ impl Quorum {
             return false;
         }
         self.log.truncate_to(end);
+        self.forget_voters_from(end);
         self.flushing = None;
         self.effects.push_back(Effect::Truncate { end });
         true
@@ -222,7 +234,7 @@ impl Quorum {
         let end = self.log.end();
         if from < end {
             self.effects.push_back(Effect::AppendFetched { end });
-            if self.is_voter() {
+            if self.may_be_counted() {
                 self.flush();
             }
         }
@@ -249,7 +261,7 @@ impl Quorum {
     /// Asks the leader for what comes next, once all that is there is flushed: the fetch acknowledges it (KAFKA-10533).
     pub(super) fn pull(&mut self, now: Instant) {
         let must_flush =
-            self.is_voter() && self.rules().follower_flush() && self.log.flushed() < self.log.end();
+            self.may_be_counted() && self.rules().follower_flush() && self.log.flushed() < self.log.end();
         let retry = now + self.fetch_patience();
         let Some((leader, &Pull { asked, .. })) = self.pull_of() else { return };
         if let Role::Follower(follower) = &mut self.role

@@ -307,7 +307,8 @@ pub enum Effect {
         /// The new end.
         end: Offset,
     },
-    /// Append a LeaderChange control record (KIP-595) at this extent, of one record.
+    /// Append a LeaderChange control record (KIP-595) at this extent. If the extent has room for three records, a KRaftVersionRecord and a
+    /// VotersRecord with [`Quorum::recorded_voters`](super::Quorum::recorded_voters) follow in the same batch.
     AppendLeaderChange {
         /// Where.
         extent: Extent,

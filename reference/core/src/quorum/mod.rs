@@ -61,16 +61,17 @@
 //! that stopped before anybody else heard of it would lock the observer out for good (found by random schedules; Kafka's observers take
 //! note of any).
 //!
-//! # The seam for changes of the voter set
-//! [`Voters`] alone knows who votes, what a majority is, and what a majority has reached. It never changes yet.
+//! # Voters that change
+//! [`Voters`] alone knows who votes, what a majority is, and what a majority has reached. It comes from the configuration until the log or a
+//! snapshot has a VotersRecord ([`Membership`], [`Quorum::change_voters`]). From then on a node can be a voter before it knows. So every node
+//! but a broker takes the roles of a voter, votes and flushes; outside the set it does not campaign, and is reported as an observer.
 //!
 //! # Sources
 //! KIP-595, 630 (snapshots), 853 (directory ids), 996 (pre-vote); Kafka's `QuorumState`, `LeaderState` and `KafkaRaftClient` as published;
 //! the clauses of `specs/kraft.md`, and the flaws of `specs/flaws`.
 //!
 //! # What is not implemented
-//! Changes of the voter set (AddVoter, RemoveVoter, UpdateVoter, VotersRecord; KIP-853 beyond directory ids), and so A27 to A29, A31 to
-//! A34. The cluster id, and the node's endpoints, which are the driver's. Snapshots older than the latest are not served: a
+//! The cluster id, and the node's endpoints, which are the driver's. Snapshots older than the latest are not served: a
 //! follower that was about to fetch one begins again. Batches are the driver's: a leader answers with all that it has,
 //! and the driver cuts. No leadership is handed over but by resigning. The leader's clock gives no lease: reads have to go by
 //! the high watermark.
@@ -81,6 +82,7 @@ mod election;
 mod flaws;
 mod following;
 mod leading;
+mod membership;
 mod message;
 mod role;
 mod rules;
@@ -91,6 +93,7 @@ mod voters;
 pub use config::{Config, NotLeader, OpenError, Timer};
 #[cfg(feature = "flaws")]
 pub use flaws::FLAWS;
+pub use membership::{ChangeError, Membership, VoterChange};
 pub use message::*;
 pub use role::RoleName;
 pub use rules::*;

@@ -12,9 +12,10 @@ use super::role::{
 };
 use super::voters::Voters;
 use super::{
-    Candidates, Config, Effect, ElectionState, FetchRequest, Input, NotLeader, OpenError, ReplicaKey,
-    Request, Response, RestartRole, Rules, SnapshotId, VoteMemory,
+    Candidates, Config, Effect, ElectionState, FetchRequest, Input, Membership, NotLeader, OpenError,
+    ReplicaKey, Request, Response, RestartRole, Rules, SnapshotId, VoteMemory,
 };
+use crate::batch::Voter;
 use crate::{Dice, Epoch, Extent, Instant, LogView, NodeId, Offset, Token};
 
 /// One node of the quorum: voter or observer.
@@ -42,20 +43,49 @@ pub struct Quorum {
     pub(super) effects: VecDeque<Effect>,
 }
 
-/// What never changes while a core is open: shared among its copies, and no part of its hash.
+/// What changes only with the voter set: shared among the copies of a core. Only the recorded voter sets are part of its hash.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct Constant(Arc<Settings>);
 
-#[derive(Debug, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq)]
 struct Settings {
     config: Config,
+    membership: Membership,
     rules: Rules,
     voters: Voters,
     /// The index of this node among the voters, if it is one.
     own: Option<usize>,
 }
 
+impl Settings {
+    /// The voters that are in force, and this node's index among them.
+    fn voters(
+        config: &Config,
+        membership: &Membership,
+        rules: Rules,
+    ) -> Result<(Voters, Option<usize>), OpenError> {
+        let voters = match membership.history.last() {
+            Some((_, voters)) => Voters::recorded(voters)?,
+            None => Voters::configured(config)?,
+        };
+        let own = voters.index_of(config.me, rules.identity()).filter(|_| !membership.never_votes);
+        Ok((voters, own))
+    }
+
+    fn reload(&mut self) {
+        let voters = Self::voters(&self.config, &self.membership, self.rules);
+        (self.voters, self.own) = voters.expect("every voter set was checked when it came");
+    }
+}
+
 impl Constant {
+    /// Changes the recorded voter sets, each of which has been checked.
+    pub(super) fn edit_history(&mut self, edit: impl FnOnce(&mut Vec<(Offset, Vec<Voter>)>)) {
+        let settings = Arc::make_mut(&mut self.0);
+        edit(&mut settings.membership.history);
+        settings.reload();
+    }
+
     pub(super) fn rules(&self) -> Rules {
         self.0.rules
     }
@@ -66,7 +96,9 @@ impl Constant {
 }
 
 impl Hash for Constant {
-    fn hash<H: Hasher>(&self, _state: &mut H) {}
+    fn hash<H: Hasher>(&self, state: &mut H) {
+        self.0.membership.history.iter().for_each(|set| set.hash(state));
+    }
 }
 
 impl Quorum {
@@ -87,22 +119,45 @@ impl Quorum {
         dice: Dice,
         now: Instant,
     ) -> Result<Self, OpenError> {
-        let voters = Voters::configured(&config)?;
-        check_saved(&config, &voters, &saved, rules)?;
+        Self::open_with(config, Membership::default(), rules, saved, log, snapshot, dice, now)
+    }
+
+    /// As [`Quorum::open`], for a quorum whose voters can change. [`Config::voters`] counts only while `membership` has no history, and may be
+    /// empty if there are contacts.
+    ///
+    /// # Errors
+    /// As [`Quorum::open`].
+    #[expect(clippy::too_many_arguments, reason = "those of `open`, and one more")]
+    pub fn open_with(
+        config: Config,
+        membership: Membership,
+        rules: Rules,
+        saved: ElectionState,
+        log: LogView,
+        snapshot: Option<SnapshotId>,
+        dice: Dice,
+        now: Instant,
+    ) -> Result<Self, OpenError> {
+        Voters::configured(&config)?;
+        for (_, voters) in &membership.history {
+            Voters::recorded(voters)?;
+        }
+        let (voters, own) = Settings::voters(&config, &membership, rules)?;
+        if voters.count() == 0 && membership.contacts.is_empty() {
+            return Err(OpenError::NoVoters);
+        }
+        let is_static = membership.history.is_empty() && !config.voters.is_empty();
+        check_saved(&config, is_static.then_some(&voters), &saved, rules)?;
         let snapshot_end = snapshot.map(|snapshot| snapshot.end);
         if log.start() > 0 && snapshot_end.is_none_or(|end| end < log.start()) {
             return Err(OpenError::MissingSnapshot { log_start: log.start(), snapshot_end });
         }
 
-        let own = voters.index_of(config.me, rules.identity());
         let search = Search { next: own.map_or(0, |own| (own + 1) % voters.count()), retry: now };
         let epoch = saved.epoch.max(log.last_epoch()).max(snapshot.map_or(0, |snapshot| snapshot.epoch));
-        let role = match own {
-            Some(_) => Role::Unattached(Unattached::new(Patience::Until(now), search)),
-            None => Role::Observer(Observer::Searching(search)),
-        };
+        let role = Role::Observer(Observer::Searching(search));
         let mut quorum = Self {
-            constant: Constant(Arc::new(Settings { config, rules, voters, own })),
+            constant: Constant(Arc::new(Settings { config, membership, rules, voters, own })),
             dice,
             log,
             flushing: None,
@@ -134,6 +189,7 @@ impl Quorum {
             Input::Snapshot(snapshot) => self.handle_snapshot(now, snapshot),
             Input::Resign => self.resign(now),
         }
+        self.resign_if_removed(now);
     }
 
     /// Appends `count` records (not 0) of the state machine, if this node leads exactly this epoch. The driver appends them at the extent
@@ -158,6 +214,7 @@ impl Quorum {
     pub fn forget_before(&mut self, start: Offset) -> Offset {
         let held = self.snapshot.map_or(0, |snapshot| snapshot.end);
         self.log.forget_before(start.min(held).min(self.log.end()));
+        self.forget_old_voters();
         self.log.start()
     }
 
@@ -172,6 +229,11 @@ impl Quorum {
     /// What the node is.
     pub fn role(&self) -> RoleName {
         match self.role {
+            Role::Unattached(_) | Role::Voted(_) | Role::Follower(_) | Role::Resigned(_)
+                if !self.is_voter() && self.is_dynamic() =>
+            {
+                RoleName::Observer
+            }
             Role::Unattached(_) => RoleName::Unattached,
             Role::Voted(_) => RoleName::Voted,
             Role::Prospective(_) => RoleName::Prospective,
@@ -316,6 +378,10 @@ impl Quorum {
         self.constant.rules()
     }
 
+    pub(super) fn membership(&self) -> &Membership {
+        &self.constant.0.membership
+    }
+
     /// The high watermark, 0 as long as none is known.
     pub(super) fn committed_end(&self) -> Offset {
         self.high_watermark.unwrap_or(0)
@@ -328,7 +394,8 @@ impl Quorum {
     }
 
     pub(super) fn save_election(&mut self) {
-        let election = self.election();
+        let mut election = self.election();
+        election.leader = election.leader.filter(|&leader| !self.would_not_start_with(leader));
         let only_heard = election.voted.is_none() && election.leader.is_none();
         let saves = self.rules().durable_vote() && (self.rules().durable_epoch() || !only_heard);
         if election != self.saved && saves {
@@ -339,6 +406,16 @@ impl Quorum {
                 _ => self.effects.push_back(Effect::SaveElection(election)),
             }
         }
+    }
+
+    /// Whether a saved leader would contradict the static voters at the next start (`kraft/epoch/9`). A broker does not flush its log, so
+    /// it may be back to them.
+    fn would_not_start_with(&self, leader: NodeId) -> bool {
+        let configured = &self.config().voters;
+        self.membership().may_be_upgraded
+            && (!self.is_dynamic() || self.membership().never_votes)
+            && !configured.is_empty()
+            && configured.iter().all(|voter| voter.id != leader)
     }
 
     pub(super) fn send(&mut self, to: NodeId, request: Request) {
@@ -357,12 +434,12 @@ impl Quorum {
         let leader = saved.leader.filter(|_| current);
         let voted = saved.voted.filter(|_| current);
         let fetch = now + self.config().fetch_timeout;
-        let Some(own) = self.own() else {
+        if !self.may_be_counted() {
             if let Some(leader) = leader.filter(|&leader| leader != me.id) {
                 self.role = Role::Observer(Observer::follow(leader, now, fetch));
             }
             return;
-        };
+        }
         let election = now + self.first_election_timeout();
         let patience = Patience::Until(election);
         self.role = match (leader, voted) {
@@ -376,7 +453,7 @@ impl Quorum {
                 Role::Follower(Follower::restarted(leader, voted, now, fetch))
             }
             (None, Some(candidate)) if candidate.id == me.id => {
-                Role::Candidate(Candidate::restarted(Some(own), election, now))
+                Role::Candidate(Candidate::restarted(self.own(), election, now))
             }
             (None, Some(candidate)) => Role::Voted(Voted::restarted(candidate, patience, search)),
             (None, None) => Role::Unattached(Unattached::new(patience, search)),
@@ -452,7 +529,8 @@ impl Quorum {
     }
 
     fn may_follow(&self, leader: NodeId) -> bool {
-        leader != self.me().id && self.voters().index(leader).is_some()
+        let may_lead = self.is_dynamic() || self.membership().may_be_upgraded;
+        leader != self.me().id && (may_lead || self.voters().index(leader).is_some())
     }
 
     /// Takes note of the epoch and the leader that a message names.
@@ -461,6 +539,9 @@ impl Quorum {
     /// it would be locked out by the epoch of a candidate that stopped before anybody else heard of it, for as long as the
     /// others have no reason for an election.
     pub(super) fn learn(&mut self, now: Instant, epoch: Epoch, leader: Option<NodeId>) {
+        if leader.is_none() && !self.may_campaign() {
+            return;
+        }
         if let (Role::Observer(_), Some(leader)) = (&self.role, leader)
             && epoch > self.epoch
             && self.may_follow(leader)
@@ -494,7 +575,7 @@ impl Quorum {
         if self.flushing.is_some_and(|asked| asked <= through) {
             self.flushing = None;
         }
-        if self.is_voter() {
+        if self.may_be_counted() {
             // More may have been appended meanwhile.
             self.flush();
         }
@@ -545,13 +626,13 @@ impl Quorum {
     }
 }
 
+/// `voters` are the static ones. Voters that change say nothing about whom a node followed or voted for.
 fn check_saved(
     config: &Config,
-    voters: &Voters,
+    voters: Option<&Voters>,
     saved: &ElectionState,
     rules: Rules,
 ) -> Result<(), OpenError> {
-    let ids = || voters.ids().collect::<Vec<_>>();
     let me = config.me;
     if saved.epoch < 0 {
         return Err(OpenError::NegativeEpoch(saved.epoch));
@@ -559,6 +640,10 @@ fn check_saved(
     if rules.candidates() == Candidates::Anyone {
         return Ok(());
     }
+    let foreign = saved.voted.filter(|voted| voted.id == me.id && voted.directory != me.directory);
+    let foreign = foreign.map_or(Ok(()), |found| Err(OpenError::ForeignVote { found, expected: me }));
+    let Some(voters) = voters else { return foreign };
+    let ids = || voters.ids().collect::<Vec<_>>();
     let names_me = saved.leader == Some(me.id) || saved.voted.is_some_and(|voted| voted.id == me.id);
     if names_me && voters.index(me.id).is_none() {
         return Err(OpenError::NotAVoter { me: me.id, voters: ids() });
@@ -566,13 +651,11 @@ fn check_saved(
     if let Some(found) = saved.leader.filter(|&leader| voters.index(leader).is_none()) {
         return Err(OpenError::UnknownLeader { found, voters: ids() });
     }
-    if let Some(found) = saved.voted {
-        if found.id == me.id && found.directory != me.directory {
-            return Err(OpenError::ForeignVote { found, expected: me });
-        }
-        if voters.index_of(found, super::Identity::DirectoryId).is_none() {
-            return Err(OpenError::UnknownCandidate { found, voters: ids() });
-        }
+    foreign?;
+    if let Some(found) = saved.voted
+        && voters.index_of(found, super::Identity::DirectoryId).is_none()
+    {
+        return Err(OpenError::UnknownCandidate { found, voters: ids() });
     }
     Ok(())
 }

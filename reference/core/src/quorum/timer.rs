@@ -48,7 +48,7 @@ impl Quorum {
             (Timer::Retry, Role::Prospective(prospective)) => self.has_others().then_some(prospective.retry),
             (Timer::Retry, Role::Candidate(candidate)) => self.has_others().then_some(candidate.retry),
             (Timer::Retry, Role::Resigned(resigned)) => {
-                let told = resigned.told.count() + 1 >= self.voters().count();
+                let told = resigned.told.count() + usize::from(self.is_voter()) >= self.voters().count();
                 (!told).then_some(resigned.retry)
             }
             (
@@ -83,7 +83,7 @@ impl Quorum {
     }
 
     fn has_others(&self) -> bool {
-        self.voters().count() > usize::from(self.is_voter())
+        self.voters().count() > usize::from(self.is_voter()) || !self.contacts().is_empty()
     }
 
     pub(super) fn miss_leader(&mut self, now: Instant) {
@@ -129,9 +129,9 @@ impl Quorum {
 
     /// Asks the next voter who leads, by a fetch that it need not hold. A voter's fetch acknowledges, so it waits for the flush.
     fn search(&mut self, now: Instant) {
-        let flushing = self.is_voter() && self.rules().follower_flush() && self.flush();
+        let flushing = self.may_be_counted() && self.rules().follower_flush() && self.flush();
         let wait = if flushing { self.config().retry_backoff } else { self.config().request_timeout };
-        let (own, count) = (self.own(), self.voters().count());
+        let (own, count) = (self.own(), (self.voters().count() + self.contacts().len()).max(1));
         let (Role::Unattached(Unattached { search, .. })
         | Role::Voted(Voted { search, .. })
         | Role::Observer(Observer::Searching(search))) = &mut self.role
@@ -142,13 +142,13 @@ impl Quorum {
         if flushing {
             return;
         }
-        let asked = search.next;
+        let asked = search.next % count;
         search.next = (asked + 1) % count;
         if Some(search.next) == own {
             search.next = (search.next + 1) % count;
         }
-        let to = self.voters().keys()[asked].id;
-        let request = self.fetch_request(0);
-        self.send(to, request);
+        if let Some(to) = self.peer(asked) {
+            self.send(to, self.fetch_request(0));
+        }
     }
 }

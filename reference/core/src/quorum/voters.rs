@@ -1,8 +1,9 @@
-//! Who votes, and what a majority of them is: the one place that a change of the voter set would change.
+//! Who votes, and what a majority of them is.
 
 use alloc::vec::Vec;
 
 use super::{Config, Identity, OpenError, ReplicaKey};
+use crate::batch::Voter;
 use crate::{NodeId, Offset, Uuid};
 
 /// How many voters a quorum may have at most.
@@ -10,7 +11,7 @@ pub(super) const VOTERS_MAX: usize = 64;
 
 /// The voters, in the order of their ids.
 ///
-/// - Not empty, at most 64, each id once.
+/// - At most 64, each id once. Empty only on a node that has yet to learn them from the log.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Voters {
     keys: Vec<ReplicaKey>,
@@ -36,11 +37,19 @@ impl VoterSet {
 
 impl Voters {
     pub(super) fn configured(config: &Config) -> Result<Self, OpenError> {
-        let mut keys = config.voters.clone();
+        Self::of(config.voters.clone())
+    }
+
+    /// The voters of a VotersRecord.
+    ///
+    /// # Errors
+    /// If there are too many, or an id appears twice.
+    pub fn recorded(voters: &[Voter]) -> Result<Self, OpenError> {
+        Self::of(voters.iter().map(|voter| voter.key).collect())
+    }
+
+    fn of(mut keys: Vec<ReplicaKey>) -> Result<Self, OpenError> {
         keys.sort_unstable();
-        if keys.is_empty() {
-            return Err(OpenError::NoVoters);
-        }
         if keys.len() > VOTERS_MAX {
             return Err(OpenError::TooManyVoters { found: keys.len() });
         }

@@ -12,6 +12,7 @@ mod random;
 mod script;
 mod show;
 mod single;
+mod voters;
 mod world;
 
 use highwater_core::quorum::Rules;

@@ -3,17 +3,22 @@
 //! Whether it is taken here or comes from the leader piece by piece, a snapshot grows under another name (`.part`), and gets its own
 //! when it is whole, checked and durable. So one that has the name can be used.
 
-use highwater_core::batch::{self, BatchBuilder, BatchError, ControlRecord, HEADER_SIZE, control_batch};
+use highwater_core::batch::{
+    self, BatchBuilder, BatchError, ControlRecord, HEADER_SIZE, Voter, control_batch,
+};
 use highwater_core::quorum::SnapshotId;
 use highwater_core::{Offset, batch::Record};
 
-use crate::disk::{Disk, File, join};
+use crate::disk::{Disk, File, join, parent};
 use crate::{Damage, LogError};
 
 const SUFFIX: &str = ".checkpoint";
 const PART: &str = ".checkpoint.part";
 /// A batch of a snapshot takes about so many bytes.
 const BATCH_SIZE: usize = 1 << 16;
+
+/// The snapshot that `storage format` writes. It holds the initial voters, and stands for no record of the log.
+pub const INITIAL: SnapshotId = SnapshotId { end: 0, epoch: 0 };
 
 const CURE: &str = "Remove it: the state is rebuilt from an older snapshot and the log, or from the leader.";
 
@@ -41,9 +46,23 @@ pub fn encode<V: AsRef<[u8]>>(
     last_contained_timestamp: i64,
     values: impl IntoIterator<Item = V>,
 ) -> Vec<u8> {
-    let header = ControlRecord::SnapshotHeader { last_contained_timestamp };
-    let mut bytes = control_batch(0, id.epoch, now, &[header]);
-    let mut end: Offset = 1;
+    encode_with_voters(id, now, last_contained_timestamp, None, values)
+}
+
+/// As [`encode`], with the voter set of a quorum at `kraft.version` 1 (KIP-853).
+pub fn encode_with_voters<V: AsRef<[u8]>>(
+    id: SnapshotId,
+    now: i64,
+    last_contained_timestamp: i64,
+    voters: Option<&[Voter]>,
+    values: impl IntoIterator<Item = V>,
+) -> Vec<u8> {
+    let mut front = vec![ControlRecord::SnapshotHeader { last_contained_timestamp }];
+    if let Some(voters) = voters {
+        front.extend([ControlRecord::KRaftVersion { version: 1 }, ControlRecord::Voters(voters.to_vec())]);
+    }
+    let mut bytes = control_batch(0, id.epoch, now, &front);
+    let mut end = front.len() as Offset;
     let mut records = BatchBuilder::new(end, id.epoch);
     for value in values {
         records.record(now, None, Some(value.as_ref()));
@@ -95,7 +114,7 @@ pub fn decode(bytes: &[u8], mut take: impl FnMut(&Record<'_>)) -> Result<i64, (u
                 ControlRecord::SnapshotHeader { .. } => return Err(fault(&"a second header")),
                 _ if last_contained.is_none() => return Err(fault(&"another record before the header")),
                 ControlRecord::SnapshotFooter => footer = true,
-                // Voters and their protocol's version (KIP-853): static here, so of no use.
+                // Voters and their protocol's version (KIP-853) are for the quorum to read.
                 _ => {}
             }
         }
@@ -114,6 +133,20 @@ pub fn list<D: Disk>(disk: &D, directory: &str) -> Result<Vec<SnapshotId>, LogEr
         Err(error) if error.kind() == std::io::ErrorKind::NotFound => Ok(Vec::new()),
         Err(error) => Err(LogError::io(directory, "list it")(error)),
     }
+}
+
+/// The latest snapshot of a log. [`INITIAL`] does not count.
+pub fn latest<D: Disk>(disk: &D, directory: &str) -> Result<Option<SnapshotId>, LogError> {
+    Ok(list(disk, directory)?.into_iter().max().filter(|id| *id != INITIAL))
+}
+
+/// Writes [`INITIAL`] with these voters, durably, into a directory that it creates if need be.
+pub fn save_initial<D: Disk>(disk: &D, directory: &str, now: i64, voters: &[Voter]) -> Result<(), LogError> {
+    let created = disk.create_directory(directory).and_then(|()| disk.sync_directory(parent(directory)));
+    created.map_err(LogError::io(directory, "create it"))?;
+    let mut writer = SnapshotWriter::create(disk, directory, INITIAL)?;
+    writer.write(&encode_with_voters::<&[u8]>(INITIAL, now, 0, Some(voters), []))?;
+    writer.finish()
 }
 
 /// Removes what is left of snapshots that never became whole.

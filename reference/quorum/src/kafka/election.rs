@@ -234,7 +234,7 @@ epoch_answers!(
 /// Asks.
 pub fn end(asked: &EndQuorumEpochRequest, speaker: &Speaker) -> end_quorum_epoch::EndQuorumEpochRequest {
     use end_quorum_epoch::request::{EndQuorumEpochRequest, PartitionData, ReplicaInfo, TopicData};
-    // Voters are static, so that a node's id says enough of it.
+    // The order of successors is only a hint, so the node id is enough.
     let candidate = |id: &NodeId| ReplicaInfo { candidate_id: id.0, candidate_directory_id: Uuid::ZERO };
     let partition = PartitionData {
         partition_index: 0,

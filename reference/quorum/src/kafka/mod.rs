@@ -3,6 +3,8 @@
 //! [`encode`] makes a frame of what a member wants sent, in the newest version; [`decode`] makes of the frame that answers it what the member
 //! expects. [`asked`] and [`answer`] are the other side, in whatever version the other speaks.
 //!
+//! Where voters change, these messages also say where the leader is (KIP-853). The functions that end in `_located` pass that on.
+//!
 //! # Invariants
 //! - Every field that the core needs comes out as it went in.
 //! - What is not expected (another topic, an error code that no quorum says) is an error here, never a guess.
@@ -15,6 +17,7 @@ mod tests;
 use std::fmt;
 
 use bytes::Bytes;
+use highwater_core::batch::VoterEndpoint;
 use highwater_core::quorum::{Request, Response};
 use highwater_wire::frame::Frame;
 use highwater_wire::header::{RequestHeader, decode_response};
@@ -56,10 +59,37 @@ pub(crate) fn untranslatable<T>(what: impl Into<String>) -> Result<T, Untranslat
 /// # Errors
 /// If it is too long for the protocol.
 pub fn encode(request: &Request, speaker: &Speaker, correlation: i32) -> Result<Frame, Untranslatable> {
+    encode_located(request, speaker, correlation, &[])
+}
+
+/// As [`encode`], with the sender's own endpoints, which a leader announces.
+///
+/// # Errors
+/// As [`encode`].
+pub fn encode_located(
+    request: &Request,
+    speaker: &Speaker,
+    correlation: i32,
+    own: &[VoterEndpoint],
+) -> Result<Frame, Untranslatable> {
+    macro_rules! announce {
+        ($request:expr, $module:ident) => {{
+            let mut request = $request;
+            for VoterEndpoint { name, host, port } in own {
+                let (name, host) = (name.as_str().into(), host.as_str().into());
+                request.leader_endpoints.push(wire::$module::request::LeaderEndpoint {
+                    name,
+                    host,
+                    port: *port,
+                });
+            }
+            ask(&request, speaker, correlation)
+        }};
+    }
     match request {
         Request::Vote(asked) => ask(&election::vote(asked, speaker), speaker, correlation),
-        Request::BeginQuorumEpoch(asked) => ask(&election::begin(asked, speaker), speaker, correlation),
-        Request::EndQuorumEpoch(asked) => ask(&election::end(asked, speaker), speaker, correlation),
+        Request::BeginQuorumEpoch(asked) => announce!(election::begin(asked, speaker), begin_quorum_epoch),
+        Request::EndQuorumEpoch(asked) => announce!(election::end(asked, speaker), end_quorum_epoch),
         Request::Fetch(asked) => ask(&fetch::quorum(asked, speaker), speaker, correlation),
         Request::FetchSnapshot(asked) => ask(&fetch::snapshot(asked, speaker), speaker, correlation),
     }
@@ -75,25 +105,43 @@ fn ask<R: Asks>(request: &R, speaker: &Speaker, correlation: i32) -> Result<Fram
 /// # Errors
 /// If it does not answer that.
 pub fn decode(request: &Request, frame: Bytes) -> Result<(Response, Bytes), Untranslatable> {
+    decode_located(request, frame, &mut None)
+}
+
+/// As [`decode`]. If the response says where the leader is, `leader` is set to its host and port.
+///
+/// # Errors
+/// As [`decode`].
+pub fn decode_located(
+    request: &Request,
+    frame: Bytes,
+    leader: &mut Option<(Str, u16)>,
+) -> Result<(Response, Bytes), Untranslatable> {
+    /// The only node that a quorum's response locates is the leader.
+    macro_rules! said {
+        ($request:ident) => {{
+            let said = said::<wire::$request>(frame)?;
+            let located = said.node_endpoints.first();
+            *leader =
+                located.and_then(|node| Some((node.host.clone(), u16::try_from(i64::from(node.port)).ok()?)));
+            said
+        }};
+    }
     let none = Bytes::new();
     Ok(match request {
-        Request::Vote(_) => {
-            (Response::Vote(election::vote_answered(said::<wire::VoteRequest>(frame)?)?), none)
-        }
+        Request::Vote(_) => (Response::Vote(election::vote_answered(said!(VoteRequest))?), none),
         Request::BeginQuorumEpoch(_) => {
-            let said = said::<wire::BeginQuorumEpochRequest>(frame)?;
-            (Response::BeginQuorumEpoch(election::begin_answered(said)?), none)
+            (Response::BeginQuorumEpoch(election::begin_answered(said!(BeginQuorumEpochRequest))?), none)
         }
         Request::EndQuorumEpoch(_) => {
-            let said = said::<wire::EndQuorumEpochRequest>(frame)?;
-            (Response::EndQuorumEpoch(election::end_answered(said)?), none)
+            (Response::EndQuorumEpoch(election::end_answered(said!(EndQuorumEpochRequest))?), none)
         }
         Request::Fetch(_) => {
-            let (said, bytes) = fetch::quorum_answered(said::<wire::FetchRequest>(frame)?)?;
+            let (said, bytes) = fetch::quorum_answered(said!(FetchRequest))?;
             (Response::Fetch(said), bytes)
         }
         Request::FetchSnapshot(_) => {
-            let (said, bytes) = fetch::snapshot_answered(said::<wire::FetchSnapshotRequest>(frame)?)?;
+            let (said, bytes) = fetch::snapshot_answered(said!(FetchSnapshotRequest))?;
             (Response::FetchSnapshot(said), bytes)
         }
     })
@@ -120,10 +168,27 @@ pub enum Asked {
 /// # Errors
 /// If it cannot be read, or is of no API that members have. The connection is of no more use then.
 pub fn asked(header: &RequestHeader, body: Bytes, cluster: &str) -> Result<Asked, Untranslatable> {
+    asked_located(header, body, cluster, &mut Vec::new())
+}
+
+/// As [`asked`]. The endpoints that a leader announces are added to `leader`.
+///
+/// # Errors
+/// As [`asked`].
+pub fn asked_located(
+    header: &RequestHeader,
+    body: Bytes,
+    cluster: &str,
+    leader: &mut Vec<VoterEndpoint>,
+) -> Result<Asked, Untranslatable> {
     /// Reads one, and says what it is about; or refuses it by the error code of its whole response.
     macro_rules! read {
-        ($request:ident, $response:ident, $kind:ident, $translate:path) => {{
+        ($request:ident, $response:ident, $kind:ident, $translate:path $(, $endpoints:ident)?) => {{
             let request = body_of::<wire::$request>(header, body)?;
+            $(for endpoint in &request.$endpoints {
+                let (name, host) = (endpoint.name.to_string(), endpoint.host.to_string());
+                leader.push(VoterEndpoint { name, host, port: endpoint.port });
+            })?
             let is_ours = request.cluster_id.as_ref().is_none_or(|found| &**found == cluster);
             let refused = match $translate(request) {
                 _ if !is_ours => ErrorCode::INCONSISTENT_CLUSTER_ID,
@@ -137,10 +202,22 @@ pub fn asked(header: &RequestHeader, body: Bytes, cluster: &str) -> Result<Asked
     match header.api {
         Api::Vote => read!(VoteRequest, VoteResponse, Vote, election::vote_asked),
         Api::BeginQuorumEpoch => {
-            read!(BeginQuorumEpochRequest, BeginQuorumEpochResponse, BeginQuorumEpoch, election::begin_asked)
+            read!(
+                BeginQuorumEpochRequest,
+                BeginQuorumEpochResponse,
+                BeginQuorumEpoch,
+                election::begin_asked,
+                leader_endpoints
+            )
         }
         Api::EndQuorumEpoch => {
-            read!(EndQuorumEpochRequest, EndQuorumEpochResponse, EndQuorumEpoch, election::end_asked)
+            read!(
+                EndQuorumEpochRequest,
+                EndQuorumEpochResponse,
+                EndQuorumEpoch,
+                election::end_asked,
+                leader_endpoints
+            )
         }
         Api::Fetch => read!(FetchRequest, FetchResponse, Fetch, fetch::quorum_asked),
         Api::FetchSnapshot => {
@@ -163,21 +240,42 @@ fn body_of<R: Asks>(header: &RequestHeader, body: Bytes) -> Result<R, Untranslat
 /// # Errors
 /// If it answers something else, or cannot be said in the version of the request.
 pub fn answer(header: &RequestHeader, response: &Response, bytes: Bytes) -> Result<Frame, Untranslatable> {
+    answer_located(header, response, bytes, None)
+}
+
+/// As [`answer`], with the host and port of the leader that the response names.
+///
+/// # Errors
+/// As [`answer`].
+pub fn answer_located(
+    header: &RequestHeader,
+    response: &Response,
+    bytes: Bytes,
+    leader: Option<(&str, u16)>,
+) -> Result<Frame, Untranslatable> {
+    let leader = response.epoch_and_leader().1.zip(leader);
+    macro_rules! say {
+        ($module:ident :: $request:ident, $answer:expr) => {{
+            let mut answer = $answer;
+            if let Some((id, (host, port))) = leader {
+                let mut node = wire::$module::response::NodeEndpoint::default();
+                (node.node_id, node.host, node.port) = (id.0, host.into(), port.into());
+                answer.node_endpoints.push(node);
+            }
+            respond::<wire::$request>(&answer, header)
+        }};
+    }
     match (header.api, response) {
-        (Api::Vote, Response::Vote(said)) => {
-            respond::<wire::VoteRequest>(&election::vote_answer(said), header)
-        }
+        (Api::Vote, Response::Vote(said)) => say!(vote::VoteRequest, election::vote_answer(said)),
         (Api::BeginQuorumEpoch, Response::BeginQuorumEpoch(said)) => {
-            respond::<wire::BeginQuorumEpochRequest>(&election::begin_answer(said), header)
+            say!(begin_quorum_epoch::BeginQuorumEpochRequest, election::begin_answer(said))
         }
         (Api::EndQuorumEpoch, Response::EndQuorumEpoch(said)) => {
-            respond::<wire::EndQuorumEpochRequest>(&election::end_answer(said), header)
+            say!(end_quorum_epoch::EndQuorumEpochRequest, election::end_answer(said))
         }
-        (Api::Fetch, Response::Fetch(said)) => {
-            respond::<wire::FetchRequest>(&fetch::quorum_answer(said, bytes), header)
-        }
+        (Api::Fetch, Response::Fetch(said)) => say!(fetch::FetchRequest, fetch::quorum_answer(said, bytes)),
         (Api::FetchSnapshot, Response::FetchSnapshot(said)) => {
-            respond::<wire::FetchSnapshotRequest>(&fetch::snapshot_answer(said, bytes), header)
+            say!(fetch_snapshot::FetchSnapshotRequest, fetch::snapshot_answer(said, bytes))
         }
         (api, _) => untranslatable(format!("an answer to something else than {}", api.name())),
     }

@@ -14,7 +14,7 @@ use tokio::sync::oneshot;
 
 use super::{Event, Mail, Read, Transport};
 use crate::machine::StateMachine;
-use crate::message::{Committed, Input, Output, ProposeError};
+use crate::message::{Committed, Input, Output, ProposeError, VoterError};
 use crate::replica::Replica;
 
 /// How many events are taken before what came of them goes out.
@@ -134,6 +134,23 @@ impl<D: Disk, S: StateMachine, T: Transport> Driver<D, S, T> {
                 self.replica.handle(now, Input::Read { token });
             }
             Event::Look(look) => look(self.replica.machine(), self.replica.status()),
+            Event::Change { change, reply } => {
+                let token = self.token();
+                match self.replica.change_voters(now, token, &change) {
+                    Ok(()) => {
+                        let done: Read<S> = Box::new(move |result| {
+                            let _ = reply.send(result.map(|_| ()).map_err(|_| VoterError::Unknown));
+                        });
+                        self.reads.insert(token, done);
+                    }
+                    Err(why) => {
+                        let _ = reply.send(Err(VoterError::Refused(why)));
+                    }
+                }
+            }
+            Event::Voters(reply) => {
+                let _ = reply.send(self.replica.quorum().voters().keys().to_vec());
+            }
             Event::Flushed(flushed) => self.replica.flushed(now, flushed),
             Event::Resign => self.replica.handle(now, Input::Resign),
             Event::Stop => {}

@@ -15,7 +15,7 @@ use std::thread;
 use std::time::{Instant as Clock, SystemTime, UNIX_EPOCH};
 
 use bytes::Bytes;
-use highwater_core::quorum::{Request, Response};
+use highwater_core::quorum::{ReplicaKey, Request, Response, VoterChange};
 use highwater_core::{Instant, NodeId};
 use highwater_log::Flushed;
 use highwater_log::disk::Disk;
@@ -23,7 +23,7 @@ use tokio::sync::{oneshot, watch};
 
 use crate::config::{Config, OpenError};
 use crate::machine::StateMachine;
-use crate::message::{Committed, ProposeError, Status};
+use crate::message::{Committed, ProposeError, Status, VoterError};
 use crate::replica::Replica;
 use driver::Driver;
 
@@ -108,6 +108,8 @@ enum Event<S: StateMachine> {
     Propose { record: Bytes, reply: oneshot::Sender<Result<Committed<S::Answer>, ProposeError>> },
     Read(Read<S>),
     Look(Look<S>),
+    Change { change: VoterChange, reply: oneshot::Sender<Result<(), VoterError>> },
+    Voters(oneshot::Sender<Vec<ReplicaKey>>),
     Flushed(Flushed),
     Resign,
     Stop,
@@ -239,6 +241,39 @@ impl<S: StateMachine> Member<S> {
     /// If the member has stopped.
     pub async fn status(&self) -> Result<Status, Stopped> {
         self.look(|_, status| status).await
+    }
+
+    /// Makes a member a voter, and waits until that is committed. It must have been formatted by [`Replica::format_joining`], which returned its
+    /// directory id, and have caught up. Every member's [`Transport`] must be able to reach it.
+    ///
+    /// # Errors
+    /// If this member does not lead, another change is under way, or the new member is behind.
+    pub async fn add_voter(&self, key: ReplicaKey) -> Result<(), VoterError> {
+        self.change(VoterChange::Add(crate::log::voter(key, Vec::new()))).await
+    }
+
+    /// Makes a voter an observer, and waits until that is committed. A leader that removes itself resigns then.
+    ///
+    /// # Errors
+    /// If this member does not lead, another change is under way, or the running voters would not be a majority.
+    pub async fn remove_voter(&self, key: ReplicaKey) -> Result<(), VoterError> {
+        self.change(VoterChange::Remove(key)).await
+    }
+
+    async fn change(&self, change: VoterChange) -> Result<(), VoterError> {
+        let (reply, answer) = oneshot::channel();
+        self.events.send(Event::Change { change, reply }).map_err(|_| VoterError::Unknown)?;
+        answer.await.map_err(|_| VoterError::Unknown)?
+    }
+
+    /// The voters by this member's log, in the order of their ids. The last change may not be committed yet.
+    ///
+    /// # Errors
+    /// If the member has stopped.
+    pub async fn voters(&self) -> Result<Vec<ReplicaKey>, Stopped> {
+        let (reply, answer) = oneshot::channel();
+        self.events.send(Event::Voters(reply)).map_err(|_| Stopped)?;
+        answer.await.map_err(|_| Stopped)
     }
 
     /// Gives the lead up, if it has it, and names those who are furthest as successors.

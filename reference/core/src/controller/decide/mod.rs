@@ -49,7 +49,7 @@ pub(super) struct TopicRules {
 
 impl Decision<'_> {
     /// Adds a record, and applies it.
-    fn record(&mut self, record: impl Into<MetadataRecord>) {
+    pub(super) fn record(&mut self, record: impl Into<MetadataRecord>) {
         let record = record.into();
         let applied = self.image.apply_noting(&record, &mut self.journal);
         assert!(applied.is_ok(), "a controller decides what can be applied: {applied:?} of {record:?}");

@@ -23,6 +23,7 @@ impl MetadataVersion {
     const TRANSACTIONS: Self = Self(13);
     const CONTROLLER_REGISTRATION: Self = Self(15);
     const DIRECTORIES: Self = Self(17);
+    const DYNAMIC_VOTERS: Self = Self(21);
     const ELIGIBLE_LEADER_REPLICAS: Self = Self(23);
     const CORDONED_DIRECTORIES: Self = Self(30);
 
@@ -49,6 +50,11 @@ impl MetadataVersion {
     /// Whether replicas are assigned to directories (KIP-858).
     pub fn has_directories(self) -> bool {
         self >= Self::DIRECTORIES
+    }
+
+    /// Whether the quorum's voters may be in the log (KIP-853).
+    pub fn has_dynamic_voters(self) -> bool {
+        self >= Self::DYNAMIC_VOTERS
     }
 
     /// Whether partitions may have eligible leader replicas (KIP-966).

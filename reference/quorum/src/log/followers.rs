@@ -1,7 +1,7 @@
 //! Who fetches the metadata log of the quorum's leader, and how far each has come: what DescribeQuorum says (KIP-595, KIP-836).
 //!
-//! The core counts voters for the high watermark; here is besides when each came, and observers, which count for nothing. None of it decides
-//! anything.
+//! The core counts voters for the high watermark; here is besides when each came, and observers, which count for nothing. Safety does not depend
+//! on it: it only keeps the leader from changes of the voters that would stall the quorum.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -106,23 +106,40 @@ impl Followers {
                 last_caught_up: seen.and_then(|seen| seen.last_caught_up),
             }
         };
-        let voters = core.config().voters.iter().map(|key| {
-            if is_same(*key, me) {
-                let (log_end, now) = (core.log().end(), Some(now));
-                return QuorumReplica {
-                    key: *key,
-                    is_voter: true,
-                    log_end,
-                    last_fetch: now,
-                    last_caught_up: now,
-                };
-            }
-            view(*key, true)
-        });
+        let own = |key, is_voter| {
+            let (log_end, now) = (core.log().end(), Some(now));
+            QuorumReplica { key, is_voter, log_end, last_fetch: now, last_caught_up: now }
+        };
+        let voters = core
+            .voters()
+            .keys()
+            .iter()
+            .map(|key| if is_same(*key, me) { own(*key, true) } else { view(*key, true) });
         let observers = self.seen.iter().filter(|(key, seen)| {
-            let is_voter = core.config().voters.iter().any(|voter| is_same(*voter, **key));
+            let is_voter = core.voters().keys().iter().any(|voter| is_same(*voter, **key));
             !is_voter && now.since(seen.last_fetch) < OBSERVER_SESSION && self.epoch == core.epoch()
         });
-        voters.chain(observers.map(|(key, _)| view(*key, false))).collect()
+        let removed = (!core.is_voter()).then(|| own(me, false));
+        voters.chain(removed).chain(observers.map(|(key, _)| view(*key, false))).collect()
+    }
+
+    /// The replica that has lately fetched as this voter, or the leader if it is that voter.
+    pub(crate) fn running_as(&self, now: Instant, core: &Quorum, voter: ReplicaKey) -> Option<ReplicaKey> {
+        if is_same(voter, core.config().me) {
+            return Some(core.config().me);
+        }
+        let seen = self.seen.iter().filter(|(key, _)| is_same(voter, **key));
+        let (key, seen) = seen.max_by_key(|(_, seen)| seen.last_fetch)?;
+        self.is_recent(now, core, seen.last_fetch).then_some(*key)
+    }
+
+    /// Whether this replica has lately had all that the leader had.
+    pub(crate) fn is_caught_up(&self, now: Instant, core: &Quorum, replica: ReplicaKey) -> bool {
+        let caught_up = self.seen.get(&replica).and_then(|seen| seen.last_caught_up);
+        caught_up.is_some_and(|moment| self.is_recent(now, core, moment))
+    }
+
+    fn is_recent(&self, now: Instant, core: &Quorum, moment: Instant) -> bool {
+        self.epoch == core.epoch() && now.since(moment) <= core.config().fetch_timeout
     }
 }

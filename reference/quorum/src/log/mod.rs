@@ -5,10 +5,13 @@
 //! - The core never hears of bytes that were not checked: checksum, offsets, epochs.
 //! - `incoming` is empty but while an answer is being handled.
 
+mod followers;
+mod voters;
+
 use std::collections::VecDeque;
 
 use bytes::Bytes;
-use highwater_core::batch::{self, ControlRecord};
+use highwater_core::batch::ControlRecord;
 use highwater_core::quorum::{
     self, Effect, FetchSnapshotResponse, Quorum, QuorumError, ReplicaKey, SnapshotId,
 };
@@ -19,6 +22,9 @@ use highwater_log::files::snapshot::{self, SnapshotReader, SnapshotWriter};
 use highwater_log::{Flushed, Flusher, Log, LogError, METADATA, records};
 
 use crate::config::Fatal;
+use followers::Followers;
+pub use followers::QuorumReplica;
+pub use voters::{KRAFT_VERSION, voter, voter_history};
 
 /// What is left for the owner, in order.
 #[derive(Debug)]
@@ -78,6 +84,10 @@ pub struct QuorumLog<D: Disk> {
     grown: u64,
     fetching: Option<SnapshotWriter<D>>,
     incoming: Bytes,
+    /// The VotersRecords in `incoming`.
+    incoming_voters: voters::History,
+    /// Who fetches, while this node leads.
+    followers: Followers,
     flush_asked: bool,
     left: VecDeque<Left>,
 }
@@ -96,6 +106,8 @@ impl<D: Disk> QuorumLog<D> {
             grown,
             fetching: None,
             incoming: Bytes::new(),
+            incoming_voters: Vec::new(),
+            followers: Followers::none(),
             flush_asked: false,
             left: VecDeque::new(),
         }
@@ -133,6 +145,9 @@ impl<D: Disk> QuorumLog<D> {
     /// # Errors
     /// If the disk fails.
     pub fn handle(&mut self, now: Instant, input: quorum::Input) -> Result<(), Fatal> {
+        if let quorum::Input::Request { request: quorum::Request::Fetch(fetch), .. } = &input {
+            self.followers.note(now, &self.core, fetch);
+        }
         self.core.handle(now, input);
         self.drain(now)
     }
@@ -161,11 +176,21 @@ impl<D: Disk> QuorumLog<D> {
         if let quorum::Response::Fetch(fetch) = &mut response {
             records::align(&self.log, &mut fetch.diverging)?;
         }
-        if let Err(why) = checked(&request, &mut response, &bytes) {
-            self.left
-                .push_back(Left::Report(format!("dropped what {from} answered on the quorum's log: {why}")));
-            return self.handle(now, quorum::Input::Failed { to: from, request });
-        }
+        let voters = checked(&request, &mut response, &bytes).and_then(|()| match &response {
+            quorum::Response::Fetch(fetch) if !fetch.records.is_empty() => {
+                let end = fetch.records.last().map_or(0, |last| last.end);
+                voters::in_batches(&records::between(&bytes, Offset::MIN, end))
+            }
+            _ => Ok(Vec::new()),
+        });
+        self.incoming_voters = match voters {
+            Ok(voters) => voters,
+            Err(why) => {
+                let report = format!("dropped what {from} answered on the quorum's log: {why}");
+                self.left.push_back(Left::Report(report));
+                return self.handle(now, quorum::Input::Failed { to: from, request });
+            }
+        };
         self.incoming = bytes;
         let done = self.handle(now, quorum::Input::Response { from, request, response });
         self.incoming = Bytes::new();
@@ -244,12 +269,13 @@ impl<D: Disk> QuorumLog<D> {
             Effect::Truncate { end } => records::truncate(&mut self.log, end)
                 .map_err(|error| Fatal::new(format!("truncating the quorum's log to {end}"), error))?,
             Effect::AppendLeaderChange { extent, leader, voters, granting } => {
-                let batch = self.leader_change(now, extent, leader, &voters, &granting);
-                self.write(&batch)?;
+                let record = self.leader_change(leader, &voters, &granting);
+                self.write_control(now, extent, vec![record])?;
             }
             Effect::AppendFetched { end } => {
                 let bytes = records::between(&self.incoming, Offset::MIN, end);
                 self.write(&bytes)?;
+                self.note_fetched_voters(now, end)?;
             }
             Effect::Flush { .. } => {
                 if !self.flush_asked {
@@ -262,6 +288,7 @@ impl<D: Disk> QuorumLog<D> {
             }
             Effect::RestartFromSnapshot(snapshot) => {
                 self.log.restart(snapshot.end, snapshot.epoch)?;
+                self.note_restored_voters(now, snapshot)?;
                 delete_other_snapshots(&self.disk, snapshot)?;
                 self.grown = 0;
                 self.committed = self.committed.max(snapshot.end);
@@ -288,25 +315,17 @@ impl<D: Disk> QuorumLog<D> {
         Ok(())
     }
 
-    fn leader_change(
-        &self,
-        now: Instant,
-        extent: Extent,
-        leader: NodeId,
-        voters: &[NodeId],
-        granting: &[NodeId],
-    ) -> Vec<u8> {
+    fn leader_change(&self, leader: NodeId, voters: &[NodeId], granting: &[NodeId]) -> ControlRecord {
         let known = self.core.voters();
         let key =
             |id: &NodeId| known.key(*id).unwrap_or(ReplicaKey { id: *id, directory: Default::default() });
-        let record = ControlRecord::LeaderChange {
+        ControlRecord::LeaderChange {
             // Kafka 4.3 reads version 0 only, whatever the record says: its dump fails on others. Who granted their votes is not in it.
             version: 0,
             leader,
             voters: voters.iter().map(key).collect(),
             granting: granting.iter().map(key).collect(),
-        };
-        batch::control_batch(extent.base, extent.epoch, self.settings.timestamp_ms(now), &[record])
+        }
     }
 
     /// Attaches the bytes that an answer announces, and makes it say how many they are.
@@ -339,7 +358,8 @@ impl<D: Disk> QuorumLog<D> {
         self.grown = 0;
     }
 
-    /// Writes a snapshot of what is applied, of which these are the file's bytes, and forgets the log before it.
+    /// Writes a snapshot of what is applied, of which these are the file's bytes, and forgets the log before it. They must hold
+    /// [`Quorum::voters_below`] its end.
     ///
     /// # Errors
     /// If the disk fails.
