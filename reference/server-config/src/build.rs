@@ -12,6 +12,7 @@ use highwater_settings::shown;
 
 use super::hosted::hosted;
 use super::listener::{LOOPBACK, Listeners, host_and_port, is_wildcard};
+use super::quorum::{self, BOOTSTRAP_SERVERS};
 use super::values::Values;
 use super::zookeeper::{self, ZOOKEEPER};
 use super::{ConfigError, Groups, Limits, Place, ServerConfig, Topics, VoterAddress};
@@ -35,6 +36,8 @@ pub(super) fn build(mut values: Values) -> Result<ServerConfig, ConfigError> {
     let node_id = if generated_ids_above.is_some() { NodeId(-1) } else { node_id(&mut values) };
     let voters = if zookeeper.is_some() { no_voters(&mut values) } else { voters(&mut values, node_id) };
     check_voters(&mut values, node_id, roles, &voters);
+    let bootstrap_servers = quorum::bootstrap_servers(&mut values, zookeeper.is_some());
+    let joins_by_itself = quorum::joins_by_itself(&mut values, roles);
     let listeners = Listeners::read(&mut values, roles, zookeeper.is_some());
     let (log_directory, mut further_directories) = log_directories(&mut values);
     let main_takes_partitions = further_directories.contains(&log_directory);
@@ -60,6 +63,9 @@ pub(super) fn build(mut values: Values) -> Result<ServerConfig, ConfigError> {
         zookeeper,
         coordination,
         voters,
+        bootstrap_servers,
+        joins_by_itself,
+        advertised_controllers: listeners.advertised_controllers,
         log_directory,
         further_directories,
         main_takes_partitions,
@@ -85,6 +91,9 @@ fn quorum_trace_file(values: &mut Values, on_zookeeper: bool) -> Option<PathBuf>
     let path = PathBuf::from(values.some_text(KEY)?);
     if on_zookeeper {
         values.refuse(KEY, "a quorum trace file", format!("none when {ZOOKEEPER} is set"), "Remove it.");
+    } else if values.list(VOTERS).is_empty() && !values.list(BOOTSTRAP_SERVERS).is_empty() {
+        let cure = "Remove it: traces cannot show voters that change.";
+        values.refuse(KEY, "a quorum trace file", format!("none unless {VOTERS} is set"), cure);
     }
     Some(path)
 }
@@ -188,8 +197,11 @@ fn voters(values: &mut Values, own: NodeId) -> Vec<VoterAddress> {
             "Remove some; three or five are enough.",
         );
     }
-    if list.is_empty() && !(values.is_tried(VOTERS) && values.given(VOTERS).is_none()) {
-        let cure = format!("Set {VOTERS}=ID@HOST:PORT, listing every controller of the cluster.");
+    let is_dynamic = !values.list(BOOTSTRAP_SERVERS).is_empty();
+    if list.is_empty() && !is_dynamic && !(values.is_tried(VOTERS) && values.given(VOTERS).is_none()) {
+        let cure = format!(
+            "Set {VOTERS}=ID@HOST:PORT, listing every controller of the cluster. For voters that change, set {BOOTSTRAP_SERVERS}=HOST:PORT instead."
+        );
         values.refuse(VOTERS, "nothing", "the controllers of the cluster", cure);
     }
     voters.sort();

@@ -24,7 +24,7 @@
 //!   what stands in a `zoo.cfg`. There is no such server without.
 //! - A key that is set twice is warned of, by both its lines. Kafka takes the last, too, but says nothing.
 //! - Kafka tells the first fault only, without its line.
-//! - The directories of `log.dirs` fail as a unit. Voters are static: `controller.quorum.bootstrap.servers` is refused.
+//! - The directories of `log.dirs` fail as a unit.
 //!
 //! - A file without `process.roles` is that of a broker on ZooKeeper, as in Kafka before 4.0: it has `zookeeper.connect`, and `broker.id` or `node.id`.
 //!
@@ -36,6 +36,7 @@ mod build;
 mod hosted;
 mod listener;
 mod providers;
+mod quorum;
 pub mod table;
 mod values;
 mod write;
@@ -54,6 +55,7 @@ use highwater_node::NodeConfig;
 pub use highwater_node::Roles;
 pub use highwater_settings::{ConfigError, Fault, Place, Warning, properties};
 pub use listener::{LOOPBACK, Listener};
+pub use quorum::parse_voter;
 use values::Values;
 pub use write::NodeFile;
 
@@ -68,7 +70,8 @@ pub struct ServerConfig {
     pub zookeeper: Option<ZooKeeper>,
     /// `highwater.coordination.…`: the server of the coordination service that this broker hosts, if any.
     pub coordination: Option<ServiceConfig>,
-    /// `controller.quorum.voters`, in the order of ids. A node with the role of a controller is one of them, no other is.
+    /// `controller.quorum.voters`, in the order of ids. A node with the role of a controller is one of them, no other is. Empty where
+    /// [`ServerConfig::bootstrap_servers`] lead to the quorum.
     pub voters: Vec<VoterAddress>,
     /// The main data directory: `metadata.log.dir`, or else the first of `log.dirs`.
     pub log_directory: PathBuf,
@@ -95,6 +98,9 @@ pub struct ServerConfig {
     pub controlled_shutdown: bool,
     /// What to know, though nothing is wrong: keys without effect, unknown ones, those that are set twice. Sorted by line.
     pub warnings: Vec<Warning>,
+    bootstrap_servers: Vec<(String, u16)>,
+    joins_by_itself: bool,
+    advertised_controllers: Vec<Listener>,
     /// The rest of `log.dirs`.
     further_directories: Vec<PathBuf>,
     /// Whether the main directory is one of `log.dirs`.

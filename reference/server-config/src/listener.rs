@@ -38,9 +38,18 @@ pub struct Listener {
 pub(super) struct Listeners {
     pub(super) bound: Vec<Listener>,
     pub(super) advertised: Vec<Listener>,
+    /// The controller listeners in `advertised.listeners`.
+    pub(super) advertised_controllers: Vec<Listener>,
     pub(super) controller_names: Vec<String>,
     pub(super) inter_broker: Option<String>,
     pub(super) metrics: Option<(String, u16)>,
+}
+
+impl Listener {
+    /// The host under which others reach a listener that is bound like this.
+    pub(super) fn reachable_host(&self) -> String {
+        if is_wildcard(&self.host) { host_name() } else { self.host.clone() }
+    }
 }
 
 impl fmt::Display for Listener {
@@ -105,6 +114,11 @@ impl Listeners {
         } else {
             listeners.check_unused(values);
         }
+        // What is wrong with them has been told. A wildcard stands for no host.
+        let advertised = elements(values.given(ADVERTISED).unwrap_or_default()).filter_map(listener);
+        let advertised =
+            advertised.filter(|each| listeners.is_controllers(&each.name) && !is_wildcard(&each.host));
+        listeners.advertised_controllers = advertised.collect();
         listeners
     }
 
@@ -195,7 +209,7 @@ impl Listeners {
             _ => (LISTENERS, self.bound.clone()),
         };
         for mut listener in told {
-            // Controllers' listeners may be advertised, and are: to nobody, since voters are static.
+            // Those are advertised to the quorum, not to clients.
             if self.is_controllers(&listener.name) {
                 continue;
             }
@@ -206,7 +220,7 @@ impl Listeners {
                 continue;
             };
             if listener.host.is_empty() {
-                listener.host = if is_wildcard(&bound.host) { host_name() } else { bound.host.clone() };
+                listener.host = bound.reachable_host();
             }
             if is_wildcard(&listener.host) {
                 let cure = format!("Set {ADVERTISED}={}://HOST:{}.", listener.name, listener.port);
@@ -254,7 +268,7 @@ impl Listeners {
         None
     }
 
-    /// What a controller does not use, though it may be checked.
+    /// Checks what a controller without a broker advertises.
     fn check_unused(&self, values: &mut Values) {
         let Some(text) = values.given(ADVERTISED).map(str::to_owned) else { return };
         for listener in parse(values, ADVERTISED, &text) {

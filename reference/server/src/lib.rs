@@ -12,6 +12,8 @@
 //! | [`api`] | answers requests, one module an API |
 //! | group | coordinators of groups, over `__consumer_offsets` |
 //! | peer | what nodes ask of each other, both sides |
+//! | controllers | where the controllers are |
+//! | voters | adds, removes and updates voters; keeps this controller's own entry up to date |
 //! | zookeeper | clusters without a quorum: the session, and what the controller tells |
 //! | (another crate) | a server of the coordination service in the same process, if the file asks for one: [`highwater_coordination`] |
 //! | translate | between the node's types and Kafka's messages |
@@ -25,6 +27,7 @@
 pub mod api;
 mod block_on;
 mod connection;
+mod controllers;
 mod directories;
 mod group;
 mod metrics;
@@ -33,6 +36,7 @@ pub mod runtime;
 mod server;
 mod stopping;
 mod translate;
+mod voters;
 mod zookeeper;
 
 pub use block_on::block_on;

@@ -8,7 +8,6 @@ use std::pin::Pin;
 use std::sync::Arc;
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
-use highwater_core::NodeId;
 use highwater_log::disk::RealDisk;
 use highwater_log::files::meta_properties::{self, MetaProperties};
 use highwater_net::bind;
@@ -24,12 +23,13 @@ use tokio::time::timeout;
 use crate::api::{Context, ListenerKind};
 use crate::config::{Bootstrap, ServerConfig};
 use crate::connection::{Gate, listen};
+use crate::controllers::Controllers;
 use crate::peer::TcpPeers;
 use crate::runtime::{NodeHandle, NodeTask, spawn};
 use crate::stopping::nobody_answers;
 use crate::translate::{FETCH_OF_KAFKA_3, Speaker};
 use crate::zookeeper::{self, Surroundings, Ways};
-use crate::{directories, metrics};
+use crate::{directories, metrics, voters};
 
 /// How long connections may take to be told what they wait for, once the node has stopped.
 const DRAIN_MAX: Duration = Duration::from_secs(2);
@@ -167,10 +167,15 @@ impl Server {
         let cluster_id: Str = node_config.cluster_id.clone().into();
         let (running, lanes) = mpsc::channel(1);
         let client = joined.map(|(client, _)| client);
-        let (node, agent) = start_node(&config, node_config, disk, running, client).await?;
+        let own = config.controller_endpoints(&|name| port_of(&listeners, name));
+        let controllers = Arc::new(Controllers::new(&config, own));
+        let (node, agent) = start_node(&config, node_config, controllers, disk, running, client).await?;
         let mut context = Context::new(node.handle.clone(), config.clone(), cluster_id);
         context.zookeeper = agent;
         let context = Arc::new(context);
+        if config.roles.controller {
+            tokio::spawn(voters::keep_up(context.clone()));
+        }
         let gate = Gate::new(config.limits.clone());
         for (listener, socket) in bound {
             tracing::info!(listener = &*listener.name, address = %listener.address, "listening");
@@ -356,17 +361,18 @@ fn node_config(
     identity: &MetaProperties,
     listeners: &[BoundListener],
 ) -> Result<NodeConfig, StartError> {
-    let port = |name: &str| {
-        let listener = listeners.iter().find(|listener| *listener.name == *name)?;
-        Some(listener.address.port())
-    };
     let bootstrap = Bootstrap::load(&config.log_directory).map_err(StartError)?;
-    config.node_config(identity, bootstrap, port).map_err(StartError)
+    config.node_config(identity, bootstrap, |name| port_of(listeners, name)).map_err(StartError)
+}
+
+fn port_of(listeners: &[BoundListener], name: &str) -> Option<u16> {
+    listeners.iter().find(|listener| *listener.name == *name).map(|listener| listener.address.port())
 }
 
 async fn start_node(
     config: &ServerConfig,
     node_config: NodeConfig,
+    controllers: Arc<Controllers>,
     disk: RealDisk,
     running: mpsc::Sender<()>,
     client: Option<zookeeper_client::Client>,
@@ -388,21 +394,21 @@ async fn start_node(
         },
         timeout_ms: i32::try_from(node_config.controller_request_timeout.as_millis()).unwrap_or(i32::MAX),
     };
-    let voters: BTreeMap<NodeId, (String, u16)> =
-        config.voters.iter().map(|voter| (voter.id, (voter.host.clone(), voter.port))).collect();
     let (inter_broker, setup) =
         (config.inter_broker_listener.clone(), config.limits.connection_setup_timeout);
     let timeouts = node_config.clone();
     let peers = |node: NodeHandle| {
-        let (speaker, voters, running) = (speaker.clone(), voters.clone(), running.clone());
-        TcpPeers::new(node, speaker, &timeouts, voters, inter_broker.clone(), setup, running)
+        TcpPeers::new(node, speaker.clone(), &timeouts, inter_broker.clone(), setup, running.clone())
     };
     let agent = client.map(|client| (client, zookeeper::Handle::new()));
     let handle = agent.as_ref().map(|(_, (handle, _))| handle.clone());
     let ways = |node: NodeHandle| Ways { tcp: peers(node), agent: handle.clone() };
     let directory = config.log_directory.display();
-    let open = move |now| Node::open(node_config, Rules::default(), disk, seed(), now);
-    let node = spawn(origin, config.limits.queued_requests_max, config.quorum_trace_file.clone(), open, ways)
+    let contacts = controllers.contacts();
+    let open =
+        move |now| Node::open_with_contacts(node_config, contacts, Rules::default(), disk, seed(), now);
+    let trace_file = config.quorum_trace_file.clone();
+    let node = spawn(origin, config.limits.queued_requests_max, trace_file, controllers, open, ways)
         .await
         .map_err(|error| StartError(format!("in {directory}: {error}")))?;
     if let (Some((client, (handle, jobs))), Some(zookeeper)) = (agent, &config.zookeeper) {

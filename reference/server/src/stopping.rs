@@ -66,7 +66,7 @@ pub(crate) async fn nobody_answers(node: &NodeHandle, config: &ServerConfig) {
         if since.elapsed() >= election * 2 {
             return;
         }
-        vacant_since = match no_majority(config).await {
+        vacant_since = match no_majority(node, config).await {
             true => vacant_since.or_else(|| Some(Instant::now())),
             false => None,
         };
@@ -98,10 +98,11 @@ async fn zookeeper_is_gone(config: &ServerConfig) {
 }
 
 /// Whether so many voters are gone that the others are no majority.
-async fn no_majority(config: &ServerConfig) -> bool {
-    let others = config.voters.iter().filter(|voter| voter.id != config.node_id);
-    let others = others.map(|voter| (voter.host.clone(), voter.port)).collect();
-    is_minority(config.voters.len(), others).await
+async fn no_majority(node: &NodeHandle, config: &ServerConfig) -> bool {
+    let voters = node.controllers.voters();
+    let others = voters.iter().filter(|id| **id != config.node_id);
+    let others = others.filter_map(|id| node.controllers.address(*id)).collect();
+    is_minority(voters.len(), others).await
 }
 
 /// Whether those that listen are no majority of `all`. Who is not among `asked` does.

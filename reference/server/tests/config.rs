@@ -219,13 +219,13 @@ fn mistakes_are_told_with_line_key_value_and_cure() {
         ),
         (
             BROKER,
-            "controller.quorum.bootstrap.servers=a:9093",
-            "s.properties:6: controller.quorum.bootstrap.servers: found \"a:9093\", expected no value. Remove it, and list all voters in controller.quorum.voters: only static voters are supported.",
+            "controller.quorum.bootstrap.servers=1@a:9093",
+            "s.properties:6: controller.quorum.bootstrap.servers: found \"1@a:9093\", expected a comma-separated list of HOST:PORT, without node ids. Use a value such as 127.0.0.1:9093.",
         ),
         (
             BROKER,
             "controller.quorum.voters=",
-            "s.properties:3: controller.quorum.voters: found nothing, expected the controllers of the cluster. Set controller.quorum.voters=ID@HOST:PORT, listing every controller of the cluster.",
+            "s.properties:3: controller.quorum.voters: found nothing, expected the controllers of the cluster. Set controller.quorum.voters=ID@HOST:PORT, listing every controller of the cluster. For voters that change, set controller.quorum.bootstrap.servers=HOST:PORT instead.",
         ),
         (
             COMBINED,

@@ -9,7 +9,7 @@ use crate::codec::{DecodeError, Form, Input, Output, Wire};
 use crate::{Message, Str};
 
 /// The client's part of a header is never flexible, whatever the rest is.
-const PLAIN: Form = Form { version: 0, flexible: false, nullable: true };
+pub(crate) const PLAIN: Form = Form { version: 0, flexible: false, nullable: true };
 
 /// The header of a request.
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -24,6 +24,7 @@
 pub mod api;
 pub mod codec;
 mod error_code;
+pub mod extension;
 pub mod frame;
 pub mod header;
 mod message;

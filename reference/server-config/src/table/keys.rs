@@ -44,8 +44,6 @@ const NO_PLUGINS: &str = "Remove it: Java classes cannot be loaded.";
 const NO_AUTHORIZER: &str =
     "Remove it: access control is not supported; bind to loopback or a private network.";
 const NO_TIERED: &str = "Remove it: tiered storage is not supported.";
-const STATIC_VOTERS: &str =
-    "Remove it, and list all voters in controller.quorum.voters: only static voters are supported.";
 const NO_CORDONS: &str = "Remove it: every log directory accepts new replicas.";
 
 /// Kafka's keys in the order of names, and ours.
@@ -79,8 +77,8 @@ pub(super) const KEYS: &[Key] = &[
     long("controller.performance.always.log.threshold.ms").or("2000").from(0).ignored(CONTROLLER_CORE).internal(),
     long("controller.performance.sample.period.ms").or("60000").from(100).ignored(CONTROLLER_CORE).internal(),
     int("controller.quorum.append.linger.ms").or("25").from(0).ignored(AT_ONCE),
-    boolean("controller.quorum.auto.join.enable").or("false").only_default(STATIC_VOTERS),
-    list("controller.quorum.bootstrap.servers").or(EMPTY).only_default(STATIC_VOTERS),
+    boolean("controller.quorum.auto.join.enable").or("false"),
+    list("controller.quorum.bootstrap.servers").or(EMPTY),
     int("controller.quorum.election.backoff.max.ms").or("1000").from(0),
     int("controller.quorum.election.timeout.ms").or("1000").from(0),
     int("controller.quorum.fetch.max.bytes").or("1048576").from(1),

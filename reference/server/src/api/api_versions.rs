@@ -5,7 +5,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use highwater_core::controller::MetadataVersion;
 use highwater_log::disk::RealDisk;
-use highwater_node::Node;
+use highwater_node::{KRAFT_FEATURE, KRAFT_VERSION, Node};
 use highwater_wire::frame::Frame;
 use highwater_wire::header::RequestHeader;
 use highwater_wire::messages::ApiVersionsRequest;
@@ -22,9 +22,10 @@ const SOFTWARE_SINCE: i16 = 3;
 const LEVEL_0_SINCE: i16 = 4;
 
 /// The features that this broker supports, with their least and largest levels.
-const FEATURES: [(&str, i16, i16); 2] = [
+pub(crate) const FEATURES: [(&str, i16, i16); 3] = [
     (MetadataVersion::FEATURE, MetadataVersion::LOWEST.0, MetadataVersion::HIGHEST.0),
     ("eligible.leader.replicas.version", 0, 1),
+    (KRAFT_FEATURE, 0, KRAFT_VERSION),
 ];
 
 /// Answers.
@@ -49,6 +50,8 @@ pub(super) async fn begin(
     }
     client.software = Some((name, version));
     let supported = FEATURES.iter().filter(|(_, least, _)| *least > 0 || header.version >= LEVEL_0_SINCE);
+    let supported =
+        supported.filter(|(name, ..)| *name != KRAFT_FEATURE || client.kind != ListenerKind::OnZooKeeper);
     let supported = supported.map(|&(name, min_version, max_version)| SupportedFeatureKey {
         name: Str::from_static(name),
         min_version,
@@ -78,9 +81,10 @@ pub(super) fn unsupported(kind: ListenerKind, correlation: i32) -> Begun {
 
 /// The levels that hold in the cluster, and the offset of the metadata that say so.
 fn finalized(node: &Node<RealDisk>) -> (i64, Vec<FinalizedFeatureKey>) {
-    let features = node.image().features().iter().filter(|(_, level)| **level > 0);
-    let features = features.map(|(name, &level)| FinalizedFeatureKey {
-        name: name.as_str().into(),
+    let features = node.image().features().iter().map(|(name, level)| (name.as_str(), *level));
+    let features = features.chain([(KRAFT_FEATURE, node.kraft_version())]).filter(|(_, level)| *level > 0);
+    let features = features.map(|(name, level)| FinalizedFeatureKey {
+        name: name.into(),
         max_version_level: level,
         min_version_level: level,
     });
@@ -108,6 +112,13 @@ fn served(kind: ListenerKind) -> Vec<ApiVersion> {
         max_version: *api.versions.end(),
     });
     let mut all: Vec<ApiVersion> = versions.chain(refused).collect();
+    for (api_key, versions) in super::raft_voters::apis(kind) {
+        all.push(ApiVersion {
+            api_key: *api_key,
+            min_version: *versions.start(),
+            max_version: *versions.end(),
+        });
+    }
     all.sort_by_key(|api| api.api_key);
     all
 }

@@ -34,7 +34,7 @@ const PARTS_MAX: usize = 10_000;
 const NOBODY: NodeId = NodeId(-1);
 
 /// When a request with this time-out, in milliseconds, is to be answered.
-pub(super) fn deadline(timeout_ms: i32) -> Instant {
+pub(crate) fn deadline(timeout_ms: i32) -> Instant {
     let timeout = Duration::from_millis(timeout_ms.max(0).unsigned_abs().into());
     Instant::now() + timeout.min(PATIENCE_MAX)
 }

@@ -50,11 +50,16 @@ pub(super) async fn begin(
         context.node.look(move |node| brokers(node, &listener, fenced)).await?
     } else {
         let leader = context.node.look(|node| node.active_controller()).await?;
-        let controllers = context.config.voters.iter().map(|voter| DescribeClusterBroker {
-            broker_id: voter.id.0,
-            host: voter.host.as_str().into(),
-            port: voter.port.into(),
-            ..Default::default()
+        let mut ids = context.node.controllers.voters();
+        ids.extend(leader.filter(|leader| !ids.contains(leader)));
+        let controllers = ids.into_iter().filter_map(|id| {
+            let (host, port) = context.node.controllers.address(id)?;
+            Some(DescribeClusterBroker {
+                broker_id: id.0,
+                host: host.into(),
+                port: port.into(),
+                ..Default::default()
+            })
         });
         (leader.map_or(-1, |leader| leader.0), controllers.collect())
     };

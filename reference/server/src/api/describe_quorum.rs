@@ -5,6 +5,7 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
+use highwater_core::batch::VoterEndpoint;
 use highwater_core::{Epoch, Instant, NodeId};
 use highwater_log::disk::RealDisk;
 use highwater_node::{Node, QuorumReplica};
@@ -106,14 +107,14 @@ fn described(context: &Context, node: &Node<RealDisk>) -> DescribeQuorumResponse
     };
     let (voters, observers): (Vec<_>, Vec<_>) =
         node.quorum_replicas().into_iter().partition(|replica| replica.is_voter);
-    let listener_name = context.config.controller_listener_names.first();
-    let nodes = context.config.voters.iter().map(|voter| VoterNode {
-        node_id: voter.id.0,
-        listeners: vec![Listener {
-            name: listener_name.map(|name| name.as_str().into()).unwrap_or_default(),
-            host: voter.host.as_str().into(),
-            port: voter.port,
-        }],
+    let listener = |endpoint: VoterEndpoint| Listener {
+        name: endpoint.name.into(),
+        host: endpoint.host.into(),
+        port: endpoint.port,
+    };
+    let nodes = quorum.voters().ids().map(|id| VoterNode {
+        node_id: id.0,
+        listeners: context.node.controllers.endpoints(id).into_iter().map(listener).collect(),
     });
     let mut response = answer(PartitionData {
         error_message: None,

@@ -8,23 +8,27 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use highwater_core::NodeId;
-use highwater_wire::Request;
+use highwater_wire::extension::{self, Extension};
 use highwater_wire::frame::Frame;
 use highwater_wire::header::decode_response;
+use highwater_wire::{DecodeError, EncodeError, Request, Str};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 
 use super::Context;
+use crate::controllers::Address;
 
-/// How long all of it may take.
-const PATIENCE: Duration = Duration::from_secs(2);
+/// How long all of it may take, if the controller need not wait for anything.
+pub(crate) const PATIENCE: Duration = Duration::from_secs(2);
+
+const CLIENT: Str = Str::from_static("highwater-broker");
 
 /// No answer is longer.
 const ANSWER_MAX: u32 = 16 << 20;
 
 /// Why there is no answer.
 #[derive(Debug)]
-pub(super) struct Unreachable(String);
+pub(crate) struct Unreachable(String);
 
 impl fmt::Display for Unreachable {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -33,26 +37,59 @@ impl fmt::Display for Unreachable {
 }
 
 /// Asks a controller.
-pub(super) async fn ask<R: Request>(
+pub(crate) async fn ask<R: Request>(
     context: &Context,
     to: NodeId,
     request: &R,
     version: i16,
 ) -> Result<R::Response, Unreachable> {
-    let Some(voter) = context.config.voters.iter().find(|voter| voter.id == to) else {
-        return Err(Unreachable(format!("controller {} is not in controller.quorum.voters", to.0)));
-    };
-    let place = format!("controller {} at {}:{}", to.0, voter.host, voter.port);
-    let frame = Frame::request(request, version, 0, Some("highwater-broker".into()))
-        .map_err(|error| Unreachable(format!("{} has {error}", R::NAME)))?;
-    let exchange = exchange((voter.host.as_str(), voter.port), &frame);
-    let answer = match tokio::time::timeout(PATIENCE, exchange).await {
-        Ok(Ok(answer)) => answer,
-        Ok(Err(error)) => return Err(Unreachable(format!("{place}: {error}"))),
-        Err(_) => return Err(Unreachable(format!("{place} did not respond within {PATIENCE:?}"))),
-    };
-    decode_response::<R>(version, answer)
-        .map_err(|error| Unreachable(format!("{place}: its response to {} {error}", R::NAME)))
+    ask_at(to, context.node.controllers.address(to), request, version, PATIENCE).await
+}
+
+/// Asks a controller at this address.
+pub(crate) async fn ask_at<R: Request>(
+    to: NodeId,
+    address: Option<Address>,
+    request: &R,
+    version: i16,
+    patience: Duration,
+) -> Result<R::Response, Unreachable> {
+    let frame = Frame::request(request, version, 0, Some(CLIENT));
+    decode_response::<R>(version, send(to, address, frame, patience).await?)
+        .map_err(|error| undecodable(to, &error))
+}
+
+/// Asks a controller by an API outside [`highwater_wire::Api`].
+pub(crate) async fn ask_extension<R: Extension>(
+    context: &Context,
+    to: NodeId,
+    request: &R,
+    version: i16,
+    patience: Duration,
+) -> Result<R::Response, Unreachable> {
+    let frame = extension::request(request, version, 0, Some(CLIENT));
+    let answer = send(to, context.node.controllers.address(to), frame, patience).await?;
+    extension::decode_response::<R>(version, answer).map_err(|error| undecodable(to, &error))
+}
+
+fn undecodable(from: NodeId, error: &DecodeError) -> Unreachable {
+    Unreachable(format!("the response of controller {} {error}", from.0))
+}
+
+async fn send(
+    to: NodeId,
+    address: Option<Address>,
+    frame: Result<Frame, EncodeError>,
+    patience: Duration,
+) -> Result<Bytes, Unreachable> {
+    let (host, port) =
+        address.ok_or_else(|| Unreachable(format!("controller {} has no known address", to.0)))?;
+    let place = format!("controller {} at {host}:{port}", to.0);
+    let frame = frame.map_err(|error| Unreachable(format!("the request to {place} has {error}")))?;
+    match tokio::time::timeout(patience, exchange((host.as_str(), port), &frame)).await {
+        Ok(answer) => answer.map_err(|error| Unreachable(format!("{place}: {error}"))),
+        Err(_) => Err(Unreachable(format!("{place} did not respond within {patience:?}"))),
+    }
 }
 
 async fn exchange(address: (&str, u16), frame: &Frame) -> io::Result<Bytes> {

@@ -31,10 +31,10 @@
 //! - Documentation strings in DescribeConfigs; loggers as resources.
 
 mod alter_configs;
-mod api_versions;
+pub(crate) mod api_versions;
 mod budget;
 mod cluster;
-mod controller;
+pub(crate) mod controller;
 mod create_partitions;
 mod create_topics;
 mod creation;
@@ -51,7 +51,7 @@ mod describe_topic_partitions;
 mod elect_leaders;
 mod fetch;
 mod find_coordinator;
-mod forward;
+pub(crate) mod forward;
 mod groups;
 mod heartbeat;
 mod init_producer_id;
@@ -66,6 +66,7 @@ mod offset_delete;
 mod offset_fetch;
 mod offset_for_leader_epoch;
 mod produce;
+mod raft_voters;
 mod sync_group;
 mod topics;
 mod unregister_broker;
@@ -225,6 +226,11 @@ pub async fn answer(context: &Arc<Context>, client: &mut Client, frame: Bytes) -
         Ok((header, body)) => begin(context, client, header, body).await,
         Err(HeaderError::UnknownVersion { api: Api::ApiVersions, correlation, .. }) => {
             api_versions::unsupported(client.kind, correlation)
+        }
+        Err(HeaderError::UnknownApi { key, version })
+            if raft_voters::is_served(client.kind, key, version) =>
+        {
+            raft_voters::begin(context.clone(), client.kind, key, version, frame)
         }
         Err(error @ HeaderError::UnknownApi { key, version }) => {
             unsupported::refuse(client.kind, key, version, &frame)

@@ -4,13 +4,16 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use highwater_core::controller::{ControllerError, ControllerRequest, ControllerResponse};
+use highwater_node::KRAFT_FEATURE;
 use highwater_wire::header::RequestHeader;
 use highwater_wire::messages::update_features::request::FeatureUpdateKey;
 use highwater_wire::messages::{UpdateFeaturesRequest, UpdateFeaturesResponse};
 use highwater_wire::{ErrorCode, Str};
+use tokio::time::Instant;
 
-use super::{Begun, Client, Context, controller, decode, ready};
+use super::{Begun, Client, Context, ListenerKind, controller, decode, forward, ready};
 use crate::translate::features;
+use crate::voters;
 
 /// From here on what a level may do stands in its own field.
 const TYPES_SINCE: i16 = 1;
@@ -31,25 +34,33 @@ pub(super) async fn begin(
 ) -> Result<Begun, Begun> {
     let request: UpdateFeaturesRequest = decode(header, body)?;
     let names: Vec<Str> = request.feature_updates.iter().map(|update| update.feature.clone()).collect();
-    let levels = context.node.look(|node| node.image().features().clone()).await?;
+    let (mut levels, kraft_version, leader) = context
+        .node
+        .look(|node| (node.image().features().clone(), node.kraft_version(), node.active_controller()))
+        .await?;
+    levels.insert(KRAFT_FEATURE.to_owned(), kraft_version);
+    let kraft = request.feature_updates.iter().find(|update| update.feature == KRAFT_FEATURE);
+    let kraft = kraft.map(|update| update.max_version_level);
+    let deadline = controller::deadline(request.timeout_ms);
+    // The quorum keeps this feature, so the node cannot pass the request on as it does others.
+    if let Some(leader) = leader.filter(|leader| *leader != context.config.node_id)
+        && kraft.is_some()
+        && client.kind == ListenerKind::Broker
+    {
+        let (address, patience) = (context.node.controllers.address(leader), voters::patience(deadline));
+        let response = forward::ask_at(leader, address, &request, header.version, patience).await;
+        let response = response.unwrap_or_else(|unreachable| {
+            let error = voters::refusal(ErrorCode::REQUEST_TIMED_OUT, &unreachable);
+            features::updated(names.iter().map(|name| &**name), Err(error))
+        });
+        return ready::<UpdateFeaturesRequest>(header, &response);
+    }
     let level = |update: &FeatureUpdateKey| levels.get(&*update.feature).copied().unwrap_or(0);
     let refused =
         request.feature_updates.iter().find_map(|update| check(update, level(update), header.version).err());
     let result = match refused {
         Some(error) => Err(error),
-        None => {
-            let update =
-                |update: &FeatureUpdateKey| (update.feature.to_string(), update.max_version_level.max(0));
-            let asked = ControllerRequest::UpdateFeatures {
-                updates: request.feature_updates.iter().map(update).collect(),
-                validate_only: request.validate_only,
-            };
-            let deadline = controller::deadline(request.timeout_ms);
-            match controller::ask(context, client, asked, deadline).await? {
-                ControllerResponse::UpdateFeatures(result) => result,
-                _ => Err(crate::translate::unanswered()),
-            }
-        }
+        None => update(context, client, &request, kraft, deadline).await,
     };
     let mut response: UpdateFeaturesResponse = features::updated(names.iter().map(|name| &**name), result);
     if header.version < ONE_ANSWER_SINCE && !names.is_empty() {
@@ -57,6 +68,33 @@ pub(super) async fn begin(
         response.error_message = None;
     }
     ready::<UpdateFeaturesRequest>(header, &response)
+}
+
+/// Sets the levels. `kraft` is the one wanted of `kraft.version`, which is checked first and set last.
+async fn update(
+    context: &Context,
+    client: &Client,
+    request: &UpdateFeaturesRequest,
+    kraft: Option<i16>,
+    deadline: Instant,
+) -> Result<(), ControllerError> {
+    let upgrade = match kraft {
+        Some(level) => voters::plan_upgrade(context, level).await?,
+        None => None,
+    };
+    let others = request.feature_updates.iter().filter(|update| update.feature != KRAFT_FEATURE);
+    let asked = ControllerRequest::UpdateFeatures {
+        updates: others.map(|update| (update.feature.to_string(), update.max_version_level.max(0))).collect(),
+        validate_only: request.validate_only,
+    };
+    match controller::ask(context, client, asked, deadline).await? {
+        ControllerResponse::UpdateFeatures(result) => result?,
+        _ => return Err(crate::translate::unanswered()),
+    }
+    match upgrade.filter(|_| !request.validate_only) {
+        Some(upgrade) => voters::change(context, upgrade, Some(deadline)).await,
+        None => Ok(()),
+    }
 }
 
 /// Whether a level may be asked for in this way.

@@ -7,8 +7,10 @@ use std::time::Duration;
 
 use bytes::{Buf, Bytes};
 use highwater_core::NodeId;
+use highwater_core::quorum::Request;
 use highwater_net::Incoming;
-use highwater_node::message::{Input, PeerRequest};
+use highwater_node::message::{Input, PeerRequest, PeerResponse};
+use highwater_quorum::kafka::{self, Untranslatable};
 use highwater_wire::header::correlation_of;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
@@ -116,9 +118,12 @@ async fn connect(shared: &Shared, to: NodeId, lane: Lane) -> Result<TcpStream, S
 
 async fn address(shared: &Shared, to: NodeId, lane: Lane) -> Result<(String, u16), String> {
     // Without a quorum controllers are brokers, too.
-    if lane != Lane::ReplicaFetch && !shared.voters.is_empty() {
-        let voter = shared.voters.get(&to).cloned();
-        return voter.ok_or_else(|| format!("node {} is not in controller.quorum.voters", to.0));
+    if lane != Lane::ReplicaFetch && shared.has_quorum {
+        return shared
+            .node
+            .controllers
+            .address(to)
+            .ok_or_else(|| format!("controller {} has no known address", to.0));
     }
     let name = shared.inter_broker.clone().unwrap_or_default();
     let found = shared.node.look(move |node| {
@@ -189,7 +194,13 @@ impl Connection {
         let Sending { correlation, request } = sending;
         let number = self.next;
         self.next = self.next.wrapping_add(1);
-        match translate::encode(&request, &shared.speaker, number) {
+        let frame = match &request {
+            PeerRequest::Quorum(asked @ (Request::BeginQuorumEpoch(_) | Request::EndQuorumEpoch(_))) => {
+                kafka::encode_located(asked, &shared.speaker.quorum, number, &shared.node.controllers.own)
+            }
+            _ => translate::encode(&request, &shared.speaker, number),
+        };
+        match frame {
             Ok(frame) => {
                 self.out.push(frame.pieces);
                 let deadline = Instant::now() + shared.patience.with(&request);
@@ -213,7 +224,7 @@ impl Connection {
             fail(shared, sent.correlation).await?;
             return Err(Broken::Because("a response to a different request".to_owned()));
         }
-        let input = match translate::decode(&sent.request, frame) {
+        let input = match decode(shared, &sent.request, frame) {
             Ok(response) => Input::Response { correlation: sent.correlation, response },
             Err(error) => {
                 tracing::warn!("dropped a response from another node: {error}");
@@ -222,6 +233,17 @@ impl Connection {
         };
         Ok(shared.node.tell(input).await?)
     }
+}
+
+/// Decodes a response, and notes where it says that the quorum's leader is.
+fn decode(shared: &Shared, request: &PeerRequest, frame: Bytes) -> Result<PeerResponse, Untranslatable> {
+    let PeerRequest::Quorum(request) = request else { return translate::decode(request, frame) };
+    let mut address = None;
+    let (response, bytes) = kafka::decode_located(request, frame, &mut address)?;
+    if let ((epoch, Some(leader)), Some((host, port))) = (response.epoch_and_leader(), address) {
+        shared.node.controllers.heard(epoch, leader, (host.to_string(), port));
+    }
+    Ok(PeerResponse::Quorum(response, bytes))
 }
 
 async fn until(deadline: Option<Instant>) {

@@ -11,7 +11,7 @@
 //! - A connection on which a request stays unanswered for longer than the node waits for it is closed: the next may find another way.
 //!
 //! # Addresses
-//! Controllers are where `controller.quorum.voters` says; brokers are where the image says that they registered, which is looked up at each
+//! Controllers are where [`Controllers`](crate::controllers::Controllers) says; brokers are where the image says that they registered, which is looked up at each
 //! connecting. A lane connects when there is something to send, and holds on to the connection. How soon it is tried again is the node's matter:
 //! it has its own backoffs.
 //!
@@ -22,7 +22,7 @@
 mod lane;
 pub(crate) mod serve;
 
-use std::collections::{BTreeMap, HashMap};
+use std::collections::HashMap;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -34,6 +34,7 @@ use highwater_node::message::PeerRequest;
 use tokio::runtime::Handle;
 use tokio::sync::mpsc;
 
+use crate::controllers::Address;
 use crate::runtime::{NodeHandle, Peers};
 use crate::translate::Speaker;
 
@@ -97,7 +98,8 @@ impl Patience {
 struct Shared {
     node: NodeHandle,
     speaker: Speaker,
-    voters: BTreeMap<NodeId, (String, u16)>,
+    /// Without a quorum, controllers are brokers.
+    has_quorum: bool,
     /// The listener at which brokers reach each other.
     inter_broker: Option<String>,
     connection_setup_timeout: Duration,
@@ -118,7 +120,8 @@ pub(crate) struct TcpPeers {
     runtime: Handle,
     /// Held by each lane as long as it runs.
     running: mpsc::Sender<()>,
-    lanes: HashMap<(NodeId, Lane), mpsc::UnboundedSender<Sending>>,
+    /// Each with the address of its controller when it was opened.
+    lanes: HashMap<(NodeId, Lane), (Option<Address>, mpsc::UnboundedSender<Sending>)>,
 }
 
 impl TcpPeers {
@@ -127,7 +130,6 @@ impl TcpPeers {
         node: NodeHandle,
         speaker: Speaker,
         config: &NodeConfig,
-        voters: BTreeMap<NodeId, (String, u16)>,
         inter_broker: Option<String>,
         connection_setup_timeout: Duration,
         running: mpsc::Sender<()>,
@@ -137,7 +139,8 @@ impl TcpPeers {
             replica: config.replica_socket_timeout,
             controller: config.controller_request_timeout,
         };
-        let shared = Shared { node, speaker, voters, inter_broker, connection_setup_timeout, patience };
+        let has_quorum = !config.zookeeper;
+        let shared = Shared { node, speaker, has_quorum, inter_broker, connection_setup_timeout, patience };
         Self { shared: Arc::new(shared), runtime: Handle::current(), running, lanes: HashMap::new() }
     }
 }
@@ -146,16 +149,22 @@ impl Peers for TcpPeers {
     /// How much may wait for a lane is bounded by how much the node leaves outstanding.
     fn send(&mut self, to: NodeId, correlation: u64, request: PeerRequest) {
         let lane = Lane::of(&request);
-        let sender = self.lanes.entry((to, lane)).or_insert_with(|| {
+        let address =
+            if lane == Lane::ReplicaFetch { None } else { self.shared.node.controllers.address(to) };
+        if address.is_some() && self.lanes.get(&(to, lane)).is_some_and(|(opened, _)| *opened != address) {
+            // The controller has moved, and another process may still answer at the old address.
+            self.lanes.remove(&(to, lane));
+        }
+        let (_, sender) = self.lanes.entry((to, lane)).or_insert_with(|| {
             let (sender, requests) = mpsc::unbounded_channel();
             let (shared, running) = (self.shared.clone(), self.running.clone());
             self.runtime.spawn(async move {
                 lane::run(shared, to, lane, requests).await;
                 drop(running);
             });
-            sender
+            (address, sender)
         });
-        // A lane ends with the node only.
+        // A lane runs as long as its sender is kept.
         let _ = sender.send(Sending { correlation, request });
     }
 }

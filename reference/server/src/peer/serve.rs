@@ -8,7 +8,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use highwater_core::NodeId;
 use highwater_core::controller::{ControllerRequest, ControllerResponse};
-use highwater_core::quorum::Request;
+use highwater_core::quorum::{BeginQuorumEpochRequest, EndQuorumEpochRequest, Request};
 use highwater_node::message::{PeerRequest, PeerResponse};
 use highwater_quorum::kafka::{self, Asked};
 use highwater_wire::frame::Frame;
@@ -56,19 +56,31 @@ pub(crate) async fn quorum(
     header: &RequestHeader,
     body: Bytes,
 ) -> Result<Begun, Begun> {
-    let asked = kafka::asked(header, body, &context.cluster_id);
+    let mut announced = Vec::new();
+    let asked = kafka::asked_located(header, body, &context.cluster_id, &mut announced);
     let request = match asked.map_err(|error| Begun::Close(error.to_string()))? {
         Asked::Request(request) => request,
         Asked::Refused(frame) => return Ok(Begun::Ready(frame)),
     };
+    let controllers = context.node.controllers.clone();
+    if let Request::BeginQuorumEpoch(BeginQuorumEpochRequest { epoch, leader, .. })
+    | Request::EndQuorumEpoch(EndQuorumEpochRequest { epoch, leader, .. }) = request
+        && let Some(address) = controllers.pick(&announced)
+    {
+        controllers.heard(epoch, leader, address);
+    }
     let pending = context.node.submit_of_peer(sender(&request), PeerRequest::Quorum(request)).await?;
     let header = header.clone();
     Ok(Begun::Later(Box::pin(async move {
         match pending.await {
-            Ok(PeerResponse::Quorum(response, bytes)) => match kafka::answer(&header, &response, bytes) {
-                Ok(frame) => Answer::Frame(frame),
-                Err(error) => Answer::Close(error.to_string()),
-            },
+            Ok(PeerResponse::Quorum(response, bytes)) => {
+                let leader = response.epoch_and_leader().1.and_then(|leader| controllers.address(leader));
+                let leader = leader.as_ref().map(|(host, port)| (host.as_str(), *port));
+                match kafka::answer_located(&header, &response, bytes, leader) {
+                    Ok(frame) => Answer::Frame(frame),
+                    Err(error) => Answer::Close(error.to_string()),
+                }
+            }
             Ok(_) => Answer::Close("the node returned the wrong type of response".to_owned()),
             Err(stopped) => stopped.into(),
         }

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::task::{Context, Poll};
 
-use highwater_core::{NodeId, Token};
+use highwater_core::{Instant, NodeId, Token};
 use highwater_log::disk::RealDisk;
 use highwater_node::Node;
 use highwater_node::message::{ClientRequest, ClientResponse, Input, PeerRequest, PeerResponse};
@@ -15,9 +15,13 @@ use tokio::sync::{mpsc, oneshot, watch};
 
 use super::catalog::Catalog;
 use super::leads::{Leads, Term};
+use crate::controllers::Controllers;
 
 /// Looks at the node.
 type Look = Box<dyn FnOnce(&Node<RealDisk>) + Send>;
+
+/// Calls the node, at the node's time.
+type Call = Box<dyn FnOnce(&mut Node<RealDisk>, Instant) + Send>;
 
 /// What the node's task is asked to do.
 pub(super) enum Job {
@@ -31,6 +35,8 @@ pub(super) enum Job {
     Peer { token: Token, from: NodeId, request: PeerRequest, reply: oneshot::Sender<PeerResponse> },
     /// Look.
     Look(Look),
+    /// Call.
+    Call(Call),
     /// Go, as in a crash: nothing is said, nothing is written.
     Abandon,
 }
@@ -42,6 +48,8 @@ pub struct NodeHandle {
     tokens: Arc<AtomicU64>,
     leads: watch::Receiver<Leads>,
     catalog: watch::Receiver<Catalog>,
+    /// Where the controllers are.
+    pub(crate) controllers: Arc<Controllers>,
 }
 
 /// The node has stopped, or stopped before it answered: what became of the request is not known.
@@ -69,8 +77,9 @@ impl NodeHandle {
         jobs: mpsc::Sender<Job>,
         leads: watch::Receiver<Leads>,
         catalog: watch::Receiver<Catalog>,
+        controllers: Arc<Controllers>,
     ) -> Self {
-        Self { jobs, tokens: Arc::default(), leads, catalog }
+        Self { jobs, tokens: Arc::default(), leads, catalog, controllers }
     }
 
     /// What the node last published of its metadata.
@@ -165,6 +174,16 @@ impl NodeHandle {
         // Nobody may be there any more to hear what was seen.
         let job = Job::Look(Box::new(move |node| drop(reply.send(look(node)))));
         self.send(job).await?;
+        answer.await.map_err(|_| Stopped)
+    }
+
+    /// As [`NodeHandle::look`], for what changes the node or needs its time.
+    pub(crate) async fn call<R: Send + 'static>(
+        &self,
+        call: impl FnOnce(&mut Node<RealDisk>, Instant) -> R + Send + 'static,
+    ) -> Result<R, Stopped> {
+        let (reply, answer) = oneshot::channel();
+        self.send(Job::Call(Box::new(move |node, now| drop(reply.send(call(node, now)))))).await?;
         answer.await.map_err(|_| Stopped)
     }
 

@@ -3,9 +3,10 @@
 use std::collections::HashMap;
 use std::path::PathBuf;
 use std::pin::pin;
+use std::sync::Arc;
 use std::time::{Duration, Instant as Clock};
 
-use highwater_core::{Instant, NodeId, Token};
+use highwater_core::{Epoch, Instant, NodeId, Offset, Token};
 use highwater_log::disk::RealDisk;
 use highwater_node::message::{ClientResponse, Input, Output, PeerRequest, PeerResponse};
 use highwater_node::{Node, OpenError};
@@ -16,6 +17,7 @@ use super::flush::Flushers;
 use super::handle::{Job, NodeHandle};
 use super::leads::Observer;
 use super::trace::TraceFile;
+use crate::controllers::Controllers;
 
 /// How many jobs are done before what is due and what came of them are looked at.
 const BATCH_MAX: usize = 64;
@@ -50,6 +52,9 @@ struct Driver<P: Peers> {
     flushers: Flushers,
     observer: Observer,
     catalog: watch::Sender<Catalog>,
+    controllers: Arc<Controllers>,
+    /// The epoch, and the offset of the voter set, that `controllers` was told last.
+    followed: Option<(Epoch, Option<Offset>)>,
     trace: Option<TraceFile>,
 }
 
@@ -63,13 +68,14 @@ pub(crate) async fn spawn<P: Peers>(
     origin: Clock,
     jobs_max: usize,
     trace_file: Option<PathBuf>,
+    controllers: Arc<Controllers>,
     open: impl FnOnce(Instant) -> Result<Node<RealDisk>, OpenError> + Send + 'static,
     peers: impl FnOnce(NodeHandle) -> P,
 ) -> Result<NodeTask, OpenError> {
     let (sender, jobs) = mpsc::channel(jobs_max.max(1));
     let (observer, leads) = Observer::new();
     let catalog = watch::Sender::new(Catalog::default());
-    let handle = NodeHandle::new(sender, leads, catalog.subscribe());
+    let handle = NodeHandle::new(sender, leads, catalog.subscribe(), controllers.clone());
     let (ending, ended) = watch::channel(None);
     let (opening, opened) = oneshot::channel();
     let peers = peers(handle.clone());
@@ -92,6 +98,8 @@ pub(crate) async fn spawn<P: Peers>(
                     flushers,
                     observer,
                     catalog,
+                    controllers,
+                    followed: None,
                     trace,
                 };
                 driver.run(jobs).await
@@ -185,9 +193,10 @@ impl<P: Peers> Driver<P> {
                 self.node.handle(now, Input::Request { token, from, request });
             }
             Job::Look(look) => {
-                self.publish_catalog();
+                self.publish();
                 look(&self.node);
             }
+            Job::Call(call) => call(&mut self.node, now),
             Job::Abandon => {}
         }
     }
@@ -201,7 +210,13 @@ impl<P: Peers> Driver<P> {
         }
     }
 
-    fn publish_catalog(&self) {
+    /// Updates what other tasks know of the node without asking it.
+    fn publish(&mut self) {
+        let quorum = self.node.quorum();
+        let state = (quorum.epoch(), quorum.recorded_voters().map(|(offset, _)| offset));
+        if self.followed.replace(state) != Some(state) {
+            self.controllers.follow(quorum);
+        }
         if self.catalog.borrow().applied != self.node.metadata_applied() {
             self.catalog.send_replace(Catalog::of(&self.node));
         }
@@ -209,7 +224,7 @@ impl<P: Peers> Driver<P> {
 
     /// Hands out what the node wants said; its end, if that is among it. Who has stopped to wait is no concern.
     fn hand_out(&mut self) -> Option<Result<(), String>> {
-        self.publish_catalog();
+        self.publish();
         self.observer.look(&self.node);
         while let Some(output) = self.node.poll() {
             match output {

@@ -109,7 +109,10 @@ fn features_are_told_with_their_levels() {
             response.supported_features.iter().map(|feature| feature.name.to_string()).collect::<Vec<_>>()
         };
         assert_eq!(supported(&older), ["metadata.version"], "a level of 0 breaks older clients");
-        assert_eq!(supported(&newer), ["metadata.version", "eligible.leader.replicas.version"]);
+        assert_eq!(
+            supported(&newer),
+            ["metadata.version", "eligible.leader.replicas.version", "kraft.version"]
+        );
         assert!(newer.finalized_features_epoch >= 0);
         let finalized = newer.finalized_features.iter().find(|feature| feature.name == "metadata.version");
         assert!(finalized.is_some_and(|feature| feature.max_version_level > 0));

@@ -1,6 +1,7 @@
 //! The messages, one file an API: structures and fields in Kafka's names, with the versions that have them, as in Kafka 4.3.1's schemas
 //! (`common/message` of its client library).
 
+pub mod add_raft_voter;
 pub mod allocate_producer_ids;
 pub mod alter_configs;
 pub mod alter_partition;
@@ -9,6 +10,7 @@ pub mod begin_quorum_epoch;
 pub mod broker_heartbeat;
 pub mod broker_registration;
 pub mod controlled_shutdown;
+pub mod controller_registration;
 pub mod create_partitions;
 pub mod create_topics;
 pub mod delete_groups;
@@ -41,13 +43,16 @@ pub mod offset_delete;
 pub mod offset_fetch;
 pub mod offset_for_leader_epoch;
 pub mod produce;
+pub mod remove_raft_voter;
 pub mod stop_replica;
 pub mod sync_group;
 pub mod unregister_broker;
 pub mod update_features;
 pub mod update_metadata;
+pub mod update_raft_voter;
 pub mod vote;
 
+pub use add_raft_voter::{AddRaftVoterRequest, AddRaftVoterResponse};
 pub use allocate_producer_ids::{AllocateProducerIdsRequest, AllocateProducerIdsResponse};
 pub use alter_configs::{AlterConfigsRequest, AlterConfigsResponse};
 pub use alter_partition::{AlterPartitionRequest, AlterPartitionResponse};
@@ -56,6 +61,7 @@ pub use begin_quorum_epoch::{BeginQuorumEpochRequest, BeginQuorumEpochResponse};
 pub use broker_heartbeat::{BrokerHeartbeatRequest, BrokerHeartbeatResponse};
 pub use broker_registration::{BrokerRegistrationRequest, BrokerRegistrationResponse};
 pub use controlled_shutdown::{ControlledShutdownRequest, ControlledShutdownResponse};
+pub use controller_registration::{ControllerRegistrationRequest, ControllerRegistrationResponse};
 pub use create_partitions::{CreatePartitionsRequest, CreatePartitionsResponse};
 pub use create_topics::{CreateTopicsRequest, CreateTopicsResponse};
 pub use delete_groups::{DeleteGroupsRequest, DeleteGroupsResponse};
@@ -90,9 +96,11 @@ pub use offset_delete::{OffsetDeleteRequest, OffsetDeleteResponse};
 pub use offset_fetch::{OffsetFetchRequest, OffsetFetchResponse};
 pub use offset_for_leader_epoch::{OffsetForLeaderEpochRequest, OffsetForLeaderEpochResponse};
 pub use produce::{ProduceRequest, ProduceResponse};
+pub use remove_raft_voter::{RemoveRaftVoterRequest, RemoveRaftVoterResponse};
 pub use stop_replica::{StopReplicaRequest, StopReplicaResponse};
 pub use sync_group::{SyncGroupRequest, SyncGroupResponse};
 pub use unregister_broker::{UnregisterBrokerRequest, UnregisterBrokerResponse};
 pub use update_features::{UpdateFeaturesRequest, UpdateFeaturesResponse};
 pub use update_metadata::{UpdateMetadataRequest, UpdateMetadataResponse};
+pub use update_raft_voter::{UpdateRaftVoterRequest, UpdateRaftVoterResponse};
 pub use vote::{VoteRequest, VoteResponse};
