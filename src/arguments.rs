@@ -118,9 +118,12 @@ pub(crate) enum Subcommand {
     #[cfg(feature = "full")]
     #[command(after_help = GROUPS_EXAMPLES)]
     Groups(highwater_tool::groups::GroupsArgs),
-    /// Describe the metadata quorum (kafka-metadata-quorum.sh)
+    /// Describe the quorum, change its voters (kafka-metadata-quorum.sh)
     #[cfg(feature = "full")]
     Quorum(highwater_tool::quorum::QuorumArgs),
+    /// Show and change feature levels (kafka-features.sh)
+    #[cfg(feature = "full")]
+    Features(highwater_tool::features::FeaturesArgs),
     /// Elect preferred or unclean leaders (kafka-leader-election.sh)
     #[cfg(feature = "full")]
     Elect(highwater_tool::elect::ElectArgs),

@@ -23,8 +23,8 @@ const GROUPS: [(&str, Option<Feature>, &[&str]); 5] = [
         "Operators: Kafka's and ZooKeeper's console tools",
         Some(Feature::Full),
         &[
-            "topics", "produce", "consume", "groups", "configs", "quorum", "elect", "storage", "dump-log",
-            "metadata", "zk",
+            "topics", "produce", "consume", "groups", "configs", "quorum", "features", "elect", "storage",
+            "dump-log", "metadata", "zk",
         ],
     ),
     ("Everyone: set-up and reference", None, &["completions", "man", "schema"]),

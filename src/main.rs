@@ -118,6 +118,10 @@ fn main() -> ExitCode {
         #[cfg(feature = "full")]
         Subcommand::Quorum(arguments) => tool::run(|out, err| quorum::run(arguments, out, err)),
         #[cfg(feature = "full")]
+        Subcommand::Features(arguments) => {
+            tool::run(|out, err| highwater_tool::features::run(arguments, out, err))
+        }
+        #[cfg(feature = "full")]
         Subcommand::Elect(arguments) => tool::run(|out, err| elect::run(arguments, out, err)),
         #[cfg(feature = "full")]
         Subcommand::Configs(arguments) => tool::run(|out, err| configs::run(arguments, out, err)),

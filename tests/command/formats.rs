@@ -95,6 +95,16 @@ fn node_with_several_directories_opens() {
 }
 
 #[test]
+fn controller_finds_the_voters_in_its_snapshot_and_its_log() {
+    let sample = Sample::of_version(4, "voters");
+    let controller = sample.serve("broker two.properties --override listeners=CONTROLLER://127.0.0.1:0");
+    let status =
+        sample.run(0, &format!("quorum --bootstrap-controller {} describe --status", controller.address));
+    let voters = status.lines().find(|line| line.starts_with("CurrentVoters")).unwrap();
+    assert!(voters.contains(r#"[{"id": 2, "directoryId": ""#) && !voters.contains(r#""id": 1"#), "{status}");
+}
+
+#[test]
 fn broker_on_zookeeper_opens() {
     let sample = Sample::copy("zookeeper-mode");
     let zookeeper = sample.serve("coordination zoo.cfg");

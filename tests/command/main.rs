@@ -20,3 +20,4 @@ mod shipped;
 mod simulate;
 mod support;
 mod verdicts;
+mod voters;

@@ -17,10 +17,11 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use bytes::{Bytes, BytesMut};
+use highwater_wire::extension::{self, Extension};
 use highwater_wire::frame::Frame;
 use highwater_wire::header::{correlation_of, decode_response};
 use highwater_wire::messages::{ApiVersionsRequest, ApiVersionsResponse};
-use highwater_wire::{ErrorCode, Message, Request, Str};
+use highwater_wire::{EncodeError, ErrorCode, Message, Request, Str};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 use tokio::net::tcp::{OwnedReadHalf, OwnedWriteHalf};
@@ -282,6 +283,37 @@ impl Connection {
             _ => Err(self.line.failure(R::API.name(), &state, "it could not be written")),
         }
     }
+
+    /// As [`Connection::ask`], in version 0 of an API outside [`highwater_wire::Api`].
+    ///
+    /// # Errors
+    /// If the other side does not serve it, or does not answer in time.
+    pub async fn ask_extension<R: Extension>(&self, request: &R) -> Result<R::Response, ClientError> {
+        let (line, api) = (&self.line, R::NAME.trim_end_matches("Request"));
+        if self.versions.get(&R::KEY).is_none_or(|(lowest, _)| *lowest > 0) {
+            return Err(ClientError::Unsupported { place: line.place.clone(), api });
+        }
+        let correlation = line.next.fetch_add(1, Ordering::Relaxed);
+        let frame = extension::request(request, 0, correlation, Some(line.config.client_id.clone()));
+        let frame = frame.map_err(|error| line.unencodable(api, 0, error))?;
+        let (reply, receiver) = oneshot::channel();
+        let state = Arc::new(AtomicU8::new(state::QUEUED));
+        line.push(
+            api,
+            Outgoing { frame, correlation, state: state.clone(), reply: Some(reply), written: None },
+        )
+        .await?;
+        let because = match timeout(line.config.request_timeout, receiver).await {
+            Ok(Ok(frame)) => match extension::decode_response::<R>(0, frame) {
+                Ok(response) => return Ok(response),
+                Err(error) => format!("cannot decode the response: it {error}"),
+            },
+            Ok(Err(_)) => line.shared.why(),
+            Err(_) => format!("no response within {} ms", line.config.request_timeout.as_millis()),
+        };
+        line.shared.end(because.clone());
+        Err(line.failure(api, &state, &because))
+    }
 }
 
 fn response(version: i16, frame: Bytes) -> Result<ApiVersionsResponse, String> {
@@ -317,14 +349,21 @@ impl Line {
         reply: Option<oneshot::Sender<Bytes>>,
         written: Option<oneshot::Sender<()>>,
     ) -> Result<(), ClientError> {
-        let unsent =
-            |because: String| ClientError::Unsent { place: self.place.clone(), api: R::API.name(), because };
         let correlation = self.next.fetch_add(1, Ordering::Relaxed);
-        let frame = Frame::request(request, version, correlation, Some(self.config.client_id.clone()))
-            .map_err(|error| unsent(format!("it cannot be encoded in version {version}: {error}")))?;
-        let outgoing = Outgoing { frame, correlation, state: Arc::clone(state), reply, written };
+        let frame = Frame::request(request, version, correlation, Some(self.config.client_id.clone()));
+        let frame = frame.map_err(|error| self.unencodable(R::API.name(), version, error))?;
+        self.push(R::API.name(), Outgoing { frame, correlation, state: Arc::clone(state), reply, written })
+            .await
+    }
+
+    fn unencodable(&self, api: &'static str, version: i16, error: EncodeError) -> ClientError {
+        let because = format!("it cannot be encoded in version {version}: {error}");
+        ClientError::Unsent { place: self.place.clone(), api, because }
+    }
+
+    async fn push(&self, api: &'static str, outgoing: Outgoing) -> Result<(), ClientError> {
         if self.shared.ended.load(Ordering::SeqCst) || self.queue.send(outgoing).await.is_err() {
-            return Err(unsent(self.shared.why()));
+            return Err(ClientError::Unsent { place: self.place.clone(), api, because: self.shared.why() });
         }
         Ok(())
     }

@@ -12,7 +12,8 @@
 //! | [`produce`] | `kafka-console-producer.sh` | writes lines as records |
 //! | [`consume`] | `kafka-console-consumer.sh` | prints records |
 //! | [`groups`] | `kafka-consumer-groups.sh` | lists, describes, resets and deletes groups |
-//! | [`quorum`] | `kafka-metadata-quorum.sh` | describes the metadata quorum |
+//! | [`quorum`] | `kafka-metadata-quorum.sh` | describes the metadata quorum, adds and removes controllers |
+//! | [`features`] | `kafka-features.sh` | describes and changes feature levels |
 //! | [`elect`] | `kafka-leader-election.sh` | elects preferred or unclean leaders |
 //! | [`configs`] | `kafka-configs.sh` | describes and changes configuration |
 //!
@@ -27,6 +28,7 @@ pub mod consume;
 pub mod dump_log;
 pub mod elect;
 mod error;
+pub mod features;
 pub mod groups;
 mod input;
 pub mod json;

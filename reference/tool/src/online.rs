@@ -5,6 +5,7 @@ use std::io::Write;
 use std::path::PathBuf;
 
 use clap::Args;
+use highwater_client::admin::Admin;
 use highwater_client::{Cluster, ClusterConfig};
 
 use crate::ToolError;
@@ -30,6 +31,41 @@ impl Place {
     /// How to reach the cluster. Warnings about settings go to `err`.
     pub(crate) fn config(&self, err: &mut dyn Write) -> Result<ClusterConfig, ToolError> {
         Settings::load(self.command_config.as_deref(), &[])?.into_cluster(&self.bootstrap_server, err)
+    }
+}
+
+/// Where the cluster is, for tools that can also ask its controllers.
+#[derive(Debug, Clone, Args)]
+#[command(group(clap::ArgGroup::new("where").required(true).multiple(false).args(["bootstrap_server", "bootstrap_controller"])))]
+pub(crate) struct EitherPlace {
+    /// The brokers to connect to, as a comma-separated list of HOST:PORT
+    #[arg(long, value_name = "HOST:PORT,…")]
+    bootstrap_server: Option<String>,
+    /// The controllers to connect to, as a comma-separated list of HOST:PORT
+    #[arg(long, value_name = "HOST:PORT,…")]
+    pub(crate) bootstrap_controller: Option<String>,
+    /// A file of client properties, such as request.timeout.ms
+    #[arg(long, value_name = "FILE")]
+    pub(crate) command_config: Option<PathBuf>,
+}
+
+impl EitherPlace {
+    /// An admin client with the settings of `--command-config`.
+    pub(crate) async fn admin(&self, err: &mut dyn Write) -> Result<Admin, ToolError> {
+        self.admin_with(Settings::load(self.command_config.as_deref(), &[])?, err).await
+    }
+
+    pub(crate) async fn admin_with(
+        &self,
+        settings: Settings,
+        err: &mut dyn Write,
+    ) -> Result<Admin, ToolError> {
+        let place = self.bootstrap_server.as_ref().or(self.bootstrap_controller.as_ref());
+        let config = settings.into_cluster(place.map_or("", |place| place), err)?;
+        Ok(match self.bootstrap_server {
+            Some(_) => Admin::new(Cluster::connect(config).await?),
+            None => Admin::by_controllers(Cluster::unconnected(config)),
+        })
     }
 }
 

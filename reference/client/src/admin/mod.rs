@@ -10,7 +10,7 @@
 //! | `configs` | configuration |
 //! | `groups` | groups and their offsets |
 //! | `offsets` | ends and starts of logs, deletion of records |
-//! | `quorum` | the metadata quorum, also asked of controllers |
+//! | `quorum` | the metadata quorum, its voters and the features, also asked of controllers |
 //!
 //! [`ClusterConfig::api_timeout`]: crate::ClusterConfig::api_timeout
 
@@ -63,12 +63,14 @@ pub enum ElectionType {
 #[derive(Debug, Clone)]
 pub struct Admin {
     cluster: Cluster,
+    /// Whether the bootstrap addresses are those of controllers.
+    by_controllers: bool,
 }
 
 impl Admin {
     /// Of this cluster.
     pub fn new(cluster: Cluster) -> Self {
-        Self { cluster }
+        Self { cluster, by_controllers: false }
     }
 
     /// Whose it is.

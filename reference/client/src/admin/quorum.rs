@@ -1,12 +1,18 @@
-//! The metadata quorum, as its leader sees it.
+//! The metadata quorum, its voters, and the features: what may be asked of brokers or of controllers.
 
+use highwater_wire::messages::add_raft_voter::request::Listener;
 use highwater_wire::messages::describe_quorum::request::{PartitionData, TopicData};
 use highwater_wire::messages::describe_quorum::response;
-use highwater_wire::messages::{DescribeQuorumRequest, DescribeQuorumResponse};
-use highwater_wire::{ErrorCode, Str};
+use highwater_wire::messages::update_features::request::FeatureUpdateKey;
+use highwater_wire::messages::{
+    AddRaftVoterRequest, ApiVersionsRequest, ApiVersionsResponse, DescribeClusterRequest,
+    DescribeQuorumRequest, DescribeQuorumResponse, RemoveRaftVoterRequest, UpdateFeaturesRequest,
+};
+use highwater_wire::{ErrorCode, Str, Uuid};
 
 use super::Admin;
 use crate::cluster::{Cluster, Lane};
+use crate::connection::Connection;
 use crate::error::{ClientError, check};
 
 /// The log that the quorum keeps.
@@ -22,37 +28,157 @@ pub struct QuorumAnswer {
 }
 
 impl Admin {
-    /// The quorum, asked of a broker, which hands on to the leader.
+    /// Of the cluster whose controllers are at the bootstrap addresses (KIP-919). Only for calls about the quorum and the features.
+    pub fn by_controllers(cluster: Cluster) -> Self {
+        Self { cluster, by_controllers: true }
+    }
+
+    /// The quorum, as its leader sees it.
     ///
     /// # Errors
     /// If there is no answer, or it is an error.
     pub async fn describe_quorum(&self) -> Result<QuorumAnswer, ClientError> {
-        let answer = self.describe(&asking(), |answer| Some(answer.error_code)).await?;
-        said(answer)
+        if !self.by_controllers {
+            return said(self.describe(&asking(), |answer| Some(answer.error_code)).await?);
+        }
+        self.ask_leader(
+            "DescribeQuorum",
+            true,
+            |connection| async move { said(connection.ask(&asking()).await?) },
+        )
+        .await
     }
 
-    /// The quorum, asked of controllers themselves (KIP-919): those of `bootstrap.controllers` one after the other, until the leader answers.
+    /// The quorum, asked of controllers themselves (KIP-919).
     ///
     /// # Errors
-    /// If none of them is the leader, or answers.
+    /// If none of them is the leader, knows it, or answers.
     pub async fn describe_quorum_by_controllers(cluster: &Cluster) -> Result<QuorumAnswer, ClientError> {
-        let asked = cluster.retry("DescribeQuorum", true, || async {
-            let mut last = None;
+        Self::by_controllers(cluster.clone()).describe_quorum().await
+    }
+
+    /// Makes an observer a voter, and waits until that is committed (KIP-853).
+    ///
+    /// # Errors
+    /// If the leader refuses, or there is no answer.
+    pub async fn add_voter(
+        &self,
+        cluster_id: Option<Str>,
+        id: i32,
+        directory: Uuid,
+        listeners: Vec<Listener>,
+    ) -> Result<(), ClientError> {
+        let request = &AddRaftVoterRequest {
+            cluster_id,
+            // The leader's refusal should arrive before this side gives up.
+            timeout_ms: self.timeout_ms() / 2,
+            voter_id: id,
+            voter_directory_id: directory,
+            listeners,
+            ack_when_committed: true,
+        };
+        let add = |connection: Connection| async move {
+            let answer = connection.ask_extension(request).await?;
+            check("AddRaftVoter", || format!("controller {id}"), answer.error_code, answer.error_message)
+        };
+        self.ask_leader("AddRaftVoter", false, add).await
+    }
+
+    /// Makes a voter an observer, and waits until that is committed (KIP-853).
+    ///
+    /// # Errors
+    /// If the leader refuses, or there is no answer.
+    pub async fn remove_voter(&self, id: i32, directory: Uuid) -> Result<(), ClientError> {
+        let request =
+            &RemoveRaftVoterRequest { cluster_id: None, voter_id: id, voter_directory_id: directory };
+        let remove = |connection: Connection| async move {
+            let answer = connection.ask_extension(request).await?;
+            check("RemoveRaftVoter", || format!("controller {id}"), answer.error_code, answer.error_message)
+        };
+        self.ask_leader("RemoveRaftVoter", false, remove).await
+    }
+
+    /// The features that one node supports, and their levels in the cluster (KIP-584).
+    ///
+    /// # Errors
+    /// If there is no answer.
+    pub async fn describe_features(&self) -> Result<ApiVersionsResponse, ClientError> {
+        let request = &ApiVersionsRequest {
+            client_software_name: Str::from_static("highwater"),
+            client_software_version: Str::from_static(env!("CARGO_PKG_VERSION")),
+        };
+        self.ask_leader("ApiVersions", true, |connection| async move { connection.ask(request).await }).await
+    }
+
+    /// Sets the levels of features; with `validate_only`, says whether it could.
+    ///
+    /// # Errors
+    /// If the controller refuses any, or there is no answer.
+    pub async fn update_features(
+        &self,
+        feature_updates: Vec<FeatureUpdateKey>,
+        validate_only: bool,
+    ) -> Result<(), ClientError> {
+        let request =
+            &UpdateFeaturesRequest { timeout_ms: self.timeout_ms() / 2, feature_updates, validate_only };
+        let update = |connection: Connection| async move {
+            let answer = connection.ask(request).await?;
+            check("UpdateFeatures", || "the features".to_owned(), answer.error_code, answer.error_message)?;
+            answer.results.into_iter().try_for_each(|result| {
+                check(
+                    "UpdateFeatures",
+                    || result.feature.to_string(),
+                    result.error_code,
+                    result.error_message,
+                )
+            })
+        };
+        self.ask_leader("UpdateFeatures", false, update).await
+    }
+
+    /// Asks a broker, which passes it on; or each bootstrap controller, and the leader that it names.
+    async fn ask_leader<T, F: Future<Output = Result<T, ClientError>>>(
+        &self,
+        api: &'static str,
+        again: bool,
+        ask: impl Fn(Connection) -> F,
+    ) -> Result<T, ClientError> {
+        let cluster = &self.cluster;
+        let passes = |error: &ClientError| error.is_retriable() && (again || !error.is_in_doubt());
+        let attempt = || async {
+            if !self.by_controllers {
+                return ask(cluster.some().await?).await;
+            }
+            let mut last = ClientError::broker(api, "the quorum", ErrorCode::NOT_LEADER_OR_FOLLOWER.0, None);
             for place in &cluster.config().bootstrap {
-                let ask = async {
+                let asked = async {
                     let connection = cluster.place(place, Lane::Ask).await?;
-                    said(connection.ask(&asking()).await?)
+                    match ask(connection.clone()).await {
+                        Err(error) if passes(&error) => match leader_named_by(&connection).await {
+                            Some(leader) => ask(cluster.place(&leader, Lane::Ask).await?).await,
+                            None => Err(error),
+                        },
+                        answered => answered,
+                    }
                 };
-                match ask.await {
-                    Ok(answer) => return Ok(answer),
-                    Err(error) => last = Some(error),
+                match asked.await {
+                    Err(error) if passes(&error) => last = error,
+                    answered => return answered,
                 }
             }
-            let leaderless = || ClientError::broker("DescribeQuorum", "the quorum", 6, None);
-            Err(last.unwrap_or_else(leaderless))
-        });
-        asked.await
+            Err(last)
+        };
+        cluster.retry(api, again, attempt).await
     }
+}
+
+/// Where a controller says that the active controller is, as `HOST:PORT`.
+async fn leader_named_by(controller: &Connection) -> Option<String> {
+    let request = DescribeClusterRequest { endpoint_type: 2, ..Default::default() };
+    let answer = controller.ask(&request).await.ok()?;
+    let leader = answer.brokers.iter().find(|node| node.broker_id == answer.controller_id)?;
+    let (host, port) = (&leader.host, leader.port);
+    Some(if host.contains(':') { format!("[{host}]:{port}") } else { format!("{host}:{port}") })
 }
 
 fn asking() -> DescribeQuorumRequest {

@@ -4,12 +4,13 @@ use std::io::{self, Write};
 use std::path::Path;
 use std::time::{SystemTime, UNIX_EPOCH};
 
+use highwater_log::METADATA;
 use highwater_log::disk::{RealDisk, replace};
 use highwater_log::files::meta_properties::{self, MetaProperties};
-use highwater_log::files::partition_metadata;
+use highwater_log::files::{partition_metadata, snapshot};
 use highwater_server_config::{Bootstrap, ServerConfig};
 
-use super::{FormatArgs, random_uuid, release};
+use super::{FormatArgs, random_uuid, release, voters};
 use crate::{ExitKind, ToolError};
 
 pub(super) fn run(
@@ -17,14 +18,19 @@ pub(super) fn run(
     config: &ServerConfig,
     out: &mut dyn Write,
 ) -> Result<ExitKind, ToolError> {
-    refuse_what_is_not_here(args)?;
+    if !args.add_scram.is_empty() {
+        let refusal = "--add-scram is not supported; there is no authentication, so omit the flag.";
+        return Err(ToolError::Usage(refusal.to_owned()));
+    }
     if config.node_id.0 < 0 {
         return Err(ToolError::Usage(
             "this broker gets its id from ZooKeeper and formats its directories itself; just start it."
                 .to_owned(),
         ));
     }
-    let bootstrap = release::bootstrap(args)?;
+    let voters = voters::initial(args, config)?;
+    let bootstrap =
+        release::bootstrap(args, !config.bootstrap_servers().is_empty() && config.voters.is_empty())?;
     let cluster_id = args.cluster_id.as_str();
     if cluster_id.is_empty() || cluster_id.trim() != cluster_id || cluster_id.chars().any(char::is_control) {
         return Err(ToolError::Refused(format!(
@@ -61,7 +67,13 @@ pub(super) fn run(
     writeln!(out, "], metadataVersionLevel={version}, source=format command)")?;
     for disk in disks {
         let directory = disk.path();
-        let kind = if directory == config.log_directory { "metadata" } else { "data" };
+        let is_main = directory == config.log_directory;
+        let voters = voters.as_deref().filter(|_| is_main);
+        let kind = match voters {
+            Some(_) => "dynamic metadata voter",
+            None if is_main => "metadata",
+            None => "data",
+        };
         let release = release::release_name(version);
         writeln!(
             out,
@@ -70,10 +82,15 @@ pub(super) fn run(
         )?;
         replace(&disk, Bootstrap::FILE, &bootstrap.encode(now_ms()))
             .map_err(|error| unwritable(directory, &error))?;
+        if let Some(voters) = voters {
+            snapshot::save_initial(&disk, METADATA, now_ms(), voters)
+                .map_err(|error| unwritable(directory, &error))?;
+        }
+        let own = voters.and_then(|voters| voters.iter().find(|voter| voter.key.id == config.node_id));
         let properties = MetaProperties {
             cluster_id: cluster_id.to_owned(),
             node_id: config.node_id,
-            directory_id: Some(random_uuid()),
+            directory_id: Some(own.map_or_else(random_uuid, |voter| voter.key.directory)),
         };
         meta_properties::save(&disk, &properties).map_err(|error| unwritable(directory, &error))?;
     }
@@ -85,20 +102,6 @@ fn unwritable(directory: &Path, error: &dyn std::fmt::Display) -> ToolError {
         "{}: could not format it: {error}. Set log.dirs to a writable directory that no broker is using.",
         directory.display()
     ))
-}
-
-fn refuse_what_is_not_here(args: &FormatArgs) -> Result<(), ToolError> {
-    let voters = "voters are static: list them in controller.quorum.voters, and omit the flag";
-    let flags = [
-        (args.standalone, "--standalone", voters),
-        (args.no_initial_controllers, "--no-initial-controllers", voters),
-        (args.initial_controllers.is_some(), "--initial-controllers", voters),
-        (!args.add_scram.is_empty(), "--add-scram", "there is no authentication, so omit the flag"),
-    ];
-    match flags.into_iter().find(|(is_given, ..)| *is_given) {
-        Some((_, flag, cure)) => Err(ToolError::Usage(format!("{flag} is not supported; {cure}."))),
-        None => Ok(()),
-    }
 }
 
 /// Whether the directory is this node's already. Refused if it is another's, or nobody's and holds logs.

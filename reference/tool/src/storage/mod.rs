@@ -7,6 +7,7 @@
 //! | `info` | says what is in that directory |
 //!
 //! `format` writes `bootstrap.checkpoint`, the features that the cluster begins with, then `meta.properties`, whose directory it is.
+//! With `--standalone` or `--initial-controllers` it first writes the initial voters, as a snapshot of the metadata log at offset 0.
 //! Kafka reads both, and runs on a directory that was formatted here; this broker on one that Kafka formatted.
 //!
 //! # Invariants
@@ -22,12 +23,13 @@
 //! - Kafka formats a directory with logs in it that has no `meta.properties`.
 //!
 //! # Not implemented
-//! - Dynamic voters (`--standalone`, `--initial-controllers`, `--no-initial-controllers`) and SCRAM (`--add-scram`): refused by name.
+//! - SCRAM (`--add-scram`): refused by name.
 //! - `version-mapping` and `feature-dependencies`.
 
 mod format;
 mod info;
 mod release;
+mod voters;
 
 use std::io::Write;
 use std::path::PathBuf;
@@ -38,7 +40,8 @@ use highwater_log::files::uuid;
 use highwater_server_config::ServerConfig;
 
 use crate::{ExitKind, ToolError};
-pub(crate) use release::release_name;
+pub(crate) use release::{release_level, release_name};
+pub(crate) use voters::fixed_endpoints;
 
 /// The arguments of `storage`.
 #[derive(Debug, Clone, Args)]
@@ -78,14 +81,14 @@ pub struct FormatArgs {
     /// The level of a feature, as FEATURE=LEVEL; may be repeated
     #[arg(short, long, value_name = "FEATURE=LEVEL")]
     pub feature: Vec<String>,
-    /// Not supported: voters are static
-    #[arg(short, long, hide = true)]
+    /// Start a quorum whose only voter is this controller; others can be added later
+    #[arg(short, long, conflicts_with_all = ["no_initial_controllers", "initial_controllers"])]
     pub standalone: bool,
-    /// Not supported: voters are static
-    #[arg(short = 'N', long, hide = true)]
+    /// Join an existing quorum, as an observer until `quorum add-controller`
+    #[arg(short = 'N', long, conflicts_with = "initial_controllers")]
     pub no_initial_controllers: bool,
-    /// Not supported: voters are static
-    #[arg(short = 'I', long, hide = true)]
+    /// Start a quorum with these voters; give every one of them the same list
+    #[arg(short = 'I', long, value_name = "ID@HOST:PORT:DIRECTORY,…")]
     pub initial_controllers: Option<String>,
     /// Not supported: there is no authentication
     #[arg(short = 'S', long, hide = true)]

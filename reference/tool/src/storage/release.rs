@@ -40,8 +40,16 @@ fn level(release: &str) -> Option<MetadataVersion> {
     Some(MetadataVersion(MetadataVersion::LOWEST.0 + i16::try_from(index).ok()?))
 }
 
-/// What the arguments say that the cluster begins with.
-pub(super) fn bootstrap(args: &FormatArgs) -> Result<Bootstrap, ToolError> {
+/// The level of a release that a user named.
+pub(crate) fn release_level(release: &str) -> Result<MetadataVersion, ToolError> {
+    let (first, last) = (RELEASES[0], RELEASES[RELEASES.len() - 1]);
+    let unknown =
+        || format!("Unknown metadata.version '{release}'. Supported metadata.version are: {first} to {last}");
+    level(release).ok_or_else(|| ToolError::Refused(unknown()))
+}
+
+/// What the arguments say that the cluster begins with. `is_dynamic`: its voters are in the log.
+pub(super) fn bootstrap(args: &FormatArgs, is_dynamic: bool) -> Result<Bootstrap, ToolError> {
     let refuse = |message: String| Err(ToolError::Refused(message));
     let (mut version, mut eligible) = (None, None);
     for setting in &args.feature {
@@ -55,14 +63,21 @@ pub(super) fn bootstrap(args: &FormatArgs) -> Result<Bootstrap, ToolError> {
         match (name, level) {
             (MetadataVersion::FEATURE, level) => version = Some(MetadataVersion(level)),
             (ELIGIBLE_LEADER_REPLICAS, 0 | 1) => eligible = Some(level == 1),
-            (KRAFT, 0) => {}
-            (KRAFT, _) => {
-                return refuse(format!(
-                    "Cannot set kraft.version to {level}: voters are static here. Try removing the --feature flag for \
-                     kraft.version."
-                ));
+            (KRAFT, level) if level == i16::from(is_dynamic) => {}
+            (KRAFT, 0) => {
+                return refuse(
+                    "Cannot set kraft.version to 0 without controller.quorum.voters. Remove the --feature flag, or list the voters there."
+                        .to_owned(),
+                );
             }
-            (ELIGIBLE_LEADER_REPLICAS, _) => {
+            (KRAFT, 1) => {
+                return refuse(
+                    "Cannot set kraft.version to 1 with controller.quorum.voters. Remove the --feature flag, or set \
+                     controller.quorum.bootstrap.servers instead."
+                        .to_owned(),
+                );
+            }
+            (ELIGIBLE_LEADER_REPLICAS | KRAFT, _) => {
                 return refuse(format!("No feature:{name} with feature level {level}; expected 0 or 1."));
             }
             _ => {
@@ -85,17 +100,14 @@ pub(super) fn bootstrap(args: &FormatArgs) -> Result<Bootstrap, ToolError> {
                 "metadata.version {version} is not known; expected {lowest} to {highest}."
             ));
         }
-        (None, Some(release)) => match level(release) {
-            Some(version) => version,
-            None => {
-                let (first, last) = (RELEASES[0], RELEASES[RELEASES.len() - 1]);
-                return refuse(format!(
-                    "Unknown metadata.version '{release}'. Supported metadata.version are: {first} to {last}"
-                ));
-            }
-        },
+        (None, Some(release)) => release_level(release)?,
         (None, None) => MetadataVersion::DEFAULT,
     };
+    if (args.standalone || args.initial_controllers.is_some()) && !version.has_dynamic_voters() {
+        return refuse(format!(
+            "{KRAFT} could not be set to 1 because it depends on metadata.version level 21 (3.9-IV0)."
+        ));
+    }
     let can_have = version.has_eligible_leader_replicas();
     if eligible == Some(true) && !can_have {
         return refuse(format!(

@@ -185,7 +185,7 @@ fn features_are_those_that_were_asked_for() {
 #[test]
 fn features_that_are_not_here_are_refused_by_name() {
     let node = Node::new();
-    let cases: [(&[&str], &str, u8); 12] = [
+    let cases: [(&[&str], &str, u8); 10] = [
         (
             &["-r", "9.9"],
             "Unknown metadata.version '9.9'. Supported metadata.version are: 3.3-IV3 to 4.3-IV0",
@@ -202,7 +202,7 @@ fn features_that_are_not_here_are_refused_by_name() {
             "Unsupported feature: transaction.version. Supported features are: ",
             1,
         ),
-        (&["-f", "kraft.version=1"], "Cannot set kraft.version to 1: voters are static here.", 1),
+        (&["-f", "kraft.version=1"], "Cannot set kraft.version to 1 with controller.quorum.voters.", 1),
         (
             &["-f", "eligible.leader.replicas.version=2"],
             "No feature:eligible.leader.replicas.version with feature level 2",
@@ -214,9 +214,7 @@ fn features_that_are_not_here_are_refused_by_name() {
             1,
         ),
         (&["-f", "x"], "--feature: found \"x\", expected FEATURE=LEVEL", 1),
-        (&["--standalone"], "--standalone is not supported; voters are static", 2),
-        (&["-I", "1@h:1:x"], "--initial-controllers is not supported", 2),
-        (&["-N"], "--no-initial-controllers is not supported", 2),
+        (&["--standalone"], "--standalone and --initial-controllers do not go with controller.quorum", 1),
         (&["-S", "x"], "--add-scram is not supported; there is no authentication", 2),
     ];
     for (more, expected, code) in cases {

@@ -1,44 +1,44 @@
 //! `quorum`: after Kafka's `MetadataQuorumCommand`.
 //!
 //! `describe --status` and `describe --replication`, asked of brokers, which hand on to the leader, or of controllers themselves.
-//!
-//! # Not implemented
-//! `add-controller` and `remove-controller`: voters are static.
+//! `add-controller` and `remove-controller` change the voters.
+
+mod voters;
 
 use std::collections::BTreeMap;
 use std::io::Write;
-use std::path::PathBuf;
 use std::time::{SystemTime, UNIX_EPOCH};
 
 use clap::{Args, Subcommand};
-use highwater_client::Cluster;
-use highwater_client::admin::{Admin, QuorumAnswer};
+use highwater_client::admin::QuorumAnswer;
 use highwater_client::cluster::Lane;
 use highwater_log::files::uuid;
 use highwater_wire::messages::DescribeClusterRequest;
 use highwater_wire::messages::describe_quorum::response::ReplicaState;
 use highwater_wire::{ErrorCode, Uuid};
 
-use crate::online::block_on;
-use crate::settings::Settings;
+use crate::online::{EitherPlace, block_on};
 use crate::{ExitKind, ToolError};
 
 /// The arguments of `quorum`.
 #[derive(Debug, Clone, Args)]
-#[command(group(clap::ArgGroup::new("where").required(true).multiple(false).args(["bootstrap_server", "bootstrap_controller"])))]
 #[command(infer_long_args = true)]
 pub struct QuorumArgs {
-    /// The brokers to connect to, as a comma-separated list of HOST:PORT
-    #[arg(long, value_name = "HOST:PORT,…")]
-    bootstrap_server: Option<String>,
-    /// The controllers to connect to, as a comma-separated list of HOST:PORT
-    #[arg(long, value_name = "HOST:PORT,…")]
-    bootstrap_controller: Option<String>,
-    /// A file of client properties, such as request.timeout.ms
-    #[arg(long, value_name = "FILE")]
-    command_config: Option<PathBuf>,
+    #[command(flatten)]
+    place: EitherPlace,
     #[command(subcommand)]
-    command: QuorumCommand,
+    command: Command,
+}
+
+/// [`QuorumCommand`] is exhaustive, so the other commands are beside it.
+#[derive(Debug, Clone, Subcommand)]
+enum Command {
+    #[command(flatten)]
+    Describe(QuorumCommand),
+    /// Make a running controller a voter; --command-config is its properties file
+    AddController(voters::AddArgs),
+    /// Remove a controller from the voters
+    RemoveController(voters::RemoveArgs),
 }
 
 /// What `quorum` can do.
@@ -68,14 +68,21 @@ pub struct DescribeArgs {
 /// # Errors
 /// If it cannot.
 pub fn run(args: &QuorumArgs, out: &mut dyn Write, err: &mut dyn Write) -> Result<ExitKind, ToolError> {
-    let QuorumCommand::Describe(what) = &args.command;
+    let what = match &args.command {
+        Command::Describe(QuorumCommand::Describe(what)) => what,
+        Command::AddController(add) => return voters::add(&args.place, add, out, err),
+        Command::RemoveController(remove) => return voters::remove(&args.place, remove, out, err),
+    };
     let (cluster_id, answer) = block_on(ask(args, err))?;
     let leader = answer.quorum.leader_id;
     let replica =
         |replicas: &[ReplicaState]| replicas.iter().find(|replica| replica.replica_id == leader).cloned();
-    let leader = replica(&answer.quorum.current_voters).ok_or_else(|| {
-        ToolError::Refused(format!("the quorum reports leader {leader}, which is not among its voters"))
-    })?;
+    // A leader that has removed itself is an observer until that is committed.
+    let leader = replica(&answer.quorum.current_voters)
+        .or_else(|| replica(&answer.quorum.observers))
+        .ok_or_else(|| {
+            ToolError::Refused(format!("the quorum reports leader {leader}, which is not among its voters"))
+        })?;
     match what.replication {
         true => replication(&answer, &leader, what.human_readable, out)?,
         false => status(&cluster_id, &answer, &leader, out)?,
@@ -84,17 +91,12 @@ pub fn run(args: &QuorumArgs, out: &mut dyn Write, err: &mut dyn Write) -> Resul
 }
 
 async fn ask(args: &QuorumArgs, err: &mut dyn Write) -> Result<(String, QuorumAnswer), ToolError> {
-    let settings = Settings::load(args.command_config.as_deref(), &[])?;
-    let by_broker = args.bootstrap_server.is_some();
-    let place = args.bootstrap_server.as_ref().or(args.bootstrap_controller.as_ref());
-    let config = settings.into_cluster(place.map_or("", |place| place), err)?;
-    if by_broker {
-        let admin = Admin::new(Cluster::connect(config).await?);
-        let cluster = admin.describe_cluster().await?;
-        return Ok((cluster.cluster_id.to_string(), admin.describe_quorum().await?));
+    let admin = args.place.admin(err).await?;
+    let answer = admin.describe_quorum().await?;
+    if args.place.bootstrap_controller.is_none() {
+        return Ok((admin.describe_cluster().await?.cluster_id.to_string(), answer));
     }
-    let cluster = Cluster::unconnected(config);
-    let answer = Admin::describe_quorum_by_controllers(&cluster).await?;
+    let cluster = admin.cluster();
     let mut cluster_id = String::new();
     let mut last = None;
     for place in &cluster.config().bootstrap {
@@ -190,10 +192,9 @@ fn replication(
     };
     let quorum = &answer.quorum;
     let followers = quorum.current_voters.iter().filter(|voter| voter.replica_id != leader.replica_id);
-    let all = [(leader, "Leader")]
-        .into_iter()
-        .chain(followers.map(|voter| (voter, "Follower")))
-        .chain(quorum.observers.iter().map(|observer| (observer, "Observer")));
+    let all = [(leader, "Leader")].into_iter().chain(followers.map(|voter| (voter, "Follower"))).chain(
+        quorum.observers.iter().filter(|observer| *observer != leader).map(|observer| (observer, "Observer")),
+    );
     let head = [
         "NodeId",
         "DirectoryId",
