@@ -449,9 +449,9 @@ fn changes_under_faults_lose_nothing() {
 }
 
 #[test]
-#[ignore = "takes ten seconds: .ci/voters"]
+#[ignore = "takes seconds: .ci/voters"]
 fn changes_under_faults_lose_nothing_in_many_more_schedules() {
-    wander(300..2_500);
+    wander(300..10_000);
 }
 
 #[test]
