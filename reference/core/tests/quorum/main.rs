@@ -13,6 +13,7 @@ mod random;
 mod script;
 mod show;
 mod single;
+mod voters;
 mod world;
 
 use highwater_core::quorum::Rules;
