@@ -2,7 +2,8 @@
 //!
 //! A `console` block holds commands after `$ `, each with the lines of its output that are worth showing, in
 //! order; `…` stands for what may differ. `# exit N` behind a command names an exit code that is not 0; one
-//! `# until Ctrl-C` goes on while the others run, and is interrupted in the end. Other blocks are not allowed, but for the steps for GitHub, whose script `tests/command` runs.
+//! `# until Ctrl-C` goes on while the others run, and is interrupted in the end. Other blocks are not allowed, but for the steps for GitHub, whose script `tests/command` runs,
+//! and Rust from `model/tutorial`. That crate's tests are compiled into this binary, which spares a second build of its dependencies.
 //!
 //! Examples run in bash, those of a chapter one after the other in one directory, chapters beside each other. Two things are not as in the README: `/tmp/` is a directory of the
 //! test, and ports 909x and 919x are others, which are free ([`examples::Scene::new`]).
@@ -16,6 +17,8 @@
 //! | `cargo test`, `cargo install`, `.ci/release`, `.ci/run` itself; the kill matrix | `.ci/run` |
 
 mod examples;
+#[path = "../../model/tutorial/src/lib.rs"]
+pub mod tutorial;
 
 use std::fs;
 use std::path::Path;
@@ -114,6 +117,18 @@ fn what_ships_as_the_checker_alone_runs_its_examples() {
     assert!(!of_the_checker.is_empty());
     of_the_checker.iter().for_each(|example| scene.run(example));
     scene.end();
+}
+
+#[test]
+fn rust_in_the_manual_is_from_the_tutorial() {
+    let words = |text: &str| text.split_whitespace().collect::<String>();
+    let read = |path: &str| fs::read_to_string(root().join(path)).expect(path);
+    let source = words(&(read("model/tutorial/src/election.rs") + &read("model/tutorial/src/new_rule.rs")));
+    for page in pages() {
+        for block in read(&page).split("```rust\n").skip(1).filter_map(|rest| rest.split("```").next()) {
+            assert!(source.contains(&words(block)), "{page}: model/tutorial does not have\n{block}");
+        }
+    }
 }
 
 #[test]

@@ -1,18 +1,11 @@
 //! The whole graph of a model, for questions that a visited set cannot answer.
 
-use std::ops::Range;
-
+use super::edges::{Edges, NOWHERE, UNFAIR};
 use super::fingerprint::fingerprint;
 use super::limits::{Limits, Reporter};
 use super::options::Progress;
 use super::outcome::Cut;
 use super::spec::Spec;
-
-/// The class of an edge that nobody owes.
-pub(crate) const UNFAIR: u8 = u8::MAX;
-
-/// "No state", where an index is expected.
-pub(crate) const NOWHERE: u32 = u32::MAX;
 
 /// States between two looks at the limits.
 const STATES_PER_CHECK: usize = 1024;
@@ -25,16 +18,7 @@ const STATES_PER_CHECK: usize = 1024;
 /// - A step to the same state is no edge. Two steps between the same states are two edges.
 pub(crate) struct Graph<M: Spec> {
     pub(crate) states: Vec<M::State>,
-    /// The state from which each was first reached; [`NOWHERE`] for an initial state.
-    pub(crate) parents: Vec<u32>,
-    /// The edges of state `i` are `first_edge[i]..first_edge[i + 1]`.
-    first_edge: Vec<u64>,
-    targets: Vec<u32>,
-    classes: Vec<u8>,
-    /// The classes of which an action would change the state, also those that leave the boundary.
-    pub(crate) enabled: Vec<u64>,
-    /// The number of the first state of each level, and the number of states.
-    levels: Vec<usize>,
+    pub(crate) edges: Edges,
     pub(crate) generated: u64,
     pub(crate) terminal: u64,
     pub(crate) fired: Vec<u64>,
@@ -47,12 +31,7 @@ impl<M: Spec> Graph<M> {
     pub(crate) fn build(model: &M, limits: Limits<'_>) -> (Self, Option<Cut>) {
         let mut graph = Self {
             states: Vec::new(),
-            parents: Vec::new(),
-            first_edge: vec![0],
-            targets: Vec::new(),
-            classes: Vec::new(),
-            enabled: Vec::new(),
-            levels: vec![0],
+            edges: Edges::default(),
             generated: 0,
             terminal: 0,
             fired: vec![0; model.action_kinds().len()],
@@ -70,48 +49,16 @@ impl<M: Spec> Graph<M> {
         (graph, cut)
     }
 
-    /// The edges of a state: where each leads, and its class.
-    #[inline]
-    pub(crate) fn edges(&self, state: u32) -> impl Iterator<Item = (u32, u8)> + '_ {
-        let edges = self.edge_range(state);
-        self.targets[edges.clone()].iter().copied().zip(self.classes[edges].iter().copied())
-    }
-
-    /// The edge that is `offset` edges after the first of a state, if there is one.
-    #[inline]
-    pub(crate) fn target_at(&self, state: u32, offset: u32) -> Option<u32> {
-        self.targets[self.edge_range(state)].get(offset as usize).copied()
-    }
-
-    /// The numbers of the states of a level, the initial states being level 0.
-    pub(crate) fn level(&self, level: usize) -> Option<Range<u32>> {
-        let end = *self.levels.get(level + 1)?;
-        Some(self.levels[level] as u32..end as u32)
-    }
-
-    /// Levels, that of the initial states included.
-    pub(crate) fn depth(&self) -> usize {
-        self.levels.len() - 1
-    }
-
-    pub(crate) fn len(&self) -> usize {
-        self.states.len()
-    }
-
     /// Bytes in use, spare capacity included.
     pub(crate) fn memory_bytes(&self) -> u64 {
         let bytes = self.states.capacity() * size_of::<M::State>()
-            + self.parents.capacity() * 4
-            + self.first_edge.capacity() * 8
-            + self.targets.capacity() * 4
-            + self.classes.capacity()
-            + self.enabled.capacity() * 8
+            + self.edges.parents.capacity() * 4
+            + self.edges.first_edge.capacity() * 8
+            + self.edges.targets.capacity() * 4
+            + self.edges.classes.capacity()
+            + self.edges.enabled.capacity() * 8
             + self.slots.capacity() * 4;
         bytes as u64
-    }
-
-    fn edge_range(&self, state: u32) -> Range<usize> {
-        self.first_edge[state as usize] as usize..self.first_edge[state as usize + 1] as usize
     }
 
     fn expand_all(&mut self, model: &M, limits: Limits<'_>) -> Option<Cut> {
@@ -119,8 +66,8 @@ impl<M: Spec> Graph<M> {
         let mut reporter = limits.reporter();
         let mut expanded = 0;
         while expanded < self.states.len() {
-            if expanded == *self.levels.last().expect("starts with one") {
-                self.levels.push(self.states.len());
+            if expanded == *self.edges.levels.last().expect("starts with one") {
+                self.edges.levels.push(self.states.len());
                 self.report(&mut reporter, expanded, true);
             }
             if expanded.is_multiple_of(STATES_PER_CHECK) {
@@ -162,13 +109,13 @@ impl<M: Spec> Graph<M> {
             self.fired[model.kind_of(action)] += 1;
             if changes {
                 let target = self.number(next, from);
-                self.targets.push(target);
-                self.classes.push(class);
+                self.edges.targets.push(target);
+                self.edges.classes.push(class);
             }
         }
         self.terminal += u64::from(ends);
-        self.enabled.push(enabled);
-        self.first_edge.push(self.targets.len() as u64);
+        self.edges.enabled.push(enabled);
+        self.edges.first_edge.push(self.edges.targets.len() as u64);
     }
 
     /// The number of a state, a new one if it was not seen before.
@@ -190,7 +137,7 @@ impl<M: Spec> Graph<M> {
         assert!(number != NOWHERE, "the liveness search supports fewer than 2^32 states");
         self.slots[slot] = number;
         self.states.push(state);
-        self.parents.push(parent);
+        self.edges.parents.push(parent);
         number
     }
 
@@ -209,11 +156,11 @@ impl<M: Spec> Graph<M> {
 
     fn report(&self, reporter: &mut Reporter<'_>, expanded: usize, due: bool) {
         reporter.report(due, |elapsed| {
-            let level_end = *self.levels.last().expect("starts with one");
+            let level_end = *self.edges.levels.last().expect("starts with one");
             Progress {
                 generated: self.generated,
                 unique: self.states.len() as u64,
-                depth: self.depth() as u32,
+                depth: self.edges.depth() as u32,
                 queue: (level_end - expanded) as u64,
                 next: (self.states.len() - level_end) as u64,
                 memory_bytes: self.memory_bytes(),

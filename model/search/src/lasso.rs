@@ -11,33 +11,39 @@
 //!   the terminal state, and also the state that only faults can leave, since nobody owes a fault.
 //! - A step that does not change the state is none: it neither enables a class nor satisfies it.
 
-use super::graph::{Graph, NOWHERE, UNFAIR};
-use super::spec::{Predicate, Spec};
+use super::edges::{Edges, NOWHERE, UNFAIR};
+
+/// A set of states, by their numbers.
+pub type States<'a> = &'a dyn Fn(u32) -> bool;
 
 /// A behaviour by the numbers of its states: `path`, then from its last state `cycle` for ever.
-pub(crate) struct Lasso {
+pub struct Lasso {
     /// From an initial state to where the cycle begins.
-    pub(crate) path: Vec<u32>,
+    pub path: Vec<u32>,
     /// The edges of the cycle, target and class; empty where the behaviour stays for ever.
-    pub(crate) cycle: Vec<(u32, u8)>,
+    pub cycle: Vec<(u32, u8)>,
 }
 
 /// Bytes that [`find`] takes for each state of the graph, at the most.
-pub(crate) const BYTES_PER_STATE: u64 = 37;
+pub const BYTES_PER_STATE: u64 = 37;
 
 /// The fair behaviour with the shortest way to its cycle that sees `from` and from there on no `to`, if any.
-pub(crate) fn find<M: Spec>(
-    model: &M,
-    graph: &Graph<M>,
-    from: Predicate<M>,
-    to: Predicate<M>,
-) -> Option<Lasso> {
-    let owing = Owing::search(model, graph, from, to);
+pub fn find(graph: &Edges, from: States<'_>, to: States<'_>) -> Option<Lasso> {
+    let owing = Owing::search(graph, from, to);
     let fair = fair_components(graph, &owing);
     // The order of `owing` is that of distance: the first hit is the nearest.
     let entry = *owing.order.iter().find(|&&state| fair.contains(state))?;
     let component = fair.component[entry as usize];
     Some(Lasso { path: owing.path_to(graph, entry), cycle: cycle(graph, &fair.component, component, entry) })
+}
+
+/// The states that [`find`] considers, nearest first, and the strongly connected component of every state.
+///
+/// [`find`] compares classes only within a component, so each component may number its classes in its own way.
+pub fn components(graph: &Edges, from: States<'_>, to: States<'_>) -> (Vec<u32>, Vec<u32>) {
+    let owing = Owing::search(graph, from, to);
+    let component = fair_components(graph, &owing).component;
+    (owing.order, component)
 }
 
 /// The states in which a behaviour may owe: those reached from `from` without seeing `to`.
@@ -49,8 +55,8 @@ struct Owing {
 }
 
 impl Owing {
-    fn search<M: Spec>(model: &M, graph: &Graph<M>, from: Predicate<M>, to: Predicate<M>) -> Self {
-        let avoids: Vec<bool> = graph.states.iter().map(|state| !to(model, state)).collect();
+    fn search(graph: &Edges, from: States<'_>, to: States<'_>) -> Self {
+        let avoids: Vec<bool> = (0..graph.len() as u32).map(|state| !to(state)).collect();
         let mut order: Vec<u32> = Vec::new();
         let mut parents = vec![NOWHERE; graph.len()];
         let mut expanded = 0;
@@ -61,7 +67,7 @@ impl Owing {
             if let Some(states) = graph.level(level) {
                 for state in states {
                     let begins = avoids[state as usize] && parents[state as usize] == NOWHERE;
-                    if begins && from(model, &graph.states[state as usize]) {
+                    if begins && from(state) {
                         parents[state as usize] = state;
                         order.push(state);
                     }
@@ -86,7 +92,7 @@ impl Owing {
         self.parents[state as usize] != NOWHERE
     }
 
-    fn path_to<M: Spec>(&self, graph: &Graph<M>, end: u32) -> Vec<u32> {
+    fn path_to(&self, graph: &Edges, end: u32) -> Vec<u32> {
         let mut path = vec![end];
         let mut state = end;
         while self.parents[state as usize] != state {
@@ -116,7 +122,7 @@ impl Components {
 }
 
 /// Tarjan's algorithm, with the call stack as a vector.
-fn fair_components<M: Spec>(graph: &Graph<M>, owing: &Owing) -> Components {
+fn fair_components(graph: &Edges, owing: &Owing) -> Components {
     const UNVISITED: u32 = 0;
     let mut found = Components { component: vec![NOWHERE; graph.len()], fair: Vec::new() };
     // The order of visit, and the least such order that is reachable within the stack.
@@ -164,7 +170,7 @@ fn fair_components<M: Spec>(graph: &Graph<M>, owing: &Owing) -> Components {
     found
 }
 
-fn close_component<M: Spec>(graph: &Graph<M>, found: &mut Components, members: &[u32]) {
+fn close_component(graph: &Edges, found: &mut Components, members: &[u32]) {
     let number = found.fair.len() as u32;
     for &member in members {
         found.component[member as usize] = number;
@@ -183,7 +189,7 @@ fn close_component<M: Spec>(graph: &Graph<M>, found: &mut Components, members: &
 }
 
 /// A cycle from `entry` through its fair component that owes no class anything.
-fn cycle<M: Spec>(graph: &Graph<M>, components: &[u32], component: u32, entry: u32) -> Vec<(u32, u8)> {
+fn cycle(graph: &Edges, components: &[u32], component: u32, entry: u32) -> Vec<(u32, u8)> {
     let mut within = Within { graph, components, component, seen: vec![0; graph.len()], search: 0 };
     let mut cycle: Vec<(u32, u8)> = Vec::new();
     let mut state = entry;
@@ -209,8 +215,8 @@ fn cycle<M: Spec>(graph: &Graph<M>, components: &[u32], component: u32, entry: u
 }
 
 /// Searches that stay within one component.
-struct Within<'a, M: Spec> {
-    graph: &'a Graph<M>,
+struct Within<'a> {
+    graph: &'a Edges,
     components: &'a [u32],
     component: u32,
     /// The last search that saw each state.
@@ -218,7 +224,7 @@ struct Within<'a, M: Spec> {
     search: u32,
 }
 
-impl<M: Spec> Within<'_, M> {
+impl Within<'_> {
     /// The edges of a shortest way from `start` whose last edge is `wanted`. The component has one.
     fn shortest(&mut self, start: u32, wanted: impl Fn(u32, u8) -> bool) -> Vec<(u32, u8)> {
         self.search += 1;

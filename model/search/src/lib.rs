@@ -1,4 +1,5 @@
-//! Exhaustive search behind [`stateright::Model`].
+//! Exhaustive search behind [`stateright::Model`], for models that implement [`Spec`]. The crate `highwater-stateright` checks
+//! any other Stateright model, with the same visited set, limits and search for fair cycles.
 //!
 //! A search here is one of two things. [`search()`] walks every reachable state of a model, level by level,
 //! and decides its `Always` and `Sometimes` claims. [`liveness()`] keeps the whole graph and decides its
@@ -71,6 +72,7 @@
 
 mod charter;
 mod checkpoint;
+mod edges;
 mod exchange;
 mod fingerprint;
 mod frontier;
@@ -90,6 +92,15 @@ mod worker;
 
 #[cfg(test)]
 mod tests;
+
+/// What `highwater-stateright` shares with this crate. Not a stable interface.
+#[doc(hidden)]
+pub mod parts {
+    pub use crate::edges::{Edges, NOWHERE, UNFAIR};
+    pub use crate::lasso::{BYTES_PER_STATE, Lasso, States, components, find};
+    pub use crate::limits::{Limits, Reporter};
+    pub use crate::table::{Insertion, SEGMENTS, Table};
+}
 
 pub use charter::{Charter, signature};
 pub use checkpoint::{Checkpoints, Saved};

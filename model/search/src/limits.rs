@@ -12,23 +12,25 @@ const REPORT_INTERVAL: Duration = Duration::from_millis(200);
 
 /// The clock and the limits of one search, for all of its threads.
 #[derive(Clone, Copy)]
-pub(crate) struct Limits<'a> {
+pub struct Limits<'a> {
     options: &'a Options<'a>,
     began: Instant,
 }
 
 impl<'a> Limits<'a> {
-    pub(crate) fn start(options: &'a Options<'a>) -> Self {
+    /// Starts the clock.
+    pub fn start(options: &'a Options<'a>) -> Self {
         Self { options, began: Instant::now() }
     }
 
-    pub(crate) fn elapsed(&self) -> Duration {
+    /// The time since the start.
+    pub fn elapsed(&self) -> Duration {
         self.began.elapsed()
     }
 
     /// Whether the search was told to end or ran out of time.
     #[inline]
-    pub(crate) fn out_of_time(&self) -> Option<Cut> {
+    pub fn out_of_time(&self) -> Option<Cut> {
         if self.options.cancel.is_some_and(|cancel| cancel.load(Ordering::Relaxed)) {
             Some(Cut::Interrupted)
         } else if self.options.time_max.is_some_and(|time_max| self.elapsed() >= time_max) {
@@ -39,18 +41,18 @@ impl<'a> Limits<'a> {
     }
 
     /// Whether `bytes` are more than the search may take.
-    pub(crate) fn out_of_memory(&self, bytes: u64) -> Option<Cut> {
+    pub fn out_of_memory(&self, bytes: u64) -> Option<Cut> {
         self.options.memory_bytes_max.is_some_and(|max| bytes > max).then_some(Cut::Memory)
     }
 
     /// What the calling thread reports with.
-    pub(crate) fn reporter(&self) -> Reporter<'a> {
+    pub fn reporter(&self) -> Reporter<'a> {
         Reporter { observer: self.options.observer, began: self.began, reported: self.began }
     }
 }
 
 /// Tells the observer how the search goes, and not too often.
-pub(crate) struct Reporter<'a> {
+pub struct Reporter<'a> {
     observer: Option<&'a dyn Observer>,
     began: Instant,
     reported: Instant,
@@ -63,7 +65,7 @@ impl Reporter<'_> {
     }
 
     /// Tells the observer, if there is one and if it is time again; `due` says that it is in any case.
-    pub(crate) fn report(&mut self, due: bool, progress: impl FnOnce(Duration) -> Progress) {
+    pub fn report(&mut self, due: bool, progress: impl FnOnce(Duration) -> Progress) {
         let Some(observer) = self.observer else { return };
         if due || self.reported.elapsed() >= REPORT_INTERVAL {
             observer.progress(&progress(self.began.elapsed()));

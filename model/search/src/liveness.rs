@@ -1,6 +1,7 @@
 //! The liveness search.
 
-use super::graph::{Graph, UNFAIR};
+use super::edges::UNFAIR;
+use super::graph::Graph;
 use super::lasso::{self, Lasso};
 use super::limits::Limits;
 use super::options::Options;
@@ -20,7 +21,7 @@ pub fn liveness<M: Spec>(model: &M, options: &Options<'_>) -> Outcome<M> {
     for claim in model.claims() {
         let ClaimKind::LeadsTo { from, to } = claim.kind else { continue };
         if cut.is_none() {
-            let bytes = graph.memory_bytes() + graph.len() as u64 * lasso::BYTES_PER_STATE;
+            let bytes = graph.memory_bytes() + graph.states.len() as u64 * lasso::BYTES_PER_STATE;
             cut = limits.out_of_time().or_else(|| limits.out_of_memory(bytes));
             if cut.is_none() {
                 memory_bytes_peak = memory_bytes_peak.max(bytes);
@@ -29,7 +30,8 @@ pub fn liveness<M: Spec>(model: &M, options: &Options<'_>) -> Outcome<M> {
         let (verdict, walk) = if cut.is_some() {
             (ClaimVerdict::Unknown, None)
         } else {
-            match lasso::find(model, &graph, from, to) {
+            let state = |number: u32| &graph.states[number as usize];
+            match lasso::find(&graph.edges, &|at| from(model, state(at)), &|at| to(model, state(at))) {
                 None => (ClaimVerdict::Holds, None),
                 Some(lasso) => (ClaimVerdict::Violated, Some(walk(model, &graph, &lasso))),
             }
@@ -47,8 +49,8 @@ pub fn liveness<M: Spec>(model: &M, options: &Options<'_>) -> Outcome<M> {
         cut,
         checkpoint: None,
         generated: graph.generated,
-        unique: graph.len() as u64,
-        depth: graph.depth() as u32,
+        unique: graph.states.len() as u64,
+        depth: graph.edges.depth() as u32,
         terminal: graph.terminal,
         elapsed: limits.elapsed(),
         memory_bytes_peak,

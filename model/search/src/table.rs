@@ -14,7 +14,7 @@
 use std::sync::atomic::{AtomicU32, AtomicU64, Ordering::Relaxed};
 
 /// Segments, a power of two.
-pub(crate) const SEGMENTS: usize = 1 << SEGMENT_BITS;
+pub const SEGMENTS: usize = 1 << SEGMENT_BITS;
 
 const SEGMENT_BITS: u32 = 8;
 
@@ -34,7 +34,7 @@ const SLOTS_IN_LINE: usize = 8;
 const NO_PARENT: u64 = u64::MAX;
 
 /// The visited set.
-pub(crate) struct Table {
+pub struct Table {
     keys: Vec<Box<[AtomicU64]>>,
     /// One for each segment, or none at all.
     links: Vec<Links>,
@@ -52,7 +52,7 @@ struct Links {
 
 /// What became of an insertion.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Insertion {
+pub enum Insertion {
     /// The fingerprint was not there before; it is in this segment.
     New(usize),
     /// It was there.
@@ -62,7 +62,8 @@ pub(crate) enum Insertion {
 }
 
 impl Table {
-    pub(crate) fn new(linked: bool) -> Self {
+    /// An empty table, with or without links.
+    pub fn new(linked: bool) -> Self {
         let mut table = Self { keys: Vec::new(), links: Vec::new(), used: vec![0; SEGMENTS], slots: 0 };
         for segment in 0..SEGMENTS {
             let slots = (SLOTS_MIN as f64 * 1.5f64.powf(segment as f64 / SEGMENTS as f64)) as usize;
@@ -78,7 +79,7 @@ impl Table {
     /// Looks at the slot where a fingerprint would be first, and at one in the next cache line, where probing
     /// often ends: brings both near, and tells whether it is there.
     #[inline(always)]
-    pub(crate) fn peek(&self, fingerprint: u64) -> u64 {
+    pub fn peek(&self, fingerprint: u64) -> u64 {
         let (segment, home) = self.home(fingerprint);
         let keys = &*self.keys[segment];
         let near = keys[home].load(Relaxed);
@@ -86,9 +87,24 @@ impl Table {
         if far == fingerprint { far } else { near }
     }
 
+    /// Whether a fingerprint was inserted.
+    #[inline]
+    pub fn contains(&self, fingerprint: u64) -> bool {
+        let (segment, home) = self.home(fingerprint);
+        let (before, after) = self.keys[segment].split_at(home);
+        let mut keys = after.iter().chain(before).map(|key| key.load(Relaxed));
+        keys.find(|key| *key == fingerprint || *key == 0) == Some(fingerprint)
+    }
+
+    /// All fingerprints, in no particular order.
+    #[inline]
+    pub fn fingerprints(&self) -> impl Iterator<Item = u64> {
+        self.keys.iter().flatten().map(|key| key.load(Relaxed)).filter(|key| *key != 0)
+    }
+
     /// Inserts a fingerprint, which is not 0.
     #[inline]
-    pub(crate) fn insert(&self, fingerprint: u64) -> Insertion {
+    pub fn insert(&self, fingerprint: u64) -> Insertion {
         self.insert_at(fingerprint).0
     }
 
@@ -127,7 +143,7 @@ impl Table {
     }
 
     /// How many fingerprints each of `workers` may insert in each segment before the table must grow.
-    pub(crate) fn shares(&self, workers: usize) -> Vec<u32> {
+    pub fn shares(&self, workers: usize) -> Vec<u32> {
         let share = |segment| {
             let room = self.limit(segment).saturating_sub(self.used[segment]);
             (room / workers).max(1) as u32
@@ -136,7 +152,7 @@ impl Table {
     }
 
     /// Notes what a worker inserted in a round, by segment.
-    pub(crate) fn note(&mut self, inserted: &[u32]) {
+    pub fn note(&mut self, inserted: &[u32]) {
         for (used, inserted) in self.used.iter_mut().zip(inserted) {
             *used += *inserted as usize;
         }
@@ -150,7 +166,7 @@ impl Table {
 
     /// Grows every segment that is nearly full. `allow` is asked before each growth whether the table may
     /// take so many bytes for the moment; the first refusal ends it.
-    pub(crate) fn make_room<E>(&mut self, mut allow: impl FnMut(u64) -> Result<(), E>) -> Result<(), E> {
+    pub fn make_room<E>(&mut self, mut allow: impl FnMut(u64) -> Result<(), E>) -> Result<(), E> {
         for segment in 0..SEGMENTS {
             if self.used[segment] < part(self.limit(segment), NEARLY_FULL) {
                 continue;
@@ -164,7 +180,7 @@ impl Table {
     }
 
     /// Bytes in use.
-    pub(crate) fn bytes(&self) -> u64 {
+    pub fn bytes(&self) -> u64 {
         self.slots as u64 * self.slot_bytes()
     }
 

@@ -7,9 +7,8 @@ use highwater_protocols::compiled::Compiled;
 use serde_json::{Map, Value};
 
 use super::matrix::{self, ControlReport, FlawReport};
-use super::report::{PropertyReport, RunReport};
 use super::request::{Request, Resolved, Searches, Switch, Usage, resolve, unknown};
-use super::{Family, Scale};
+use super::{Family, PropertyReport, RunReport, Scale};
 use crate::check::{
     self, Charter, Checkpoints, Claim, ClaimOutcome, ClaimVerdict, DEADLOCK, Options, Outcome, Peers,
     Setting, Stop, Verdict,

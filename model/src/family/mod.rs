@@ -13,12 +13,11 @@
 mod catalogue;
 mod entry;
 mod matrix;
-mod report;
 mod request;
 
 pub use catalogue::{catalogue, find};
 pub use entry::{BoundCard, Card, ClaimCard, Entry, FlawCard, Planned, RuleCard};
 pub use highwater_protocols::family::{Bound, Break, Control, Family, Flaw, Grain, Rule, Scale};
+pub use highwater_story::report::{PropertyReport, Report, RunReport};
 pub use matrix::{Broken, ControlReport, FlawReport, Kept};
-pub use report::{PropertyReport, Report, RunReport};
 pub use request::{Request, RunScale, Searches, Switch, Usage};

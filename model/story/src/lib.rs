@@ -10,7 +10,9 @@
 //! | space–time diagram | a README | [`svg::render`] |
 //! | page to step through | a reader who wants to understand | [`html::render`] |
 //!
-//! What they share: [`words`] says things in English, [`messages`] pairs what was sent with what arrived, and
+//! [`report`] holds the verdicts of a search with its story. With the feature `junit`, the module of that name renders them as JUnit XML.
+//!
+//! What the renderers share: [`words`] says things in English, [`messages`] pairs what was sent with what arrived, and
 //! [`layout`] decides where everything stands in the diagram, so that `svg` only has to draw it.
 //!
 //! **Promises**, each a clause of `specs/story.md`: no story makes a renderer panic, however odd; hostile text
@@ -26,9 +28,12 @@ use highwater_search::{Spec, Walk};
 
 pub mod explorer;
 pub mod html;
+#[cfg(feature = "junit")]
+pub mod junit;
 pub mod layout;
 mod measure;
 pub mod messages;
+pub mod report;
 mod story;
 pub mod svg;
 #[cfg(test)]

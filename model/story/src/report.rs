@@ -1,10 +1,10 @@
 //! What a run of a model reports: the JSON of `--json`, and what the command prints from.
 
+use highwater_search::{ClaimVerdict, Cut, Fired, Verdict};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use crate::check::{ClaimVerdict, Cut, Fired, Verdict};
-use crate::trace::Story;
+use crate::Story;
 
 /// All runs of one command.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]

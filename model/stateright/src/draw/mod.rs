@@ -1,0 +1,92 @@
+//! A path of any model as a story, made from what `Debug` prints of its states and actions.
+
+mod actors;
+mod debug;
+
+use highwater_search::Walk;
+use highwater_story::{Event, Heading, Lane, LaneKind, LaneView, Mark, Scene, Step, Story};
+
+use self::debug::{Compound, entry, stable};
+use crate::Checkable;
+use crate::subject::is_of_actors;
+
+/// An actor model has a lane for each actor. Any other has one lane, with the fields of the state.
+pub(crate) fn tell<M: Checkable>(model: &M, walk: &Walk<M>, heading: Heading) -> Story {
+    let states = std::iter::once(&walk.start).chain(walk.steps.iter().map(|(_, state)| state));
+    let states: Vec<String> = states.map(stable).collect();
+    let systems: Option<Vec<_>> = states
+        .iter()
+        .map(|state| actors::System::parse(state).filter(|_| is_of_actors::<M::Action>()))
+        .collect();
+    let scene = |index: usize| Scene {
+        landmark: None,
+        lanes: systems.as_ref().map_or_else(|| vec![view(&states[index])], |systems| systems[index].views()),
+        state: states[index].clone().into(),
+    };
+    let step = |(index, (action, _)): (usize, &(M::Action, M::State))| {
+        let text = stable(action);
+        let events = match &systems {
+            Some(systems) => {
+                // What is in flight at the start was sent on starting.
+                let mut events = if index == 0 { systems[0].sent_on_start() } else { Vec::new() };
+                events.extend(actors::events(&systems[index], &text, &systems[index + 1]));
+                events
+            }
+            None => {
+                let own = model.format_action(action);
+                let text = if own == format!("{action:?}") { text.clone() } else { own };
+                vec![Event::Note { lane: 0, mark: Mark::Plain, text }]
+            }
+        };
+        let name = debug::name(&text);
+        Step {
+            action: if name.is_empty() { "step" } else { name }.to_owned(),
+            events,
+            scene: scene(index + 1),
+        }
+    };
+    let one_lane = || vec![Lane { name: "state".to_owned(), kind: LaneKind::Node }];
+    let Heading { model: name, switched, claim, kind, clause, summary, command } = heading;
+    Story {
+        model: name,
+        switched,
+        claim,
+        kind,
+        clause,
+        summary,
+        command,
+        lanes: systems.as_ref().map_or_else(one_lane, |systems| systems[0].lanes()),
+        start: scene(0),
+        steps: walk.steps.iter().enumerate().map(step).collect(),
+        loop_to: walk.loop_to,
+    }
+}
+
+/// A value as fields. A variant that wraps a struct, as in `Server(State { .. })`, gives the role.
+fn view(text: &str) -> LaneView {
+    let mut view = LaneView { up: true, role: String::new(), fields: Vec::new(), log: None };
+    let mut value = text;
+    while let Some(Compound { name, bracket: '(', items }) = Compound::parse(value)
+        && let [inner] = items[..]
+        && !name.is_empty()
+        && Compound::parse(inner).is_some_and(|inner| !inner.name.is_empty())
+    {
+        name.clone_into(&mut view.role);
+        value = inner;
+    }
+    let named = |(position, item): (usize, &&str)| match entry(item) {
+        Some((name, value)) => (name.to_owned(), value.to_owned()),
+        None => (format!(".{position}"), (*item).to_owned()),
+    };
+    view.fields = match Compound::parse(value) {
+        Some(Compound { name, bracket, items })
+            if name.is_empty() == (bracket == '(') && bracket != '[' && !items.is_empty() =>
+        {
+            // The name of a variant can be all that a step changes.
+            let kind = (!name.is_empty()).then(|| ("is".to_owned(), name.to_owned()));
+            kind.into_iter().chain(items.iter().enumerate().map(named)).collect()
+        }
+        _ => vec![("value".to_owned(), value.to_owned())],
+    };
+    view
+}

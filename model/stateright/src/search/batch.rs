@@ -1,0 +1,240 @@
+//! One thread's part: it checks and expands a chunk of states, and changes nothing that other threads read.
+
+use highwater_search::parts::{Limits, Table};
+use stateright::Expectation;
+
+use super::{End, Failure, Task};
+use crate::Checkable;
+use crate::space::Space;
+use crate::subject::{guarded, not_deterministic};
+
+/// Fingerprints that a thread remembers. Most duplicates are recent, and 128 KiB stay in the cache.
+const RECENT: usize = 1 << 14;
+
+/// States between two looks at the clock.
+const CLOCK_EVERY: u32 = 32;
+
+/// So many of the first states are audited, and so many of those eight times.
+const AUDITED_FIRST: u32 = 1024;
+const AUDITED_OFTEN: u32 = 32;
+
+/// What a chunk led to, state by state.
+pub(super) struct Batch<N> {
+    pub(super) visits: Vec<Visit>,
+    /// Successors that were not in the visited set, with their fingerprints.
+    pub(super) candidates: Vec<(u64, N)>,
+    /// The fingerprint and label of every step, for `eventually` properties.
+    pub(super) edges: Vec<(u64, u32)>,
+    /// For each state, whether it satisfies each `eventually` property.
+    pub(super) met: Vec<bool>,
+    /// The number of a state, and the property of which it is a discovery.
+    pub(super) hits: Vec<(u32, usize)>,
+    /// Why the rest of the chunk was not expanded.
+    pub(super) end: Option<End>,
+}
+
+impl<N> Batch<N> {
+    /// Removes the candidates that are in the visited set. Each look misses the cache, so all are started first.
+    fn sift(&mut self, table: &Table) {
+        std::hint::black_box(self.candidates.iter().fold(0, |all, (key, _)| all ^ table.peek(*key)));
+        let mut visits = self.visits.iter_mut();
+        let (mut visit, mut left) = (None, 0);
+        self.candidates.retain(|(key, _)| {
+            while left == 0 {
+                visit = visits.next();
+                // What has no visit is from an expansion that failed.
+                left = visit.as_ref().map_or(usize::MAX, |visit| visit.candidates);
+            }
+            left -= 1;
+            let is_known = table.contains(*key);
+            if let Some(visit) = &mut visit {
+                visit.candidates -= usize::from(is_known);
+            }
+            !is_known
+        });
+    }
+}
+
+/// How much of a [`Batch`] one state contributed.
+pub(super) struct Visit {
+    pub(super) generated: u32,
+    pub(super) candidates: usize,
+    pub(super) edges: usize,
+    /// Whether it is a discovery of every property at once.
+    pub(super) decides_all: bool,
+}
+
+/// Takes the successors of one state.
+pub(crate) struct Sink<'a, N> {
+    table: &'a Table,
+    recent: &'a mut [u64; RECENT],
+    batch: &'a mut Batch<N>,
+    generated: u32,
+    /// Whether labels are wanted.
+    pub(crate) records_edges: bool,
+}
+
+impl<N> Sink<'_, N> {
+    /// True only if an earlier step, in breadth-first order, leads to the same fingerprint.
+    #[inline]
+    pub(crate) fn knows(&self, key: u64) -> bool {
+        self.remembers(key) || self.table.contains(key)
+    }
+
+    /// Like [`Sink::knows`], but without waiting for memory. The duplicates that this misses are removed later, many at a time.
+    #[inline]
+    pub(crate) fn remembers(&self, key: u64) -> bool {
+        self.recent[key as usize % RECENT] == key
+    }
+
+    /// Counts a step. `node` is its target, unless that is known.
+    #[inline]
+    pub(crate) fn add(&mut self, key: u64, label: u32, node: Option<N>) {
+        self.generated += 1;
+        self.recent[key as usize % RECENT] = key;
+        if let Some(node) = node {
+            self.batch.candidates.push((key, node));
+        }
+        if self.records_edges {
+            self.batch.edges.push((key, label));
+        }
+    }
+}
+
+/// What the workers of a level share.
+pub(super) struct Level<'a, M: Checkable, S> {
+    pub(super) task: &'a Task<'a, M>,
+    pub(super) space: &'a S,
+    pub(super) limits: Limits<'a>,
+    /// The `always` and `sometimes` properties that had no discovery when the level began.
+    pub(super) tests: &'a [usize],
+    /// Those that had one.
+    pub(super) settled: &'a [usize],
+    /// The `eventually` properties.
+    pub(super) goals: &'a [usize],
+    /// Whether to order the successors of a state by fingerprint, because the model's own order varies.
+    pub(super) sorts: bool,
+}
+
+/// What a thread keeps from level to level.
+pub(super) struct Worker<T> {
+    pub(super) scratch: T,
+    recent: Box<[u64; RECENT]>,
+}
+
+impl<T> Worker<T> {
+    pub(super) fn new(scratch: T) -> Self {
+        Self { scratch, recent: vec![0; RECENT].try_into().expect("the same length") }
+    }
+
+    /// Works off a chunk whose first state has the number `first`.
+    pub(super) fn work<M: Checkable, S: Space<M, Scratch = T>>(
+        &mut self,
+        level: &Level<'_, M, S>,
+        table: &Table,
+        first: u32,
+        chunk: Vec<S::Node>,
+    ) -> Batch<S::Node> {
+        let mut batch = Batch {
+            visits: Vec::with_capacity(chunk.len()),
+            candidates: Vec::with_capacity(2 * chunk.len()),
+            edges: Vec::new(),
+            met: Vec::new(),
+            hits: Vec::new(),
+            end: None,
+        };
+        let mut actions = Vec::new();
+        let worked = guarded(|| {
+            for (number, node) in (first..).zip(chunk) {
+                if (number - first).is_multiple_of(CLOCK_EVERY)
+                    && let Some(cut) = level.limits.out_of_time()
+                {
+                    batch.end = Some(End::Limit(cut.into()));
+                    break;
+                }
+                let decides_all = self.check(level, number, &node, &mut batch)?;
+                let visit = self.expand(level, table, &node, &mut actions, &mut batch)?;
+                batch.visits.push(Visit { decides_all, ..visit });
+            }
+            Ok(())
+        });
+        batch.sift(table);
+        let state = Some(first + batch.visits.len() as u32);
+        match worked {
+            Ok(Ok(())) => {}
+            Ok(Err(message)) => batch.end = Some(End::Failed(Failure::Unsound { state, message })),
+            Err(message) => batch.end = Some(End::Failed(Failure::Panic { state, message })),
+        }
+        batch
+    }
+
+    /// Tests the properties and audits the model. Returns [`Visit::decides_all`].
+    #[inline]
+    fn check<M: Checkable, S: Space<M, Scratch = T>>(
+        &mut self,
+        level: &Level<'_, M, S>,
+        number: u32,
+        node: &S::Node,
+        batch: &mut Batch<S::Node>,
+    ) -> Result<bool, String> {
+        let Task { subject, properties, settings, .. } = level.task;
+        let state = level.space.state(&mut self.scratch, node);
+        let audits = match number {
+            ..AUDITED_OFTEN => 8,
+            _ => u32::from(number < AUDITED_FIRST || number.is_multiple_of(settings.audit_every)),
+        };
+        let evaluate = |index: usize| {
+            let property = &properties[index];
+            let value = (property.condition)(subject.model, state);
+            if (0..audits).any(|_| (property.condition)(subject.model, state) != value) {
+                let name = property.name;
+                return Err(not_deterministic(&format!(
+                    "property {name:?} is both true and false in one state"
+                )));
+            }
+            Ok(value)
+        };
+        let discovers = |index: usize| {
+            evaluate(index).map(|value| value == (properties[index].expectation == Expectation::Sometimes))
+        };
+        let mut decides_all = level.goals.is_empty();
+        for &index in level.tests {
+            if discovers(index)? {
+                batch.hits.push((number, index));
+            } else {
+                decides_all = false;
+            }
+        }
+        for &index in level.settled {
+            decides_all = decides_all && discovers(index)?;
+        }
+        for &index in level.goals {
+            batch.met.push(evaluate(index)?);
+        }
+        (0..audits).try_for_each(|_| subject.audit(state))?;
+        Ok(decides_all)
+    }
+
+    #[inline]
+    fn expand<M: Checkable, S: Space<M, Scratch = T>>(
+        &mut self,
+        level: &Level<'_, M, S>,
+        table: &Table,
+        node: &S::Node,
+        actions: &mut Vec<M::Action>,
+        batch: &mut Batch<S::Node>,
+    ) -> Result<Visit, String> {
+        let (candidates, edges) = (batch.candidates.len(), batch.edges.len());
+        // No counterexample passes through a state that satisfies every goal.
+        let records_edges = batch.met[batch.met.len() - level.goals.len()..].contains(&false);
+        let mut sink = Sink { table, recent: &mut self.recent, batch, generated: 0, records_edges };
+        level.space.expand(&level.task.subject, &mut self.scratch, node, actions, &mut sink)?;
+        let generated = sink.generated;
+        if level.sorts {
+            batch.candidates[candidates..].sort_by_key(|(key, _)| *key);
+            batch.edges[edges..].sort_unstable();
+        }
+        let (candidates, edges) = (batch.candidates.len() - candidates, batch.edges.len() - edges);
+        Ok(Visit { generated, candidates, edges, decides_all: false })
+    }
+}

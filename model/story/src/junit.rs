@@ -1,0 +1,43 @@
+//! A search as a JUnit test suite, with one test case per property.
+
+use std::time::Duration;
+
+use highwater_search::{ClaimVerdict, Verdict};
+use quick_junit::{NonSuccessKind, TestCase, TestCaseStatus, TestSuite};
+
+use crate::Story;
+use crate::report::{PropertyReport, RunReport};
+use crate::text::{self, TextStyle};
+
+/// The suite of one search. A property that it left undecided is an error, with `reason` as its message. A violated one is a
+/// failure, with the transcript of its story if that is among `stories`.
+pub fn suite(run: &RunReport, reason: &str, stories: &[Story]) -> TestSuite {
+    let mut suite = TestSuite::new(format!("{} {}", run.model, run.search));
+    suite.set_time(Duration::try_from_secs_f64(run.seconds).unwrap_or_default());
+    for property in &run.properties {
+        let mut case = TestCase::new(&property.name, status(run, property, reason, stories));
+        case.set_classname(format!("{}.{}", run.model, run.search));
+        suite.add_test_case(case);
+    }
+    suite
+}
+
+fn status(run: &RunReport, property: &PropertyReport, reason: &str, stories: &[Story]) -> TestCaseStatus {
+    let (mut status, message) = match property.verdict {
+        ClaimVerdict::Holds => return TestCaseStatus::success(),
+        ClaimVerdict::Violated => {
+            let steps = property.steps.map(|steps| format!(" after {steps} steps")).unwrap_or_default();
+            let subject = if property.clause.is_empty() { &property.name } else { &property.clause };
+            (TestCaseStatus::non_success(NonSuccessKind::Failure), format!("{subject} is violated{steps}"))
+        }
+        ClaimVerdict::Unknown if run.verdict == Verdict::Violated => {
+            (TestCaseStatus::skipped(), "the search stopped at another violation".to_owned())
+        }
+        ClaimVerdict::Unknown => (TestCaseStatus::non_success(NonSuccessKind::Error), reason.to_owned()),
+    };
+    status.set_message(message);
+    if let Some(story) = stories.iter().find(|story| story.claim == property.name) {
+        status.set_description(text::render(story, &TextStyle { width: 100, colour: false }));
+    }
+    status
+}
