@@ -15,6 +15,7 @@ Prints the machine and one table. Fails if something does not work, never becaus
 """
 
 import argparse
+import json
 import os
 import pathlib
 import platform
@@ -37,9 +38,11 @@ ARGUMENTS.add_argument("--only", choices=["highwater", "kafka"], help="one syste
 ARGUMENTS.add_argument("--parts", default="load,fail-over,partitions")
 ARGUMENTS.add_argument("--half-load", type=int, help="records/s for latencies, instead of half of what Kafka does with acks=all")
 ARGUMENTS.add_argument("--set", action="append", default=[], metavar="KEY=VALUE", help="a property of Highwater's, while tuning it")
+ARGUMENTS.add_argument("--turns", type=int, help="instead of 3, or 1 with --quick")
+ARGUMENTS.add_argument("--json", type=pathlib.Path, metavar="FILE", help="also write the figures there, for run.py")
 ARGUMENTS = ARGUMENTS.parse_args()
 QUICK = ARGUMENTS.quick
-TURNS = 1 if QUICK else 3
+TURNS = ARGUMENTS.turns or (1 if QUICK else 3)
 RECORDS = {"all": 300_000 if QUICK else 1_000_000, "1": 500_000 if QUICK else 2_000_000}
 CONSUMED = sum(RECORDS.values())
 HALF_LOAD_S, WARM_S = (8, 3) if QUICK else (20, 5)
@@ -448,6 +451,10 @@ def main():
                 note(f"{name}, {part}")
                 measure(name, seen)
     table(figures)
+    if ARGUMENTS.json:
+        rows = {f"{figure.format(many=MANY)}, {unit}": {name: seen.of(figure) for name, seen in figures.items() if figure in seen.seen}
+                for figure, (unit, *_) in GOALS.items()}
+        ARGUMENTS.json.write_text(json.dumps({row: found for row, found in rows.items() if found}))
     if half:
         print(f"\nLatencies at {half:,} records/s.", end=" ")
     print(f"{TURNS} turns, of which the median; {time.monotonic() - began:.0f} s in all.")

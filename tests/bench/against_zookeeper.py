@@ -1,9 +1,10 @@
 #!/usr/bin/env python3
 """Three servers of ours and three of ZooKeeper's, in turns, under the same client: start, memory, creates, sets and gets a second, and how long after SIGKILL of the leader a write succeeds.
 
-    against_zookeeper.py WORK LIB LOAD ROUNDS COMMAND…    LOAD: the example `load` of reference/coordination; COMMAND: `highwater coordination`, with any flags
+    against_zookeeper.py [--json FILE] WORK LIB LOAD ROUNDS COMMAND…    LOAD: the example `load` of reference/coordination; COMMAND: `highwater coordination`, with any flags
 """
 
+import json
 import os
 import platform
 import statistics
@@ -53,7 +54,8 @@ def measure(work, lib, load, command, kind):
 
 
 def main():
-    work, lib, load, rounds, *command = sys.argv[1:]
+    report = Path(sys.argv[2]) if sys.argv[1:2] == ["--json"] else None
+    work, lib, load, rounds, *command = sys.argv[3 if report else 1:]
     results = {"zookeeper": [], "ours": []}
     for _ in range(int(rounds)):
         for kind, found in results.items():
@@ -62,9 +64,13 @@ def main():
     cpu = next((line.split(": ")[1] for line in open("/proc/cpuinfo") if line.startswith("model name")), "?").strip()
     print(f"\n{cpu}, {os.cpu_count()} cores for servers and client, Linux {platform.release()}; median of {rounds}\n")
     print("| | ZooKeeper 3.9.5 | Highwater |\n|---|---|---|")
+    figures = {}
     for what in results["ours"][0]:
         middle = [statistics.median(each[what] for each in results[kind]) for kind in ("zookeeper", "ours")]
         print(f"| {what} | {middle[0]:.{0 if middle[0] > 20 else 2}f} | {middle[1]:.{0 if middle[1] > 20 else 2}f} |")
+        figures[what] = dict(zip(("zookeeper", "highwater"), middle))
+    if report:
+        report.write_text(json.dumps(figures))
 
 
 if __name__ == "__main__":
