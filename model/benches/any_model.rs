@@ -22,7 +22,7 @@ use stateright::{Checker, Model, Property};
 const MODELS: [&str; 3] = ["kip320", "gossip", "election"];
 const ENGINES: [&str; 2] = ["highwater", "stateright"];
 
-/// Nodes that tell each other all the rumours they know. The state is on the heap.
+/// Nodes on a ring that tell their neighbours all the rumours they know. The state is on the heap.
 struct Gossip(usize);
 
 impl Model for Gossip {
@@ -34,7 +34,7 @@ impl Model for Gossip {
     }
 
     fn actions(&self, state: &Self::State, actions: &mut Vec<Self::Action>) {
-        let calls = (0..self.0).flat_map(|from| (0..self.0).map(move |to| (from, to)));
+        let calls = (0..self.0).flat_map(|from| [1, self.0 - 1].map(|step| (from, (from + step) % self.0)));
         actions.extend(calls.filter(|(from, to)| !state[*from].is_subset(&state[*to])));
     }
 

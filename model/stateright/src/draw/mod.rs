@@ -10,6 +10,9 @@ use self::debug::{Compound, entry, stable};
 use crate::Checkable;
 use crate::subject::is_of_actors;
 
+/// The field that holds the name of a variant.
+const VARIANT: &str = "is";
+
 /// An actor model has a lane for each actor. Any other has one lane, with the fields of the state.
 pub(crate) fn tell<M: Checkable>(model: &M, walk: &Walk<M>, heading: Heading) -> Story {
     let states = std::iter::once(&walk.start).chain(walk.steps.iter().map(|(_, state)| state));
@@ -47,7 +50,7 @@ pub(crate) fn tell<M: Checkable>(model: &M, walk: &Walk<M>, heading: Heading) ->
     };
     let one_lane = || vec![Lane { name: "state".to_owned(), kind: LaneKind::Node }];
     let Heading { model: name, switched, claim, kind, clause, summary, command } = heading;
-    Story {
+    let mut story = Story {
         model: name,
         switched,
         claim,
@@ -59,6 +62,18 @@ pub(crate) fn tell<M: Checkable>(model: &M, walk: &Walk<M>, heading: Heading) ->
         start: scene(0),
         steps: walk.steps.iter().enumerate().map(step).collect(),
         loop_to: walk.loop_to,
+    };
+    (0..story.lanes.len()).for_each(|lane| omit_constant_name(&mut story, lane));
+    story
+}
+
+/// The name of a struct says nothing. `Debug` prints it like that of a variant, but it never changes.
+fn omit_constant_name(story: &mut Story, lane: usize) {
+    let first = story.start.lanes[lane].fields.first().filter(|(name, _)| name == VARIANT).cloned();
+    let scenes = std::iter::once(&mut story.start).chain(story.steps.iter_mut().map(|step| &mut step.scene));
+    let lists: Vec<_> = scenes.map(|scene| &mut scene.lanes[lane].fields).collect();
+    if first.is_some() && lists.iter().all(|fields| fields.len() > 1 && fields.first() == first.as_ref()) {
+        lists.into_iter().for_each(|fields| _ = fields.remove(0));
     }
 }
 
@@ -83,7 +98,7 @@ fn view(text: &str) -> LaneView {
             if name.is_empty() == (bracket == '(') && bracket != '[' && !items.is_empty() =>
         {
             // The name of a variant can be all that a step changes.
-            let kind = (!name.is_empty()).then(|| ("is".to_owned(), name.to_owned()));
+            let kind = (!name.is_empty()).then(|| (VARIANT.to_owned(), name.to_owned()));
             kind.into_iter().chain(items.iter().enumerate().map(named)).collect()
         }
         _ => vec![("value".to_owned(), value.to_owned())],

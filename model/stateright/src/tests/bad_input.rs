@@ -96,7 +96,7 @@ fn a_model_that_is_not_deterministic_is_reported() {
     assert!(error(checker).contains("not deterministic: action Increment(0) leads to [3, "));
 
     let model = Counters::new(2, 9)
-        .with(Property::<Counters>::sometimes("coin", |_, _| CALLS.fetch_add(1, Relaxed) % 3 == 0));
+        .with(Property::<Counters>::sometimes("coin", |_, _| CALLS.fetch_add(1, Relaxed).is_multiple_of(3)));
     assert!(error(model.highwater().spawn_bfs()).contains("property \"coin\" is both true and false"));
 }
 

@@ -171,9 +171,9 @@ fn eventually_agrees_with_brute_force_and_gives_fair_lassos() {
     let mut cycles = 0;
     for _ in 0..120 {
         let pairs = (0..6).flat_map(|from| (0..3).map(move |action| (from, action)));
-        let edges =
-            pairs.filter_map(|(from, action)| (random.u8(..5) < 3).then(|| (from, action, random.u8(..6))));
-        let graph = Graph { edges: edges.collect(), goal: 1 << 5 | random.u32(..2) << 4 };
+        let mut edges: Vec<_> = pairs.map(|(from, action)| (from, action, random.u8(..6))).collect();
+        edges.retain(|_| random.u8(..5) < 3);
+        let graph = Graph { edges, goal: 1 << 5 | random.u32(..2) << 4 };
         let checker = graph.clone().highwater().spawn_bfs().join();
         assert_eq!(checker.results().verdict() == Verdict::Violated, graph.avoids_goal(), "{graph:?}");
         let Some(path) = checker.discovery("goal") else { continue };

@@ -79,8 +79,8 @@ fn any_debug_text_gives_a_view_of_the_state() {
         }
     }
     for (text, expected) in [
-        (r#"S { a: "x, }\"", b: {10: ',', 9: '('} }"#, r#"is=S a="x, }\"" b={9: '(', 10: ','}"#),
-        ("Some(Wait { on: {2, 1} })", "Some is=Wait on={1, 2}"),
+        (r#"S { a: "x, }\"", b: {10: ',', 9: '('} }"#, r#"a="x, }\"" b={9: '(', 10: ','}"#),
+        ("Some(Wait { on: {2, 1} })", "Some on={1, 2}"),
         ("(1, [3, 2])", ".0=1 .1=[3, 2]"),
         ("Idle", "value=Idle"),
         ("né (ver", "value=né (ver"),
