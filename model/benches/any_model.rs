@@ -71,7 +71,7 @@ fn counts<M: Model>(checker: &impl Checker<M>) -> (usize, usize) {
 fn run(model: &str, engine: &str, threads: usize) {
     let ((unique, generated), cost) = match model {
         "kip320" => measure!(Kip320::new(Bounds::COMPARISON), engine, threads),
-        "gossip" => measure!(Gossip(5), engine, threads),
+        "gossip" => measure!(Gossip(6), engine, threads),
         "election" => measure!(election::election(5, true), engine, threads),
         other => panic!("there is no model {other}; expected one of {MODELS:?}"),
     };
