@@ -90,6 +90,45 @@ pub(crate) fn assert_symmetry<F: Family>(bounds: F::Bounds, rules: F::Rules, orb
     assert!(reduced.unique < full.unique && reduced.unique * orbit >= full.unique);
 }
 
+/// Compares the safety verdicts of the model and its `unreduced` form, for every flaw and for the correct protocol, at the bounds of
+/// each flaw after `shrink`. The model must find every counterexample that the unreduced form finds.
+///
+/// Returns how many flaws break a property at these bounds, and the flaws on which any verdict differs.
+pub(crate) fn compare_reductions<F: Family>(
+    shrink: fn(&str, &mut F::Bounds),
+    unreduced: fn(F) -> F,
+) -> (usize, Vec<&'static str>) {
+    let (mut broken, mut differing) = (0, Vec::new());
+    let mut correct_bounds = Vec::new();
+    for flaw in F::flaws() {
+        let mut bounds = F::bounds_at(Scale::Flaw);
+        (flaw.bounds)(&mut bounds);
+        shrink(flaw.id, &mut bounds);
+        let search = |model: &F| {
+            let outcome =
+                check::search(model, &Options { memory_bytes_max: Some(32 << 20), ..exhausted(true) });
+            assert_eq!(outcome.cut, None, "{}: too many states at {bounds:?}", flaw.id);
+            outcome
+        };
+        let both =
+            |rules| [F::new(bounds, rules), unreduced(F::new(bounds, rules))].map(|model| search(&model));
+        let [reduced, full] = both(changed::<F>(flaw.change));
+        for (reduced, full) in reduced.claims.iter().zip(&full.claims) {
+            assert!(full.walk.is_none() || reduced.walk.is_some(), "{}: {}", flaw.id, full.name);
+        }
+        broken += usize::from(full.claims.iter().any(|claim| claim.walk.is_some()));
+        differing.extend((verdicts(&reduced) != verdicts(&full)).then_some(flaw.id));
+        if !correct_bounds.contains(&bounds) {
+            correct_bounds.push(bounds);
+            let [reduced, full] = both(F::Rules::default());
+            assert_eq!(verdicts(&reduced), verdicts(&full), "{bounds:?}");
+            assert!(full.claims.iter().all(|claim| claim.walk.is_none()), "{bounds:?}");
+            assert!(reduced.unique < full.unique, "{bounds:?}");
+        }
+    }
+    (broken, differing)
+}
+
 /// Each flaw breaks what its entry says, in as many steps, and keeps what it says.
 pub(crate) fn assert_flaws<F: Family>() {
     let live: HashSet<&str> = claims::<F>(ClaimKind::is_live).collect();

@@ -157,7 +157,7 @@ impl Kraft {
             actions.push(Action::Deliver { message });
             if !stable {
                 // What stays in flight for ever is as good as lost: loss is a step only where it makes room.
-                if !room {
+                if !room || !self.reduces() {
                     actions.push(Action::Lose { message });
                 }
                 // The answer to a duplicated fetch needs a slot beside the copy that stays.
@@ -314,7 +314,7 @@ impl Kraft {
             && leader.log.len() <= voter.log.len()
             && leader.high_watermark.min(voter.log.len()) <= voter.high_watermark
             && voter.flushed == voter.log.len();
-        if idle {
+        if idle && self.reduces() {
             return false;
         }
         if self.bounds.grain & grain::ATOMIC_FETCH != 0 {

@@ -93,6 +93,21 @@ pub struct Kraft {
     bounds: Bounds,
     rules: Rules,
     start: State,
+    /// Leaves the reductions out, so that a test can compare.
+    #[cfg(test)]
+    literal: bool,
+}
+
+impl Kraft {
+    /// Whether behaviours that others subsume are left out. It is a constant outside tests.
+    #[inline(always)]
+    fn reduces(&self) -> bool {
+        #[cfg(test)]
+        if self.literal {
+            return false;
+        }
+        true
+    }
 }
 
 impl Model for Kraft {
@@ -156,7 +171,13 @@ impl Family for Kraft {
     type Readable = ReadableState;
 
     fn new(bounds: Bounds, rules: Rules) -> Self {
-        Self { bounds, rules, start: bytemuck::Zeroable::zeroed() }
+        Self {
+            bounds,
+            rules,
+            start: bytemuck::Zeroable::zeroed(),
+            #[cfg(test)]
+            literal: false,
+        }
     }
 
     fn bounds(&self) -> Bounds {

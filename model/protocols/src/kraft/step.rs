@@ -30,7 +30,7 @@ impl Kraft {
             }
             Action::Duplicate { message } => {
                 self.deliver(&mut state, message);
-                if state == *before || self.is_dead(&state, message) {
+                if self.reduces() && (state == *before || self.is_dead(&state, message)) {
                     return None;
                 }
                 state.duplicates += 1;
@@ -47,7 +47,7 @@ impl Kraft {
             }
             Action::Restart { node, lost } => {
                 self.restart(&mut state, node.into(), lost);
-                if !lost && is_same_but_high_watermark(&state, before, node.into()) {
+                if self.reduces() && !lost && is_same_but_high_watermark(&state, before, node.into()) {
                     return None;
                 }
                 state.restarts += 1;
@@ -65,7 +65,9 @@ impl Kraft {
             }
         }
         self.note_history(before, action, &mut state);
-        self.tidy(&mut state);
+        if self.reduces() {
+            self.tidy(&mut state);
+        }
         (state != *before).then_some(state)
     }
 

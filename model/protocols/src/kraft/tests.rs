@@ -297,3 +297,18 @@ fn shortest_counterexamples_do_not_grow_with_room_in_flight() {
         }
     }
 }
+
+#[test]
+fn reductions_hide_nothing() {
+    let shrink = |flaw: &str, bounds: &mut Bounds| {
+        // With two epochs, the unreduced forms of these two are much the largest.
+        let epochs = if matches!(flaw, "A30" | "E01") { 1 } else { 2 };
+        (bounds.epochs, bounds.stable_after) = (bounds.epochs.min(epochs), 0);
+    };
+    let (broken, differing) =
+        testing::compare_reductions::<Kraft>(shrink, |model| Kraft { literal: true, ..model });
+    // E41 lets a leader commit alone what it has flushed. The model counts everything as flushed once nothing can be lost; the
+    // unreduced form has no such step, and flushes a leader only up to what a follower has.
+    assert_eq!(differing, ["E41"]);
+    assert!(broken >= 17, "{broken}");
+}

@@ -86,9 +86,22 @@ pub struct Raft {
     /// Whether messages that can change nothing any more are forgotten. That is sound only under the rules
     /// that make them so, whence a broken rule among these keeps them all.
     forgets: bool,
+    /// Leaves the other reductions out, so that a test can compare.
+    #[cfg(test)]
+    literal: bool,
 }
 
 impl Raft {
+    /// Whether losses and timeouts that make no difference are left out. It is a constant outside tests.
+    #[inline(always)]
+    fn reduces(&self) -> bool {
+        #[cfg(test)]
+        if self.literal {
+            return false;
+        }
+        true
+    }
+
     /// The model with these parameters, started from nothing.
     fn with(bounds: Bounds, rules: Rules) -> Self {
         let forgets = rules.one_vote
@@ -103,7 +116,14 @@ impl Raft {
             && rules.commit_grows
             && rules.flush
             && rules.log_check == LogCheck::EpochThenOffset;
-        Self { bounds, rules, start: bytemuck::Zeroable::zeroed(), forgets }
+        Self {
+            bounds,
+            rules,
+            start: bytemuck::Zeroable::zeroed(),
+            forgets,
+            #[cfg(test)]
+            literal: false,
+        }
     }
 }
 

@@ -21,7 +21,7 @@ impl Raft {
                 actions.push(Action::Duplicate(message));
                 // A message that never arrives is as good as lost: losing it matters where its slot is
                 // needed, and where from then on everything arrives.
-                if !room || bounds.stabilises == 1 {
+                if !room || bounds.stabilises == 1 || !self.reduces() {
                     actions.push(Action::Lose(message));
                 }
             }
@@ -38,7 +38,7 @@ impl Raft {
                 // In a stable network each timer fires once before any fires again.
                 && !(stable && state.calm >> server & 1 != 0)
                 && state.term(server) < self.last_term(stable)
-                && (stable || self.is_heard_of(state, server))
+                && (stable || !self.reduces() || self.is_heard_of(state, server))
             {
                 actions.push(Action::Timeout(me));
             }

@@ -179,3 +179,18 @@ fn bounds_that_do_not_fit_are_refused() {
     let late = Raft::admit(&Bounds { terms: 3, stabilises: 1, ..default }, &rules).expect_err("too few");
     assert!(late.contains("--epochs 4"), "{late}");
 }
+
+#[test]
+fn reductions_hide_nothing() {
+    let shrink = |flaw: &str, bounds: &mut Bounds| {
+        // These two have by far the most states. Under E53 a term can be won again and again.
+        bounds.nodes = if flaw == "E53" { 2 } else { bounds.nodes };
+        let terms = if matches!(flaw, "E53" | "E54") { 1 } else { 2 };
+        (bounds.terms, bounds.stabilises) = (bounds.terms.min(terms), 0);
+        let messages = if terms == 2 && bounds.terms == 1 { 2 } else { 1 };
+        (bounds.records, bounds.messages) = (bounds.records.min(1), bounds.messages.min(messages));
+    };
+    let unreduced = |model| Raft { forgets: false, literal: true, ..model };
+    let (broken, differing) = testing::compare_reductions::<Raft>(shrink, unreduced);
+    assert!(differing.is_empty() && broken >= 10, "{differing:?} {broken}");
+}
