@@ -76,6 +76,11 @@ impl Network {
         }
         // A new namespace has not even loopback.
         run("ip", "link set lo up")?;
+        if run("ip", &format!("link show {BRIDGE}")).is_ok() {
+            return Err(io::Error::other(
+                "another cluster already uses this network namespace; start each within its own `unshare --net`",
+            ));
+        }
         run("ip", &format!("link add {BRIDGE} type bridge"))?;
         // Only now, for its end removes the bridge, which must not be that of another.
         let mut network = Self { holders: Vec::new() };
