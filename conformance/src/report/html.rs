@@ -2,9 +2,10 @@
 //!
 //! The page holds everything it needs. It is light or dark as its reader prefers; without a script all but unfolding for print works.
 
+mod markup;
+
 use std::collections::BTreeMap;
 
-use askama::Template;
 use highwater_model::trace::layout::Frame;
 use highwater_model::trace::words::clean;
 use highwater_model::trace::{Story, svg};
@@ -15,16 +16,14 @@ use crate::suite::{about, group};
 /// The page of these runs.
 ///
 /// # Errors
-/// If it cannot be written.
+/// None at present.
 pub fn render(reports: &[Report]) -> Result<String, String> {
-    Page::of(reports).render().map_err(|error| format!("cannot write the HTML report: {error}"))
+    Ok(markup::page(&Page::of(reports)).into_string())
 }
 
-/// So many failures are unfolded from the start.
+/// With more failures than this, none is unfolded at first.
 const OPEN_MAX: usize = 2;
 
-#[derive(Template)]
-#[template(path = "report.html")]
 struct Page {
     title: String,
     style: &'static str,
@@ -250,7 +249,7 @@ mod tests {
         let page = render(&[one, two]).expect("a page");
         assert!(page.contains("--targets: 2"), "{page}");
         assert_eq!(page.matches("<details id=").count(), 2);
-        assert!(page.contains("exec:a &#60;b&#62;") && !page.contains("exec:a <b>"), "{page}");
+        assert!(page.contains("exec:a &lt;b&gt;") && !page.contains("exec:a <b>"), "{page}");
         assert!(page.contains("<details id=\"KE-01\" open>"), "{page}");
         assert!(page.contains("highwater conformance --target t --seed 1 KE-01"), "{page}");
     }

@@ -4,7 +4,7 @@
 //! below the other; with it, one is shown at a time (←, →, Home, End, buttons, a click into the diagram, or
 //! `#step-5` in the address).
 
-use askama::Template;
+mod markup;
 
 use super::layout::{Frame, hue, layout};
 use super::messages::{End, Fate, Message, Moment, Post};
@@ -13,15 +13,9 @@ use super::{Event, LaneKind, LaneView, LogView, Mark, Scene, Story, svg};
 
 /// The page of `story`.
 pub fn render(story: &Story) -> String {
-    let page = Page::of(story);
-    page.render().unwrap_or_else(|error| {
-        // Writing to a string fails only where a value's own formatting does, and all values here are strings.
-        format!("<!DOCTYPE html><title>Highwater</title><p>{}</p>", svg::escape(&error.to_string()))
-    })
+    markup::page(&Page::of(story)).into_string()
 }
 
-#[derive(Template)]
-#[template(path = "story.html")]
 struct Page {
     title: String,
     style: &'static str,
