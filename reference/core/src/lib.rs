@@ -34,6 +34,8 @@
 extern crate alloc;
 
 pub mod batch;
+#[doc(hidden)]
+pub mod collect;
 pub mod controller;
 pub mod coordination;
 pub mod group;

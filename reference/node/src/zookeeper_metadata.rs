@@ -11,6 +11,7 @@
 
 use std::collections::BTreeSet;
 
+use highwater_core::collect::CollectTree;
 use highwater_core::controller::{
     ConfigKey, ConfigRecord, ControllerRequest, Image, MetadataRecord, NO_LEADER, PartitionRecord,
     RegisterBrokerRecord, RemoveTopicRecord, TopicRecord, UnregisterBrokerRecord,
@@ -53,7 +54,7 @@ impl<D: Disk> Node<D> {
             self.learn_topic(topic)?;
         }
         if told.is_complete {
-            let named: BTreeSet<_> = told.topics.iter().map(|topic| topic.id).collect();
+            let named: BTreeSet<_> = told.topics.iter().map(|topic| topic.id).collect_tree();
             let gone: Vec<_> =
                 self.metadata.image.topics().keys().filter(|id| !named.contains(id)).copied().collect();
             for topic in gone {

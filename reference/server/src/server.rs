@@ -21,7 +21,7 @@ use tokio::sync::mpsc;
 use tokio::time::timeout;
 
 use crate::api::{Context, ListenerKind};
-use crate::config::{Bootstrap, ServerConfig};
+use crate::config::{Bootstrap, ServerConfig, ZooKeeper};
 use crate::connection::{Gate, listen};
 use crate::controllers::Controllers;
 use crate::peer::TcpPeers;
@@ -87,11 +87,13 @@ impl Server {
     ///
     /// # Errors
     /// If an address cannot be listened at, or the data directory is not this node's, is not formatted, or is damaged.
+    #[cfg_attr(not(debug_assertions), inline)]
     pub fn start(
         config: ServerConfig,
         sockets: Sockets,
     ) -> Pin<Box<dyn Future<Output = Result<Self, StartError>> + Send>> {
-        // In a box, so that all that a server does is compiled here, and not again in each program and test that starts one.
+        // In a debug build the box compiles everything here, and not again in each test. In a release build the caller compiles the start-up and the
+        // rare requests; the `#[inline(never)]` functions below keep the rest in this crate.
         Box::pin(Self::open(config, sockets))
     }
 
@@ -130,8 +132,7 @@ impl Server {
                 let disk = RealDisk::open(&config.log_directory).ok();
                 let known = disk.and_then(|disk| meta_properties::load(&disk).ok()?);
                 let (cluster_id, node_id) = known.map(|found| (found.cluster_id, found.node_id)).unzip();
-                let (client, cluster_id) =
-                    zookeeper::join(zookeeper, cluster_id).await.map_err(StartError)?;
+                let (client, cluster_id) = join(zookeeper, cluster_id).await.map_err(StartError)?;
                 if let Some(reserved) = config.generated_ids_above {
                     config.assign_id(match node_id {
                         Some(id) => id,
@@ -179,8 +180,7 @@ impl Server {
         let gate = Gate::new(config.limits.clone());
         for (listener, socket) in bound {
             tracing::info!(listener = &*listener.name, address = %listener.address, "listening");
-            let (name, context, gate) = (listener.name, context.clone(), gate.clone());
-            tokio::spawn(listen(socket, listener.kind, name, context, gate));
+            accept(socket, listener, context.clone(), gate.clone());
         }
         let metrics_address = match metrics {
             Some((socket, address)) => {
@@ -369,7 +369,34 @@ fn port_of(listeners: &[BoundListener], name: &str) -> Option<u16> {
     listeners.iter().find(|listener| *listener.name == *name).map(|listener| listener.address.port())
 }
 
-async fn start_node(
+#[inline(never)]
+fn accept(socket: TcpListener, listener: BoundListener, context: Arc<Context>, gate: Arc<Gate>) {
+    tokio::spawn(listen(socket, listener.kind, listener.name, context, gate));
+}
+
+type Boxed<'a, T> = Pin<Box<dyn Future<Output = T> + Send + 'a>>;
+
+#[inline(never)]
+fn join(
+    config: &ZooKeeper,
+    known: Option<String>,
+) -> Boxed<'_, Result<(zookeeper_client::Client, String), String>> {
+    Box::pin(zookeeper::join(config, known))
+}
+
+#[inline(never)]
+fn start_node(
+    config: &ServerConfig,
+    node_config: NodeConfig,
+    controllers: Arc<Controllers>,
+    disk: RealDisk,
+    running: mpsc::Sender<()>,
+    client: Option<zookeeper_client::Client>,
+) -> Boxed<'_, Result<(NodeTask, Option<zookeeper::Handle>), StartError>> {
+    Box::pin(open_node(config, node_config, controllers, disk, running, client))
+}
+
+async fn open_node(
     config: &ServerConfig,
     node_config: NodeConfig,
     controllers: Arc<Controllers>,

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use highwater_core::collect::CollectTree;
 use highwater_core::controller::Endpoint;
 use highwater_core::partition::{LeaderRecovery, PartitionState};
 use highwater_core::{NodeId, Uuid};
@@ -143,7 +144,7 @@ fn update_metadata(request: &UpdateMetadataRequest, registered: Option<i64>) -> 
             let rack = broker.rack.as_ref().map(|rack| rack.to_string());
             (NodeId(broker.id), (broker.endpoints.iter().map(endpoint).collect(), rack))
         })
-        .collect();
+        .collect_tree();
     let own_epoch = match request.broker_epoch {
         -1 => registered.unwrap_or(-1),
         epoch => epoch,

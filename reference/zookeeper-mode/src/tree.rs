@@ -5,6 +5,7 @@
 
 use std::collections::BTreeMap;
 
+use highwater_core::collect::CollectTree;
 use highwater_core::controller::{Endpoint, PartitionRegistration};
 use highwater_core::partition::{LeaderRecovery, PartitionState};
 use highwater_core::{NodeId, Uuid};
@@ -308,7 +309,8 @@ pub fn decode_topic(data: &[u8]) -> Result<(Option<Uuid>, BTreeMap<i32, Assignme
         let (adding, removing) = (of("adding_replicas", index)?, of("removing_replicas", index)?);
         Ok((number, Assignment { replicas: nodes(Some(replicas))?, adding, removing }))
     };
-    Ok((id, partitions.iter().map(assignment).collect::<Result<_, String>>()?))
+    let assignments = partitions.iter().map(assignment).collect::<Result<Vec<_>, String>>()?;
+    Ok((id, assignments.into_iter().collect_tree()))
 }
 
 /// The contents of a partition's state.
@@ -371,7 +373,7 @@ pub fn decode_config(data: &[u8]) -> Result<BTreeMap<String, String>, String> {
         Value::String(text) => (key.clone(), text.clone()),
         other => (key.clone(), other.to_string()),
     };
-    Ok(values.iter().map(value).collect())
+    Ok(values.iter().map(value).collect_tree())
 }
 
 /// The contents of a node that tells of changed configuration; `entity` is its path below `/config`.

@@ -11,6 +11,7 @@ use super::message::{
     LeavingMember, LeftMember, SyncGroup, SyncGroupResponse,
 };
 use super::state::{Completing, Group, Initial, Member, Preparing, Stable, State, millis};
+use crate::collect::CollectTree;
 use crate::{Instant, Token};
 
 /// How long the first join of a member waits at most: it has no member id that it could send heartbeats with, so that nobody
@@ -255,7 +256,7 @@ impl Group {
     /// Writes the assignments. Nobody learns of them before they are in the log: else a coordinator that takes over could let others
     /// read the same partitions in the same generation.
     fn store(&mut self, desk: &mut Desk, now: Instant, request: SyncGroup) {
-        let mut assignments: BTreeMap<String, Blob> = request.assignments.into_iter().collect();
+        let mut assignments: BTreeMap<String, Blob> = request.assignments.into_iter().collect_tree();
         assignments.retain(|id, _| self.members.contains_key(id));
         let record = self.record(|id, _| assignments.get(id).cloned().unwrap_or_else(|| Blob::from([])));
         self.logged = true;

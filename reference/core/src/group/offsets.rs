@@ -14,6 +14,7 @@ use super::message::{
 use super::record::{GroupRecord, OffsetCommitKey, OffsetCommitValue};
 use super::state::{Group, State};
 use super::{NO_GENERATION, STRING_MAX};
+use crate::collect::CollectTree;
 use crate::{Instant, Token, Uuid};
 
 /// The offsets of a group, by topic and partition.
@@ -265,7 +266,7 @@ impl Group {
             if error.is_none() {
                 let is_there = |index: &&i32| self.offsets.get(&name, **index).is_some();
                 // A set: one tombstone an offset, however often it is asked for.
-                let found: BTreeSet<i32> = indexes.iter().filter(is_there).copied().collect();
+                let found: BTreeSet<i32> = indexes.iter().filter(is_there).copied().collect_tree();
                 keys.extend(found.into_iter().map(|partition| self.key(&name, partition)));
             }
             topics.push((name, indexes.into_iter().map(|index| (index, error)).collect()));

@@ -9,6 +9,7 @@ use super::desk::{Desk, Write};
 use super::message::{Blob, GroupError, GroupResponse, SyncGroupResponse};
 use super::state::{Completing, Group, Initial, Preparing, Stable, State};
 use crate::Instant;
+use crate::collect::CollectTree;
 
 impl Group {
     /// Somebody came, changed or went: a rebalance begins, or ends if this was the last that it waited for. The write of
@@ -73,7 +74,7 @@ impl Group {
             return Some(desk.append(now, vec![record], Write::default()));
         }
         let completing = Completing {
-            unsynced: self.members.keys().cloned().collect(),
+            unsynced: self.members.keys().cloned().collect_tree(),
             deadline: Some(now + self.rebalance_timeout()),
             storing: None,
         };

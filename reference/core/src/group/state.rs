@@ -13,6 +13,7 @@ use super::message::{
 use super::offsets::Offsets;
 use super::record::{GroupMetadataValue, GroupRecord, MemberMetadata};
 use super::subscription;
+use crate::collect::CollectTree;
 use crate::{Instant, Token};
 
 /// The protocol type of consumers, whose subscriptions the coordinator can read.
@@ -332,7 +333,7 @@ impl Group {
 
     fn count(&mut self, protocols: &[(String, Blob)], joins: bool) {
         // A name counts once a member, however often it is said.
-        let names: BTreeSet<&String> = protocols.iter().map(|(name, _)| name).collect();
+        let names: BTreeSet<&String> = protocols.iter().map(|(name, _)| name).collect_tree();
         for name in names {
             if joins {
                 *self.supported.entry(name.clone()).or_default() += 1;

@@ -14,6 +14,7 @@ use core::fmt;
 use super::state::{Appended, NO_SEQUENCE, Producer};
 use crate::batch::crc32c;
 use crate::batch::wire::Reader;
+use crate::collect::CollectTree;
 
 /// The only version there is.
 pub const SNAPSHOT_VERSION: i16 = 1;
@@ -77,7 +78,7 @@ impl Snapshot {
                 producer.newest().map(|batch| Appended { timestamp: producer.last_timestamp(), ..*batch }),
             )
         };
-        Self { producers: producers.iter().map(|(id, producer)| (*id, saved(producer))).collect() }
+        Self { producers: producers.iter().map(|(id, producer)| (*id, saved(producer))).collect_tree() }
     }
 
     pub(super) fn into_producers(self) -> BTreeMap<i64, Producer> {

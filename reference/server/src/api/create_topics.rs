@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use highwater_core::Uuid;
+use highwater_core::collect::CollectTree;
 use highwater_core::controller::{ControllerError, ControllerRequest, ControllerResponse, NewTopic};
 use highwater_wire::header::RequestHeader;
 use highwater_wire::messages::create_topics::response::CreatableTopicResult;
@@ -76,7 +77,7 @@ pub(super) async fn begin(
 
 /// Where a setting is given twice, the last value counts, as in Kafka.
 fn last_of_each_config(topic: NewTopic) -> NewTopic {
-    let configs: BTreeMap<String, String> = topic.configs.into_iter().collect();
+    let configs: BTreeMap<String, String> = topic.configs.into_iter().collect_tree();
     NewTopic { configs: configs.into_iter().collect(), ..topic }
 }
 

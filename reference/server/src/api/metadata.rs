@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use bytes::Bytes;
+use highwater_core::collect::CollectTree;
 use highwater_core::controller::{Image, Topic};
 use highwater_core::{NodeId, Uuid};
 use highwater_log::disk::RealDisk;
@@ -81,9 +82,10 @@ fn wanted(request: &MetadataRequest, version: i16) -> Option<Wanted> {
     if version < NULL_NAMES_SINCE && topics.iter().any(is_by_id) {
         return None;
     }
-    let ids: BTreeSet<_> = topics.iter().map(|topic| topic.topic_id).filter(|id| *id != Uuid::ZERO).collect();
+    let ids: BTreeSet<_> =
+        topics.iter().map(|topic| topic.topic_id).filter(|id| *id != Uuid::ZERO).collect_tree();
     if ids.is_empty() {
-        return Some(Wanted::Names(topics.iter().filter_map(|topic| topic.name.clone()).collect()));
+        return Some(Wanted::Names(topics.iter().filter_map(|topic| topic.name.clone()).collect_tree()));
     }
     Some(Wanted::Ids(ids))
 }

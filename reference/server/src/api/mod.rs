@@ -67,6 +67,7 @@ mod offset_fetch;
 mod offset_for_leader_epoch;
 mod produce;
 mod raft_voters;
+mod rare;
 mod sync_group;
 mod topics;
 mod unregister_broker;
@@ -95,6 +96,7 @@ use crate::translate;
 use crate::zookeeper::Handle;
 use fetch::Sessions;
 use init_producer_id::ProducerIds;
+use rare::Rare;
 use topics::Topics;
 
 /// What all connections of a server share.
@@ -112,6 +114,7 @@ pub struct Context {
     pub(crate) state: State,
     /// What is counted.
     pub(crate) metrics: Arc<Metrics>,
+    rare: Rare,
 }
 
 /// What the APIs keep between requests.
@@ -129,12 +132,18 @@ pub(crate) struct State {
 
 impl Context {
     /// Of a server that starts, on the runtime that it is to run on.
+    #[cfg_attr(not(debug_assertions), inline)]
     pub fn new(node: NodeHandle, config: Arc<ServerConfig>, cluster_id: Str) -> Self {
+        Self::with(node, config, cluster_id, Rare::new())
+    }
+
+    #[inline(never)]
+    fn with(node: NodeHandle, config: Arc<ServerConfig>, cluster_id: Str, rare: Rare) -> Self {
         let sessions = Sessions::new(config.topics.fetch_sessions_max);
         let coordinators = Coordinators::start(&node, &config);
         let state =
             State { topics: Topics::default(), sessions, producer_ids: ProducerIds::default(), coordinators };
-        Self { node, config, cluster_id, zookeeper: None, state, metrics: Metrics::new() }
+        Self { node, config, cluster_id, zookeeper: None, state, metrics: Metrics::new(), rare }
     }
 }
 
@@ -164,6 +173,9 @@ pub struct Client {
 
 /// An answer that takes its time.
 pub type Later = Pin<Box<dyn Future<Output = Answer> + Send>>;
+
+/// A request's handler. `Err` ends it early.
+type Handler<'a> = Pin<Box<dyn Future<Output = Result<Begun, Begun>> + Send + 'a>>;
 
 /// What comes of a request that took its time.
 #[derive(Debug)]
@@ -230,7 +242,7 @@ pub async fn answer(context: &Arc<Context>, client: &mut Client, frame: Bytes) -
         Err(HeaderError::UnknownApi { key, version })
             if raft_voters::is_served(client.kind, key, version) =>
         {
-            raft_voters::begin(context.clone(), client.kind, key, version, frame)
+            (context.rare.voters)(context.clone(), client.kind, key, version, frame)
         }
         Err(error @ HeaderError::UnknownApi { key, version }) => {
             unsupported::refuse(client.kind, key, version, &frame)
@@ -250,8 +262,7 @@ pub async fn begin(context: &Arc<Context>, client: &mut Client, header: RequestH
         ));
     }
     // Only Produce and Fetch are awaited in place. Inlining every handler makes one huge function, which is slow to compile.
-    let begun: Pin<Box<dyn Future<Output = Result<Begun, Begun>> + Send + '_>> = match header.api {
-        Api::ApiVersions => Box::pin(api_versions::begin(context, client, &header, body)),
+    let begun: Handler<'_> = match header.api {
         Api::Produce => {
             return produce::begin(context, client, &header, body).await.unwrap_or_else(|refused| refused);
         }
@@ -259,52 +270,20 @@ pub async fn begin(context: &Arc<Context>, client: &mut Client, header: RequestH
         Api::Metadata => Box::pin(metadata::begin(context, client, &header, body)),
         Api::ListOffsets => Box::pin(list_offsets::begin(context, &header, body)),
         Api::OffsetForLeaderEpoch => Box::pin(offset_for_leader_epoch::begin(context, &header, body)),
-        Api::CreateTopics => Box::pin(create_topics::begin(context, client, &header, body)),
-        Api::CreatePartitions => Box::pin(create_partitions::begin(context, client, &header, body)),
-        Api::DeleteTopics => Box::pin(async {
-            let begun = delete_topics::begin(context, client, &header, body).await;
-            context.state.coordinators.forget_deleted_topics().await.map_err(Begun::from).and(begun)
-        }),
-        Api::DeleteRecords => Box::pin(delete_records::begin(context, &header, body)),
-        Api::InitProducerId => Box::pin(init_producer_id::begin(context, client, &header, body)),
-        Api::FindCoordinator => Box::pin(find_coordinator::begin(context, client, &header, body)),
         Api::JoinGroup => Box::pin(join_group::begin(context, client, &header, body)),
         Api::SyncGroup => Box::pin(sync_group::begin(context, &header, body)),
         Api::Heartbeat => Box::pin(heartbeat::begin(context, &header, body)),
-        Api::LeaveGroup => Box::pin(leave_group::begin(context, &header, body)),
         Api::OffsetCommit => Box::pin(offset_commit::begin(context, &header, body)),
         Api::OffsetFetch => Box::pin(offset_fetch::begin(context, &header, body)),
-        Api::OffsetDelete => Box::pin(offset_delete::begin(context, &header, body)),
-        Api::DescribeGroups => Box::pin(describe_groups::begin(context, &header, body)),
-        Api::ListGroups => Box::pin(list_groups::begin(context, &header, body)),
-        Api::DeleteGroups => Box::pin(delete_groups::begin(context, &header, body)),
-        Api::DescribeConfigs => Box::pin(describe_configs::begin(context, &header, body)),
-        Api::IncrementalAlterConfigs => Box::pin(alter_configs::begin(context, client, &header, body)),
-        Api::AlterConfigs => Box::pin(alter_configs::begin_older(context, client, &header, body)),
-        Api::DescribeCluster => Box::pin(describe_cluster::begin(context, client, &header, body)),
-        Api::DescribeTopicPartitions => {
-            Box::pin(describe_topic_partitions::begin(context, client, &header, body))
-        }
-        Api::DescribeQuorum => Box::pin(describe_quorum::begin(context, client, &header, body)),
-        Api::DescribeProducers => Box::pin(describe_producers::begin(context, &header, body)),
-        Api::DescribeLogDirs => Box::pin(describe_log_dirs::begin(context, &header, body)),
-        Api::ElectLeaders => Box::pin(elect_leaders::begin(context, client, &header, body)),
-        Api::ListPartitionReassignments => {
-            Box::pin(list_partition_reassignments::begin(context, &header, body))
-        }
-        Api::UpdateFeatures => Box::pin(update_features::begin(context, client, &header, body)),
-        Api::UnregisterBroker => Box::pin(unregister_broker::begin(context, client, &header, body)),
         Api::Vote | Api::BeginQuorumEpoch | Api::EndQuorumEpoch | Api::FetchSnapshot => {
             Box::pin(serve::quorum(context, &header, body))
         }
-        Api::BrokerRegistration => Box::pin(serve::broker_registration(context, &header, body)),
         Api::BrokerHeartbeat => Box::pin(serve::broker_heartbeat(context, &header, body)),
         Api::AlterPartition => Box::pin(serve::alter_partition(context, &header, body)),
-        Api::AllocateProducerIds => Box::pin(serve::allocate_producer_ids(context, &header, body)),
         Api::LeaderAndIsr => Box::pin(zookeeper::leader_and_isr(context, &header, body)),
         Api::UpdateMetadata => Box::pin(zookeeper::update_metadata(context, &header, body)),
         Api::StopReplica => Box::pin(zookeeper::stop_replica(context, &header, body)),
-        Api::ControlledShutdown => Box::pin(zookeeper::controlled_shutdown(context, &header, body)),
+        _ => (context.rare.begin)(context, client, &header, body),
     };
     begun.await.unwrap_or_else(|refused| refused)
 }

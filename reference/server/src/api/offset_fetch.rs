@@ -6,6 +6,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use bytes::Bytes;
+use highwater_core::collect::CollectTree;
 use highwater_core::group::{
     self, GroupError, GroupRequest, GroupResponse, NO_OFFSET, OffsetFetch, OffsetFetchTopic,
 };
@@ -209,7 +210,7 @@ async fn name_by_ids(context: &Context, topics: &mut Vec<OffsetFetchResponseTopi
     let named = topics.iter().map(|topic| NamedTopic { name: topic.name.clone(), ..NamedTopic::default() });
     let found = groups::find_topics(context, false, named.collect()).await?;
     let ids: BTreeMap<String, Uuid> =
-        found.into_iter().flatten().map(|topic| (topic.name, topic.id)).collect();
+        found.into_iter().flatten().map(|topic| (topic.name, topic.id)).collect_tree();
     topics.retain_mut(|topic| match ids.get(&*topic.name) {
         Some(id) if topic.topic_id == Uuid::ZERO || topic.topic_id == *id => {
             topic.topic_id = *id;

@@ -44,6 +44,7 @@ pub(super) fn is_served(kind: ListenerKind, key: i16, version: i16) -> bool {
 }
 
 /// Answers a request that [`is_served`].
+#[cfg_attr(not(debug_assertions), inline)]
 pub(super) fn begin(
     context: Arc<Context>,
     kind: ListenerKind,

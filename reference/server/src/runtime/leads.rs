@@ -5,6 +5,7 @@
 
 use std::collections::BTreeMap;
 
+use highwater_core::collect::CollectTree;
 use highwater_core::{Epoch, Offset, Uuid};
 use highwater_log::disk::RealDisk;
 use highwater_node::message::TopicPartition;
@@ -51,7 +52,7 @@ impl Leads {
         Self {
             topic: id,
             partitions: i32::try_from(topic.partitions.len()).unwrap_or(i32::MAX),
-            epochs: topic.partitions.keys().filter_map(|partition| epoch(*partition)).collect(),
+            epochs: topic.partitions.keys().filter_map(|partition| epoch(*partition)).collect_tree(),
         }
     }
 }

@@ -3,6 +3,7 @@
 
 use std::collections::{BTreeMap, HashMap};
 
+use highwater_core::collect::CollectTree;
 use highwater_core::controller::{BrokerStanding, ControllerResponse, Endpoint, Heartbeat, RegisterBroker};
 use highwater_core::partition::{
     AlterPartition, AlterPartitionResult, LeaderRecovery, PartitionError, PartitionState,
@@ -61,7 +62,7 @@ pub(crate) fn register_asked(request: broker_registration::BrokerRegistrationReq
         .map(|feature| {
             (feature.name.to_string(), (feature.min_supported_version, feature.max_supported_version))
         })
-        .collect();
+        .collect_tree();
     RegisterBroker {
         id: NodeId(request.broker_id),
         cluster: request.cluster_id.to_string(),

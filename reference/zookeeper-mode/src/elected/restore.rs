@@ -11,6 +11,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use highwater_core::collect::CollectTree;
 use highwater_core::controller::{
     ConfigKey, ConfigRecord, FeatureLevelRecord, Image, MetadataRecord, MetadataVersion,
     PartitionRegistration, ProducerIdsRecord, RegisterBrokerRecord, TopicRecord,
@@ -82,7 +83,7 @@ impl Restore {
             Ask::Get(vec![tree::PRODUCER_IDS.to_owned()]),
             Ask::Names(tree::DELETE_TOPICS.to_owned()),
         ];
-        let asked = asks.into_iter().map(|ask| out.ask(ask)).collect();
+        let asked = asks.into_iter().map(|ask| out.ask(ask)).collect_tree();
         Self { asked, got: Vec::new(), found: None, missing: Vec::new() }
     }
 
@@ -152,7 +153,7 @@ fn first_stage(got: Vec<Answer>) -> Result<Found, String> {
         let decoded = tree::decode_topic(&node.data);
         let (id, partitions) = decoded.map_err(|why| format!("{}: {why}", tree::topic(&name)))?;
         let partitions = partitions.into_iter().map(|(index, assignment)| (index, (assignment, None)));
-        found.topics.insert(name, Topic { id, partitions: partitions.collect() });
+        found.topics.insert(name, Topic { id, partitions: partitions.collect_tree() });
     }
     for (name, node) in topic_configs {
         let values = tree::decode_config(&node.data);
@@ -190,7 +191,7 @@ pub(crate) fn live(nodes: &[(String, Node)]) -> Result<BTreeMap<NodeId, Live>, S
         let broker = tree::decode_broker(&node.data).map_err(|why| format!("{}: {why}", place()))?;
         Ok((id, Live { epoch: node.stat.czxid, broker }))
     });
-    live.collect()
+    Ok(live.collect::<Result<Vec<_>, String>>()?.into_iter().collect_tree())
 }
 
 impl Found {
@@ -306,7 +307,7 @@ impl Repairs {
     fn new(missing: &[Named], there: &[bool]) -> Self {
         let paths =
             missing.iter().flat_map(|(name, index)| [tree::partitions(name), tree::partition(name, *index)]);
-        let there = paths.zip(there).filter(|(_, there)| **there).map(|(path, _)| path).collect();
+        let there = paths.zip(there).filter(|(_, there)| **there).map(|(path, _)| path).collect_tree();
         Self { ops: Vec::new(), there }
     }
 

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use highwater_core::collect::CollectTree;
 use highwater_core::controller::{ConfigKey, ConfigOperation, ControllerError, ControllerRequest, Image};
 
 use crate::tree;
@@ -13,7 +14,7 @@ const BYTES_MAX: usize = 1_000_000;
 pub(super) fn check(image: &Image, request: &ControllerRequest) -> Result<(), ControllerError> {
     match request {
         ControllerRequest::CreateTopics { topics, .. } => {
-            topics.iter().try_for_each(|topic| fits(&topic.configs.iter().cloned().collect()))
+            topics.iter().try_for_each(|topic| fits(&topic.configs.iter().cloned().collect_tree()))
         }
         ControllerRequest::AlterConfigs { changes, .. } => {
             changes.iter().try_for_each(|(resource, changes)| {

@@ -8,6 +8,7 @@ use super::undo::{Journal, Undo};
 use super::{
     ApplyError, BrokerRegistration, ConfigKey, ControllerRegistration, Image, PartitionRegistration, Topic,
 };
+use crate::collect::CollectTree;
 use crate::controller::record::{
     BrokerRegistrationChangeRecord, ClearElrRecord, ConfigRecord, MetadataRecord, MetadataVersion, NO_LEADER,
     NO_LEADER_CHANGE, NO_RECOVERY_CHANGE, PartitionChangeRecord, PartitionRecord, RegisterBrokerRecord,
@@ -256,7 +257,7 @@ impl Image {
 }
 
 fn supported(features: &[SupportedFeature]) -> BTreeMap<String, (i16, i16)> {
-    features.iter().map(|feature| (feature.name.clone(), (feature.lowest, feature.highest))).collect()
+    features.iter().map(|feature| (feature.name.clone(), (feature.lowest, feature.highest))).collect_tree()
 }
 
 fn registered(record: &RegisterBrokerRecord) -> BrokerRegistration {
