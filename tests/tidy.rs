@@ -374,6 +374,25 @@ fn ignored_tests_are_run_by_continuous_integration() {
     }
 }
 
+/// Most crates set `doctest = false`, because rustdoc takes about a second to find no examples.
+#[test]
+fn examples_in_doc_comments_are_run() {
+    for manifest in files(root(), "Cargo.toml").iter().filter(|path| read(path).contains("doctest = false")) {
+        for path in files(&manifest.with_file_name("src"), ".rs") {
+            let text = read(&path);
+            let docs =
+                text.lines().map(str::trim).filter(|line| line.starts_with("///") || line.starts_with("//!"));
+            let mut openings = docs.filter_map(|line| line[3..].trim().strip_prefix("```")).step_by(2);
+            assert!(
+                openings.all(|language| language == "text") && !text.contains("doc = include_str!"),
+                "{} has an example: remove `doctest = false` from {}",
+                path.display(),
+                manifest.display()
+            );
+        }
+    }
+}
+
 #[test]
 fn source_files_are_not_too_long() {
     for path in files(root(), ".rs") {
