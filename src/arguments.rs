@@ -32,7 +32,7 @@ pub(crate) fn command() -> Command {
 pub(crate) fn parse(words: impl Iterator<Item = OsString>) -> Result<Arguments, clap::Error> {
     let mut matches = command().try_get_matches_from(words)?;
     #[cfg(feature = "suite")]
-    if let Some(words) = modes::as_flags(&command(), &matches) {
+    if let Some(words) = modes::as_flags(command, &matches) {
         matches = command().try_get_matches_from(words)?;
     }
     Arguments::from_arg_matches_mut(&mut matches)

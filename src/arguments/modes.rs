@@ -12,16 +12,19 @@ struct Mode {
     parent: &'static str,
     /// The subcommand's name, and the long name of its flag. The flag's help describes the subcommand.
     name: &'static str,
+    /// Describes the flag's value, if it takes one.
+    value: Option<&'static str>,
     /// The ids of the parent's other arguments that apply.
     options: &'static [&'static str],
     required: &'static [&'static str],
 }
 
 const MODES: [Mode; 7] = [
-    Mode { parent: "conformance", name: "list", options: &["cases", "profile"], required: &[] },
+    Mode { parent: "conformance", name: "list", value: None, options: &["cases", "profile"], required: &[] },
     Mode {
         parent: "conformance",
         name: "random",
+        value: Some("How many schedules to run"),
         options: &[
             "target",
             "flaw",
@@ -38,16 +41,35 @@ const MODES: [Mode; 7] = [
         ],
         required: &["target"],
     },
-    Mode { parent: "conformance", name: "witness", options: &["cases", "profile", "html"], required: &[] },
+    Mode {
+        parent: "conformance",
+        name: "witness",
+        value: None,
+        options: &["cases", "profile", "html"],
+        required: &[],
+    },
     Mode {
         parent: "conformance",
         name: "kill-matrix",
+        value: None,
         options: &["cases", "profile", "seed", "threads", "check"],
         required: &[],
     },
-    Mode { parent: "simulate", name: "replay", options: &["trace", "json"], required: &[] },
-    Mode { parent: "simulate", name: "kill-table", options: &["threads", "check"], required: &[] },
-    Mode { parent: "simulate", name: "pace", options: &["threads", "check"], required: &[] },
+    Mode {
+        parent: "simulate",
+        name: "replay",
+        value: Some("The scenario to replay; `-` is standard input"),
+        options: &["trace", "json"],
+        required: &[],
+    },
+    Mode {
+        parent: "simulate",
+        name: "kill-table",
+        value: None,
+        options: &["threads", "check"],
+        required: &[],
+    },
+    Mode { parent: "simulate", name: "pace", value: None, options: &["threads", "check"], required: &[] },
 ];
 
 /// Options that apply only in a mode.
@@ -76,10 +98,11 @@ pub(super) fn added(root: Command) -> Command {
 }
 
 /// The command line with the flag in the place of the subcommand, if it has such a subcommand.
-pub(super) fn as_flags(root: &Command, matches: &ArgMatches) -> Option<Vec<OsString>> {
+pub(super) fn as_flags(root: impl FnOnce() -> Command, matches: &ArgMatches) -> Option<Vec<OsString>> {
     let (parent, matches) = matches.subcommand()?;
     let (name, matches) = matches.subcommand()?;
     let mode = MODES.iter().find(|mode| (mode.parent, mode.name) == (parent, name))?;
+    let root = root();
     let mut words: Vec<OsString> = vec![root.get_name().into(), parent.into()];
     let mut positionals = vec![OsString::from("--")];
     for one in root.find_subcommand(parent)?.get_arguments() {
@@ -116,10 +139,7 @@ impl Mode {
                 .requires(Resettable::Reset)
                 .group(Resettable::Reset)
         };
-        let value = flag
-            .get_action()
-            .takes_values()
-            .then(|| alone(flag).long(None).alias(None).help(None::<&str>).required(true));
+        let value = self.value.map(|help| alone(flag).long(None).alias(None).help(help).required(true));
         let options = parent.get_arguments().filter(|one| self.options.contains(&one.get_id().as_str()));
         Command::new(self.name)
             .about(flag.get_help().cloned().unwrap_or_default())
@@ -188,6 +208,7 @@ mod tests {
         let root = command();
         for mode in &MODES {
             let subcommand = root.find_subcommand(mode.parent).unwrap().find_subcommand(mode.name).unwrap();
+            assert!(subcommand.get_arguments().all(|one| one.get_help().is_some()), "{}", mode.name);
             for id in mode.options {
                 assert!(subcommand.get_arguments().any(|one| one.get_id() == id), "{} {id}", mode.name);
             }

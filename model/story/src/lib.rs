@@ -76,6 +76,14 @@ pub struct Heading {
     pub command: String,
 }
 
+impl Heading {
+    /// The story of these steps under this heading.
+    pub fn over(self, lanes: Vec<Lane>, start: Scene, steps: Vec<Step>, loop_to: Option<usize>) -> Story {
+        let Self { model, switched, claim, kind, clause, summary, command } = self;
+        Story { model, switched, claim, kind, clause, summary, command, lanes, start, steps, loop_to }
+    }
+}
+
 /// The story of a walk; `state` writes a state in the model's readable form, which `--from` takes.
 ///
 /// Two landmarks of one state are joined; one beyond the walk's end is ignored.
@@ -112,18 +120,5 @@ pub fn tell<M: Storyboard>(
         });
         before = after;
     }
-    let Heading { model: name, switched, claim, kind, clause, summary, command } = heading;
-    Story {
-        model: name,
-        switched,
-        claim,
-        kind,
-        clause,
-        summary,
-        command,
-        lanes: model.lanes(),
-        start,
-        steps,
-        loop_to: walk.loop_to,
-    }
+    heading.over(model.lanes(), start, steps, walk.loop_to)
 }

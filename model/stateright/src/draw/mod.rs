@@ -49,20 +49,9 @@ pub(crate) fn tell<M: Checkable>(model: &M, walk: &Walk<M>, heading: Heading) ->
         }
     };
     let one_lane = || vec![Lane { name: "state".to_owned(), kind: LaneKind::Node }];
-    let Heading { model: name, switched, claim, kind, clause, summary, command } = heading;
-    let mut story = Story {
-        model: name,
-        switched,
-        claim,
-        kind,
-        clause,
-        summary,
-        command,
-        lanes: systems.as_ref().map_or_else(one_lane, |systems| systems[0].lanes()),
-        start: scene(0),
-        steps: walk.steps.iter().enumerate().map(step).collect(),
-        loop_to: walk.loop_to,
-    };
+    let lanes = systems.as_ref().map_or_else(one_lane, |systems| systems[0].lanes());
+    let steps = walk.steps.iter().enumerate().map(step).collect();
+    let mut story = heading.over(lanes, scene(0), steps, walk.loop_to);
     (0..story.lanes.len()).for_each(|lane| omit_constant_name(&mut story, lane));
     story
 }
