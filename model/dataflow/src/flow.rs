@@ -109,7 +109,7 @@ impl Flow {
         assert_eq!(
             (worker.index(), worker.peers()),
             (index, addresses.len()),
-            "timely has other processes in mind"
+            "timely expects a different set of processes"
         );
         let inbox = Rc::new(RefCell::new(Inbox { open: Some(0), ..Inbox::default() }));
         let taken = Rc::clone(&inbox);

@@ -495,7 +495,7 @@ fn summary_of<F: Family>(model: &F, claim: &str) -> &'static str {
     claims
         .iter()
         .find(|known| known.name == claim)
-        .map_or("every state has a successor, or is a legal end", |known| known.summary)
+        .map_or("every state has a successor or is a valid final state", |known| known.summary)
 }
 
 /// The claim that the story is about: the goal if it is decided, else the first violated.

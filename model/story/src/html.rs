@@ -127,8 +127,8 @@ impl Page {
             diagram: svg::draw(story, &layout(story, &Frame { standalone: false, ..Frame::default() })),
             states,
             loop_back: repeat.map(|repeat| match repeat {
-                Repeat::Steps { first, .. } => format!("And on from step {first}, for ever."),
-                Repeat::Stays => "And so it stays, for ever.".to_string(),
+                Repeat::Steps { first, .. } => format!("Repeats from step {first} for ever."),
+                Repeat::Stays => "The state never changes again.".to_string(),
             }),
             loop_step: repeat.and_then(|repeat| match repeat {
                 Repeat::Steps { first, .. } => Some(first),
@@ -194,7 +194,7 @@ impl Told {
                 class: "send",
                 sign: if at_once { '⇒' } else { '→' },
                 what: if at_once {
-                    format!("{} to {}, at once", name(from), name(to))
+                    format!("{} to {}, delivered immediately", name(from), name(to))
                 } else {
                     format!("{} sends to {}", name(from), name(to))
                 },
@@ -314,7 +314,7 @@ impl Log {
             add(!flushed, "unflushed");
             add(offset >= kept as u64, "fresh");
             let mut title = format!("offset {offset}, epoch {}", record.epoch);
-            title.push_str(if committed { ", committed as far as known here" } else { "" });
+            title.push_str(if committed { ", known here to be committed" } else { "" });
             title.push_str(if flushed { "" } else { ", not on disk" });
             Record { class, value: words::clean(&record.value).into_owned(), epoch: record.epoch, title }
         };
@@ -324,7 +324,7 @@ impl Log {
                 class: "cut".to_string(),
                 value: words::clean(&cut.value).into_owned(),
                 epoch: cut.epoch,
-                title: format!("was at offset {offset}, epoch {}; cut off in this step", cut.epoch),
+                title: format!("was at offset {offset}, epoch {}; truncated in this step", cut.epoch),
             });
         }
         let mut caption: Vec<String> = vec![format!("end {end}")];

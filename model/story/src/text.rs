@@ -57,7 +57,7 @@ pub fn render(story: &Story, style: &TextStyle) -> String {
         if let Some(Repeat::Steps { first, last }) = repeat
             && first == number
         {
-            page.line(0, 4, &[(CYAN, format!("∞ from here, for ever: {}", steps(first, last)))]);
+            page.line(0, 4, &[(CYAN, format!("∞ the loop starts here: {}", steps(first, last)))]);
             page.blank();
         }
         let number_text = format!("{number:>number_width$}");
@@ -85,7 +85,7 @@ fn end(page: &mut Page, story: &Story, tone: Style) {
             page.blank();
         }
         Some(Repeat::Stays) => {
-            page.line(0, 4, &[(CYAN, "∞ and so it stays for ever".into())]);
+            page.line(0, 4, &[(CYAN, "∞ the state never changes again".into())]);
             page.blank();
         }
         None => {}

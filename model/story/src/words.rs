@@ -40,7 +40,7 @@ pub fn outcome(story: &Story) -> String {
             format!("{} is never met: steps {first} to {last} repeat for ever", story.claim)
         }
         (_, Some(Repeat::Stays)) => format!("{} is never met: nothing changes any more {after}", story.claim),
-        ("leads-to", None) => format!("{} is never met: all ends {after}", story.claim),
+        ("leads-to", None) => format!("{} is never met: the run ends {after}", story.claim),
         (_, None) => format!("{} is violated {after}", story.claim),
     }
 }
@@ -61,7 +61,7 @@ pub fn found(story: &Story) -> String {
     };
     match (story.kind.as_str(), repeats(story)) {
         ("sometimes", _) => format!("{state} is a witness"),
-        ("deadlock", _) => format!("nothing can happen any more in {state}, and something is still owed"),
+        ("deadlock", _) => format!("no step is possible in {state}, and a liveness goal is still unmet"),
         (_, Some(Repeat::Steps { first, last })) if first == last => {
             format!("a fair behaviour in which step {first} repeats for ever")
         }
@@ -69,8 +69,8 @@ pub fn found(story: &Story) -> String {
             format!("a fair behaviour in which steps {first} to {last} repeat for ever")
         }
         (_, Some(Repeat::Stays)) => format!("a fair behaviour that stays in {state} for ever"),
-        ("leads-to", None) => format!("nothing can happen any more in {state}, and the goal was not reached"),
-        (_, None) => format!("{state} breaks it"),
+        ("leads-to", None) => format!("no step is possible in {state}, and the goal was not reached"),
+        (_, None) => format!("{state} violates it"),
     }
 }
 
@@ -210,7 +210,7 @@ pub fn sentence(story: &Story, event: &Event, again: bool) -> String {
     match event {
         Event::Send { from, to, text } => format!("{} sends {}: {text}", name(from), name(to)),
         Event::Receive { from, to, text } => {
-            let again = if again { " once more" } else { "" };
+            let again = if again { " again" } else { "" };
             format!("{} receives from {}{again}: {text}", name(to), name(from))
         }
         Event::Lose { from, to, text } => {

@@ -20,7 +20,8 @@ pub(super) fn claims() -> Vec<Claim<Isr>> {
         Claim::always(
             "candidate-completeness",
             "isr/safety/2",
-            "every member of ISR and ELR, but one that lies crashed, holds all acknowledged records",
+            "every member of the ISR and ELR holds all acknowledged records, unless it is down after an \
+             unclean crash",
             candidate_completeness,
         ),
         Claim::always(
@@ -44,13 +45,14 @@ pub(super) fn claims() -> Vec<Claim<Isr>> {
         Claim::always(
             "log-matching",
             "isr/safety/6",
-            "records of the same offset and epoch are the same, and so is all before them",
+            "logs with a record of the same offset and epoch are identical up to and including that record",
             log_matching,
         ),
         Claim::always(
             "replication-quorum-superset",
             "isr/safety/7",
-            "the set that moves the high watermark contains whom the controller may elect",
+            "the replicas that the high watermark waits for include every replica that the controller may \
+             elect",
             replication_quorum_superset,
         ),
         Claim::always(
@@ -62,7 +64,7 @@ pub(super) fn claims() -> Vec<Claim<Isr>> {
         Claim::always(
             "leader-append-only",
             "isr/safety/9",
-            "no presumed leader cuts its log",
+            "no presumed leader truncates its log",
             |_, state: &State| state.ghost.stain & STAIN_LEADER_TRUNCATED == 0,
         ),
         Claim::always(
@@ -74,7 +76,7 @@ pub(super) fn claims() -> Vec<Claim<Isr>> {
         Claim::leads_to(
             "converges",
             "isr/liveness/1",
-            "once faults have ceased, every replica is in the ISR with the same log, all of it committed",
+            "once faults stop, every replica ends up in the ISR with the same, fully committed log",
             |_, state| state.ghost.stable != 0,
             converged,
         ),
@@ -82,13 +84,16 @@ pub(super) fn claims() -> Vec<Claim<Isr>> {
             state.ghost.acknowledged != 0
         }),
         Claim::sometimes("failover", "isr/elect/1", "a second leader commits its own record", failover),
-        Claim::sometimes("zombie", "isr/fetch/1", "two replicas presume to lead", |_, state: &State| {
-            state.nodes.iter().filter(|node| node.leads()).count() > 1
-        }),
+        Claim::sometimes(
+            "zombie",
+            "isr/fetch/1",
+            "two replicas believe that they lead",
+            |_, state: &State| state.nodes.iter().filter(|node| node.leads()).count() > 1,
+        ),
         Claim::sometimes(
             "stale-high-watermark",
             "isr/isr/1",
-            "a new leader knows of less than what was committed",
+            "a new leader's high watermark is behind what was committed",
             stale_high_watermark,
         ),
         Claim::sometimes(
@@ -97,13 +102,16 @@ pub(super) fn claims() -> Vec<Claim<Isr>> {
             "a leader's maximal ISR exceeds its committed one",
             |_, s: &State| s.nodes.iter().any(|node| node.maximal_isr() != node.isr()),
         ),
-        Claim::sometimes("truncated", "isr/truncate/1", "a follower has cut records", |_, state: &State| {
-            state.ghost.stain & STAIN_TRUNCATED != 0
-        }),
+        Claim::sometimes(
+            "truncated",
+            "isr/truncate/1",
+            "a follower has truncated records",
+            |_, state: &State| state.ghost.stain & STAIN_TRUNCATED != 0,
+        ),
         Claim::sometimes(
             "refused",
             "isr/isr/3",
-            "the controller refuses a member that is not eligible",
+            "the controller rejects an ineligible member",
             |_, s: &State| s.messages.iter().any(|message| message.kind() == REFUSED),
         ),
         Claim::sometimes("elr", "isr/elr/1", "the ISR is empty and the ELR is not", |_, state: &State| {

@@ -18,7 +18,7 @@ pub(super) const FLAWS: &[Flaw<Bounds, Rules>] = &[
     Flaw {
         id: "B01",
         name: "truncate-to-high-watermark",
-        summary: "a new follower truncates to its own high watermark, and a record that only the leader knows to be committed is gone",
+        summary: "a new follower truncates to its own high watermark, and loses a record that only the leader knows to be committed",
         rule: "truncation",
         change: |rules| rules.truncation = Truncation::ToHighWatermark,
         bounds: |bounds| bounds.epochs = 3,
@@ -31,7 +31,7 @@ pub(super) const FLAWS: &[Flaw<Bounds, Rules>] = &[
     Flaw {
         id: "B03",
         name: "end-offset-without-epoch",
-        summary: "a leader answers where the next epoch starts but not which epoch ends there, and a follower keeps what the leader never had",
+        summary: "a leader reports where the next epoch starts, but not which epoch ends there, so a follower keeps records that the leader never had",
         rule: "divergence",
         change: |rules| rules.divergence = Divergence::EndOnly,
         bounds: |bounds| {
@@ -46,7 +46,7 @@ pub(super) const FLAWS: &[Flaw<Bounds, Rules>] = &[
     Flaw {
         id: "B06",
         name: "zombie-fetch",
-        summary: "a fetch that was sent in an old epoch counts in a new one, though its sender has truncated since",
+        summary: "a fetch sent in an old epoch counts in a new one, although its sender has truncated since",
         rule: "fetch-fence",
         change: |rules| rules.fetch_fence = Fence::Open,
         bounds: |bounds| *bounds = Bounds { nodes: 3, epochs: 3, changes: 3, ..*bounds },
@@ -59,7 +59,7 @@ pub(super) const FLAWS: &[Flaw<Bounds, Rules>] = &[
     Flaw {
         id: "B07",
         name: "no-truncation-under-same-leader",
-        summary: "a follower that missed an epoch sees the leader it had before and keeps a record that this leader has cut",
+        summary: "a follower that missed an epoch sees the same leader as before, and keeps a record that this leader has truncated",
         rule: "comparison",
         change: |rules| rules.comparison = Comparison::NewLeaderOnly,
         bounds: |bounds| {
@@ -74,7 +74,7 @@ pub(super) const FLAWS: &[Flaw<Bounds, Rules>] = &[
     Flaw {
         id: "B08",
         name: "expansion-below-epoch-start",
-        summary: "a new leader with an old high watermark admits a follower that lacks what the old leader committed",
+        summary: "a new leader with a stale high watermark admits a follower that lacks what the old leader committed",
         rule: "expansion",
         change: |rules| rules.expansion = Expansion::HighWatermark,
         bounds: |bounds| *bounds = Bounds { nodes: 3, epochs: 3, changes: 4, min_isr: 1, ..*bounds },
@@ -87,7 +87,7 @@ pub(super) const FLAWS: &[Flaw<Bounds, Rules>] = &[
     Flaw {
         id: "B11",
         name: "committed-isr-only",
-        summary: "the high watermark does not wait for the member that is just being added",
+        summary: "the high watermark does not wait for a replica that is being added to the ISR",
         rule: "maximal-isr",
         change: |rules| rules.high_watermark_over = HighWatermarkOver::CommittedIsr,
         bounds: |bounds| *bounds = Bounds { nodes: 3, changes: 3, ..*bounds },
@@ -130,7 +130,7 @@ pub(super) const FLAWS: &[Flaw<Bounds, Rules>] = &[
     Flaw {
         id: "B15",
         name: "stale-response",
-        summary: "a diverging answer of an old epoch cuts the log of a replica that leads by now",
+        summary: "a diverging response from an old epoch truncates the log of a replica that is now the leader",
         rule: "response-fence",
         change: |rules| rules.response_fence = Fence::Open,
         bounds: |bounds| bounds.epochs = 3,
@@ -143,7 +143,7 @@ pub(super) const FLAWS: &[Flaw<Bounds, Rules>] = &[
     Flaw {
         id: "B17",
         name: "stale-broker-epoch",
-        summary: "a follower is admitted for what it held before it crashed and lost its log",
+        summary: "a follower joins the ISR on the strength of a log that it has since lost in a crash",
         rule: "broker-epoch",
         change: |rules| rules.broker_epoch = Fence::Open,
         bounds: |bounds| *bounds = Bounds { nodes: 3, crashes: 1, ..*bounds },
@@ -156,7 +156,7 @@ pub(super) const FLAWS: &[Flaw<Bounds, Rules>] = &[
     Flaw {
         id: "B20",
         name: "last-replica-standing",
-        summary: "the last member of the ISR stays in it while it crashes and loses what was committed",
+        summary: "the ISR's last member stays in it although it crashes and loses committed records",
         rule: "last-member",
         change: |rules| rules.last_member = LastMember::Stays,
         bounds: |bounds| *bounds = Bounds { crashes: 1, ..*bounds },
@@ -169,7 +169,7 @@ pub(super) const FLAWS: &[Flaw<Bounds, Rules>] = &[
     Flaw {
         id: "B38a",
         name: "unclean-election",
-        summary: "unclean.leader.election.enable: who comes back first leads, and what it lacks is lost",
+        summary: "with unclean.leader.election.enable, the first replica to return leads, and records that it lacks are lost",
         rule: "election",
         change: |rules| rules.election = Election::Unclean,
         bounds: |bounds| *bounds = Bounds { records: 2, crashes: 1, min_isr: 1, ..*bounds },
@@ -188,7 +188,7 @@ pub(super) const FLAWS: &[Flaw<Bounds, Rules>] = &[
     Flaw {
         id: "B38b",
         name: "acks-1",
-        summary: "acks=1: the leader acknowledges, fails, and no other replica has the record",
+        summary: "with acks=1, the leader acknowledges a record and fails before any other replica has it",
         rule: "acks",
         change: |rules| rules.acks = Acks::Leader,
         bounds: |_| {},
@@ -205,7 +205,7 @@ pub(super) const FLAWS: &[Flaw<Bounds, Rules>] = &[
     Flaw {
         id: "B38c",
         name: "min-isr-1",
-        summary: "min.insync.replicas=1: the ISR has shrunk to the leader, which acknowledges, crashes and loses its tail",
+        summary: "with min.insync.replicas=1, the ISR shrinks to the leader, which acknowledges a record, crashes and loses its tail",
         rule: "min-isr",
         change: |rules| rules.min_isr = MinIsr::One,
         bounds: |bounds| bounds.crashes = 1,
@@ -218,7 +218,7 @@ pub(super) const FLAWS: &[Flaw<Bounds, Rules>] = &[
     Flaw {
         id: "B38d",
         name: "acks-0",
-        summary: "acks=0: the record is good once it is sent, and it never arrives",
+        summary: "with acks=0, a record counts as written once it is sent, and it never arrives",
         rule: "acks",
         change: |rules| rules.acks = Acks::None,
         bounds: |_| {},
@@ -231,7 +231,7 @@ pub(super) const FLAWS: &[Flaw<Bounds, Rules>] = &[
     Flaw {
         id: "B43",
         name: "refused-copy-granted",
-        summary: "a request for another ISR that was refused is granted to a copy of it that came late, and the leader counts without a member",
+        summary: "the controller rejects an AlterPartition but grants a delayed copy of it, so the leader commits without an ISR member",
         rule: "refusal",
         change: |rules| rules.refusal = Refusal::LeavesEpoch,
         bounds: |bounds| *bounds = Bounds { unfence: 1, min_isr: 1, ..*bounds },
@@ -313,7 +313,7 @@ pub(super) const FLAWS: &[Flaw<Bounds, Rules>] = &[
     Flaw {
         id: "E25",
         name: "same-incarnation",
-        summary: "a leader that crashed goes on in its epoch without what it lost, and writes another record in its place",
+        summary: "a crashed leader resumes its epoch without the records that it lost, and writes a new record in their place",
         rule: "registration",
         change: |rules| rules.registration = Registration::None,
         bounds: |bounds| *bounds = Bounds { records: 2, crashes: 1, ..*bounds },
@@ -326,7 +326,7 @@ pub(super) const FLAWS: &[Flaw<Bounds, Rules>] = &[
     Flaw {
         id: "E26",
         name: "elr-for-ever",
-        summary: "the ELR outlives the recovery of the ISR, and a replica that missed what followed is elected",
+        summary: "the ELR is kept after the ISR has recovered, and a replica that missed later records is elected",
         rule: "elr-life",
         change: |rules| rules.elr = ElrLife::Forever,
         bounds: |bounds| *bounds = Bounds { nodes: 3, changes: 5, ..*bounds },
@@ -343,7 +343,7 @@ pub(super) const FLAWS: &[Flaw<Bounds, Rules>] = &[
     Flaw {
         id: "E27",
         name: "follower-state-kept",
-        summary: "a leader that leads again counts what a follower held in its earlier reign",
+        summary: "a re-elected leader counts what a follower had during its earlier epoch",
         rule: "follower-state",
         change: |rules| rules.follower_state = FollowerState::Kept,
         bounds: |bounds| *bounds = Bounds { nodes: 3, epochs: 3, changes: 3, ..*bounds },
@@ -356,7 +356,7 @@ pub(super) const FLAWS: &[Flaw<Bounds, Rules>] = &[
     Flaw {
         id: "E28",
         name: "high-watermark-over-unverified-tail",
-        summary: "a follower takes over the leader's high watermark with an answer that says its log diverged",
+        summary: "a follower adopts the leader's high watermark from a diverging response",
         rule: "follower-high-watermark",
         change: |rules| rules.follower_high_watermark = FollowerHighWatermark::AnyResponse,
         bounds: |bounds| *bounds = Bounds { records: 2, min_isr: 1, ..*bounds },
@@ -369,7 +369,7 @@ pub(super) const FLAWS: &[Flaw<Bounds, Rules>] = &[
     Flaw {
         id: "E29",
         name: "older-incarnation-counted",
-        summary: "a fetch from before a follower's crash arrives after its return and counts for what it lost",
+        summary: "a fetch sent before a follower's crash arrives after its return, and counts for records that it has lost",
         rule: "incarnation-fence",
         change: |rules| rules.incarnation_fence = Fence::Open,
         bounds: |bounds| *bounds = Bounds { crashes: 1, ..*bounds },
@@ -385,19 +385,19 @@ pub(super) const FLAWS: &[Flaw<Bounds, Rules>] = &[
 pub(super) const CONTROLS: &[Control<Bounds, Rules>] = &[
     Control {
         name: "min-isr-of-one",
-        summary: "with min.insync.replicas=1 nothing is lost either, as long as no disk loses its tail",
+        summary: "min.insync.replicas=1 loses nothing as long as no disk loses its tail",
         change: |_| {},
         bounds: |bounds| *bounds = Bounds { records: 2, crashes: 1, min_isr: 1, ..*bounds },
     },
     Control {
         name: "clean-crashes-of-all",
-        summary: "every replica may go and come back: what is on their disks is enough",
+        summary: "every replica may stop and restart: the records on their disks are enough",
         change: |_| {},
         bounds: |bounds| *bounds = Bounds { crashes: 2, changes: 5, ..*bounds },
     },
     Control {
         name: "paused-broker",
-        summary: "a broker that runs on while it is fenced does no harm",
+        summary: "a fenced broker that keeps running does no harm",
         change: |_| {},
         bounds: |bounds| *bounds = Bounds { records: 2, unfence: 1, ..*bounds },
     },

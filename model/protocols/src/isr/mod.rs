@@ -192,7 +192,7 @@ impl Spec for Isr {
 
 impl Family for Isr {
     const NAME: &'static str = "isr";
-    const SUMMARY: &'static str = "replication of a partition: in-sync replicas, high watermark, truncation by epoch, clean and unclean election";
+    const SUMMARY: &'static str = "partition replication: in-sync replicas, high watermark, truncation by epoch, clean and unclean election";
     type Bounds = Bounds;
     type Rules = Rules;
     type Readable = Readable;

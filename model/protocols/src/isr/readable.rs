@@ -204,14 +204,14 @@ pub(super) fn write(model: &Isr, readable: &Readable) -> Result<State, String> {
     let nodes = model.bounds.nodes;
     let mut state: State = bytemuck::Zeroable::zeroed();
     if readable.replicas.len() != nodes as usize {
-        return Err(format!("replicas: {} given, --nodes says {nodes}", readable.replicas.len()));
+        return Err(format!("replicas: {} given, but --nodes is {nodes}", readable.replicas.len()));
     }
     let fetches =
         readable.messages.iter().filter(|message| MESSAGE_KINDS[..3].contains(&message.kind.as_str()));
     let fetches = fetches.count();
     if fetches > model.bounds.messages as usize || readable.messages.len() > MESSAGES_MAX {
         return Err(format!(
-            "messages: {} given, {fetches} of them fetches; --messages allows {} of these, and {MESSAGES_MAX} in all",
+            "messages: {} given, {fetches} of them fetches; --messages allows {} fetches, and the total limit is {MESSAGES_MAX}",
             readable.messages.len(),
             model.bounds.messages
         ));
@@ -250,7 +250,7 @@ pub(super) fn write(model: &Isr, readable: &Readable) -> Result<State, String> {
 fn write_replica(replica: &ReadableReplica, nodes: u8) -> Result<Node, String> {
     let mut node: Node = bytemuck::Zeroable::zeroed();
     if replica.log.len() > RECORDS_MAX {
-        return Err(format!("log: {} records, at most {RECORDS_MAX}", replica.log.len()));
+        return Err(format!("log: {} records; the limit is {RECORDS_MAX}", replica.log.len()));
     }
     for (offset, text) in replica.log.iter().enumerate() {
         node.log[offset] = write_record(text)?;
@@ -266,7 +266,7 @@ fn write_replica(replica: &ReadableReplica, nodes: u8) -> Result<Node, String> {
     node.partition_epoch = at_most("partition-epoch", replica.partition_epoch, 15)?;
     node.start = at_most("start", replica.start, RECORDS_MAX as u8)?;
     if replica.followers.len() != nodes as usize {
-        return Err(format!("followers: {} given, one a replica wanted", replica.followers.len()));
+        return Err(format!("followers: {} given, expected one per replica", replica.followers.len()));
     }
     for (index, known) in replica.followers.iter().enumerate() {
         if let Some((leo, broker_epoch)) = *known {
@@ -280,7 +280,7 @@ fn write_replica(replica: &ReadableReplica, nodes: u8) -> Result<Node, String> {
 
 #[inline]
 fn write_record(text: &str) -> Result<u8, String> {
-    let wrong = || format!("record {text:?}: write it as x@1, the value x, y, z or w and the epoch");
+    let wrong = || format!("record {text:?}: expected a value (x, y, z or w) and an epoch, such as x@1");
     let (value, epoch) = text.split_once('@').ok_or_else(wrong)?;
     let value = VALUES.iter().position(|letter| value == letter.to_string()).ok_or_else(wrong)?;
     let epoch: u8 = epoch.parse().map_err(|_| wrong())?;
@@ -304,7 +304,7 @@ fn write_controller(model: &Isr, readable: &ReadableController) -> Result<Contro
         leaders: 0,
     };
     if readable.broker_epochs.len() != nodes as usize || readable.leaders.len() != readable.epoch as usize {
-        return Err("controller: one broker epoch a replica and one leader an epoch, please".to_owned());
+        return Err("controller: expected one broker epoch per replica and one leader per epoch".to_owned());
     }
     for (index, &epoch) in readable.broker_epochs.iter().enumerate() {
         controller.broker_epochs[index] = at_most("broker-epochs", epoch, 3)?;
@@ -317,10 +317,9 @@ fn write_controller(model: &Isr, readable: &ReadableController) -> Result<Contro
 
 #[inline]
 fn write_message(readable: &ReadableMessage, nodes: u8) -> Result<Message, String> {
-    let kind = MESSAGE_KINDS
-        .iter()
-        .position(|kind| *kind == readable.kind)
-        .ok_or_else(|| format!("message kind {:?}: one of {}", readable.kind, MESSAGE_KINDS.join(", ")))?;
+    let kind = MESSAGE_KINDS.iter().position(|kind| *kind == readable.kind).ok_or_else(|| {
+        format!("message kind {:?}: expected one of {}", readable.kind, MESSAGE_KINDS.join(", "))
+    })?;
     let kind = [FETCH, RECORDS, DIVERGING, ALTER, REFUSED][kind];
     let mut message = Message::new(
         kind,
@@ -337,7 +336,7 @@ fn write_message(readable: &ReadableMessage, nodes: u8) -> Result<Message, Strin
     };
     if !ends {
         return Err(format!(
-            "message {}: from {} to {} cannot be",
+            "message {}: cannot be sent from {} to {}",
             readable.kind, readable.from, readable.to
         ));
     }
@@ -347,7 +346,7 @@ fn write_message(readable: &ReadableMessage, nodes: u8) -> Result<Message, Strin
         && readable.offset < RECORDS_MAX as u8;
     if carries && !sound {
         return Err(format!(
-            "message records: body {} at offset {} is no record",
+            "message records: body {} at offset {} is not a valid record",
             readable.body, readable.offset
         ));
     }
@@ -366,14 +365,14 @@ fn index_of(number: u8, nodes: u8) -> Result<u8, String> {
     match number {
         0 => Ok(NOBODY),
         number if number <= nodes => Ok(number - 1),
-        number => Err(format!("replica {number}: there are {nodes}")),
+        number => Err(format!("replica {number}: there are only {nodes} replicas")),
     }
 }
 
 #[inline]
 fn mask_of(numbers: &[u8], nodes: u8) -> Result<u8, String> {
     numbers.iter().try_fold(0, |mask, &number| match index_of(number, nodes)? {
-        NOBODY => Err("replica 0 is nobody".to_owned()),
+        NOBODY => Err("replica 0 does not exist; replicas are numbered from 1".to_owned()),
         index => Ok(mask | 1 << index),
     })
 }
@@ -382,6 +381,6 @@ fn mask_of(numbers: &[u8], nodes: u8) -> Result<u8, String> {
 fn mask_of_letters(letters: &str) -> Result<u8, String> {
     letters.chars().try_fold(0, |mask, letter| {
         let bit = VALUES.iter().position(|&value| value == letter);
-        bit.map(|bit| mask | 1 << bit).ok_or_else(|| format!("value {letter:?}: one of x, y, z, w"))
+        bit.map(|bit| mask | 1 << bit).ok_or_else(|| format!("value {letter:?}: expected x, y, z or w"))
     })
 }

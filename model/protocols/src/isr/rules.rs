@@ -299,7 +299,7 @@ pub const BOUNDS: &[Bound<Bounds>] = &[
     },
     Bound {
         name: "epochs",
-        summary: "leader epochs, the first included",
+        summary: "leader epochs, including the first",
         min: 1,
         max: EPOCHS_MAX,
         get: |b| b.epochs,
@@ -331,7 +331,7 @@ pub const BOUNDS: &[Bound<Bounds>] = &[
     },
     Bound {
         name: "crashes",
-        summary: "processes that stop, cleanly or not",
+        summary: "broker stops, clean or unclean",
         min: 0,
         max: 2,
         get: |b| b.crashes,
@@ -339,7 +339,7 @@ pub const BOUNDS: &[Bound<Bounds>] = &[
     },
     Bound {
         name: "min-isr",
-        summary: "min.insync.replicas; fewer replicas than that crash uncleanly at a time",
+        summary: "min.insync.replicas; fewer than this many replicas crash uncleanly at a time",
         min: 1,
         max: NODES_MAX as u8,
         get: |b| b.min_isr,
@@ -347,7 +347,7 @@ pub const BOUNDS: &[Bound<Bounds>] = &[
     },
     Bound {
         name: "unfence",
-        summary: "1: a running broker that was fenced stays so until a step of its own",
+        summary: "1: a running broker that is fenced is unfenced in a separate step",
         min: 0,
         max: 1,
         get: |b| b.unfence,
@@ -355,7 +355,7 @@ pub const BOUNDS: &[Bound<Bounds>] = &[
     },
     Bound {
         name: "atomic-fetch",
-        summary: "1: a fetch and its answer are one step",
+        summary: "1: a fetch and its response are one step",
         min: 0,
         max: 1,
         get: |b| b.atomic_fetch,
@@ -363,7 +363,7 @@ pub const BOUNDS: &[Bound<Bounds>] = &[
     },
     Bound {
         name: "stabilise",
-        summary: "1: at some point faults cease for ever",
+        summary: "1: faults eventually stop for good",
         min: 0,
         max: 1,
         get: |b| b.stabilise,
@@ -405,7 +405,7 @@ pub const RULES: &[Rule<Rules>] = &[
     rule(
         "high-watermark-gate",
         "isr/commit/2",
-        "the high watermark rests while the ISR is below min.insync.replicas",
+        "the high watermark does not advance while the ISR is below min.insync.replicas",
         |r| {
             r.high_watermark_gate = HighWatermarkGate::Open;
         },
@@ -435,7 +435,7 @@ pub const RULES: &[Rule<Rules>] = &[
     rule(
         "response-fence",
         "isr/fetch/2",
-        "a follower takes only responses of its own epoch, while it follows",
+        "a follower accepts only responses from its own epoch, and only while it is a follower",
         |r| {
             r.response_fence = Fence::Open;
         },
@@ -443,7 +443,7 @@ pub const RULES: &[Rule<Rules>] = &[
     rule(
         "incarnation-fence",
         "isr/fetch/3",
-        "a leader drops a fetch of an older incarnation than it has seen",
+        "a leader drops a fetch from an older broker incarnation than the latest it has seen",
         |r| {
             r.incarnation_fence = Fence::Open;
         },
@@ -467,18 +467,23 @@ pub const RULES: &[Rule<Rules>] = &[
     rule(
         "divergence",
         "isr/truncate/2",
-        "the diverging answer is the largest epoch up to the one asked for, with its end",
+        "a diverging response carries the largest epoch up to the requested one, and its end offset",
         |r| {
             r.divergence = Divergence::EndOnly;
         },
     ),
-    rule("comparison", "isr/truncate/3", "a follower's log is compared in every leader epoch", |r| {
-        r.comparison = Comparison::NewLeaderOnly;
-    }),
+    rule(
+        "comparison",
+        "isr/truncate/3",
+        "a follower's log is checked against the leader's in every leader epoch",
+        |r| {
+            r.comparison = Comparison::NewLeaderOnly;
+        },
+    ),
     rule(
         "expansion",
         "isr/isr/1",
-        "a follower joins the ISR at the high watermark and the start of the epoch",
+        "a follower joins the ISR only after reaching the high watermark and the start of the epoch",
         |r| {
             r.expansion = Expansion::HighWatermark;
         },
@@ -489,7 +494,7 @@ pub const RULES: &[Rule<Rules>] = &[
     rule(
         "broker-epoch",
         "isr/isr/3",
-        "AlterPartition states the broker epoch of each member, and a stale one is refused",
+        "AlterPartition carries each member's broker epoch, and a stale one is rejected",
         |r| {
             r.broker_epoch = Fence::Open;
         },
@@ -500,7 +505,7 @@ pub const RULES: &[Rule<Rules>] = &[
     rule(
         "refusal",
         "isr/isr/7",
-        "a member that is refused uses up the partition epoch, so that no copy of the request is granted later",
+        "rejecting a member bumps the partition epoch, so that no copy of the request is granted later",
         |r| {
             r.refusal = Refusal::LeavesEpoch;
         },
@@ -508,12 +513,12 @@ pub const RULES: &[Rule<Rules>] = &[
     rule(
         "election",
         "isr/elect/1",
-        "a leader is elected from the ISR, with an empty ISR from the ELR",
+        "a leader is elected from the ISR, or from the ELR if the ISR is empty",
         |r| {
             r.election = Election::Anyone;
         },
     ),
-    rule("last-member", "isr/elr/1", "the last member leaves the ISR as well when it is fenced", |r| {
+    rule("last-member", "isr/elr/1", "even the last member leaves the ISR when it is fenced", |r| {
         r.last_member = LastMember::Stays;
     }),
     rule(
@@ -530,7 +535,7 @@ pub const RULES: &[Rule<Rules>] = &[
     rule(
         "registration",
         "isr/broker/1",
-        "a broker comes back under a new broker epoch, after it was fenced",
+        "a broker is fenced before it returns, and returns with a new broker epoch",
         |r| {
             r.registration = Registration::None;
         },
@@ -571,8 +576,8 @@ pub(super) fn admit(bounds: &Bounds) -> Result<(), String> {
     let (epochs, changes) = reserve(bounds);
     if bounds.stabilise == 1 && (bounds.epochs <= epochs || bounds.changes <= changes) {
         return Err(format!(
-            "--epochs {} --changes {} leave nothing before faults cease: with --stabilise 1, {epochs} epochs and \
-             {changes} changes are kept in reserve; the nearest choice is --epochs {} --changes {}",
+            "--epochs {} --changes {} leave none to use before faults stop: with --stabilise 1, {epochs} \
+             epochs and {changes} changes are reserved; the nearest choice is --epochs {} --changes {}",
             bounds.epochs,
             bounds.changes,
             bounds.epochs.max(epochs + 1),
@@ -591,7 +596,7 @@ pub(super) fn reserve(bounds: &Bounds) -> (u8, u8) {
 /// The grains beside the default.
 pub(super) const GRAINS: &[Grain<Bounds>] = &[Grain {
     name: "atomic-fetch",
-    summary: "a fetch and its answer are one step: no stale request, no stale response",
+    summary: "a fetch and its response are one step, so neither can be stale",
     apply: |bounds| bounds.atomic_fetch = 1,
     bounds: || Bounds {
         nodes: 3,

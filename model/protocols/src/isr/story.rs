@@ -237,7 +237,7 @@ impl Teller<'_> {
     fn tell_cause(&mut self, action: &Action) {
         match *action {
             Action::Produce { leader } if leader == NOBODY => {
-                self.note(self.controller, Mark::Plain, "a record is sent and reaches nobody".to_owned());
+                self.note(self.controller, Mark::Plain, "a record is sent and never arrives".to_owned());
             }
             Action::Shrink { leader, follower } => {
                 let text = format!("finds {} lagging", name(follower));
@@ -251,12 +251,12 @@ impl Teller<'_> {
             Action::HandleAlter { slot }
                 if self.after.messages.contains(&self.before.messages[slot as usize]) =>
             {
-                let text = "refuses; a copy of the request is still under way".to_owned();
+                let text = "rejects it; a copy of the request is still in flight".to_owned();
                 self.note(self.controller, Mark::Plain, text);
             }
             Action::Fence { node, .. } => {
                 let again = self.after.controller.fenced & 1 << node == 0;
-                let more = if again { " and begins again" } else { "" };
+                let more = if again { " and a new one starts" } else { "" };
                 let text = format!("the session of {} ends{more}", name(node));
                 self.note(self.controller, Mark::Expire, text);
             }
@@ -282,7 +282,7 @@ impl Teller<'_> {
                 self.note(node as usize, Mark::Restart, text);
             }
             Action::Stabilise => {
-                self.note(self.controller, Mark::Plain, "from here on nothing fails".to_owned());
+                self.note(self.controller, Mark::Plain, "faults stop".to_owned());
             }
             _ => {}
         }
@@ -335,7 +335,7 @@ impl Teller<'_> {
         if new < old && !crashed {
             let cut: Vec<String> =
                 before.log[new as usize..old as usize].iter().map(|&r| written(r)).collect();
-            self.note(lane, Mark::Truncate, format!("truncates to {new}: {} goes", cut.join(" ")));
+            self.note(lane, Mark::Truncate, format!("truncates to {new}, dropping {}", cut.join(" ")));
         }
         if after.high_watermark > before.high_watermark {
             self.note(lane, Mark::Commit, format!("high watermark {}", after.high_watermark));

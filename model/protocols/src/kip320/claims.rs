@@ -9,13 +9,14 @@ pub(super) fn all() -> Vec<Claim<Kip320>> {
         Claim::always(
             "strong-isr",
             "kip320/safety/1",
-            "what a presumed leader holds committed is in the log of every member of the true ISR",
+            "what a presumed leader considers committed is in the log of every member of the true ISR",
             strong_isr,
         ),
         Claim::always(
             "weak-isr",
             "kip320/safety/2",
-            "what a presumed leader holds committed is in the log of every member of the ISR that it knows",
+            "what a presumed leader considers committed is in the log of every member of its own view of \
+             the ISR",
             weak_isr,
         ),
         Claim::always(
@@ -27,19 +28,19 @@ pub(super) fn all() -> Vec<Claim<Kip320>> {
         Claim::sometimes(
             "commits",
             "kip320/safety/1",
-            "a leader of the last epoch holds every record committed, with the whole ISR in sync",
+            "a leader of the last epoch has committed every record, with the whole ISR in sync",
             commits,
         ),
         Claim::sometimes(
             "zombie-commits",
             "kip320/safety/2",
-            "a leader that the quorum has replaced holds a record committed, in an ISR that is no longer true",
+            "a leader that the quorum has replaced considers a record committed, using an outdated ISR",
             zombie_commits,
         ),
         Claim::sometimes(
             "isr-empties",
             "kip320/controller/2",
-            "without a leader the controller shrinks the ISR to nothing",
+            "with no leader, the controller shrinks the ISR until it is empty",
             isr_empties,
         ),
         Claim::sometimes(

@@ -24,13 +24,13 @@ pub(super) fn claims(bounds: &Bounds) -> Vec<Claim<Kraft>> {
         Claim::always(
             "unique-record",
             "kraft/safety/3",
-            "offset and epoch identify one record",
+            "an offset and an epoch identify one record",
             unique_record,
         ),
         Claim::always(
             "log-matching",
             "kraft/safety/4",
-            "logs with a record of the same offset and epoch are the same up to there",
+            "logs with a record of the same offset and epoch are identical up to that record",
             log_matching,
         ),
         Claim::always(
@@ -42,19 +42,19 @@ pub(super) fn claims(bounds: &Bounds) -> Vec<Claim<Kraft>> {
         Claim::always(
             "state-machine-safety",
             "kraft/safety/6",
-            "what is below any voter's high watermark is what was committed, and stays in its log",
+            "the records below any voter's high watermark are the committed ones, and stay in its log",
             state_machine_safety,
         ),
         Claim::always(
             "high-watermark-monotone",
             "kraft/safety/7",
-            "a voter's high watermark never goes back while it is up",
+            "a running voter's high watermark never decreases",
             |_, state: &State| state.stain & stain::HIGH_WATERMARK_BACK == 0,
         ),
         Claim::always(
             "committed-durable",
             "kraft/safety/8",
-            "what any leader's high watermark ever passed is on disk at a majority of the voters",
+            "every record that a leader's high watermark has passed is on disk on a majority of the voters",
             committed_durable,
         ),
     ];
@@ -63,14 +63,14 @@ pub(super) fn claims(bounds: &Bounds) -> Vec<Claim<Kraft>> {
         claims.push(Claim::leads_to(
             "leader-elected",
             "kraft/liveness/1",
-            "once the network is stable, some leader is followed by every voter that is up",
+            "once the network is stable, all running voters eventually follow one leader",
             |_, state: &State| state.is_stable(),
             followed_by_all,
         ));
         claims.push(Claim::leads_to(
             "record-committed-eventually",
             "kraft/liveness/2",
-            "what the log of a stable leader holds is committed in the end",
+            "every record in a stable leader's log is eventually committed",
             |model, state| state.is_stable() && followed_by_all(model, state),
             all_committed,
         ));
@@ -90,7 +90,7 @@ fn witnesses(bounds: &Bounds) -> Vec<Claim<Kraft>> {
         Claim::sometimes(
             "follower-learns-high-watermark",
             "kraft/commit/5",
-            "a follower's high watermark moves",
+            "a follower's high watermark advances",
             |model, state| {
                 live(model, state).any(|node| node.role == role::FOLLOWER && node.high_watermark > 0)
             },
@@ -109,7 +109,7 @@ fn witnesses(bounds: &Bounds) -> Vec<Claim<Kraft>> {
         witnesses.push(Claim::sometimes(
             "two-leaders-of-different-epochs",
             "kraft/epoch/1",
-            "an old leader does not know yet that there is a new one",
+            "an old leader does not yet know that there is a new one",
             |model, state| {
                 let mut epochs = live(model, state).filter(|node| node.leads()).map(|node| node.ballot.epoch);
                 epochs.next().is_some_and(|first| epochs.any(|other| other != first))
@@ -142,7 +142,7 @@ fn witnesses(bounds: &Bounds) -> Vec<Claim<Kraft>> {
         witnesses.push(Claim::sometimes(
             "unflushed-tail",
             "kraft/flush/1",
-            "a follower holds records that a crash would take",
+            "a follower holds records that a crash would lose",
             |model, state| {
                 live(model, state).any(|node| node.role == role::FOLLOWER && node.flushed < node.log.len())
             },

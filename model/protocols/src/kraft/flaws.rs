@@ -80,7 +80,7 @@ pub(super) const FLAWS: &[Flaw<Bounds, Rules>] = &[
     Flaw {
         id: "A03",
         name: "vote-not-persisted",
-        summary: "a voter forgets its vote in a restart and votes again in the same epoch",
+        summary: "a voter forgets its vote on restart and votes again in the same epoch",
         rule: "durable-vote",
         change: |rules| rules.durable_vote = false,
         bounds: |bounds| {
@@ -132,7 +132,7 @@ pub(super) const FLAWS: &[Flaw<Bounds, Rules>] = &[
     Flaw {
         id: "A08",
         name: "vote-forgotten-by-follower",
-        summary: "a voter that follows a leader forgets whom it voted for, and votes for another candidate of the epoch",
+        summary: "a voter that follows a leader forgets its vote, and votes for another candidate in the same epoch",
         rule: "vote-memory",
         change: |rules| rules.vote_memory = VoteMemory::UntilFollowing,
         bounds: |bounds| {
@@ -179,7 +179,7 @@ pub(super) const FLAWS: &[Flaw<Bounds, Rules>] = &[
     Flaw {
         id: "A15",
         name: "fetch-epoch-ignored",
-        summary: "neither side looks at the epoch of a fetch, and a late answer undoes an acknowledgement",
+        summary: "neither side checks the epoch of a fetch, and a late response undoes an acknowledgement",
         rule: "fetch-epoch",
         change: |rules| {
             rules.fetch_request_fence = false;
@@ -201,7 +201,7 @@ pub(super) const FLAWS: &[Flaw<Bounds, Rules>] = &[
     Flaw {
         id: "A17",
         name: "unverified-high-watermark",
-        summary: "a follower takes the leader's high watermark over a tail that the leader has not verified",
+        summary: "a follower applies the leader's high watermark to a tail that the leader has not verified",
         rule: "follower-high-watermark",
         change: |rules| rules.follower_high_watermark = FollowerHighWatermark::LogEnd,
         bounds: |_| {},
@@ -220,7 +220,7 @@ pub(super) const FLAWS: &[Flaw<Bounds, Rules>] = &[
     Flaw {
         id: "A20",
         name: "no-flush-before-fetch",
-        summary: "a follower acknowledges records that a crash takes from it",
+        summary: "a follower acknowledges records that it then loses in a crash",
         rule: "follower-flush",
         change: |rules| rules.follower_flush = false,
         bounds: |bounds| {
@@ -239,7 +239,7 @@ pub(super) const FLAWS: &[Flaw<Bounds, Rules>] = &[
     Flaw {
         id: "A23",
         name: "restart-as-leader",
-        summary: "a leader restarts as leader of the same epoch and writes another record where it lost one",
+        summary: "a leader restarts as leader of the same epoch, and writes a new record in place of one that it lost",
         rule: "restart-role",
         change: |rules| rules.restart_role = RestartRole::Leader,
         bounds: |bounds| {
@@ -298,7 +298,7 @@ pub(super) const FLAWS: &[Flaw<Bounds, Rules>] = &[
     Flaw {
         id: "E01",
         name: "no-leader-change-record",
-        summary: "without a LeaderChange record, what an earlier leader left is not committed until a client writes",
+        summary: "without a LeaderChange record, an earlier leader's records stay uncommitted until a client writes",
         rule: "leader-change",
         change: |rules| rules.leader_change = false,
         bounds: |bounds| *bounds = LIVENESS_BOUNDS,
@@ -318,7 +318,7 @@ pub(super) const FLAWS: &[Flaw<Bounds, Rules>] = &[
     Flaw {
         id: "E02",
         name: "high-watermark-follows-count",
-        summary: "a late fetch takes the leader's high watermark back",
+        summary: "a late fetch lowers the leader's high watermark",
         rule: "high-watermark-max",
         change: |rules| rules.high_watermark_max = false,
         bounds: |bounds| {
@@ -341,7 +341,7 @@ pub(super) const FLAWS: &[Flaw<Bounds, Rules>] = &[
     Flaw {
         id: "E03",
         name: "leader-counts-unflushed",
-        summary: "a leader counts itself for records that a crash takes from it",
+        summary: "a leader counts itself for records that it then loses in a crash",
         rule: "leader-flush",
         change: |rules| rules.leader_flush = LeaderFlush::Never,
         bounds: |bounds| {
@@ -379,7 +379,7 @@ pub(super) const FLAWS: &[Flaw<Bounds, Rules>] = &[
     Flaw {
         id: "E05",
         name: "stale-answer-taken",
-        summary: "a follower takes a late answer of the leader of an earlier epoch",
+        summary: "a follower accepts a late response from the leader of an earlier epoch",
         rule: "fetch-correlation",
         change: |rules| rules.fetch_correlation = FetchCorrelation::Offset,
         bounds: |bounds| {
@@ -394,7 +394,7 @@ pub(super) const FLAWS: &[Flaw<Bounds, Rules>] = &[
     Flaw {
         id: "E06",
         name: "answers-matched-by-offset",
-        summary: "a follower matches answers by offset alone, and a repeated divergence cuts off what it has acknowledged",
+        summary: "a follower matches responses by offset alone, and a duplicated diverging response truncates records that it has acknowledged",
         rule: "fetch-correlation",
         change: |rules| rules.fetch_correlation = FetchCorrelation::EpochAndOffset,
         bounds: |bounds| {
@@ -410,7 +410,7 @@ pub(super) const FLAWS: &[Flaw<Bounds, Rules>] = &[
     Flaw {
         id: "E07",
         name: "no-step-down",
-        summary: "a leader that hears of a later epoch goes on leading, in the later epoch",
+        summary: "a leader that learns of a later epoch adopts it and keeps leading",
         rule: "step-down",
         change: |rules| rules.step_down = false,
         bounds: |_| {},
@@ -423,7 +423,7 @@ pub(super) const FLAWS: &[Flaw<Bounds, Rules>] = &[
     Flaw {
         id: "E08",
         name: "no-begin-quorum-epoch",
-        summary: "voters never hear who leads, and go on campaigning against it",
+        summary: "voters never learn who leads, and keep campaigning against the leader",
         rule: "begin-quorum-epoch",
         change: |rules| rules.begin_quorum = BeginQuorum::Never,
         bounds: |bounds| *bounds = LIVENESS_BOUNDS,
@@ -455,7 +455,7 @@ pub(super) const FLAWS: &[Flaw<Bounds, Rules>] = &[
     Flaw {
         id: "E40",
         name: "elected-by-one-less",
-        summary: "a candidate takes half of the voters for a majority, and two of them lead one epoch",
+        summary: "a candidate treats half of the voters as a majority, so two candidates lead one epoch",
         rule: "election-majority",
         change: |rules| rules.election_majority = false,
         bounds: |bounds| bounds.epochs = 1,
@@ -468,7 +468,7 @@ pub(super) const FLAWS: &[Flaw<Bounds, Rules>] = &[
     Flaw {
         id: "E41",
         name: "committed-by-one-less",
-        summary: "a leader takes half of the voters for a majority, and commits what only it has",
+        summary: "a leader treats half of the voters as a majority, and commits records that only it has",
         rule: "commit-majority",
         change: |rules| rules.commit_majority = false,
         bounds: |_| {},
@@ -488,7 +488,7 @@ pub(super) const FLAWS: &[Flaw<Bounds, Rules>] = &[
 pub(super) const CONTROLS: &[Control<Bounds, Rules>] = &[
     Control {
         name: "leader-starts-without-high-watermark",
-        summary: "a new leader forgets the high watermark that it knew; it learns it again by committing",
+        summary: "a new leader forgets the high watermark, and learns it again by committing",
         change: |rules| rules.leader_high_watermark = LeaderHighWatermark::Unknown,
         bounds: |bounds| {
             bounds.epochs = 3;
@@ -497,7 +497,7 @@ pub(super) const CONTROLS: &[Control<Bounds, Rules>] = &[
     },
     Control {
         name: "begin-quorum-epoch-twice",
-        summary: "a follower hears its leader's announcement again and fetches anew, beside a fetch under way",
+        summary: "a follower receives its leader's announcement again and sends a second fetch while one is in flight",
         change: |rules| rules.begin_quorum = BeginQuorum::Resent,
         bounds: |bounds| {
             bounds.epochs = 3;
@@ -506,7 +506,7 @@ pub(super) const CONTROLS: &[Control<Bounds, Rules>] = &[
     },
     Control {
         name: "same-candidate-granted-again",
-        summary: "a follower grants the repeated request of the leader that it voted for",
+        summary: "a follower grants a repeated vote request from the leader that it voted for",
         change: |rules| rules.repeated_vote = RepeatedVote::Always,
         bounds: |bounds| {
             bounds.epochs = 3;
@@ -515,7 +515,7 @@ pub(super) const CONTROLS: &[Control<Bounds, Rules>] = &[
     },
     Control {
         name: "fetch-request-not-fenced",
-        summary: "a leader counts late fetches of earlier epochs: none of them reaches beyond the start of its own",
+        summary: "a leader counts late fetches from earlier epochs: none reaches past the start of its own epoch",
         change: |rules| rules.fetch_request_fence = false,
         bounds: |bounds| {
             bounds.epochs = 3;
@@ -524,7 +524,7 @@ pub(super) const CONTROLS: &[Control<Bounds, Rules>] = &[
     },
     Control {
         name: "answers-matched-by-position-alone",
-        summary: "a follower takes late answers of earlier epochs if offset and last fetched epoch are its own",
+        summary: "a follower accepts late responses from earlier epochs if their offset and last fetched epoch match its own",
         change: |rules| rules.fetch_correlation = FetchCorrelation::Position,
         bounds: |bounds| {
             bounds.epochs = 3;
@@ -533,7 +533,7 @@ pub(super) const CONTROLS: &[Control<Bounds, Rules>] = &[
     },
     Control {
         name: "leader-flushes-before-it-serves",
-        summary: "a leader serves only what it has on disk, which is more than safety needs",
+        summary: "a leader serves only what it has flushed, which is stricter than safety requires",
         change: |rules| rules.leader_flush = LeaderFlush::BeforeServing,
         bounds: |bounds| {
             bounds.epochs = 3;

@@ -165,7 +165,7 @@ impl Spec for Kraft {
 
 impl Family for Kraft {
     const NAME: &'static str = "kraft";
-    const SUMMARY: &'static str = "KRaft: Raft by pull among Kafka's controllers (KIP-595)";
+    const SUMMARY: &'static str = "KRaft: the pull-based Raft of Kafka's controllers (KIP-595)";
     type Bounds = Bounds;
     type Rules = Rules;
     type Readable = ReadableState;
@@ -193,15 +193,15 @@ impl Family for Kraft {
         if epochs + records > LOG_MAX {
             let left = LOG_MAX - epochs;
             return Err(format!(
-                "--epochs {epochs} with --records {records}: a log has room for {LOG_MAX} records, one an epoch \
-                 among them; the nearest choice is --records {left}"
+                "--epochs {epochs} with --records {records}: a log has room for {LOG_MAX} records, \
+                 including one per epoch; the nearest choice is --records {left}"
             ));
         }
         if stable_after > 0 && (nodes > 3 || messages + 1 < nodes || wipes > 0 || epochs < stable_after + 3) {
             return Err(format!(
-                "--stable-after {stable_after}: liveness is decided with at most --nodes 3, --messages 2 or more, \
-                 --wipes 0 and three epochs in reserve; the nearest choice is --nodes 3 --messages 2 --wipes 0 \
-                 --epochs {}",
+                "--stable-after {stable_after}: checking liveness needs --nodes 3 or less, --messages 2 or \
+                 more, --wipes 0 and three spare epochs; the nearest choice is --nodes 3 --messages 2 \
+                 --wipes 0 --epochs {}",
                 stable_after + 3
             ));
         }

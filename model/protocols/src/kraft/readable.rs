@@ -178,7 +178,7 @@ impl Kraft {
     pub(super) fn read(&self, readable: &ReadableState) -> Result<State, String> {
         let voters = usize::from(self.bounds.nodes);
         if readable.voters.len() != voters {
-            return Err(format!("voters: {} given, --nodes is {voters}", readable.voters.len()));
+            return Err(format!("voters: {} given, but --nodes is {voters}", readable.voters.len()));
         }
         let mut state: State = bytemuck::Zeroable::zeroed();
         for (index, voter) in readable.voters.iter().enumerate() {
@@ -189,7 +189,7 @@ impl Kraft {
         }
         if readable.messages.len() > usize::from(self.bounds.messages) {
             let given = readable.messages.len();
-            return Err(format!("messages: {given} in flight, --messages is {}", self.bounds.messages));
+            return Err(format!("messages: {given} in flight, but --messages is {}", self.bounds.messages));
         }
         for message in &readable.messages {
             state.send(self.message(message)?);
@@ -206,7 +206,7 @@ impl Kraft {
         state.leaders = leaders;
         for name in &readable.stains {
             let bit = stains::bit(&STAINS, name);
-            state.stain |= bit.ok_or_else(|| format!("stains: no such stain: {name}"))?;
+            state.stain |= bit.ok_or_else(|| format!("stains: unknown ghost flag {name}"))?;
         }
         state.produced = at_most("produced", readable.produced, 3)?;
         state.restarts = at_most("restarts", readable.restarts, self.bounds.restarts)?;
@@ -232,13 +232,13 @@ impl Kraft {
         node.flushed = at_most("flushed", voter.flushed, node.log.len())?;
         node.high_watermark = at_most("high-watermark", voter.high_watermark, LOG_MAX)?;
         if node.role == role::FOLLOWER && node.leader == NOBODY {
-            return Err("a follower follows somebody: leader is missing".to_owned());
+            return Err("a follower needs a leader, but the field leader is missing".to_owned());
         }
         if node.leads() && node.ballot.epoch == 0 {
-            return Err("nobody leads epoch 0".to_owned());
+            return Err("epoch 0 cannot have a leader".to_owned());
         }
         if voter.progress.len() > usize::from(self.bounds.nodes) {
-            return Err("progress: more than there are voters".to_owned());
+            return Err("progress: more entries than voters".to_owned());
         }
         for (index, value) in voter.progress.iter().enumerate() {
             node.progress.set(index, at_most("progress", *value, LOG_MAX)?);
@@ -252,7 +252,9 @@ impl Kraft {
         let kind = kind.ok_or_else(|| format!("messages: no such kind: {}", message.kind))? as u8;
         let index = |name: &str| {
             let id = self.voter_id(name)?;
-            id.checked_sub(1).map(usize::from).ok_or_else(|| "messages: from and to are voters".to_owned())
+            id.checked_sub(1)
+                .map(usize::from)
+                .ok_or_else(|| "messages: from and to must be voters".to_owned())
         };
         let record = match (&message.record, kind) {
             (Some(name), kind::RECORDS) => record_of(name)?,
@@ -316,7 +318,7 @@ fn at_most(name: &str, value: u8, max: u8) -> Result<u8, String> {
 #[inline]
 fn log(names: &[String]) -> Result<Log, String> {
     if names.len() > usize::from(LOG_MAX) {
-        return Err(format!("log: {} records are more than {LOG_MAX}", names.len()));
+        return Err(format!("log: {} records; the limit is {LOG_MAX}", names.len()));
     }
     names.iter().try_fold(Log::default(), |log, name| Ok(log.with(record_of(name)?)))
 }
@@ -329,6 +331,6 @@ fn record_of(name: &str) -> Result<Record, String> {
         .ok_or_else(|| {
             let (first, last) = (record(1, 0), record(7, 3));
             let example = format!("{}@{}", value_name(record_value(last)), record_epoch(first));
-            format!("no such record: {name}; records read like {example}")
+            format!("invalid record {name}; expected a form like {example}")
         })
 }

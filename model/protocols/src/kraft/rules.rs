@@ -211,13 +211,13 @@ pub const RULES: &[Rule<Rules>] = &[
     Rule {
         name: "vote-memory",
         clause: "kraft/vote/1",
-        summary: "one vote an epoch, and none by a voter that knows the epoch's leader",
+        summary: "a voter votes once per epoch, and not at all once it knows the epoch's leader",
         off: |rules| rules.vote_memory = VoteMemory::UntilFollowing,
     },
     Rule {
         name: "durable-vote",
         clause: "kraft/vote/3",
-        summary: "epoch and vote are on disk before the vote is answered",
+        summary: "the epoch and the vote are on disk before the vote response is sent",
         off: |rules| rules.durable_vote = false,
     },
     Rule {
@@ -235,7 +235,7 @@ pub const RULES: &[Rule<Rules>] = &[
     Rule {
         name: "step-down",
         clause: "kraft/epoch/1",
-        summary: "whoever hears of a later epoch gives up its role in the earlier one",
+        summary: "a voter that learns of a later epoch gives up its role in the earlier one",
         off: |rules| rules.step_down = false,
     },
     Rule {
@@ -247,7 +247,7 @@ pub const RULES: &[Rule<Rules>] = &[
     Rule {
         name: "identity",
         clause: "kraft/epoch/3",
-        summary: "a voter is its id and its directory id: with a blank disk it abstains",
+        summary: "a voter is identified by its id and directory id: with a blank disk it abstains",
         off: |rules| rules.identity = Identity::IdOnly,
     },
     Rule {
@@ -265,7 +265,7 @@ pub const RULES: &[Rule<Rules>] = &[
     Rule {
         name: "commit-gate",
         clause: "kraft/commit/1",
-        summary: "a leader's high watermark moves only beyond the start of its own epoch",
+        summary: "a leader's high watermark advances only to offsets past the start of its own epoch",
         off: |rules| rules.commit_gate = CommitGate::Off,
     },
     Rule {
@@ -277,7 +277,7 @@ pub const RULES: &[Rule<Rules>] = &[
     Rule {
         name: "high-watermark-max",
         clause: "kraft/commit/4",
-        summary: "a leader's high watermark never follows a lower count down",
+        summary: "a leader's high watermark never decreases, even if the count of replicas does",
         off: |rules| rules.high_watermark_max = false,
     },
     Rule {
@@ -289,13 +289,13 @@ pub const RULES: &[Rule<Rules>] = &[
     Rule {
         name: "fetch-count",
         clause: "kraft/fetch/1",
-        summary: "a fetch counts as an acknowledgement only once its position is found valid",
+        summary: "a fetch counts as an acknowledgement only after its position is validated",
         off: |rules| rules.fetch_count = FetchCount::BeforeValidation,
     },
     Rule {
         name: "fetch-epoch",
         clause: "kraft/fetch/2",
-        summary: "fetches and their answers carry the epoch, and either side drops those of another",
+        summary: "fetch requests and responses carry the epoch, and both sides drop those from another epoch",
         off: |rules| {
             rules.fetch_request_fence = false;
             rules.fetch_correlation = FetchCorrelation::Offset;
@@ -304,31 +304,31 @@ pub const RULES: &[Rule<Rules>] = &[
     Rule {
         name: "divergence-check",
         clause: "kraft/fetch/3",
-        summary: "a leader serves records only after a position whose last epoch its own log confirms",
+        summary: "a leader serves records only if its log matches the fetch's offset and last epoch",
         off: |rules| rules.divergence_check = false,
     },
     Rule {
         name: "fetch-correlation",
         clause: "kraft/fetch/4",
-        summary: "a follower takes only the answer to its outstanding fetch: from that leader, epoch and position",
+        summary: "a follower accepts only the response to its outstanding fetch: same leader, epoch and position",
         off: |rules| rules.fetch_correlation = FetchCorrelation::Absent,
     },
     Rule {
         name: "follower-flush",
         clause: "kraft/flush/1",
-        summary: "a follower has on disk what its fetch acknowledges",
+        summary: "a follower flushes records before its fetch acknowledges them",
         off: |rules| rules.follower_flush = false,
     },
     Rule {
         name: "leader-flush",
         clause: "kraft/flush/2",
-        summary: "a leader has on disk what it counts itself for",
+        summary: "a leader counts itself only for records that it has flushed",
         off: |rules| rules.leader_flush = LeaderFlush::Never,
     },
     Rule {
         name: "candidate-flush",
         clause: "kraft/flush/3",
-        summary: "a candidate has on disk the end of the log that its vote request names",
+        summary: "a candidate flushes its log up to the end that its vote request reports",
         off: |rules| rules.candidate_flush = false,
     },
 ];
@@ -401,7 +401,7 @@ pub const BOUNDS: &[Bound<Bounds>] = &[
     },
     Bound {
         name: "epochs",
-        summary: "the last epoch that anyone campaigns for",
+        summary: "the highest epoch that a candidate may campaign for",
         min: 1,
         max: 6,
         get: |bounds| bounds.epochs,
@@ -417,7 +417,7 @@ pub const BOUNDS: &[Bound<Bounds>] = &[
     },
     Bound {
         name: "messages",
-        summary: "votes, fetches and answers in flight at a time",
+        summary: "votes, fetches and responses in flight at a time",
         min: 1,
         max: 4,
         get: |bounds| bounds.messages,
@@ -425,7 +425,7 @@ pub const BOUNDS: &[Bound<Bounds>] = &[
     },
     Bound {
         name: "restarts",
-        summary: "restarts, with or without the loss of what was not flushed",
+        summary: "restarts, with or without losing unflushed records",
         min: 0,
         max: 3,
         get: |bounds| bounds.restarts,
@@ -433,7 +433,7 @@ pub const BOUNDS: &[Bound<Bounds>] = &[
     },
     Bound {
         name: "resignations",
-        summary: "leaders that resign",
+        summary: "leader resignations",
         min: 0,
         max: 7,
         get: |bounds| bounds.resignations,
@@ -441,7 +441,7 @@ pub const BOUNDS: &[Bound<Bounds>] = &[
     },
     Bound {
         name: "duplicates",
-        summary: "messages that are delivered and stay in flight",
+        summary: "messages that are delivered and also stay in flight",
         min: 0,
         max: 3,
         get: |bounds| bounds.duplicates,
@@ -449,7 +449,7 @@ pub const BOUNDS: &[Bound<Bounds>] = &[
     },
     Bound {
         name: "faults",
-        summary: "restarts, resignations and duplicates together",
+        summary: "total of restarts, resignations and duplicates",
         min: 0,
         max: 9,
         get: |bounds| bounds.faults,
@@ -465,7 +465,7 @@ pub const BOUNDS: &[Bound<Bounds>] = &[
     },
     Bound {
         name: "stable-after",
-        summary: "the last epoch in which anything fails, then all is stable; 0: never (for liveness only)",
+        summary: "the last epoch in which faults occur; 0: faults never stop (for liveness only)",
         min: 0,
         max: 3,
         get: |bounds| bounds.stable_after,
@@ -477,20 +477,20 @@ pub const BOUNDS: &[Bound<Bounds>] = &[
 pub const GRAINS: &[Grain<Bounds>] = &[
     Grain {
         name: "connections",
-        summary: "what is under way to or from a voter that restarts is lost with its connections, and every vote request with it: what scenarios of the suite can say",
+        summary: "a restart drops the messages to and from that voter, and all vote requests; this is what the suite's scenarios can express",
         apply: |bounds| bounds.grain |= grain::CONNECTIONS,
         bounds: || DEFAULT_BOUNDS,
     },
     Grain {
         name: "atomic-fetch",
-        summary: "a fetch and its answer are one step; cannot show what a lost or late answer does, Figure 8 \
-                  and KAFKA-12619 among it",
+        summary: "a fetch and its response are one step; hides the effects of lost or late responses, \
+            including Figure 8 and KAFKA-12619",
         apply: |bounds| bounds.grain = grain::ATOMIC_FETCH,
         bounds: || Bounds { epochs: 5, records: 1, grain: grain::ATOMIC_FETCH, ..DEFAULT_BOUNDS },
     },
     Grain {
         name: "atomic-vote",
-        summary: "a vote request and its answer are one step; cannot show what a lost or late vote does",
+        summary: "a vote request and its response are one step; hides the effects of lost or late votes",
         apply: |bounds| bounds.grain = grain::ATOMIC_VOTE,
         bounds: || Bounds { grain: grain::ATOMIC_VOTE, ..DEFAULT_BOUNDS },
     },

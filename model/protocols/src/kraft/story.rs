@@ -171,7 +171,11 @@ impl Kraft {
             Action::Fetch { node } => {
                 if self.bounds.grain & grain::ATOMIC_FETCH != 0 {
                     let leader = voter_name(before.nodes[usize::from(node)].leader);
-                    events.push(note(node, Mark::Plain, format!("fetches from {leader} and is answered")));
+                    events.push(note(
+                        node,
+                        Mark::Plain,
+                        format!("fetches from {leader} and gets the response"),
+                    ));
                 }
             }
             Action::Deliver { message } | Action::Duplicate { message } => {
@@ -188,32 +192,32 @@ impl Kraft {
                 events.push(Event::Lose { from: fields.from, to: fields.to, text: message_text(fields) });
             }
             Action::Append { node } => {
-                events.push(note(node, Mark::Plain, "a client's record arrives".to_owned()));
+                events.push(note(node, Mark::Plain, "receives a client record".to_owned()));
             }
             Action::Resign { node } => events.push(note(node, Mark::Deposed, "resigns".to_owned())),
             Action::Restart { node, lost } => {
                 let (was, is) = (&before.nodes[usize::from(node)], &after.nodes[usize::from(node)]);
                 let text = if lost {
-                    format!("stops, losing what it had not flushed: {}", tail(was.log, is.log.len()))
+                    format!("stops, losing unflushed records: {}", tail(was.log, is.log.len()))
                 } else {
                     "stops".to_owned()
                 };
                 events.push(note(node, Mark::Crash, text));
                 let role = role::NAMES[usize::from(is.role)];
-                let text = format!("is back, {role} of epoch {}", is.ballot.epoch);
+                let text = format!("restarts as {role} in epoch {}", is.ballot.epoch);
                 events.push(note(node, Mark::Restart, text));
             }
             Action::Wipe { node } => {
                 events.push(note(node, Mark::Crash, "loses its disk".to_owned()));
                 let text = if after.nodes[usize::from(node)].role == role::GONE {
-                    "is back blank, as another directory id: it abstains"
+                    "restarts with a blank disk and a new directory id, so it abstains"
                 } else {
-                    "is back blank, under its old identity"
+                    "restarts with a blank disk under its old identity"
                 };
                 events.push(note(node, Mark::Restart, text.to_owned()));
             }
             Action::Stabilise { stopped } => {
-                let text = "from here on nothing fails any more".to_owned();
+                let text = "faults stop".to_owned();
                 if stopped == NOBODY {
                     events.push(note(0, Mark::Plain, text));
                 } else {
@@ -260,12 +264,12 @@ impl Kraft {
         let mut note = |mark, text: String| events.push(Event::Note { lane: index, mark, text });
         let epoch = is.ballot.epoch;
         if was.leads() && !is.leads() && !restarted && is.role != role::RESIGNED {
-            note(Mark::Deposed, format!("hears of epoch {epoch} and steps down"));
+            note(Mark::Deposed, format!("learns of epoch {epoch} and steps down"));
         }
         if is.role == role::CANDIDATE && (was.role, was.ballot.epoch) != (is.role, epoch)
             || is.leads() && was.ballot.epoch != epoch
         {
-            note(Mark::Plain, format!("is candidate of epoch {epoch}"));
+            note(Mark::Plain, format!("is a candidate in epoch {epoch}"));
         }
         if is.role == role::FOLLOWER && (was.role, was.ballot.epoch) != (is.role, epoch) {
             note(Mark::Plain, format!("follows {} in epoch {epoch}", voter_name(is.leader)));

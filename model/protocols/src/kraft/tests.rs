@@ -234,10 +234,10 @@ fn readable_state_refuses_what_cannot_be() {
     refused(|state| state.voters[0].epoch = 9, "epoch");
     refused(|state| state.voters[1].role = "king".to_owned(), "no such role: king");
     refused(|state| state.voters[1].role = "follower".to_owned(), "leader is missing");
-    refused(|state| state.voters[2].log = vec!["x1".to_owned()], "no such record: x1");
+    refused(|state| state.voters[2].log = vec!["x1".to_owned()], "invalid record x1");
     refused(|state| state.voters[2].flushed = 1, "flushed");
     refused(|state| state.leaders = vec!["n4".to_owned()], "no such voter: n4");
-    refused(|state| state.stains = vec!["rust".to_owned()], "no such stain: rust");
+    refused(|state| state.stains = vec!["rust".to_owned()], "unknown ghost flag rust");
 }
 
 #[test]

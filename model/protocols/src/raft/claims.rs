@@ -30,7 +30,7 @@ pub(crate) fn claims() -> Vec<Claim<Raft>> {
         Claim::always(
             "log-matching",
             "raft/safety/3",
-            "logs that agree on the term at an index are the same up to that index",
+            "logs that agree on the term at an index are identical up to that index",
             |model: &Raft, state: &State| {
                 let logs = &state.logs[..usize::from(model.bounds.nodes)];
                 logs.iter().enumerate().all(|(at, &one)| logs[..at].iter().all(|&other| match_up(one, other)))
@@ -45,7 +45,7 @@ pub(crate) fn claims() -> Vec<Claim<Raft>> {
         Claim::always(
             "state-machine-safety",
             "raft/safety/5",
-            "what a server applies at an index is what was applied there first, by any server, ever",
+            "every server applies the same entry at an index as the first server that ever applied one there",
             |model: &Raft, state: &State| {
                 (0..usize::from(model.bounds.nodes)).all(|server| {
                     let applied = state.commit(server);
@@ -68,7 +68,7 @@ pub(crate) fn claims() -> Vec<Claim<Raft>> {
         Claim::always(
             "commit-monotone",
             "raft/safety/7",
-            "a server's commitIndex does not go back while it is up",
+            "a running server's commitIndex never decreases",
             |_, state: &State| state.stain & stain::COMMIT_WENT_BACK == 0,
         ),
         Claim::sometimes(
@@ -82,7 +82,7 @@ pub(crate) fn claims() -> Vec<Claim<Raft>> {
         Claim::sometimes(
             "two-leaders",
             "raft/term/2",
-            "a deposed leader that has not heard of it stands beside its successor",
+            "a deposed leader still believes that it leads, alongside its successor",
             |model: &Raft, state: &State| leaders(model, state).count() > 1,
         ),
         Claim::sometimes(
@@ -102,7 +102,7 @@ pub(crate) fn claims() -> Vec<Claim<Raft>> {
         Claim::sometimes(
             "truncated",
             "raft/append/3",
-            "a leader was elected whose no-op no log holds any more",
+            "a leader was elected, and its no-op is no longer in any log",
             |model: &Raft, state: &State| {
                 let logs = &state.logs[..usize::from(model.bounds.nodes)];
                 (1..=model.bounds.terms).any(|term| {
@@ -114,7 +114,7 @@ pub(crate) fn claims() -> Vec<Claim<Raft>> {
         Claim::sometimes(
             "committed-everywhere",
             "raft/commit/3",
-            "every server knows a commit",
+            "every server knows of a commit",
             |model: &Raft, state: &State| {
                 (0..usize::from(model.bounds.nodes)).all(|server| state.commit(server) > 0)
             },

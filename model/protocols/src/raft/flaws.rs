@@ -28,7 +28,7 @@ pub(crate) const FLAWS: &[Flaw<Bounds, Rules>] = &[
     Flaw {
         id: "E10",
         name: "consistency-check-skipped",
-        summary: "a follower appends whatever it is sent, without looking at the entry before",
+        summary: "a follower appends whatever it is sent, without checking the previous entry",
         rule: "consistency-check",
         change: |rules| rules.consistency = false,
         bounds: |_| {},
@@ -40,12 +40,12 @@ pub(crate) const FLAWS: &[Flaw<Bounds, Rules>] = &[
         keeps: &["election-safety"],
         legal: false,
         grain: None,
-        source: "Raft paper, 5.3; own",
+        source: "Raft paper, 5.3; ours",
     },
     Flaw {
         id: "E11",
         name: "truncate-always",
-        summary: "a follower deletes all that follows prevLogIndex, whether it conflicts or not",
+        summary: "a follower deletes everything after prevLogIndex, whether or not it conflicts",
         rule: "truncation",
         change: |rules| rules.truncation = Truncation::Always,
         bounds: |bounds| (bounds.terms, bounds.records, bounds.messages) = (1, 1, 2),
@@ -72,12 +72,12 @@ pub(crate) const FLAWS: &[Flaw<Bounds, Rules>] = &[
         keeps: &["election-safety"],
         legal: false,
         grain: None,
-        source: "Raft paper, 5.3; own",
+        source: "Raft paper, 5.3; ours",
     },
     Flaw {
         id: "E13",
         name: "commit-unverified-tail",
-        summary: "a follower follows leaderCommit to the end of its log, verified or not",
+        summary: "a follower applies leaderCommit up to the end of its log, verified or not",
         rule: "commit-bound",
         change: |rules| rules.commit_bound = CommitBound::OwnEnd,
         bounds: |_| {},
@@ -90,7 +90,7 @@ pub(crate) const FLAWS: &[Flaw<Bounds, Rules>] = &[
     Flaw {
         id: "E14",
         name: "vote-of-another-term",
-        summary: "a candidate counts a vote that it was given in an earlier term",
+        summary: "a candidate counts a vote from an earlier term",
         rule: "vote-of-term",
         change: |rules| rules.vote_of_term = false,
         bounds: |bounds| bounds.messages = 2,
@@ -103,7 +103,7 @@ pub(crate) const FLAWS: &[Flaw<Bounds, Rules>] = &[
     Flaw {
         id: "E15",
         name: "acknowledge-own-end",
-        summary: "a follower acknowledges its whole log, the unverified tail included",
+        summary: "a follower acknowledges its whole log, including the unverified tail",
         rule: "acknowledgement",
         change: |rules| rules.acknowledgement = Acknowledgement::OwnEnd,
         bounds: |_| {},
@@ -116,7 +116,7 @@ pub(crate) const FLAWS: &[Flaw<Bounds, Rules>] = &[
     Flaw {
         id: "E16",
         name: "commit-goes-back",
-        summary: "a follower takes leaderCommit as it comes, also when it is smaller than its own",
+        summary: "a follower adopts leaderCommit even when it is below its own commitIndex",
         rule: "commit-grows",
         change: |rules| rules.commit_grows = false,
         bounds: |_| {},
@@ -129,7 +129,7 @@ pub(crate) const FLAWS: &[Flaw<Bounds, Rules>] = &[
     Flaw {
         id: "E17",
         name: "stale-append-obeyed",
-        summary: "AppendEntries of an earlier term are obeyed, by a leader too",
+        summary: "servers obey AppendEntries from an earlier term, even leaders",
         rule: "stale-append",
         change: |rules| rules.stale_append = false,
         bounds: |_| {},
@@ -141,13 +141,13 @@ pub(crate) const FLAWS: &[Flaw<Bounds, Rules>] = &[
         keeps: &["election-safety"],
         legal: false,
         grain: None,
-        source: "Raft paper, Figure 2, AppendEntries 1; own",
+        source: "Raft paper, Figure 2, AppendEntries 1; ours",
     },
     Flaw {
         id: "E18",
         name: "no-no-op",
-        summary: "a leader begins its term without an entry: what its predecessors left stays uncommitted \
-                  until a client speaks",
+        summary: "a leader begins its term without a no-op, so its predecessors' entries stay uncommitted \
+            until a client writes",
         rule: "no-op",
         change: |rules| rules.no_op = false,
         bounds: |bounds| bounds.records = 1,
@@ -160,7 +160,7 @@ pub(crate) const FLAWS: &[Flaw<Bounds, Rules>] = &[
     Flaw {
         id: "E19",
         name: "vote-twice",
-        summary: "a server votes for whoever asks, however often in a term",
+        summary: "a server grants every vote request, however many come in one term",
         rule: "one-vote",
         change: |rules| rules.one_vote = false,
         bounds: |bounds| bounds.terms = 1,
@@ -168,12 +168,12 @@ pub(crate) const FLAWS: &[Flaw<Bounds, Rules>] = &[
         keeps: &[],
         legal: false,
         grain: None,
-        source: "Raft paper, 5.2; own",
+        source: "Raft paper, 5.2; ours",
     },
     Flaw {
         id: "E50",
         name: "no-walk-back",
-        summary: "a refusal leaves nextIndex where it is: a log that lacks what is before is never repaired",
+        summary: "a rejection leaves nextIndex unchanged, so a log that lacks the previous entry is never repaired",
         rule: "walk-back",
         change: |rules| rules.walk_back = false,
         bounds: |bounds| bounds.records = 1,
@@ -181,7 +181,7 @@ pub(crate) const FLAWS: &[Flaw<Bounds, Rules>] = &[
         keeps: &["leader-elected"],
         legal: false,
         grain: None,
-        source: "Raft paper, 5.3; own",
+        source: "Raft paper, 5.3; ours",
     },
     Flaw {
         id: "E51",
@@ -194,7 +194,7 @@ pub(crate) const FLAWS: &[Flaw<Bounds, Rules>] = &[
         keeps: &["election-safety"],
         legal: false,
         grain: None,
-        source: "Raft paper, 5.3; own",
+        source: "Raft paper, 5.3; ours",
     },
     Flaw {
         id: "E52",
@@ -238,7 +238,7 @@ pub(crate) const FLAWS: &[Flaw<Bounds, Rules>] = &[
     Flaw {
         id: "E55",
         name: "leader-stays",
-        summary: "a leader that hears of a later term takes it over and goes on leading",
+        summary: "a leader that learns of a later term adopts it and keeps leading",
         rule: "step-down",
         change: |rules| rules.step_down = false,
         bounds: |_| {},
@@ -251,7 +251,7 @@ pub(crate) const FLAWS: &[Flaw<Bounds, Rules>] = &[
     Flaw {
         id: "E56",
         name: "same-term-again",
-        summary: "a candidate whose timer runs out asks again in the same term, so that a split vote stays split",
+        summary: "a candidate that times out campaigns again in the same term, so a split vote stays split",
         rule: "new-term",
         change: |rules| rules.new_term = false,
         bounds: |bounds| bounds.records = 1,
@@ -259,7 +259,7 @@ pub(crate) const FLAWS: &[Flaw<Bounds, Rules>] = &[
         keeps: &[],
         legal: false,
         grain: None,
-        source: "Raft paper, 5.2; own",
+        source: "Raft paper, 5.2; ours",
     },
 ];
 
@@ -267,21 +267,21 @@ pub(crate) const FLAWS: &[Flaw<Bounds, Rules>] = &[
 pub(crate) const CONTROLS: &[Control<Bounds, Rules>] = &[
     Control {
         name: "no-op-off-is-safe",
-        summary: "without the no-op a leader's term may begin without an entry; the commit gate alone keeps \
-                  Raft safe (what is lost is liveness: E18)",
+        summary: "without the no-op, a term may begin with no entry; the commit gate alone keeps Raft safe, \
+            but liveness is lost (E18)",
         change: |rules| rules.no_op = false,
         bounds: |bounds| (bounds.terms, bounds.records) = (3, 2),
     },
     Control {
         name: "gate-off-in-three-terms",
-        summary: "Figure 8 needs four terms: a model bounded at three cannot tell that the gate is missing",
+        summary: "Figure 8 needs four terms: with a bound of three, the missing gate goes unnoticed",
         change: |rules| rules.commit_gate = false,
         bounds: |bounds| (bounds.terms, bounds.records) = (3, 1),
     },
     Control {
         name: "late-success-with-three-servers",
-        summary: "a success of an earlier term is counted: with three servers, what one follower \
-                  acknowledged was committed by that, and can be no other entry later",
+        summary: "a success from an earlier term is counted: with three servers, one follower's \
+            acknowledgement already committed the entry, so it cannot have changed",
         change: |rules| rules.reply_of_term = false,
         bounds: |bounds| bounds.terms = 3,
     },

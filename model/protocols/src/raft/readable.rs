@@ -190,7 +190,7 @@ impl Raft {
         if readable.servers.len() != usize::from(nodes) {
             let servers = readable.servers.len();
             return Err(format!(
-                "the state has {servers} servers and the bounds {nodes}: try --nodes {servers}"
+                "the state has {servers} servers, but the bounds allow {nodes}: try --nodes {servers}"
             ));
         }
         let mut state: State = bytemuck::Zeroable::zeroed();
@@ -221,7 +221,7 @@ impl Raft {
         state.produced = readable.produced;
         for broken in &readable.broken {
             let bit = stains::bit(&STAINS, broken);
-            state.stain |= bit.ok_or_else(|| format!("nothing is called {broken}"))?;
+            state.stain |= bit.ok_or_else(|| format!("broken: unknown ghost flag {broken}"))?;
         }
         state.calm = self.set_of(&readable.fired)? as u8 | if readable.stable { STABILISED } else { 0 };
         Ok(state)
@@ -236,7 +236,7 @@ impl Raft {
         }
         let entries = state.logs[server].len();
         if written.commit > ENTRIES_MAX || written.unflushed > entries {
-            return Err(format!("commit or unflushed lie beyond a log of {entries}"));
+            return Err(format!("commit or unflushed is past the end of a log of {entries} entries"));
         }
         state.set_commit(server, written.commit);
         state.set_unflushed(server, written.unflushed);
@@ -248,7 +248,7 @@ impl Raft {
             ReadableRole::Leader => {
                 for peer in &written.peers {
                     if peer.next > ENTRIES_MAX + 1 || peer.matched > ENTRIES_MAX {
-                        return Err(format!("next or match of {} lie beyond any log", peer.server));
+                        return Err(format!("next or match of {} is past the end of any log", peer.server));
                     }
                     progress.set(self.server(peer.server)?, peer.next, peer.matched);
                 }
@@ -257,7 +257,7 @@ impl Raft {
         }
         let knows = !(written.votes.is_empty() && written.asked.is_empty() && written.peers.is_empty());
         if knows && written.role == ReadableRole::Follower {
-            return Err("a follower has neither votes nor peers".to_owned());
+            return Err("a follower cannot have votes or peers".to_owned());
         }
         state.set_role(
             server,
@@ -280,7 +280,7 @@ impl Raft {
         };
         let (from, to) = (self.server(written.from)?, self.server(written.to)?);
         if [written.index, written.commit].into_iter().any(|index| index > ENTRIES_MAX) {
-            return Err("an index lies beyond any log".to_owned());
+            return Err("an index is past the end of any log".to_owned());
         }
         Ok(Parts {
             yes: written.yes,
@@ -315,7 +315,8 @@ impl Raft {
 
     #[inline]
     fn entry(&self, text: &str) -> Result<Entry, String> {
-        let unreadable = || format!("{text} is no entry: they read x@2, with x, y, z or no-op");
+        let unreadable =
+            || format!("invalid entry {text}; expected x, y, z or no-op and a term, such as x@2");
         let (value, term) = text.split_once('@').ok_or_else(unreadable)?;
         let value = VALUES.iter().position(|name| *name == value).ok_or_else(unreadable)?;
         let term = term.parse().ok().filter(|&term| term > 0).ok_or_else(unreadable)?;
@@ -325,7 +326,7 @@ impl Raft {
     #[inline]
     fn pushed(&self, log: Log, text: &str) -> Result<Log, String> {
         if log.len() == ENTRIES_MAX {
-            return Err(format!("a log holds {ENTRIES_MAX} entries at most"));
+            return Err(format!("a log holds at most {ENTRIES_MAX} entries"));
         }
         Ok(log.with(self.entry(text)?))
     }

@@ -155,7 +155,7 @@ pub(crate) const BOUNDS: &[Bound<Bounds>] = &[
     },
     Bound {
         name: "restarts",
-        summary: "1: servers crash and restart, as often as they like; 0: never",
+        summary: "1: servers may crash and restart any number of times; 0: never",
         min: 0,
         max: 1,
         get: |bounds| bounds.restarts,
@@ -163,7 +163,7 @@ pub(crate) const BOUNDS: &[Bound<Bounds>] = &[
     },
     Bound {
         name: "stabilise",
-        summary: "1: the network becomes stable at some point (liveness); 0: never",
+        summary: "1: the network eventually becomes stable (liveness); 0: never",
         min: 0,
         max: 1,
         get: |bounds| bounds.stabilises,
@@ -189,7 +189,7 @@ pub(crate) fn admit(bounds: &Bounds, rules: &Rules) -> Result<(), String> {
     let no_ops = if rules.no_op { bounds.terms } else { 0 };
     if no_ops + bounds.records > ENTRIES_MAX {
         return Err(format!(
-            "--epochs {} and --records {} may fill a log with {} entries, and it holds {ENTRIES_MAX}: \
+            "--epochs {} and --records {} may fill a log with {} entries, but the limit is {ENTRIES_MAX}: \
              try --records {}, or --epochs {}",
             bounds.terms,
             bounds.records,
@@ -200,8 +200,8 @@ pub(crate) fn admit(bounds: &Bounds, rules: &Rules) -> Result<(), String> {
     }
     if bounds.stabilises == 1 && bounds.terms <= bounds.nodes {
         return Err(format!(
-            "--epochs {} leaves no term before the network stabilises, since {} are kept for afterwards: \
-             try --epochs {}",
+            "--epochs {} leaves no term before the network stabilises, since {} are reserved for \
+             afterwards: try --epochs {}",
             bounds.terms,
             bounds.nodes,
             bounds.nodes + 1,
@@ -213,8 +213,8 @@ pub(crate) fn admit(bounds: &Bounds, rules: &Rules) -> Result<(), String> {
 /// The coarser grain.
 pub(crate) const GRAINS: &[Grain<Bounds>] = &[Grain {
     name: "atomic-append",
-    summary: "a request, its handling and its answer are one step; nothing is in flight, so nothing is \
-              late, lost or twice. Still shows Figure 8, because one AppendEntries carries one entry",
+    summary: "a request, its handling and its response are one step, so no message is late, lost or \
+        duplicated. Still shows Figure 8, because each AppendEntries carries one entry",
     apply: |bounds| bounds.atomic = true,
     bounds: || Bounds {
         nodes: 5,
@@ -232,37 +232,37 @@ pub(crate) const RULES: &[Rule<Rules>] = &[
     Rule {
         name: "log-check",
         clause: "raft/vote/3",
-        summary: "a vote is for a log at least as up to date as the voter's",
+        summary: "a server votes only for a log at least as up to date as its own",
         off: |rules| rules.log_check = LogCheck::Absent,
     },
     Rule {
         name: "one-vote",
         clause: "raft/vote/1",
-        summary: "a server votes for at most one candidate a term",
+        summary: "a server votes for at most one candidate per term",
         off: |rules| rules.one_vote = false,
     },
     Rule {
         name: "ballot-durable",
         clause: "raft/vote/2",
-        summary: "term and vote are on disk before a vote is answered",
+        summary: "the term and the vote are on disk before the vote response is sent",
         off: |rules| rules.ballot_durable = false,
     },
     Rule {
         name: "vote-of-term",
         clause: "raft/vote/4",
-        summary: "a candidate counts the votes of its own term only",
+        summary: "a candidate counts only votes from its own term",
         off: |rules| rules.vote_of_term = false,
     },
     Rule {
         name: "new-term",
         clause: "raft/term/1",
-        summary: "a candidate whose timer runs out begins a new term",
+        summary: "a candidate that times out starts a new term",
         off: |rules| rules.new_term = false,
     },
     Rule {
         name: "step-down",
         clause: "raft/term/2",
-        summary: "a leader that hears of a later term becomes a follower",
+        summary: "a leader that learns of a later term becomes a follower",
         off: |rules| rules.step_down = false,
     },
     Rule {
@@ -274,19 +274,19 @@ pub(crate) const RULES: &[Rule<Rules>] = &[
     Rule {
         name: "stale-append",
         clause: "raft/append/1",
-        summary: "AppendEntries of an earlier term are refused",
+        summary: "AppendEntries from an earlier term is rejected",
         off: |rules| rules.stale_append = false,
     },
     Rule {
         name: "consistency-check",
         clause: "raft/append/2",
-        summary: "AppendEntries are refused unless the log holds the entry before theirs",
+        summary: "AppendEntries is rejected unless the log holds the preceding entry",
         off: |rules| rules.consistency = false,
     },
     Rule {
         name: "truncation",
         clause: "raft/append/3",
-        summary: "a conflicting entry and all after it are deleted, and nothing else ever is",
+        summary: "a follower deletes a conflicting entry and all that follow it, and nothing else",
         off: |rules| rules.truncation = Truncation::Never,
     },
     Rule {
@@ -298,13 +298,13 @@ pub(crate) const RULES: &[Rule<Rules>] = &[
     Rule {
         name: "acknowledgement",
         clause: "raft/reply/2",
-        summary: "a success vouches for what its request carried or checked, not for the follower's whole log",
+        summary: "a success covers only what its request carried or checked, not the follower's whole log",
         off: |rules| rules.acknowledgement = Acknowledgement::OwnEnd,
     },
     Rule {
         name: "walk-back",
         clause: "raft/reply/3",
-        summary: "a refusal moves nextIndex one back, until the logs match",
+        summary: "a rejection decrements nextIndex until the logs match",
         off: |rules| rules.walk_back = false,
     },
     Rule {
@@ -328,7 +328,7 @@ pub(crate) const RULES: &[Rule<Rules>] = &[
     Rule {
         name: "commit-grows",
         clause: "raft/commit/4",
-        summary: "a follower's commitIndex takes the larger value",
+        summary: "a follower never lowers its commitIndex",
         off: |rules| rules.commit_grows = false,
     },
 ];

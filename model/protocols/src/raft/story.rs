@@ -26,7 +26,7 @@ impl Storyboard for Raft {
         let mut events = Vec::new();
         match *action {
             Action::Timeout(server) => {
-                let text = format!("stands for term {}", after.term(server.into()));
+                let text = format!("campaigns for term {}", after.term(server.into()));
                 events.push(note(server.into(), Mark::Timeout, text));
             }
             Action::AskVote(candidate, peer) => {
@@ -57,13 +57,13 @@ impl Storyboard for Raft {
                 events.push(note(server.into(), Mark::Crash, "crashes".to_owned()));
                 events.push(note(server.into(), Mark::Restart, "restarts as a follower".to_owned()));
                 if after.role(server.into()) == Role::Candidate {
-                    let text = format!("stands for term {}", after.term(server.into()));
+                    let text = format!("campaigns for term {}", after.term(server.into()));
                     events.push(note(server.into(), Mark::Timeout, text));
                 }
             }
             Action::PowerLoss(server) => {
                 let lost = before.unflushed(server.into());
-                let text = format!("loses power and {lost} unflushed of its log");
+                let text = format!("loses power; unflushed entries lost: {lost}");
                 events.push(note(server.into(), Mark::Crash, text));
                 events.push(note(server.into(), Mark::Restart, "restarts as a follower".to_owned()));
             }
@@ -71,7 +71,7 @@ impl Storyboard for Raft {
                 events.push(note(server.into(), Mark::Plain, "flushes its log".to_owned()));
             }
             Action::Stabilise => {
-                events.push(note(0, Mark::Plain, "from here on the network is stable".to_owned()));
+                events.push(note(0, Mark::Plain, "the network becomes stable".to_owned()));
             }
         }
         let restarted = matches!(action, Action::Restart(_) | Action::PowerLoss(_));

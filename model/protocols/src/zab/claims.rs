@@ -16,7 +16,7 @@ pub(super) fn all(bounds: &Bounds) -> Vec<Claim<Zab>> {
         claims.push(Claim::leads_to(
             "leader-established",
             "zab/liveness/1",
-            "once nothing fails any more, a leader is established",
+            "once faults stop, a leader is eventually established",
             |_, state: &State| state.is_stable(),
             is_led,
         ));
@@ -28,7 +28,7 @@ fn of_votes() -> Vec<Claim<Zab>> {
     vec![Claim::always(
         "elected-most-recent",
         "zab/safety/10",
-        "who is elected by votes has a history at least as recent as that of everyone who voted so",
+        "an elected server's history is at least as recent as that of every server that voted for it",
         |_, state: &State| state.stain & stain::STALE_ELECTED == 0,
     )]
 }
@@ -38,19 +38,19 @@ fn of_histories() -> Vec<Claim<Zab>> {
         Claim::always(
             "process-consistency",
             "zab/safety/1",
-            "of what two servers have delivered one is the beginning of the other",
+            "for any two servers, what one has delivered is a prefix of what the other has",
             |model, state| served(model, state).all(|own| agree(own, state.delivered)),
         ),
         Claim::always(
             "leader-log-completeness",
             "zab/safety/2",
-            "an established leader holds all that was delivered in earlier epochs",
+            "an established leader holds everything delivered in earlier epochs",
             leader_log_completeness,
         ),
         Claim::always(
             "committed-log-monotonicity",
             "zab/safety/3",
-            "a server that is up never takes back what it has delivered",
+            "a running server never retracts a delivered transaction",
             |_, state: &State| state.stain & stain::TAKEN_BACK == 0,
         ),
         Claim::always(
@@ -62,19 +62,19 @@ fn of_histories() -> Vec<Claim<Zab>> {
         Claim::always(
             "epoch-proposed-once",
             "zab/safety/5",
-            "no leader proposes an epoch that a quorum has acknowledged to another",
+            "no leader proposes an epoch that a quorum has acknowledged to another leader",
             |_, state: &State| state.stain & stain::EPOCH_AGAIN == 0,
         ),
         Claim::always(
             "primary-order",
             "zab/safety/6",
-            "whatever a server delivers is in the order of zxids, and nothing of an epoch is left out between",
+            "a server delivers transactions in zxid order, with no gaps within an epoch",
             |model, state| served(model, state).all(is_in_order),
         ),
         Claim::always(
             "integrity",
             "zab/safety/7",
-            "whatever is delivered was proposed by the leader of its epoch",
+            "every delivered transaction was proposed by the leader of its epoch",
             |_, state: &State| {
                 state.delivered.zxids().all(|zxid| state.established >> epoch_of(zxid) & 1 == 1)
             },
@@ -82,13 +82,13 @@ fn of_histories() -> Vec<Claim<Zab>> {
         Claim::always(
             "committed-durable",
             "zab/safety/8",
-            "what was delivered anywhere is on disk at a quorum",
+            "every transaction delivered anywhere is on disk on a quorum",
             committed_durable,
         ),
         Claim::always(
             "stream-continuous",
             "zab/safety/9",
-            "a learner gets from its leader only what follows on what it has",
+            "what a learner receives from its leader continues its history without gaps or repeats",
             |_, state: &State| state.stain & stain::STREAM_BROKEN == 0,
         ),
     ]
@@ -100,7 +100,7 @@ fn witnesses(bounds: &Bounds) -> Vec<Claim<Zab>> {
         Claim::sometimes(
             "epoch-proposed",
             "zab/discovery/1",
-            "a leader that has heard a quorum has proposed an epoch",
+            "a leader has heard from a quorum and proposed an epoch",
             |model, state| servers(model, state).any(|server| server.phase == phase::DISCOVERING),
         ),
         Claim::sometimes(
@@ -114,7 +114,7 @@ fn witnesses(bounds: &Bounds) -> Vec<Claim<Zab>> {
         witnesses.push(Claim::sometimes(
             "epoch-repeated",
             "zab/discovery/4",
-            "a learner answers for an epoch that it had accepted before",
+            "a learner acknowledges an epoch that it had already accepted",
             |model, state| servers(model, state).any(|server| server.phase == phase::REPEATING),
         ));
     }
@@ -125,7 +125,7 @@ fn witnesses(bounds: &Bounds) -> Vec<Claim<Zab>> {
         witnesses.push(Claim::sometimes(
             "committed-without-leader",
             "zab/broadcast/4",
-            "a transaction is committed that is not yet on its leader's disk",
+            "a transaction is committed before it is on its leader's disk",
             |model, state| {
                 let mut leaders = servers(model, state).filter(|server| server.phase == phase::ESTABLISHED);
                 leaders.any(|leader| leader.delivered > leader.disk.len())
@@ -147,7 +147,7 @@ fn witnesses(bounds: &Bounds) -> Vec<Claim<Zab>> {
         witnesses.push(Claim::sometimes(
             "snapshot-sent",
             "zab/sync/3",
-            "a leader sends a learner all that it has",
+            "a leader sends a learner its full state",
             |model, state| plans(model, state).any(|plan| plan.mode == Mode::Snap),
         ));
     }
@@ -159,7 +159,7 @@ fn broadcast_witnesses() -> [Claim<Zab>; 3] {
         Claim::sometimes(
             "acknowledgement-under-way",
             "zab/broadcast/3",
-            "a follower has on disk what its leader does not know to be there",
+            "a follower has flushed a transaction, and its leader does not know yet",
             |model, state| servers(model, state).any(|server| server.acked < server.received),
         ),
         Claim::sometimes(
@@ -177,7 +177,7 @@ fn broadcast_witnesses() -> [Claim<Zab>; 3] {
         Claim::sometimes(
             "unflushed-tail",
             "zab/log/1",
-            "a leader holds a transaction that a crash would take",
+            "a leader holds a transaction that a crash would lose",
             |model, state| servers(model, state).any(|server| server.leads() && server.log != server.disk),
         ),
     ]
@@ -188,7 +188,7 @@ fn sync_witnesses() -> [Claim<Zab>; 6] {
         Claim::sometimes(
             "two-leaders",
             "zab/safety/4",
-            "a leader does not know yet that another one is established in a later epoch",
+            "a leader does not yet know that another is established in a later epoch",
             |model, state| {
                 let established = servers(model, state).filter(|server| server.phase == phase::ESTABLISHED);
                 established.count() > 1
@@ -197,7 +197,7 @@ fn sync_witnesses() -> [Claim<Zab>; 6] {
         Claim::sometimes(
             "learner-ahead",
             "zab/discovery/6",
-            "a learner with a more recent history than its leader's is about to be turned away",
+            "a learner with a more recent history than its leader's is about to be rejected",
             |model, state| {
                 servers(model, state).any(|server| {
                     server.phase == phase::ACCEPTED && {
@@ -249,7 +249,7 @@ fn vote_witnesses(bounds: &Bounds) -> Vec<Claim<Zab>> {
         Claim::sometimes(
             "vote-adopted",
             "zab/vote/6",
-            "a looking server votes for another one",
+            "a looking server votes for another server",
             |model, state| {
                 lookers(model, state).any(|(index, at)| usize::from(at.ballot.vote()) != index + 1)
             },
@@ -257,13 +257,13 @@ fn vote_witnesses(bounds: &Bounds) -> Vec<Claim<Zab>> {
         Claim::sometimes(
             "elected-by-votes",
             "zab/vote/7",
-            "a server leads, and another one follows it",
+            "one server leads and another follows it",
             |model, state| (0..usize::from(model.bounds.servers)).any(|server| has_quorum(state, server)),
         ),
         Claim::sometimes(
             "told-of-a-leader",
             "zab/vote/8",
-            "a looking server has heard from one that leads or follows",
+            "a looking server has heard from a leader or follower",
             |model, state| lookers(model, state).any(|(_, at)| settled(at).next().is_some()),
         ),
     ];
@@ -272,7 +272,7 @@ fn vote_witnesses(bounds: &Bounds) -> Vec<Claim<Zab>> {
             Claim::sometimes(
                 "second-round",
                 "zab/vote/3",
-                "a server looks for a leader once more, in its next round",
+                "a server looks for a leader again, in its next round",
                 |model, state| lookers(model, state).any(|(_, at)| at.ballot.round() > 1),
             ),
             Claim::sometimes(
@@ -287,7 +287,7 @@ fn vote_witnesses(bounds: &Bounds) -> Vec<Claim<Zab>> {
             Claim::sometimes(
                 "round-taken-on",
                 "zab/vote/4",
-                "a server that took a later round on still knows of a leader, and votes anew",
+                "a server that moved to a later round still knows of a leader, and votes again",
                 |model, state| {
                     lookers(model, state).any(|(_, at)| {
                         at.ballot.round() > 1
@@ -302,7 +302,7 @@ fn vote_witnesses(bounds: &Bounds) -> Vec<Claim<Zab>> {
         witnesses.push(Claim::sometimes(
             "ensemble-found",
             "zab/vote/9",
-            "a looking server has heard from a quorum of another round that they have a leader",
+            "a looking server has heard from a quorum in another round that it has a leader",
             |model, state| {
                 lookers(model, state).any(|(_, at)| {
                     let leaders: Vec<u8> = settled(at).collect();

@@ -11,7 +11,7 @@ pub(super) const FLAWS: &[Flaw<Bounds, Rules>] = &[
     Flaw {
         id: "C01",
         name: "vote-order-not-total",
-        summary: "with equal zxids the greater server wins whatever the epochs, and two servers adopt each other's vote for ever",
+        summary: "with equal zxids the higher server id wins regardless of epoch, and two servers swap votes for ever",
         rule: "vote-order",
         change: |rules| rules.vote_order = VoteOrder::ServerBeforeEpoch,
         bounds: |bounds| {
@@ -29,7 +29,7 @@ pub(super) const FLAWS: &[Flaw<Bounds, Rules>] = &[
     Flaw {
         id: "C08",
         name: "diff-without-truncation",
-        summary: "a leader sends the difference to a learner that holds a proposal of an older epoch, which stays there",
+        summary: "a leader sends a DIFF to a learner that has a stale proposal from an older epoch, and the learner keeps that proposal",
         rule: "truncation",
         change: |rules| rules.truncation = false,
         bounds: |bounds| {
@@ -53,7 +53,7 @@ pub(super) const FLAWS: &[Flaw<Bounds, Rules>] = &[
     Flaw {
         id: "C11",
         name: "half-applied-snapshot",
-        summary: "a learner that lost its leader after SNAP goes by what is in its memory, and a crash takes it",
+        summary: "a learner that loses its leader after SNAP relies on state that is only in memory, and a crash loses it",
         rule: "failed-sync",
         change: |rules| rules.failed_sync = FailedSync::MemoryCounts,
         bounds: |bounds| {
@@ -161,7 +161,7 @@ pub(super) const FLAWS: &[Flaw<Bounds, Rules>] = &[
     Flaw {
         id: "C16",
         name: "hole-passed-on",
-        summary: "a server leaves out what it was itself synchronised with when it brings others up to date",
+        summary: "when a server synchronises others, it omits transactions that it got by synchronisation itself",
         rule: "sync-listed",
         change: |rules| rules.sync_listed = false,
         bounds: |bounds| {
@@ -210,7 +210,7 @@ pub(super) const FLAWS: &[Flaw<Bounds, Rules>] = &[
     Flaw {
         id: "C23",
         name: "epoch-not-stored-first",
-        summary: "a leader proposes an epoch that it has not written down, and it is proposed once more after it is gone",
+        summary: "a leader proposes an epoch without storing it, and after it fails the same epoch is proposed again",
         rule: "epoch-stored-first",
         change: |rules| rules.epoch_stored_first = false,
         bounds: |_| {},
@@ -234,7 +234,7 @@ pub(super) const FLAWS: &[Flaw<Bounds, Rules>] = &[
     Flaw {
         id: "C24",
         name: "epoch-at-up-to-date",
-        summary: "a learner writes its current epoch at UPTODATE, so that it can count for a leader whose epoch it forgets",
+        summary: "a learner stores its current epoch only at UPTODATE, so it can help establish a leader and then forget that epoch",
         rule: "epoch-at-new-leader",
         change: |rules| rules.epoch_write = EpochWrite::AtUpToDate,
         bounds: |bounds| {
@@ -260,7 +260,7 @@ pub(super) const FLAWS: &[Flaw<Bounds, Rules>] = &[
     Flaw {
         id: "C25",
         name: "epoch-not-raised",
-        summary: "a leader proposes an epoch that its follower has accepted from another one",
+        summary: "a leader proposes an epoch that its follower has already accepted from another leader",
         rule: "epoch-beyond-all",
         change: |rules| rules.epoch_proposal = EpochProposal::NotBelowAll,
         bounds: |_| {},
@@ -282,7 +282,7 @@ pub(super) const FLAWS: &[Flaw<Bounds, Rules>] = &[
     Flaw {
         id: "C26",
         name: "no-epoch-quorum",
-        summary: "a leader goes on before anybody has acknowledged its epoch",
+        summary: "a leader proceeds before anyone has acknowledged its epoch",
         rule: "epoch-quorum",
         change: |rules| rules.epoch_quorum = false,
         bounds: |_| {},
@@ -306,7 +306,7 @@ pub(super) const FLAWS: &[Flaw<Bounds, Rules>] = &[
     Flaw {
         id: "C30",
         name: "counter-overflow",
-        summary: "a counter runs over into the epoch",
+        summary: "the counter of a zxid overflows into the epoch",
         rule: "counter-limit",
         change: |rules| rules.counter_limit = false,
         bounds: |bounds| {
@@ -332,7 +332,7 @@ pub(super) const FLAWS: &[Flaw<Bounds, Rules>] = &[
     Flaw {
         id: "C31",
         name: "zxid-only",
-        summary: "histories are compared by zxid alone, and one that was given up wins over one that was committed",
+        summary: "histories are compared by zxid alone, so an abandoned history beats a committed one",
         rule: "vote-epoch",
         change: |rules| rules.vote_epoch = false,
         bounds: |bounds| {
@@ -360,7 +360,7 @@ pub(super) const FLAWS: &[Flaw<Bounds, Rules>] = &[
     Flaw {
         id: "C32",
         name: "proposals-since-ack",
-        summary: "a joining learner is not sent what is proposed before it has acknowledged NEWLEADER",
+        summary: "a joining learner misses the proposals made before it acknowledges NEWLEADER",
         rule: "proposals-since-sync",
         change: |rules| rules.forwarding = Forwarding::SinceAck,
         bounds: |bounds| {
@@ -414,7 +414,7 @@ pub(super) const FLAWS: &[Flaw<Bounds, Rules>] = &[
     Flaw {
         id: "C34",
         name: "commits-since-ack",
-        summary: "a joining learner is told of no commit between its synchronisation and its acknowledgement",
+        summary: "a joining learner misses the commits between its synchronisation and its acknowledgement",
         rule: "commits-since-sync",
         change: |rules| rules.commits = Commits::SinceAck,
         bounds: |bounds| {
@@ -439,7 +439,7 @@ pub(super) const FLAWS: &[Flaw<Bounds, Rules>] = &[
     Flaw {
         id: "C35",
         name: "ack-outlives-truncation",
-        summary: "a leader counts the acknowledgement of a follower from which it has since cut off the transaction",
+        summary: "a leader counts the acknowledgement of a follower that it has since told to truncate the transaction",
         rule: "acks-end",
         change: |rules| rules.acks_end = false,
         bounds: |bounds| {
@@ -468,8 +468,8 @@ pub(super) const FLAWS: &[Flaw<Bounds, Rules>] = &[
 pub(super) const CONTROLS: &[Control<Bounds, Rules>] = &[
     Control {
         name: "anybody-may-lead",
-        summary: "the election lets a server lead whose history is older than its followers'. Discovery turns them away, so that it \
-                  gets no quorum: safety does not rest on the election",
+        summary: "the election picks a leader whose history is older than its followers'. Discovery rejects \
+            them, so it gets no quorum: safety does not depend on the election",
         change: |rules| rules.oracle = Oracle::Anybody,
         bounds: |bounds| {
             bounds.epochs = 3;

@@ -194,8 +194,8 @@ impl Family for Zab {
         }
         if bounds.stabilise != 0 && !bounds.is_full_election() && bounds.epochs <= action::RESERVE {
             return Err(format!(
-                "--epochs {} leaves none before faults stop: with --stabilise 1 the last {} are kept in reserve; the \
-                 nearest choice is --epochs {}",
+                "--epochs {} leaves none to use before faults stop: with --stabilise 1 the last {} are \
+                 reserved; the nearest choice is --epochs {}",
                 bounds.epochs,
                 action::RESERVE,
                 action::RESERVE + 1

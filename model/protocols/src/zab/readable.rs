@@ -197,7 +197,9 @@ fn bits(set: u8) -> Vec<u8> {
 pub(super) fn write(model: &Zab, readable: &ReadableState) -> Result<State, String> {
     let (found, expected) = (readable.servers.len(), usize::from(model.bounds.servers));
     if found != expected {
-        return Err(format!("the state has {found} servers, the model {expected}: say --servers {found}"));
+        return Err(format!(
+            "the state has {found} servers, but the model has {expected}: use --servers {found}"
+        ));
     }
     let mut state: State = bytemuck::Zeroable::zeroed();
     for (index, server) in readable.servers.iter().enumerate() {
@@ -209,7 +211,7 @@ pub(super) fn write(model: &Zab, readable: &ReadableState) -> Result<State, Stri
         if leader.is_some_and(|leader| leader == index || !state.servers[leader].leads())
             && !model.bounds.is_full_election()
         {
-            return Err(format!("server {}: it follows {}, who does not lead", index + 1, server.leader));
+            return Err(format!("server {}: it follows {}, which is not a leader", index + 1, server.leader));
         }
     }
     state.delivered = history(&readable.delivered)?;
@@ -223,7 +225,7 @@ pub(super) fn write(model: &Zab, readable: &ReadableState) -> Result<State, Stri
     for stain in &readable.stains {
         let names = STAINS.map(|(_, name)| name).join(", ");
         let bit = stains::bit(&STAINS, stain);
-        state.stain |= bit.ok_or_else(|| format!("`{stain}` is no stain; there are {names}"))?;
+        state.stain |= bit.ok_or_else(|| format!("unknown ghost flag `{stain}`; expected one of {names}"))?;
     }
     Ok(state)
 }
@@ -231,8 +233,9 @@ pub(super) fn write(model: &Zab, readable: &ReadableState) -> Result<State, Stri
 #[inline]
 fn write_server(readable: &ReadableServer, servers: u8) -> Result<Server, String> {
     let phase = phase::NAMES.iter().position(|name| *name == readable.phase);
-    let phase = phase
-        .ok_or_else(|| format!("`{}` is no phase; there are {}", readable.phase, phase::NAMES.join(", ")))?;
+    let phase = phase.ok_or_else(|| {
+        format!("unknown phase `{}`; expected one of {}", readable.phase, phase::NAMES.join(", "))
+    })?;
     let log = history(&readable.log)?;
     let disk = readable.disk.as_ref().map_or(Ok(log), |disk| history(disk))?;
     let written = Server {
@@ -255,14 +258,18 @@ fn write_server(readable: &ReadableServer, servers: u8) -> Result<Server, String
         unlisted: set(&readable.unlisted)?,
     };
     if readable.leader > servers || (written.learns() || written.leads()) && readable.leader == 0 {
-        return Err(format!("it is {}, and its leader is {}", readable.phase, readable.leader));
+        return Err(format!("its phase is {}, so its leader cannot be {}", readable.phase, readable.leader));
     }
     let epochs = [written.accepted, written.current, written.epoch, written.summary];
     if let Some(epoch) = epochs.into_iter().find(|epoch| *epoch > 7) {
-        return Err(format!("epoch {epoch} is more than 7"));
+        return Err(format!("epoch {epoch} is above the limit of 7"));
     }
     if written.delivered > log.len() {
-        return Err(format!("it has delivered {} of {} transactions", written.delivered, log.len()));
+        return Err(format!(
+            "it has delivered {} transactions, but has only {}",
+            written.delivered,
+            log.len()
+        ));
     }
     Ok(written)
 }
@@ -270,9 +277,12 @@ fn write_server(readable: &ReadableServer, servers: u8) -> Result<Server, String
 #[inline]
 fn write_plan(sync: &ReadableSync) -> Result<u8, String> {
     let mode = [Mode::Diff, Mode::Trunc, Mode::Snap].into_iter().find(|mode| mode.name() == sync.mode);
-    let mode = mode.ok_or_else(|| format!("`{}` is none of DIFF, TRUNC, SNAP", sync.mode))?;
+    let mode = mode.ok_or_else(|| format!("found `{}`, expected DIFF, TRUNC or SNAP", sync.mode))?;
     if sync.from > sync.to || sync.to > HISTORY_MAX {
-        return Err(format!("it is sent {} to {} of at most {HISTORY_MAX} transactions", sync.from, sync.to));
+        return Err(format!(
+            "invalid range of transactions sent, {} to {}; the limit is {HISTORY_MAX}",
+            sync.from, sync.to
+        ));
     }
     Ok(Plan { mode, from: sync.from, to: sync.to }.pack())
 }
@@ -281,7 +291,7 @@ fn write_plan(sync: &ReadableSync) -> Result<u8, String> {
 fn write_ballot(readable: &ReadableBallot) -> Result<Ballot, String> {
     let named = 1..=SERVERS_MAX as u8;
     if readable.round > ROUNDS_MAX || !named.contains(&readable.vote) || readable.heard.len() > SERVERS_MAX {
-        return Err(format!("rounds go to {ROUNDS_MAX}, servers from 1 to {SERVERS_MAX}"));
+        return Err(format!("rounds go up to {ROUNDS_MAX}, and servers from 1 to {SERVERS_MAX}"));
     }
     let mut ballot = Ballot::new(readable.round, readable.vote);
     for (server, text) in readable.heard.iter().enumerate() {
@@ -292,7 +302,7 @@ fn write_ballot(readable: &ReadableBallot) -> Result<Ballot, String> {
             ("vote", Some(of)) => Heard::Vote(of),
             ("settled", Some(of)) => Heard::Settled(of),
             ("settled-here", Some(of)) => Heard::SettledHere(of),
-            _ => return Err(format!("`{text}` is nothing that can be heard; `vote 2` is")),
+            _ => return Err(format!("invalid notification `{text}`; expected a form like `vote 2`")),
         };
         ballot = ballot.hearing(server, heard);
     }
@@ -301,18 +311,15 @@ fn write_ballot(readable: &ReadableBallot) -> Result<Ballot, String> {
 
 #[inline]
 fn set(bits: &[u8]) -> Result<u8, String> {
-    bits.iter().try_fold(
-        0,
-        |set, bit| {
-            if *bit < 8 { Ok(set | 1 << bit) } else { Err(format!("{bit} is more than 7")) }
-        },
-    )
+    bits.iter().try_fold(0, |set, bit| {
+        if *bit < 8 { Ok(set | 1 << bit) } else { Err(format!("{bit} is above the limit of 7")) }
+    })
 }
 
 #[inline]
 fn history(names: &[String]) -> Result<History, String> {
     if names.len() > usize::from(HISTORY_MAX) {
-        return Err(format!("{} transactions are more than {HISTORY_MAX}", names.len()));
+        return Err(format!("{} transactions; the limit is {HISTORY_MAX}", names.len()));
     }
     names.iter().try_fold(History::default(), |history, name| Ok(history.with(zxid_of(name)?)))
 }
@@ -322,5 +329,5 @@ fn zxid_of(name: &str) -> Result<Zxid, String> {
     let all = (1..=7).flat_map(|epoch| (0..=3).map(move |counter| zxid(epoch, counter)));
     all.into_iter()
         .find(|zxid| zxid_name(*zxid) == name)
-        .ok_or_else(|| format!("no such transaction: {name}; they read like x@1"))
+        .ok_or_else(|| format!("invalid transaction {name}; expected a form like x@1"))
 }

@@ -179,7 +179,7 @@ pub(super) const RULES: &[Rule<Rules>] = &[
     Rule {
         name: "epoch-beyond-all",
         clause: "zab/discovery/2",
-        summary: "a new epoch is beyond every one that any of the quorum has accepted",
+        summary: "a new epoch is higher than every epoch that a member of the quorum has accepted",
         off: |rules| rules.epoch_proposal = EpochProposal::NotBelowAll,
     },
     Rule {
@@ -191,31 +191,31 @@ pub(super) const RULES: &[Rule<Rules>] = &[
     Rule {
         name: "epoch-quorum",
         clause: "zab/discovery/5",
-        summary: "a leader goes on only when a quorum has acknowledged its epoch",
+        summary: "a leader proceeds only after a quorum has acknowledged its epoch",
         off: |rules| rules.epoch_quorum = false,
     },
     Rule {
         name: "truncation",
         clause: "zab/sync/2",
-        summary: "a learner loses what the leader does not have before it gets what it lacks",
+        summary: "a learner truncates what the leader lacks before it receives the missing transactions",
         off: |rules| rules.truncation = false,
     },
     Rule {
         name: "proposals-since-sync",
         clause: "zab/sync/4",
-        summary: "a learner gets every proposal from the moment of its synchronisation on",
+        summary: "a learner receives every proposal from the start of its synchronisation",
         off: |rules| rules.forwarding = Forwarding::SinceAck,
     },
     Rule {
         name: "commits-since-sync",
         clause: "zab/sync/5",
-        summary: "a learner hears of every commit from the moment of its synchronisation on",
+        summary: "a learner receives every commit from the start of its synchronisation",
         off: |rules| rules.commits = Commits::SinceAck,
     },
     Rule {
         name: "repeated-proposal",
         clause: "zab/sync/6",
-        summary: "a learner ignores a proposal that it has already",
+        summary: "a learner ignores a proposal that it already has",
         off: |rules| {
             rules.forwarding = Forwarding::Overlapping;
             rules.repeated_proposal = RepeatedProposal::Refused;
@@ -224,7 +224,7 @@ pub(super) const RULES: &[Rule<Rules>] = &[
     Rule {
         name: "sync-flush",
         clause: "zab/sync/7",
-        summary: "a learner has on disk what it was synchronised with before it acknowledges NEWLEADER",
+        summary: "a learner flushes the synchronised transactions before it acknowledges NEWLEADER",
         off: |rules| rules.sync_flush = SyncFlush::AtUpToDate,
     },
     Rule {
@@ -242,7 +242,7 @@ pub(super) const RULES: &[Rule<Rules>] = &[
     Rule {
         name: "failed-sync",
         clause: "zab/sync/10",
-        summary: "a learner whose synchronisation ended early goes by its disk",
+        summary: "a learner whose synchronisation was interrupted relies only on what is on its disk",
         off: |rules| rules.failed_sync = FailedSync::MemoryCounts,
     },
     Rule {
@@ -254,19 +254,19 @@ pub(super) const RULES: &[Rule<Rules>] = &[
     Rule {
         name: "sync-listed",
         clause: "zab/sync/12",
-        summary: "what a server was synchronised with it can pass on",
+        summary: "a server can pass on transactions that it got by synchronisation",
         off: |rules| rules.sync_listed = false,
     },
     Rule {
         name: "counter-limit",
         clause: "zab/broadcast/2",
-        summary: "a leader whose counter is used up gives up",
+        summary: "a leader steps down when its zxid counter is exhausted",
         off: |rules| rules.counter_limit = false,
     },
     Rule {
         name: "acks-end",
         clause: "zab/broadcast/4",
-        summary: "a leader counts a follower only for what that has on disk, not for what it once acknowledged",
+        summary: "a leader counts a follower only for what it has on disk now, not for what it once acknowledged",
         off: |rules| rules.acks_end = false,
     },
 ];
@@ -316,7 +316,7 @@ pub(super) const BOUNDS: &[Bound<Bounds>] = &[
     },
     Bound {
         name: "epochs",
-        summary: "the last epoch that is proposed (in the full election: the last round)",
+        summary: "the highest epoch that may be proposed (in the full election: the highest round)",
         min: 1,
         max: 6,
         get: |bounds| bounds.epochs,
@@ -324,7 +324,7 @@ pub(super) const BOUNDS: &[Bound<Bounds>] = &[
     },
     Bound {
         name: "transactions",
-        summary: "transactions proposed, in all epochs together",
+        summary: "total transactions proposed, across all epochs",
         min: 0,
         max: 5,
         get: |bounds| bounds.transactions,
@@ -332,7 +332,7 @@ pub(super) const BOUNDS: &[Bound<Bounds>] = &[
     },
     Bound {
         name: "counter",
-        summary: "transactions that an epoch's counter has room for",
+        summary: "transactions that fit in one epoch's counter",
         min: 1,
         max: 3,
         get: |bounds| bounds.counter,
@@ -340,7 +340,7 @@ pub(super) const BOUNDS: &[Bound<Bounds>] = &[
     },
     Bound {
         name: "restarts",
-        summary: "restarts that lose what only memory held",
+        summary: "restarts, which lose whatever was only in memory",
         min: 0,
         max: 3,
         get: |bounds| bounds.restarts,
@@ -348,7 +348,7 @@ pub(super) const BOUNDS: &[Bound<Bounds>] = &[
     },
     Bound {
         name: "snapshots",
-        summary: "snapshots sent where the missing transactions would have done",
+        summary: "snapshots sent where a DIFF would have been enough",
         min: 0,
         max: 2,
         get: |bounds| bounds.snapshots,
@@ -356,7 +356,7 @@ pub(super) const BOUNDS: &[Bound<Bounds>] = &[
     },
     Bound {
         name: "stabilise",
-        summary: "1: faults may stop for good, and liveness is claimed from there",
+        summary: "1: faults may stop for good, and liveness is checked from then on",
         min: 0,
         max: 1,
         get: |bounds| bounds.stabilise,
@@ -367,7 +367,7 @@ pub(super) const BOUNDS: &[Bound<Bounds>] = &[
 /// The grains beside the fine one.
 pub(super) const GRAINS: &[Grain<Bounds>] = &[Grain {
     name: "full-election",
-    summary: "votes, rounds and notifications in full; a leader counts as established once a quorum follows it, and nothing is written",
+    summary: "models votes, rounds and notifications in full; a leader is established once a quorum follows it, and there are no writes",
     apply: |bounds| {
         bounds.full_election = 1;
         bounds.epochs = bounds.epochs.min(ROUNDS_MAX);

@@ -178,7 +178,7 @@ impl Teller<'_> {
             Action::AckEpoch { learner, .. } => {
                 self.leader_gets(learner, ack_epoch(&was(learner)));
                 if self.after.servers[usize::from(learner)].phase == phase::LOOKING {
-                    let text = "is turned away: its history is more recent".to_owned();
+                    let text = "is rejected: its history is more recent".to_owned();
                     self.note(learner.into(), Mark::Deposed, text);
                 }
             }
@@ -192,7 +192,7 @@ impl Teller<'_> {
                     let epoch_first = model.rules.epoch_write == EpochWrite::BeforeTransactions;
                     let wrote = if epoch_first { "its current epoch" } else { "the transactions" };
                     self.note(learner.into(), Mark::Crash, format!("writes {wrote}, and crashes"));
-                    self.note(learner.into(), Mark::Restart, "is back".to_owned());
+                    self.note(learner.into(), Mark::Restart, "restarts".to_owned());
                 }
             }
             Action::AckNewLeader { learner } => {
@@ -201,7 +201,7 @@ impl Teller<'_> {
             }
             Action::UpToDate { learner } => self.learner_gets(learner, |_, _| "UPTODATE".to_owned()),
             Action::Propose { leader } => {
-                self.note(leader.into(), Mark::Plain, "a client's request arrives".to_owned());
+                self.note(leader.into(), Mark::Plain, "receives a client request".to_owned());
             }
             Action::Proposal { learner } => {
                 let proposal = |leader: &Server, at: &Server| proposal(leader.log.get(at.received));
@@ -229,7 +229,7 @@ impl Teller<'_> {
                 let text =
                     if lost.is_empty() { "crashes".to_owned() } else { format!("crashes, losing {lost}") };
                 self.note(server.into(), Mark::Crash, text);
-                self.note(server.into(), Mark::Restart, "is back".to_owned());
+                self.note(server.into(), Mark::Restart, "restarts".to_owned());
             }
             Action::Notify { from, to } => {
                 let says = was(from);
@@ -254,10 +254,10 @@ impl Teller<'_> {
                 }
             }
             Action::Abandon { server } => {
-                self.note(server.into(), Mark::Timeout, "waits in vain, and looks again".to_owned());
+                self.note(server.into(), Mark::Timeout, "times out and looks for a leader again".to_owned());
             }
             Action::Stabilise { stopped } => {
-                let text = "from here on nothing fails any more".to_owned();
+                let text = "faults stop".to_owned();
                 if stopped != 0 {
                     self.note(usize::from(stopped - 1), Mark::Crash, "stops for good".to_owned());
                 }
@@ -307,7 +307,7 @@ impl Teller<'_> {
         }
         let stained = self.after.stain & !self.before.stain;
         if stained & stain::STREAM_BROKEN != 0 && was.learns() && was != is {
-            self.note(server, Mark::Plain, "did not expect that".to_owned());
+            self.note(server, Mark::Plain, "received an unexpected packet".to_owned());
         }
     }
 

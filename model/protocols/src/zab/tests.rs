@@ -162,7 +162,7 @@ fn impossible_states_are_refused() {
     let follows_a_looker = |state: &mut ReadableState| {
         (state.servers[0].phase, state.servers[0].leader) = ("serving".to_owned(), 2);
     };
-    assert!(refused(follows_a_looker).contains("does not lead"));
+    assert!(refused(follows_a_looker).contains("is not a leader"));
 }
 
 /// Every step of many states has something to tell, by lanes that exist; nobody sends to itself.

@@ -14,14 +14,14 @@ pub(super) fn all(bounds: &Bounds) -> Vec<Claim<ZkController>> {
         Claim::always(
             "controller-fence",
             "zk-controller/safety/1",
-            "a deposed controller changes nothing in the tree once it has a successor, and nothing at a broker \
+            "once it has a successor, a deposed controller changes nothing in the tree, or on any broker \
              that has heard from a successor",
             |_, state: &State| state.stain & DEPOSED_ACTED == 0,
         ),
         Claim::always(
             "controller-epoch-unique",
             "zk-controller/safety/2",
-            "of two brokers that act as controller the later winner has the larger epoch, so that none is shared",
+            "if two brokers act as controller, the later winner has the higher epoch, so no epoch is shared",
             |_, state: &State| {
                 let offices = || state.brokers.iter().filter(|broker| broker.phase.believes());
                 offices()
@@ -31,7 +31,7 @@ pub(super) fn all(bounds: &Bounds) -> Vec<Claim<ZkController>> {
         Claim::always(
             "controller-belief",
             "zk-controller/safety/3",
-            "two brokers believe that they are the controller only if at most one still has the session of its win",
+            "if two brokers believe that they are the controller, at most one still has the session in which it won",
             |_, state: &State| state.brokers.iter().filter(|broker| governs_in_session(broker)).count() <= 1,
         ),
         Claim::always(
@@ -43,19 +43,19 @@ pub(super) fn all(bounds: &Bounds) -> Vec<Claim<ZkController>> {
         Claim::always(
             "leader-from-isr",
             "zk-controller/safety/5",
-            "whoever is elected is in the ISR at that moment",
+            "an elected leader is in the ISR when it is elected",
             |_, state: &State| state.stain & NOT_IN_ISR == 0,
         ),
         Claim::always(
             "leader-epoch-monotone",
             "zk-controller/safety/6",
-            "the leader epoch of a partition never goes back",
+            "a partition's leader epoch never decreases",
             |_, state: &State| state.stain & EPOCH_WENT_BACK == 0,
         ),
         Claim::always(
             "ephemeral-session",
             "zk-controller/safety/7",
-            "an ephemeral node implies a live session that owns it",
+            "every ephemeral node is owned by a live session",
             |_, state: &State| {
                 state.ids.iter().chain([&state.controller]).all(|node| match (node.client(), node.tie()) {
                     (None, _) | (Some(_), Tie::Former) => true,
@@ -67,7 +67,7 @@ pub(super) fn all(bounds: &Bounds) -> Vec<Claim<ZkController>> {
         Claim::always(
             "registration",
             "zk-controller/safety/8",
-            "a broker that believes that it is registered, and whose session lives, owns its node by that session",
+            "a broker that believes it is registered, and whose session is alive, owns its node through that session",
             |_, state: &State| {
                 state.brokers.iter().zip(0u8..).all(|(broker, at)| {
                     let believes = broker.is(REGISTERED) && !broker.is(UNAWARE) && broker.link.live();
@@ -81,14 +81,14 @@ pub(super) fn all(bounds: &Bounds) -> Vec<Claim<ZkController>> {
         claims.push(Claim::leads_to(
             "controller-eventually",
             "zk-controller/liveness/1",
-            "once faults have stopped, with a broker alive, some broker is the controller",
+            "once faults stop, some broker becomes the controller, if any is alive",
             |model: &ZkController, state: &State| state.stabilised != 0 && model.alive(state),
             |model: &ZkController, state: &State| model.governed(state),
         ));
         claims.push(Claim::leads_to(
             "partition-led-eventually",
             "zk-controller/liveness/2",
-            "once faults have stopped, every partition is led by a live broker, unless an ISR has no live member left",
+            "once faults stop, every partition gets a live leader, unless an ISR has no live member",
             |_, state: &State| state.stabilised != 0,
             |model: &ZkController, state: &State| model.led(state) || !model.leadable(state),
         ));
@@ -108,7 +108,7 @@ fn witnesses(bounds: &Bounds) -> Vec<Claim<ZkController>> {
         witnesses.push(Claim::sometimes(
             "leads",
             "zk-controller/election/1",
-            "a broker was told that it leads, and leads",
+            "a broker leads a partition on the controller's request",
             |model: &ZkController, state: &State| model.led(state),
         ));
     }
@@ -116,7 +116,7 @@ fn witnesses(bounds: &Bounds) -> Vec<Claim<ZkController>> {
         witnesses.push(Claim::sometimes(
             "leadership-moves",
             "zk-controller/election/1",
-            "a broker leads a partition that another led before it",
+            "a broker leads a partition that another broker led before",
             |_, state: &State| {
                 state
                     .led
@@ -147,7 +147,7 @@ fn witnesses(bounds: &Bounds) -> Vec<Claim<ZkController>> {
             witnesses.push(Claim::sometimes(
                 "stale-request",
                 "zk-controller/fence/1",
-                "a request is in flight that its receiver will refuse",
+                "a request is in flight that its receiver will reject",
                 |_, state: &State| {
                     state.requests.iter().filter_map(|request| request.unpack()).any(|request| {
                         request.controller_epoch < state.brokers[usize::from(request.to)].fence & 15
@@ -160,7 +160,7 @@ fn witnesses(bounds: &Bounds) -> Vec<Claim<ZkController>> {
         witnesses.push(Claim::sometimes(
             "version-conflict",
             "zk-controller/election/3",
-            "a controller knows an older version of a partition than the tree has",
+            "a controller's cached version of a partition is older than the tree's",
             |_, state: &State| {
                 state
                     .brokers

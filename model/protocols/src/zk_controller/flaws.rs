@@ -12,7 +12,7 @@ pub(super) const FLAWS: &[Flaw<Bounds, Rules>] = &[
     Flaw {
         id: "B22",
         name: "anyone-may-lead",
-        summary: "a controller whose partition has no live member of the ISR left elects whoever is alive",
+        summary: "no member of a partition's ISR is alive, and the controller elects any live broker",
         rule: "elect-from-isr",
         change: |rules| rules.electorate = Electorate::Anyone,
         bounds: |_| {},
@@ -20,12 +20,12 @@ pub(super) const FLAWS: &[Flaw<Bounds, Rules>] = &[
         keeps: &["controller-fence", "controller-epoch-unique", "partition-leader-unique", "registration"],
         legal: false,
         grain: None,
-        source: "KAFKA-708; on purpose it is unclean leader election (KIP-106)",
+        source: "KAFKA-708; done on purpose, this is unclean leader election (KIP-106)",
     },
     Flaw {
         id: "B23",
         name: "requests-without-controller-epoch",
-        summary: "brokers take requests of any controller, and a deposed one's change what its successor has said",
+        summary: "brokers accept requests from any controller, so a deposed one overrides its successor",
         rule: "request-fence",
         change: |rules| rules.request_fence = RequestFence::Absent,
         bounds: |bounds| {
@@ -59,7 +59,7 @@ pub(super) const FLAWS: &[Flaw<Bounds, Rules>] = &[
     Flaw {
         id: "B25",
         name: "writes-without-epoch-version",
-        summary: "a deposed controller's write to the tree does not depend on /controller_epoch, and goes through",
+        summary: "a deposed controller's write to the tree is not conditional on /controller_epoch, and succeeds",
         rule: "tree-fence",
         change: |rules| rules.tree_fence = TreeFence::Absent,
         bounds: |_| {},
@@ -72,7 +72,7 @@ pub(super) const FLAWS: &[Flaw<Bounds, Rules>] = &[
     Flaw {
         id: "B30",
         name: "election-keeps-leader-epoch",
-        summary: "an election leaves the leader epoch as it is, and two brokers lead the partition in one epoch",
+        summary: "an election leaves the leader epoch unchanged, so two brokers lead the partition in one epoch",
         rule: "leader-epoch-bump",
         change: |rules| rules.leader_epoch = LeaderEpoch::Kept,
         bounds: |_| {},
@@ -85,7 +85,7 @@ pub(super) const FLAWS: &[Flaw<Bounds, Rules>] = &[
     Flaw {
         id: "D11",
         name: "own-old-node-is-success",
-        summary: "a broker finds the node of its former session, takes it for its registration, and it goes",
+        summary: "a broker mistakes its old session's node for its registration, and the node then expires",
         rule: "node-owner",
         change: |rules| rules.node_owner = NodeOwner::BrokerId,
         bounds: |_| {},
@@ -98,7 +98,7 @@ pub(super) const FLAWS: &[Flaw<Bounds, Rules>] = &[
     Flaw {
         id: "D12",
         name: "elected-twice",
-        summary: "a broker that was elected and has not heard waits for its own node to go, for ever",
+        summary: "a broker wins the election, misses the response, and waits for ever for its own node to disappear",
         rule: "elected-already",
         change: |rules| rules.reelection = Reelection::TriesAgain,
         bounds: |_| {},
@@ -111,7 +111,7 @@ pub(super) const FLAWS: &[Flaw<Bounds, Rules>] = &[
     Flaw {
         id: "D13",
         name: "does-not-resign",
-        summary: "a controller learns that its session was replaced and goes on beside its successor",
+        summary: "a controller learns that its session was replaced, but carries on alongside its successor",
         rule: "new-session-resigns",
         change: |rules| rules.on_new_session = OnNewSession::GoesOn,
         bounds: |_| {},
@@ -124,7 +124,7 @@ pub(super) const FLAWS: &[Flaw<Bounds, Rules>] = &[
     Flaw {
         id: "E33",
         name: "expiry-leaves-controller",
-        summary: "the service ends the controller's session and leaves its nodes: nobody can be elected",
+        summary: "the service ends the controller's session but keeps its nodes, so no broker can be elected",
         rule: "expiry-deletes",
         change: |rules| rules.expiry = Expiry::LeavesNodes,
         bounds: |_| {},
@@ -156,7 +156,7 @@ pub(super) const FLAWS: &[Flaw<Bounds, Rules>] = &[
     Flaw {
         id: "E37",
         name: "election-without-version",
-        summary: "a controller elects on what it once read, and elects whom the leader has dropped meanwhile",
+        summary: "a controller uses a stale ISR and elects a replica that the leader has since dropped",
         rule: "election-version",
         change: |rules| rules.election_write = PartitionWrite::Unconditional,
         bounds: |_| {},
@@ -169,7 +169,7 @@ pub(super) const FLAWS: &[Flaw<Bounds, Rules>] = &[
     Flaw {
         id: "E38",
         name: "isr-without-version",
-        summary: "a deposed leader writes its ISR over the state of its successor, and the leader epoch goes back",
+        summary: "a deposed leader writes its ISR over its successor's state, and the leader epoch decreases",
         rule: "isr-version",
         change: |rules| rules.isr_write = PartitionWrite::Unconditional,
         bounds: |_| {},
@@ -182,7 +182,7 @@ pub(super) const FLAWS: &[Flaw<Bounds, Rules>] = &[
     Flaw {
         id: "E39",
         name: "bounce-unseen",
-        summary: "a broker comes back between two reads of the controller, who sees no change and tells it nothing",
+        summary: "a broker restarts between two reads by the controller, which sees no change and sends it nothing",
         rule: "broker-epoch",
         change: |rules| rules.bounce = Bounce::BrokerId,
         bounds: |_| {},
@@ -197,7 +197,7 @@ pub(super) const FLAWS: &[Flaw<Bounds, Rules>] = &[
 /// What looks like a flaw and is none.
 pub(super) const CONTROLS: &[Control<Bounds, Rules>] = &[Control {
     name: "requests-out-of-order",
-    summary: "two requests overtake each other on the way to a broker, which goes by their epochs",
+    summary: "two requests reach a broker out of order, and it orders them by their epochs",
     change: |_| {},
     bounds: |bounds| {
         bounds.messages = 2;

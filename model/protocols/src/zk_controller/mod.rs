@@ -194,15 +194,15 @@ impl Family for ZkController {
     fn admit(bounds: &Bounds, _rules: &Rules) -> Result<(), String> {
         if bounds.stabilises() && bounds.epochs < 2 {
             return Err(format!(
-                "--epochs {} leaves none before faults stop: with --stabilise 1 one is kept in reserve; the nearest \
-                 choice is --epochs 2",
+                "--epochs {} leaves none to use before faults stop: with --stabilise 1 one is reserved; \
+                 the nearest choice is --epochs 2",
                 bounds.epochs
             ));
         }
         if bounds.stabilises() && bounds.leader_epochs < 5 {
             return Err(format!(
-                "--leader-epochs {} leaves none before faults stop: with --stabilise 1 four are kept in reserve; the \
-                 nearest choice is --leader-epochs 5",
+                "--leader-epochs {} leaves none to use before faults stop: with --stabilise 1 four are \
+                 reserved; the nearest choice is --leader-epochs 5",
                 bounds.leader_epochs
             ));
         }

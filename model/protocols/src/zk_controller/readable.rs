@@ -210,7 +210,7 @@ pub(super) fn write(model: &ZkController, readable: &ReadableState) -> Result<St
     let partitions = usize::from(model.bounds.partitions);
     if readable.brokers.len() != brokers || readable.ids.len() != brokers {
         return Err(format!(
-            "the state has {} brokers and {} ids, the model {brokers}: say --brokers {}",
+            "the state has {} brokers and {} ids, but the model has {brokers}: use --brokers {}",
             readable.brokers.len(),
             readable.ids.len(),
             readable.brokers.len()
@@ -218,16 +218,13 @@ pub(super) fn write(model: &ZkController, readable: &ReadableState) -> Result<St
     }
     if readable.partitions.len() != partitions || readable.led.len() != partitions {
         return Err(format!(
-            "the state has {} partitions, the model {partitions}: say --partitions {}",
+            "the state has {} partitions, but the model has {partitions}: use --partitions {}",
             readable.partitions.len(),
             readable.partitions.len()
         ));
     }
     if readable.requests.len() > REQUESTS_MAX {
-        return Err(format!(
-            "{} requests in flight; there is room for {REQUESTS_MAX}",
-            readable.requests.len()
-        ));
+        return Err(format!("{} requests in flight; the limit is {REQUESTS_MAX}", readable.requests.len()));
     }
     let mut state = State::initial(model.bounds.brokers, model.bounds.partitions);
     for (index, broker) in readable.brokers.iter().enumerate() {
@@ -266,7 +263,7 @@ pub(super) fn write(model: &ZkController, readable: &ReadableState) -> Result<St
     for stain in &readable.stains {
         let names = STAINS.map(|(_, name)| name).join(", ");
         let bit = stains::bit(&STAINS, stain);
-        state.stain |= bit.ok_or_else(|| format!("`{stain}` is no stain; there are {names}"))?;
+        state.stain |= bit.ok_or_else(|| format!("unknown ghost flag `{stain}`; expected one of {names}"))?;
     }
     Ok(state)
 }
@@ -279,10 +276,11 @@ fn write_broker(model: &ZkController, readable: &ReadableBroker) -> Result<Broke
     };
     let flag = |set: bool, flag: u8| if set { flag } else { 0 };
     let mut broker = Broker {
-        link: Link::named(&readable.link)
-            .ok_or_else(|| format!("`{}` is no link; there are {}", readable.link, Link::NAMES.join(", ")))?,
+        link: Link::named(&readable.link).ok_or_else(|| {
+            format!("unknown link `{}`; expected one of {}", readable.link, Link::NAMES.join(", "))
+        })?,
         phase: Phase::named(&readable.phase).ok_or_else(|| {
-            format!("`{}` is no phase; there are {}", readable.phase, Phase::NAMES.join(", "))
+            format!("unknown phase `{}`; expected one of {}", readable.phase, Phase::NAMES.join(", "))
         })?,
         flags: flag(readable.unaware, UNAWARE)
             | flag(readable.registered, REGISTERED)
@@ -311,10 +309,10 @@ fn write_broker(model: &ZkController, readable: &ReadableBroker) -> Result<Broke
 fn write_partition(model: &ZkController, readable: &ReadablePartition) -> Result<Partition, String> {
     let ReadablePartition { leader, epoch, isr, version } = *readable;
     if leader > model.bounds.brokers || isr >> model.bounds.brokers != 0 {
-        return Err(format!("a partition names a broker beyond {}", model.bounds.brokers));
+        return Err(format!("a partition names a broker above {}", model.bounds.brokers));
     }
     if epoch > LEADER_EPOCHS_MAX || version > VERSIONS_MAX {
-        return Err(format!("leader epochs go to {LEADER_EPOCHS_MAX} and versions to {VERSIONS_MAX}"));
+        return Err(format!("leader epochs go up to {LEADER_EPOCHS_MAX}, and versions up to {VERSIONS_MAX}"));
     }
     Ok(Partition::pack(PartitionState { leader, epoch, isr, version }))
 }
@@ -322,8 +320,9 @@ fn write_partition(model: &ZkController, readable: &ReadablePartition) -> Result
 #[inline]
 fn write_node(model: &ZkController, readable: Option<&ReadableNode>) -> Result<Ephemeral, String> {
     let Some(node) = readable else { return Ok(Ephemeral::ABSENT) };
-    let tie = Tie::named(&node.session)
-        .ok_or_else(|| format!("`{}` is no session; there are {}", node.session, Tie::NAMES.join(", ")))?;
+    let tie = Tie::named(&node.session).ok_or_else(|| {
+        format!("unknown session `{}`; expected one of {}", node.session, Tie::NAMES.join(", "))
+    })?;
     Ok(Ephemeral::of(broker_index(model, node.broker)?, tie))
 }
 
@@ -349,7 +348,7 @@ fn partition_index(model: &ZkController, partition: u8) -> Result<u8, String> {
 #[inline]
 fn epoch(value: u8) -> Result<u8, String> {
     if value > EPOCHS_MAX {
-        return Err(format!("controller epochs go to {EPOCHS_MAX}, not {value}"));
+        return Err(format!("controller epoch {value} is above the limit of {EPOCHS_MAX}"));
     }
     Ok(value)
 }

@@ -160,13 +160,13 @@ pub(super) const RULES: &[Rule<Rules>] = &[
     Rule {
         name: "request-fence",
         clause: "zk-controller/fence/1",
-        summary: "a broker refuses a request of an older controller epoch than it has seen",
+        summary: "a broker rejects a request with an older controller epoch than the latest it has seen",
         off: |rules| rules.request_fence = RequestFence::Absent,
     },
     Rule {
         name: "own-epoch",
         clause: "zk-controller/fence/2",
-        summary: "a controller acts with the epoch of its own win and never adopts another",
+        summary: "a controller uses the epoch in which it won, and never adopts another",
         off: |rules| rules.epoch_source = EpochSource::Watched,
     },
     Rule {
@@ -178,7 +178,7 @@ pub(super) const RULES: &[Rule<Rules>] = &[
     Rule {
         name: "node-owner",
         clause: "zk-controller/registration/1",
-        summary: "a broker takes a node for its own only if its present session owns it",
+        summary: "a broker treats a node as its own only if its current session owns it",
         off: |rules| rules.node_owner = NodeOwner::BrokerId,
     },
     Rule {
@@ -196,7 +196,7 @@ pub(super) const RULES: &[Rule<Rules>] = &[
     Rule {
         name: "expiry-deletes",
         clause: "zk-controller/session/1",
-        summary: "the service deletes the ephemeral nodes of a session in the step that ends it",
+        summary: "the service deletes a session's ephemeral nodes in the same step that ends the session",
         off: |rules| rules.expiry = Expiry::LeavesNodes,
     },
     Rule {
@@ -208,25 +208,25 @@ pub(super) const RULES: &[Rule<Rules>] = &[
     Rule {
         name: "election-version",
         clause: "zk-controller/election/3",
-        summary: "a controller writes a partition's state only on the version that it has read",
+        summary: "a controller's write of a partition's state is conditional on the version that it read",
         off: |rules| rules.election_write = PartitionWrite::Unconditional,
     },
     Rule {
         name: "isr-version",
         clause: "zk-controller/partition/1",
-        summary: "a leader writes its ISR only on the version of the partition's state that it knows",
+        summary: "a leader's ISR write is conditional on the version of the partition's state that it knows",
         off: |rules| rules.isr_write = PartitionWrite::Unconditional,
     },
     Rule {
         name: "broker-epoch",
         clause: "zk-controller/registration/2",
-        summary: "a controller knows a broker that came back by the creation id of its node",
+        summary: "a controller detects a restarted broker by the creation id of its node",
         off: |rules| rules.bounce = Bounce::BrokerId,
     },
     Rule {
         name: "elect-from-isr",
         clause: "zk-controller/election/2",
-        summary: "a controller elects a live member of the ISR, or nobody",
+        summary: "a controller elects a live member of the ISR, or no leader",
         off: |rules| rules.electorate = Electorate::Anyone,
     },
     Rule {
@@ -269,7 +269,7 @@ impl Bounds {
 pub(super) const BOUNDS: &[Bound<Bounds>] = &[
     Bound {
         name: "brokers",
-        summary: "brokers, every one of them a replica of every partition",
+        summary: "brokers; each is a replica of every partition",
         min: 1,
         max: BROKERS_MAX as u8,
         get: |bounds| bounds.brokers,
@@ -301,7 +301,7 @@ pub(super) const BOUNDS: &[Bound<Bounds>] = &[
     },
     Bound {
         name: "shrinks",
-        summary: "times that the ISR of each partition shrinks by its leader's doing",
+        summary: "times that a leader shrinks the ISR, per partition",
         min: 0,
         max: 2,
         get: |bounds| bounds.shrinks,
@@ -317,7 +317,7 @@ pub(super) const BOUNDS: &[Bound<Bounds>] = &[
     },
     Bound {
         name: "faults",
-        summary: "pauses, crashes and lost connections, together",
+        summary: "total of pauses, crashes and lost connections",
         min: 0,
         max: 6,
         get: |bounds| bounds.faults,
@@ -325,7 +325,7 @@ pub(super) const BOUNDS: &[Bound<Bounds>] = &[
     },
     Bound {
         name: "stabilise",
-        summary: "1: faults may stop for good, and liveness is claimed from there",
+        summary: "1: faults may stop for good, and liveness is checked from then on",
         min: 0,
         max: 1,
         get: |bounds| bounds.stabilise,

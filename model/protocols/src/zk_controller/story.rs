@@ -50,7 +50,7 @@ impl Storyboard for ZkController {
             std::iter::once(&walk.start).chain(walk.steps.iter().map(|(_, state)| state)).collect();
         let believers = |state: &State| state.brokers.iter().filter(|broker| broker.phase.believes()).count();
         let two = states.iter().position(|state| believers(state) >= 2);
-        two.map(|at| (at, "two controllers by their own belief".to_owned())).into_iter().collect()
+        two.map(|at| (at, "two brokers believe they are controller".to_owned())).into_iter().collect()
     }
 }
 
@@ -59,7 +59,7 @@ impl ZkController {
     fn broker(&self, broker: &Broker) -> LaneView {
         let mut fields = vec![("session".to_owned(), broker.link.name().to_owned())];
         if broker.is(UNAWARE) {
-            fields.push(("new session".to_owned(), "not heard of yet".to_owned()));
+            fields.push(("new session".to_owned(), "not yet notified".to_owned()));
         }
         if !broker.is(REGISTERED) && broker.link != Link::DOWN {
             fields.push(("registered".to_owned(), "no".to_owned()));
@@ -168,7 +168,7 @@ impl Teller<'_> {
                 let path = format!("/brokers/ids/{}", broker + 1);
                 if before.ids[usize::from(broker)].exists() {
                     self.ask(broker, &format!("create {path}"), "node exists");
-                    self.note(usize::from(broker), Mark::Plain, "takes that for its registration");
+                    self.note(usize::from(broker), Mark::Plain, "treats that as its registration");
                 } else {
                     self.ask(broker, &format!("create {path}"), "created");
                     self.told();
@@ -176,10 +176,10 @@ impl Teller<'_> {
             }
             Action::Learn { broker } => {
                 let lane = usize::from(broker);
-                self.note(lane, Mark::Plain, "hears that its session was replaced");
+                self.note(lane, Mark::Plain, "learns that its session was replaced");
                 self.resigned(lane);
                 if after.brokers[lane].phase.believes() {
-                    self.note(lane, Mark::Plain, "and goes on as controller");
+                    self.note(lane, Mark::Plain, "and stays controller");
                 }
             }
             Action::Restore { broker } => {
@@ -252,11 +252,11 @@ impl Teller<'_> {
             }
             Action::Expire { broker } => {
                 self.lose_events(broker);
-                self.note(zk, Mark::Expire, &format!("session of b{} is over", broker + 1));
+                self.note(zk, Mark::Expire, &format!("session of b{} expires", broker + 1));
                 self.deletions();
             }
             Action::ExpireFormer { broker } => {
-                self.note(zk, Mark::Expire, &format!("former session of b{} is over", broker + 1));
+                self.note(zk, Mark::Expire, &format!("former session of b{} expires", broker + 1));
                 self.deletions();
             }
             Action::Stabilise => self.note(zk, Mark::Plain, "faults stop"),
@@ -298,10 +298,10 @@ impl Teller<'_> {
             let text = format!("p{partition} {}", text(&after.partitions[slot].unpack()));
             self.note(self.zk, Mark::Append, &text);
         } else if after.brokers[lane].phase == Phase::STANDBY {
-            self.ask(broker, &question, "refused: controller epoch");
+            self.ask(broker, &question, "rejected: controller epoch");
             self.resigned(lane);
         } else {
-            self.ask(broker, &question, "refused: version");
+            self.ask(broker, &question, "rejected: version");
             self.note(lane, Mark::Plain, "reads it again");
         }
     }
@@ -315,7 +315,7 @@ impl Teller<'_> {
         let PartitionState { leader: number, epoch, .. } = arrived.state;
         if was.role[slot] == is.role[slot] {
             let stale = arrived.controller_epoch < was.fence & 15;
-            let text = if stale { "refuses it: older controller epoch" } else { "knows that already" };
+            let text = if stale { "rejects it: older controller epoch" } else { "already has that state" };
             self.note(to, Mark::Plain, text);
         } else if usize::from(number) == to + 1 {
             self.note(to, Mark::Elected, &format!("leads p{slot} in epoch {epoch}"));
@@ -329,9 +329,9 @@ impl Teller<'_> {
         let lane = usize::from(broker);
         let (was, is) = (&self.before.brokers[lane], &self.after.brokers[lane]);
         let answer = match was.link {
-            Link::LOST => "session goes on",
-            Link::EXPIRED => "session expired; a new one",
-            _ => "a new session",
+            Link::LOST => "session resumed",
+            Link::EXPIRED => "session expired; new session",
+            _ => "new session",
         };
         self.ask(broker, "connect", answer);
         if was.phase == Phase::WATCHING && is.phase == Phase::WOKEN {
@@ -347,11 +347,11 @@ impl Teller<'_> {
     fn deletions(&mut self) {
         let (before, after) = (self.before, self.after);
         if before.controller.exists() && !after.controller.exists() {
-            self.note(self.zk, Mark::Expire, "/controller is gone");
+            self.note(self.zk, Mark::Expire, "/controller is deleted");
         }
         for broker in 0..self.zk {
             if before.ids[broker].exists() && !after.ids[broker].exists() {
-                self.note(self.zk, Mark::Expire, &format!("/brokers/ids/{} is gone", broker + 1));
+                self.note(self.zk, Mark::Expire, &format!("/brokers/ids/{} is deleted", broker + 1));
             }
             if before.brokers[broker].phase == Phase::WATCHING && after.brokers[broker].phase == Phase::WOKEN
             {
@@ -396,10 +396,10 @@ impl Teller<'_> {
     fn stains(&mut self) {
         let new = self.after.stain & !self.before.stain;
         let told = [
-            (DEPOSED_ACTED, "a deposed controller has had its way"),
+            (DEPOSED_ACTED, "a deposed controller's change took effect"),
             (TWO_LEADERS, "a second leader in the same leader epoch"),
             (NOT_IN_ISR, "the elected leader is not in the ISR"),
-            (EPOCH_WENT_BACK, "the leader epoch went back"),
+            (EPOCH_WENT_BACK, "the leader epoch decreased"),
         ];
         for (bit, text) in told {
             if new & bit != 0 {

@@ -102,8 +102,8 @@ fn impossible_states_are_refused() {
     };
     assert!(refused(|state| state.brokers.truncate(1)).contains("--brokers 1"));
     assert!(refused(|state| state.brokers[0].phase = "king".to_owned()).contains("standby"));
-    assert!(refused(|state| state.partitions[0].leader = 3).contains("beyond 2"));
-    assert!(refused(|state| state.controller_epoch = 9).contains("go to 7"));
+    assert!(refused(|state| state.partitions[0].leader = 3).contains("above 2"));
+    assert!(refused(|state| state.controller_epoch = 9).contains("limit of 7"));
     assert!(refused(|state| state.stains = vec!["ink".to_owned()]).contains("deposed-acted"));
 }
 

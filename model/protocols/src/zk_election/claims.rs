@@ -12,19 +12,19 @@ pub(super) fn all(bounds: &Bounds) -> Vec<Claim<ZkElection>> {
         Claim::always(
             "mutual-exclusion",
             "zk-election/safety/1",
-            "once the resource has accepted a newer leader, it accepts nothing of an older one",
+            "once the resource has accepted a newer leader, it accepts nothing from an older one",
             |_, state: &State| state.stain & STALE_WRITE == 0,
         ),
         Claim::always(
             "belief",
             "zk-election/safety/2",
-            "two candidates believe that they lead only if at most one of them has a live session",
+            "if two candidates believe that they lead, at most one has a live session",
             |_, state: &State| believers(state, true) <= 1,
         ),
         Claim::always(
             "ephemeral-session",
             "zk-election/safety/3",
-            "an ephemeral node implies a live session that owns it",
+            "every ephemeral node is owned by a live session",
             |_, state: &State| owners_live(state),
         ),
         Claim::always(
@@ -36,7 +36,7 @@ pub(super) fn all(bounds: &Bounds) -> Vec<Claim<ZkElection>> {
         Claim::always(
             "sequence-unique",
             "zk-election/safety/5",
-            "no sequence number is given twice",
+            "no sequence number is assigned twice",
             |_, state: &State| state.stain & REUSED == 0,
         ),
         Claim::always(
@@ -51,7 +51,7 @@ pub(super) fn all(bounds: &Bounds) -> Vec<Claim<ZkElection>> {
         claims.push(Claim::leads_to(
             "leader-eventually",
             "zk-election/liveness/1",
-            "once faults have stopped, with a candidate alive, some candidate leads",
+            "once faults stop, some candidate leads, if any is alive",
             |model: &ZkElection, state: &State| state.stabilised != 0 && model.alive(state),
             |model: &ZkElection, state: &State| model.led(state),
         ));
@@ -77,7 +77,7 @@ fn witnesses(bounds: &Bounds) -> Vec<Claim<ZkElection>> {
         witnesses.push(Claim::sometimes(
             "hands-over",
             "zk-election/session/2",
-            "the resource accepts a second leader after the first one's offer has gone",
+            "the resource accepts a second leader after the first one's offer is deleted",
             |_, state: &State| state.latest > 1 && !state.exists(1) && state.exists(state.latest),
         ));
     }
@@ -91,7 +91,7 @@ fn witnesses(bounds: &Bounds) -> Vec<Claim<ZkElection>> {
         witnesses.push(Claim::sometimes(
             "zombie-is-fenced",
             "zk-election/resource/1",
-            "a running candidate believes that it leads, and the resource would turn it away",
+            "a running candidate believes that it leads, but the resource would reject it",
             |_, state: &State| {
                 state.clients.iter().any(|client| {
                     client.phase.believes()
@@ -103,7 +103,7 @@ fn witnesses(bounds: &Bounds) -> Vec<Claim<ZkElection>> {
         witnesses.push(Claim::sometimes(
             "event-in-flight",
             "zk-election/watch/3",
-            "an event is on its way to a candidate",
+            "a watch event is in flight to a candidate",
             |_, state: &State| state.clients.iter().any(|client| client.phase == Phase::WOKEN),
         ));
     }
@@ -125,7 +125,7 @@ fn witnesses(bounds: &Bounds) -> Vec<Claim<ZkElection>> {
         witnesses.push(Claim::sometimes(
             "storm-survived",
             "zk-election/session/5",
-            "after every session had ended at once, a candidate leads again",
+            "a candidate leads again after all sessions ended at once",
             |model: &ZkElection, state: &State| state.storms > 0 && model.led(state),
         ));
     }

@@ -25,7 +25,7 @@ pub(super) const FLAWS: &[Flaw<Bounds, Rules>] = &[
     Flaw {
         id: "D02",
         name: "leads-by-former-session",
-        summary: "a restarted candidate takes the offer of its former session for its own, leads, and loses it",
+        summary: "a restarted candidate mistakes its old session's offer for its own, leads, and loses the offer",
         rule: "session-ownership",
         change: |rules| rules.ownership = NodeOwnership::Name,
         bounds: |_| {},
@@ -38,7 +38,7 @@ pub(super) const FLAWS: &[Flaw<Bounds, Rules>] = &[
     Flaw {
         id: "D07",
         name: "blind-create-retry",
-        summary: "a candidate whose create went unanswered creates a second offer and waits behind its own",
+        summary: "a candidate misses the response to its create, creates a second offer, and waits behind its first",
         rule: "find-own-offer",
         change: |rules| rules.create_retry = CreateRetry::Blind,
         bounds: |_| {},
@@ -51,7 +51,7 @@ pub(super) const FLAWS: &[Flaw<Bounds, Rules>] = &[
     Flaw {
         id: "D08",
         name: "predecessor-gone-so-i-lead",
-        summary: "a candidate that is woken leads without reading the children again",
+        summary: "a candidate woken by its watch leads without reading the children again",
         rule: "list-again",
         change: |rules| rules.on_event = OnEvent::Lead,
         bounds: |bounds| {
@@ -83,7 +83,7 @@ pub(super) const FLAWS: &[Flaw<Bounds, Rules>] = &[
     Flaw {
         id: "D10",
         name: "watch-after-read",
-        summary: "a candidate sees its predecessor, which goes before the watch is registered: nobody wakes it",
+        summary: "a candidate's predecessor is deleted between the check and the watch, so nothing wakes it",
         rule: "atomic-watch",
         change: |rules| rules.watch_read = WatchRead::ReadThenWatch,
         bounds: |_| {},
@@ -103,7 +103,7 @@ pub(super) const FLAWS: &[Flaw<Bounds, Rules>] = &[
     Flaw {
         id: "D17",
         name: "reconnect-without-watches",
-        summary: "a client reconnects within its session and its watch is not registered again",
+        summary: "a client reconnects within its session without registering its watch again",
         rule: "set-watches",
         change: |rules| rules.rearm = Rearm::Forgotten,
         bounds: |_| {},
@@ -123,7 +123,7 @@ pub(super) const FLAWS: &[Flaw<Bounds, Rules>] = &[
     Flaw {
         id: "E30",
         name: "predecessor-by-arithmetic",
-        summary: "a candidate looks for its own number minus one, and takes a gap for the end of the line",
+        summary: "a candidate looks for its own number minus one, and mistakes a gap for the head of the queue",
         rule: "predecessor-by-order",
         change: |rules| rules.predecessor = Predecessor::ByArithmetic,
         bounds: |bounds| {
@@ -139,7 +139,7 @@ pub(super) const FLAWS: &[Flaw<Bounds, Rules>] = &[
     Flaw {
         id: "E31",
         name: "sequence-reused",
-        summary: "the service numbers offers by what exists, so that a number comes twice and fences nothing",
+        summary: "the service numbers offers from those that exist, so a number is reused and fences nothing",
         rule: "sequence-counter",
         change: |rules| rules.sequence = Sequence::LargestPlusOne,
         bounds: |_| {},
@@ -155,7 +155,7 @@ pub(super) const FLAWS: &[Flaw<Bounds, Rules>] = &[
     Flaw {
         id: "E32",
         name: "expiry-leaves-nodes",
-        summary: "the service ends a session and leaves its offers: the line never moves on",
+        summary: "the service ends a session but keeps its offers, so the queue never advances",
         rule: "expiry-deletes",
         change: |rules| rules.expiry = Expiry::LeavesNodes,
         bounds: |_| {},
@@ -171,7 +171,7 @@ pub(super) const FLAWS: &[Flaw<Bounds, Rules>] = &[
     Flaw {
         id: "E34",
         name: "leads-on-after-expiry",
-        summary: "a leader learns that its session is over and goes on leading under the new one",
+        summary: "a leader learns that its session has expired, and keeps leading under the new one",
         rule: "expiry-deposes",
         change: |rules| rules.on_expiry = OnExpiry::KeepsLeading,
         bounds: |_| {},
@@ -184,7 +184,7 @@ pub(super) const FLAWS: &[Flaw<Bounds, Rules>] = &[
     Flaw {
         id: "E35",
         name: "deletes-before-it-stops",
-        summary: "a leader that resigns deletes its offer first, and leads beside its successor",
+        summary: "a resigning leader deletes its offer first, and leads alongside its successor",
         rule: "stop-before-delete",
         change: |rules| rules.resignation = Resignation::DeletesThenStops,
         bounds: |_| {},
@@ -192,14 +192,14 @@ pub(super) const FLAWS: &[Flaw<Bounds, Rules>] = &[
         keeps: &["mutual-exclusion", "ephemeral-session", "no-herd", "sequence-unique", "single-offer"],
         legal: false,
         grain: None,
-        source: "ours; the order that LeaderElectionSupport's stop and Curator's close keep",
+        source: "ours; LeaderElectionSupport's stop and Curator's close use the correct order",
     },
 ];
 
 /// What looks like a flaw and is none.
 pub(super) const CONTROLS: &[Control<Bounds, Rules>] = &[Control {
     name: "leader-alone-is-paused",
-    summary: "with one candidate there is nobody to fence, so a resource without memory accepts nothing wrong",
+    summary: "with one candidate there is no one to fence, so a stateless resource accepts no stale write",
     change: |_| {},
     bounds: |bounds| bounds.candidates = 1,
 }];

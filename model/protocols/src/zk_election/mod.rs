@@ -176,8 +176,8 @@ impl Family for ZkElection {
     fn admit(bounds: &Bounds, _rules: &Rules) -> Result<(), String> {
         if bounds.stabilises() && bounds.offers <= bounds.candidates {
             return Err(format!(
-                "--offers {} leaves none before faults stop: with --stabilise 1 each of {} candidates keeps one \
-                 in reserve; the nearest choice is --offers {}",
+                "--offers {} leaves none to use before faults stop: with --stabilise 1 each of {} \
+                 candidates reserves one; the nearest choice is --offers {}",
                 bounds.offers,
                 bounds.candidates,
                 bounds.candidates + 1

@@ -94,21 +94,21 @@ pub(super) fn write(model: &ZkElection, readable: &ReadableState) -> Result<Stat
     let created = readable.offers.len();
     if readable.candidates.len() != candidates {
         return Err(format!(
-            "the state has {} candidates, the model {candidates}: say --candidates {}",
+            "the state has {} candidates, but the model has {candidates}: use --candidates {}",
             readable.candidates.len(),
             readable.candidates.len()
         ));
     }
     if created > OFFERS_MAX {
-        return Err(format!("the state has {created} offers; there is room for {OFFERS_MAX}"));
+        return Err(format!("the state has {created} offers; the limit is {OFFERS_MAX}"));
     }
     let mut state = State::initial(model.bounds.candidates);
     for (index, candidate) in readable.candidates.iter().enumerate() {
         let link = Link::named(&candidate.link).ok_or_else(|| {
-            format!("`{}` is no link; there are {}", candidate.link, Link::NAMES.join(", "))
+            format!("unknown link `{}`; expected one of {}", candidate.link, Link::NAMES.join(", "))
         })?;
         let phase = Phase::named(&candidate.phase).ok_or_else(|| {
-            format!("`{}` is no phase; there are {}", candidate.phase, Phase::NAMES.join(", "))
+            format!("unknown phase `{}`; expected one of {}", candidate.phase, Phase::NAMES.join(", "))
         })?;
         let known = |offer: u8| usize::from(offer) <= created;
         if !known(candidate.own) || !(known(candidate.target) || candidate.target == PARENT) {
@@ -118,14 +118,14 @@ pub(super) fn write(model: &ZkElection, readable: &ReadableState) -> Result<Stat
     }
     for (index, offer) in readable.offers.iter().enumerate() {
         if offer.number == 0 {
-            return Err(format!("offer {} has no number; numbers begin with 1", index + 1));
+            return Err(format!("offer {} has no number; numbers start at 1", index + 1));
         }
         state.numbers[index] = offer.number;
         state.offers[index] = match (offer.owner, &offer.session) {
             (None, None) => Ephemeral::ABSENT,
             (Some(owner), Some(session)) if owner >= 1 && usize::from(owner) <= candidates => {
                 let tie = Tie::named(session).ok_or_else(|| {
-                    format!("`{session}` is no session; there are {}", Tie::NAMES.join(", "))
+                    format!("unknown session `{session}`; expected one of {}", Tie::NAMES.join(", "))
                 })?;
                 Ephemeral::of(owner - 1, tie)
             }
@@ -149,7 +149,7 @@ pub(super) fn write(model: &ZkElection, readable: &ReadableState) -> Result<Stat
     for stain in &readable.stains {
         let names = STAINS.map(|(_, name)| name).join(", ");
         let bit = stains::bit(&STAINS, stain);
-        state.stain |= bit.ok_or_else(|| format!("`{stain}` is no stain; there are {names}"))?;
+        state.stain |= bit.ok_or_else(|| format!("unknown ghost flag `{stain}`; expected one of {names}"))?;
     }
     Ok(state)
 }

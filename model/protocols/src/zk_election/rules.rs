@@ -158,25 +158,25 @@ pub(super) const RULES: &[Rule<Rules>] = &[
     Rule {
         name: "fence",
         clause: "zk-election/resource/1",
-        summary: "the resource turns away a write whose creation id is below the largest that it has seen",
+        summary: "the resource rejects a write whose creation id is below the largest that it has seen",
         off: |rules| rules.fence = Fence::Absent,
     },
     Rule {
         name: "session-ownership",
         clause: "zk-election/offer/2",
-        summary: "a candidate takes for its own only an offer that its present session owns",
+        summary: "a candidate treats an offer as its own only if its current session owns it",
         off: |rules| rules.ownership = NodeOwnership::Name,
     },
     Rule {
         name: "find-own-offer",
         clause: "zk-election/offer/3",
-        summary: "a candidate whose create went unanswered looks for its offer before it creates another",
+        summary: "a candidate that gets no response to its create looks for its offer before it creates another",
         off: |rules| rules.create_retry = CreateRetry::Blind,
     },
     Rule {
         name: "list-again",
         clause: "zk-election/watch/3",
-        summary: "a candidate that is woken reads the children again before it concludes anything",
+        summary: "a candidate woken by its watch reads the children again before it decides anything",
         off: |rules| rules.on_event = OnEvent::Lead,
     },
     Rule {
@@ -188,7 +188,7 @@ pub(super) const RULES: &[Rule<Rules>] = &[
     Rule {
         name: "atomic-watch",
         clause: "zk-election/watch/2",
-        summary: "to see that a node exists and to watch it is one request",
+        summary: "checking that a node exists and watching it are one request",
         off: |rules| rules.watch_read = WatchRead::ReadThenWatch,
     },
     Rule {
@@ -200,25 +200,25 @@ pub(super) const RULES: &[Rule<Rules>] = &[
     Rule {
         name: "sequence-counter",
         clause: "zk-election/offer/1",
-        summary: "the service never gives a sequence number twice",
+        summary: "the service never assigns a sequence number twice",
         off: |rules| rules.sequence = Sequence::LargestPlusOne,
     },
     Rule {
         name: "expiry-deletes",
         clause: "zk-election/session/1",
-        summary: "the service deletes the ephemeral nodes of a session in the step that ends it",
+        summary: "the service deletes a session's ephemeral nodes in the same step that ends the session",
         off: |rules| rules.expiry = Expiry::LeavesNodes,
     },
     Rule {
         name: "set-watches",
         clause: "zk-election/watch/4",
-        summary: "a client that reconnects within its session registers its watches again and hears what it missed",
+        summary: "a client that reconnects within its session registers its watches again and receives the events that it missed",
         off: |rules| rules.rearm = Rearm::Forgotten,
     },
     Rule {
         name: "expiry-deposes",
         clause: "zk-election/session/3",
-        summary: "a candidate that learns that its session is over stops leading and starts from nothing",
+        summary: "a candidate that learns that its session has expired stops leading and starts over",
         off: |rules| rules.on_expiry = OnExpiry::KeepsLeading,
     },
     Rule {
@@ -261,7 +261,7 @@ pub(super) const BOUNDS: &[Bound<Bounds>] = &[
     },
     Bound {
         name: "offers",
-        summary: "offers created, by all candidates together",
+        summary: "total offers created by all candidates",
         min: 1,
         max: OFFERS_MAX as u8,
         get: |bounds| bounds.offers,
@@ -269,7 +269,7 @@ pub(super) const BOUNDS: &[Bound<Bounds>] = &[
     },
     Bound {
         name: "storms",
-        summary: "session storms: the service returns from an outage and every session is over",
+        summary: "session storms: the service returns from an outage and every session has expired",
         min: 0,
         max: 3,
         get: |bounds| bounds.storms,
@@ -277,7 +277,7 @@ pub(super) const BOUNDS: &[Bound<Bounds>] = &[
     },
     Bound {
         name: "stabilise",
-        summary: "1: faults may stop for good, and liveness is claimed from there",
+        summary: "1: faults may stop for good, and liveness is checked from then on",
         min: 0,
         max: 1,
         get: |bounds| bounds.stabilise,

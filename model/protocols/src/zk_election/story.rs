@@ -57,7 +57,7 @@ impl Storyboard for ZkElection {
         let two = states.iter().position(|state| believers(state) >= 2);
         let storm = states.iter().position(|state| state.storms > 0);
         let mut landmarks = Vec::new();
-        landmarks.extend(two.map(|at| (at, "two believe that they lead".to_owned())));
+        landmarks.extend(two.map(|at| (at, "two candidates believe they lead".to_owned())));
         landmarks.extend(storm.map(|at| (at, "session storm".to_owned())));
         landmarks
     }
@@ -123,8 +123,8 @@ impl Teller<'_> {
                 let lane = usize::from(client);
                 if after.created == before.created {
                     let own = name(after, is(client).own);
-                    self.ask(lane, "getChildren /election", &format!("{own} is there"));
-                    self.note(lane, Mark::Plain, &format!("takes {own} for its own"));
+                    self.ask(lane, "getChildren /election", &format!("{own} exists"));
+                    self.note(lane, Mark::Plain, &format!("treats {own} as its own"));
                     return;
                 }
                 let own = name(after, after.created);
@@ -146,7 +146,7 @@ impl Teller<'_> {
                 self.ask(lane, "getChildren /election", &format!("children {}", list.join(" ")));
                 match is(client).phase {
                     Phase::LEADING => self.note(lane, Mark::Elected, "leads"),
-                    Phase::IDLE => self.note(lane, Mark::Plain, "its own offer is not there"),
+                    Phase::IDLE => self.note(lane, Mark::Plain, "its own offer is missing"),
                     _ => {
                         let text = format!("will watch {}", name(after, is(client).target));
                         self.note(lane, Mark::Plain, &text);
@@ -169,7 +169,7 @@ impl Teller<'_> {
                 let text = changed(before, target);
                 self.events.push(Event::Receive { from: zk, to: lane, text });
                 if is(client).phase == Phase::LEADING {
-                    self.note(lane, Mark::Elected, "leads, without another look");
+                    self.note(lane, Mark::Elected, "leads without checking again");
                 }
             }
             Action::Write { client } => {
@@ -205,14 +205,14 @@ impl Teller<'_> {
             }
             Action::Expire { client } => {
                 self.lose_event(client);
-                self.note(zk, Mark::Expire, &format!("session of n{} is over", client + 1));
+                self.note(zk, Mark::Expire, &format!("session of n{} expires", client + 1));
                 if was(client).link == Link::PAUSED {
-                    self.note(usize::from(client), Mark::Timeout, "its session is over, unheard");
+                    self.note(usize::from(client), Mark::Timeout, "is unaware that its session expired");
                 }
                 self.deletions();
             }
             Action::ExpireFormer { .. } => {
-                self.note(zk, Mark::Expire, "a former session is over");
+                self.note(zk, Mark::Expire, "a former session expires");
                 self.deletions();
             }
             Action::Outage => {
@@ -222,7 +222,7 @@ impl Teller<'_> {
                 }
             }
             Action::Return { storm } => {
-                let text = if storm { "is back: every session is over" } else { "is back" };
+                let text = if storm { "restarts: every session has expired" } else { "restarts" };
                 self.note(zk, if storm { Mark::Expire } else { Mark::Restart }, text);
             }
             Action::Stabilise => self.note(zk, Mark::Plain, "faults stop"),
@@ -233,9 +233,9 @@ impl Teller<'_> {
     fn connect(&mut self, client: u8) {
         let (lane, link) = (usize::from(client), self.before.clients[usize::from(client)].link);
         let answer = match link {
-            Link::LOST => "session goes on",
-            Link::EXPIRED => "session expired; a new one",
-            _ => "a new session",
+            Link::LOST => "session resumed",
+            Link::EXPIRED => "session expired; new session",
+            _ => "new session",
         };
         self.ask(lane, "connect", answer);
         let (was, is) = (self.before.clients[lane], self.after.clients[lane]);
@@ -261,7 +261,7 @@ impl Teller<'_> {
     #[inline]
     fn deletions(&mut self) {
         for offer in self.before.children().filter(|offer| !self.after.exists(*offer)) {
-            self.note(self.zk, Mark::Expire, &format!("{} is gone", name(self.before, offer)));
+            self.note(self.zk, Mark::Expire, &format!("{} is deleted", name(self.before, offer)));
         }
         for lane in 0..self.zk {
             let (was, is) = (self.before.clients[lane], self.after.clients[lane]);

@@ -108,7 +108,7 @@ impl<'a> Builder<'a> {
                 && first == number
             {
                 loop_top = Some(self.y + 10);
-                self.banner(BandKind::Loop, index, "from here on, for ever", Tone::Landmark);
+                self.banner(BandKind::Loop, index, "the loop starts here", Tone::Landmark);
             }
             self.step(number, step, &words::scene(story, index).lanes);
             match &step.scene.landmark {
@@ -127,13 +127,13 @@ impl<'a> Builder<'a> {
         match repeat {
             Some(Repeat::Steps { first, .. }) => {
                 let bottom = self.y + 12;
-                let text = format!("and on from step {first}, for ever");
+                let text = format!("repeats from step {first} for ever");
                 self.banner(BandKind::Loop, last, &text, Tone::Landmark);
                 let x = self.out.width - EDGE - 4;
                 self.out.lasso = loop_top.map(|top| Lasso { x, top, bottom });
             }
             Some(Repeat::Stays) => {
-                self.banner(BandKind::Loop, last, "and so it stays, for ever", Tone::Landmark);
+                self.banner(BandKind::Loop, last, "the state never changes again", Tone::Landmark);
             }
             None => {}
         }
@@ -341,10 +341,10 @@ impl<'a> Builder<'a> {
             let (lane, mark, text) = match event {
                 Event::Note { lane, mark, text } => (*lane, *mark, text.clone()),
                 Event::Send { from, to, text } if from == to => {
-                    (*from, Mark::Plain, format!("tells itself {text}"))
+                    (*from, Mark::Plain, format!("sends itself {text}"))
                 }
                 Event::Receive { from, to, text } if from == to => {
-                    (*to, Mark::Plain, format!("hears from itself {text}"))
+                    (*to, Mark::Plain, format!("receives its own {text}"))
                 }
                 Event::Lose { from, to, text } if from == to => {
                     (*to, Mark::Plain, format!("loses its own {text}"))
@@ -518,18 +518,18 @@ impl<'a> Builder<'a> {
         let parts = [
             (
                 out.records.iter().any(|record| record.hue.is_some()),
-                "x@2: record x written in epoch 2, its colour.",
+                "x@2: record x, written in epoch 2. Colour shows the epoch.",
             ),
             (
                 out.watermarks.iter().any(|mark| mark.bar.is_some()),
-                "Underlined: committed, as far as the lane knows.",
+                "Underlined: known to this lane to be committed.",
             ),
             (
                 out.watermarks.iter().any(|mark| mark.line.is_some()),
-                "Upright green line: the high watermark.",
+                "Vertical green line: the high watermark.",
             ),
             (out.records.iter().any(|record| !record.flushed), "Dashed record: not on disk."),
-            (out.records.iter().any(|record| record.cut), "Struck record: cut off in this step."),
+            (out.records.iter().any(|record| record.cut), "Struck-out record: truncated in this step."),
             (out.rails.iter().any(|rail| rail.leads.is_some()), "Thick lane: leader."),
             (out.rails.iter().any(|rail| !rail.up), "Dashed lane: down."),
             (fates(Some(Fate::Again)), "Dashed arrow: delivered again."),

@@ -51,7 +51,7 @@ fn landmarks_and_loops_are_marked() {
     }
     let page = render(&samples::lasso());
     assert!(page.contains("The loop begins here"));
-    assert!(page.contains("<a href=\"#step-2\">And on from step 2, for ever.</a>"));
+    assert!(page.contains("<a href=\"#step-2\">Repeats from step 2 for ever.</a>"));
 }
 
 /// What changed in a step stands out, with what it was.
