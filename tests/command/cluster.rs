@@ -326,7 +326,7 @@ fn interrupt_stops_all_nodes_in_good_order() {
     let status = until("it ends", || cluster.process.try_wait().expect("its state"));
     assert_eq!(status.code(), Some(0), "{}", cluster.errors());
     let told = cluster.errors();
-    let (broker, controller) = (told.find("node 1: stopped"), told.find("node 2: told to stop"));
+    let (broker, controller) = (told.find("node 1: stopped"), told.find("node 2: stopping"));
     assert!(broker.is_some() && broker < controller, "{told}");
 }
 

@@ -54,7 +54,7 @@ fn product_that_does_not_start_is_one_message_with_cause_last_lines_and_cure() {
         ("command = ['./brokre']", &["n1 cannot run ./brokre in", "No such file", "Check node.command"]),
         (
             "command = 'echo no such flag >&2; exit 3'",
-            &["n1 ended by itself (exit status: 3)", "| no such flag"],
+            &["n1 exited unexpectedly (exit status: 3)", "| no such flag"],
         ),
         ("command = 'echo Address already in use; exit 1'", &["A port is in use", "{{port.NAME}}"]),
         ("command = 'true'", &["must keep running"]),
@@ -68,7 +68,7 @@ fn product_that_does_not_start_is_one_message_with_cause_last_lines_and_cure() {
         ),
         (
             "command = 'true'\n[[services]]\nname = 'store'\ncommand = 'echo full; exit 1'",
-            &["the service store ended by itself", "| full", "services.store.command"],
+            &["the service store exited unexpectedly", "| full", "services.store.command"],
         ),
         (&fixed, &[&format!("port {port} of n1 is in use"), "node.fixed_ports.client"]),
     ];
@@ -186,7 +186,7 @@ fn launched_nodes_obey_commands_and_end_when_the_launcher_is_killed() {
         ("kil n2", "expected start, kill"),
         ("kill", "found no node"),
         ("kill n2 n4", "expected a node: n1 to n3"),
-        ("kill n1", "n1 does not run"),
+        ("kill n1", "n1 is not running"),
         ("start n2", "n2 runs already"),
         ("cut n1 n2", "links cannot be cut"),
     ] {
@@ -206,7 +206,7 @@ fn launched_node_that_dies_ends_the_launcher_with_its_last_lines() {
     let _open = launcher.0.stdin.take();
     let output = launcher.0.wait_with_output().expect("its end");
     assert_eq!(output.status.code(), Some(1));
-    contains(&text(&output), &["n1 ended by itself", "| no disk"]);
+    contains(&text(&output), &["n1 exited unexpectedly", "| no disk"]);
 }
 
 #[test]
@@ -215,7 +215,7 @@ fn slow_cut_that_would_leak_is_skipped_with_the_port() {
     let leaking = REFERENCE.replace("{{advertised.controller}}", "{{port.controller}}");
     let (_, target) = write(leaking.replace("\"namespaces\", ", ""));
     let told = text(&command(&["conformance", "--target", &target, "IC-04"]).output().expect("it runs"));
-    contains(&told, &["1 skip", "past the proxies", "{{advertised.controller}}"]);
+    contains(&told, &["1 skip", "bypassing the proxies", "{{advertised.controller}}"]);
 }
 
 #[test]

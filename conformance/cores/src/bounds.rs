@@ -38,7 +38,7 @@ pub trait NamedBounds: Copy + fmt::Display + 'static {
         for (bound, (name, value)) in Self::TABLE.iter().zip(self.values()) {
             let (min, max) = (bound.min, (bound.max)(self));
             if !(min..=max).contains(&value) {
-                return Err(format!("{name}={value}: it may be {min} to {max}"));
+                return Err(format!("{name}={value}: expected {min} to {max}"));
             }
         }
         Ok(())

@@ -79,7 +79,7 @@ fn precedence(event: &Event) -> (Option<u64>, bool, Option<u64>) {
 }
 
 fn common_header(files: &[Lines]) -> Result<Document, String> {
-    let mut common = files.first().ok_or("no trace is given")?.header.clone();
+    let mut common = files.first().ok_or("no trace was given")?.header.clone();
     common.quorum.sort_unstable();
     let mut watched = Vec::new();
     for file in files {
@@ -92,7 +92,7 @@ fn common_header(files: &[Lines]) -> Result<Document, String> {
         common.votes &= header.votes;
         for node in header.watched.unwrap_or(header.quorum) {
             if watched.contains(&node) {
-                return Err(file.error(&format!("{node} is watched twice; give each node's events once")));
+                return Err(file.error(&format!("{node} is traced twice; give each node's events once")));
             }
             watched.push(node);
         }

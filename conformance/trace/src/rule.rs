@@ -21,7 +21,7 @@ const fn evidence(clause: &'static str, demand: &'static str) -> Rule {
     Rule { clause, demand, awaits_evidence: true }
 }
 
-pub(crate) const EPOCH_KEPT: Rule = invariant("kraft/epoch/7", "a node's epoch never goes back");
+pub(crate) const EPOCH_KEPT: Rule = invariant("kraft/epoch/7", "a node's epoch never decreases");
 pub(crate) const EPOCH_BEGUN: Rule =
     evidence("kraft/epoch/1", "only a candidate begins an epoch, one at a time");
 pub(crate) const LEADS_ONCE: Rule =
@@ -29,7 +29,7 @@ pub(crate) const LEADS_ONCE: Rule =
 pub(crate) const ABSTAINS: Rule = invariant("kraft/epoch/3", "a voter that lost its disk is an observer");
 pub(crate) const FOLLOWS_LEADER: Rule =
     evidence("kraft/epoch/4", "a node follows only another node that won its epoch");
-pub(crate) const ONE_VOTE: Rule = invariant("kraft/vote/1", "a voter votes once in an epoch");
+pub(crate) const ONE_VOTE: Rule = invariant("kraft/vote/1", "a voter votes once per epoch");
 pub(crate) const NEW_EPOCH: Rule =
     invariant("kraft/vote/1", "without pre-vote, a campaign begins a new epoch");
 pub(crate) const DESERVED_VOTE: Rule =
@@ -39,26 +39,29 @@ pub(crate) const ELECTED: Rule = evidence(
     "kraft/vote/5",
     "a leader needs votes in its epoch from a majority whose logs are not ahead of its own",
 );
-pub(crate) const ONE_LEADER: Rule = invariant("kraft/safety/1", "an epoch has one leader");
+pub(crate) const ONE_LEADER: Rule = invariant("kraft/safety/1", "an epoch has at most one leader");
 pub(crate) const APPEND_ONLY: Rule =
     invariant("kraft/safety/2", "a leader only appends, and only records of its epoch");
-pub(crate) const UNIQUE_RECORD: Rule = invariant("kraft/safety/3", "offset and epoch identify one record");
+pub(crate) const UNIQUE_RECORD: Rule =
+    invariant("kraft/safety/3", "an offset and an epoch identify one record");
 pub(crate) const LOG_MATCHING: Rule =
     invariant("kraft/safety/4", "a record follows the same records in every log");
 pub(crate) const COMPLETE_LEADER: Rule =
-    invariant("kraft/safety/5", "a leader holds all that earlier epochs committed");
+    invariant("kraft/safety/5", "a leader holds every record committed in earlier epochs");
 pub(crate) const COMMITTED_STAYS: Rule =
     invariant("kraft/safety/6", "below its high watermark a node holds the committed records");
 pub(crate) const MONOTONIC: Rule =
-    invariant("kraft/safety/7", "a running node's high watermark never goes back");
+    invariant("kraft/safety/7", "a running node's high watermark never decreases");
 pub(crate) const DURABLE: Rule = invariant("kraft/safety/8", "a majority keeps every committed record");
-pub(crate) const FROM_LEADER: Rule =
-    evidence("kraft/fetch/4", "a node takes records only as a follower, from the log of its epoch's leader");
+pub(crate) const FROM_LEADER: Rule = evidence(
+    "kraft/fetch/4",
+    "a node accepts records only as a follower, from the log of its epoch's leader",
+);
 pub(crate) const DIVERGED: Rule =
     invariant("kraft/fetch/3", "a follower truncates only records that its leader lacks");
 pub(crate) const OWN_EPOCH: Rule =
-    invariant("kraft/commit/1", "a leader moves its high watermark only past a record of its own epoch");
-pub(crate) const OPENS: Rule = invariant("kraft/commit/2", "a new leader appends a record at once");
+    invariant("kraft/commit/1", "a leader advances its high watermark only past a record of its own epoch");
+pub(crate) const OPENS: Rule = invariant("kraft/commit/2", "a new leader appends a record immediately");
 pub(crate) const REPLICATED: Rule =
     evidence("kraft/commit/3", "a leader commits only what a majority held in its epoch");
 pub(crate) const LEARNED: Rule =

@@ -122,7 +122,7 @@ impl Wire {
                 Err(fault) => return Err(fault),
             }
         }
-        Err(Fault::Unsupported(format!("the broker refuses the topic \"{topic}\": {refusal}")))
+        Err(Fault::Unsupported(format!("the broker rejects the topic \"{topic}\": {refusal}")))
     }
 
     /// Whether no node was disturbed and each lists all the others.
@@ -194,7 +194,7 @@ impl Wire {
             }
             tokio::time::sleep(LOOK).await;
         }
-        Err(Fault::Unsupported(format!("{why}, and creates no topic automatically")))
+        Err(Fault::Unsupported(format!("{why}, and does not create topics automatically")))
     }
 
     /// Notes it if a new topic's leader or replicas are not the ones that were asked for.
@@ -336,7 +336,7 @@ impl Wire {
                     Ok(Some(Err(refusal))) if refusal.passes() => last = refusal.fault().to_string(),
                     Ok(Some(Err(refusal))) => return Err(refusal.fault()),
                     Ok(None) => {
-                        let why = format!("the broker's answer to {} is empty", R::API.name());
+                        let why = format!("the broker's response to {} is empty", R::API.name());
                         return Err(Fault::Unsupported(why));
                     }
                     Err(silence @ Silence::Asking(ClientError::Unsupported { .. })) => {

@@ -56,7 +56,7 @@ fn check(code: i16) -> Result<(), Fault> {
 }
 
 fn no_partition() -> Fault {
-    Fault::InDoubt("the answer names no partition".to_owned())
+    Fault::InDoubt("the response names no partition".to_owned())
 }
 
 /// Version 0 of the consumer protocol: a subscription to one topic, or with `is_assignment` the assignment of its partition 0.
@@ -75,7 +75,7 @@ impl Cluster {
         what: impl AsyncFnOnce(&mut Wire) -> Result<T, Fault>,
     ) -> Result<T, Fault> {
         let done = self.of_node(node, async |wire| what(wire).await.map(Some))?;
-        done.ok_or_else(|| Fault::Refused(format!("{node} does not run")))
+        done.ok_or_else(|| Fault::Refused(format!("{node} is not running")))
     }
 
     fn request<R: Request + Clone>(

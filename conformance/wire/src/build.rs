@@ -125,7 +125,7 @@ impl Builder for Started {
         ids.sort_unstable();
         if !(1..).zip(&ids).all(|(number, id)| number == *id) {
             return Err(Fault::Unsupported(format!(
-                "nodes {ids:?}: they are called n1, n2, … without a gap"
+                "nodes {ids:?}: they must be named n1, n2, … with no gaps"
             )));
         }
         let (clients, config) = ClientSettings::split(setup)?;
@@ -161,7 +161,7 @@ impl Reached {
                 Ok((places, has_eligible_leaders)) if !places.is_empty() => {
                     return Ok(Self { bootstrap: bootstrap.to_owned(), places, has_eligible_leaders });
                 }
-                Ok(_) => causes.push(format!("{place} knows of no broker")),
+                Ok(_) => causes.push(format!("{place} reports no brokers")),
                 Err(error) => causes.push(error.to_string()),
             }
         }

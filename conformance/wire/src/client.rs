@@ -108,12 +108,12 @@ impl Wire {
             return Ok(Err(format!("there is no leader in epoch {epoch}")));
         };
         if !awake.contains(&leader) {
-            return Ok(Err(format!("{leader} leads in epoch {epoch}, and does not answer")));
+            return Ok(Err(format!("{leader} leads in epoch {epoch}, but does not respond")));
         }
         let stated = if self.dialect.has_epochs { epoch } else { -1 };
         let because = match self.list_offsets(leader, topic, CONSUMER, LATEST, stated).await {
             Err(silence) => passing(silence)?,
-            Ok(None) => "an empty answer".to_owned(),
+            Ok(None) => "an empty response".to_owned(),
             Ok(Some(said)) => match ErrorCode(said.error_code) {
                 ErrorCode::NONE | ErrorCode::OFFSET_NOT_AVAILABLE => return Ok(Ok((leader, stated))),
                 code => name(code),
@@ -207,7 +207,7 @@ impl Wire {
                 }
                 Some(Ok(Err(because))) => because,
                 Some(Err(fault)) => return Err(fault),
-                None => "nothing was answered in time".to_owned(),
+                None => "no response arrived in time".to_owned(),
             };
             if Instant::now() >= deadline {
                 return Err(Fault::Refused(format!("LEADER_NOT_AVAILABLE: {missing}")));
@@ -289,7 +289,7 @@ fn passing(silence: Silence) -> Result<String, Fault> {
 
 /// What an answer says that is of no use.
 fn refuses(node: Member, code: Option<i16>) -> String {
-    let said = code.map_or_else(|| "nothing of the partition".to_owned(), |code| name(ErrorCode(code)));
+    let said = code.map_or_else(|| "nothing about the partition".to_owned(), |code| name(ErrorCode(code)));
     format!("{node} says {said}")
 }
 
@@ -337,7 +337,7 @@ pub(crate) async fn send(
     let empty = || ClientError::InDoubt {
         place: to.place().to_owned(),
         api: "Produce",
-        because: "the answer names no partition".to_owned(),
+        because: "the response names no partition".to_owned(),
     };
     let partition = partition.ok_or_else(empty)?;
     match ErrorCode(partition.error_code) {

@@ -61,7 +61,7 @@ impl Wire {
         let name = api.name();
         Err(Fault::Unsupported(match self.dialect.given_up(api) {
             _ if self.dialect.has(api, version) => return Ok(()),
-            Some(why) => format!("the broker advertises {name} and does not answer it: {why}"),
+            Some(why) => format!("the broker advertises {name} but does not answer it: {why}"),
             None if self.dialect.has(api, 0) => format!("the broker has no {name} v{version} or later"),
             None => format!("the broker has no {name}"),
         }))
@@ -95,7 +95,7 @@ impl Wire {
         self.offers_question(&ask.question)?;
         if ask.question.topic() == Some("__cluster_metadata") {
             let has_kraft = self.has_controller_port() || self.dialect.has_quorum;
-            lacks(!has_kraft, "the broker has no KRaft, so __cluster_metadata is a name like any other")?;
+            lacks(!has_kraft, "the broker has no KRaft, so __cluster_metadata is an ordinary topic name")?;
         }
         match &ask.answer {
             Answer::Offset { .. } => self.needs(Api::ListOffsets, 4).and_then(|()| self.offers_epochs()),

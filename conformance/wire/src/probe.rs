@@ -53,12 +53,12 @@ fn refused(code: i16) -> Answer {
 }
 
 fn empty<T>(node: Member) -> Result<T, Fault> {
-    Err(Fault::Broken(format!("found an empty answer of {node}")))
+    Err(Fault::Broken(format!("found an empty response from {node}")))
 }
 
 fn short(number: i64) -> Result<i32, Fault> {
     i32::try_from(number)
-        .map_err(|_| Fault::Unsupported(format!("an epoch of {number}: it has 32 bits with a sign")))
+        .map_err(|_| Fault::Unsupported(format!("epoch {number}: it does not fit a signed 32-bit integer")))
 }
 
 fn maybe(number: Option<i64>) -> Result<i32, Fault> {
@@ -76,7 +76,8 @@ fn heard(node: Member, all: i16, of_log: Option<i16>) -> Result<Answer, Fault> {
 
 /// The clients' records of these bytes, as far as whole batches are there; and the offset behind the last.
 fn records(bytes: &[u8]) -> Result<(Vec<Stored>, Option<i64>), Fault> {
-    crate::records::read(bytes).map_err(|error| Fault::Broken(format!("an answer has batches with {error}")))
+    crate::records::read(bytes)
+        .map_err(|error| Fault::Broken(format!("a response has invalid batches: {error}")))
 }
 
 /// What a fetch says of its one partition.
@@ -278,7 +279,7 @@ impl Wire {
     async fn topic_id(&mut self, node: Member, topic: &str) -> Result<Uuid, Fault> {
         let answer = self.metadata(node, Some(topic)).await.map_err(Silence::fault)?;
         let found = answer.topics.into_iter().next().filter(|topic| topic.error_code == 0);
-        let unknown = || Fault::InDoubt(format!("{node} knows no topic {topic}"));
+        let unknown = || Fault::InDoubt(format!("{node} does not know the topic {topic}"));
         found.map(|topic| topic.topic_id).ok_or_else(unknown)
     }
 
@@ -327,11 +328,12 @@ impl Wire {
         let Question::AlterPartition { from, leader_epoch, partition_epoch, broker_epoch, isr, .. } =
             question
         else {
-            return Err(Fault::Broken(format!("{question} is no AlterPartition")));
+            return Err(Fault::Broken(format!("{question} is not an AlterPartition")));
         };
         let image = self.image(node).await?;
         let topic_id = image.topic_id(topic);
-        let topic_id = topic_id.ok_or_else(|| Fault::InDoubt(format!("{node} knows no topic {topic}")))?;
+        let topic_id =
+            topic_id.ok_or_else(|| Fault::InDoubt(format!("{node} does not know the topic {topic}")))?;
         let registered = |id: i32| image.broker(NodeId(id)).map_or(-1, |broker| broker.epoch);
         let mut members = Vec::new();
         for member in isr {
@@ -441,7 +443,8 @@ impl Wire {
     /// What the metadata log says that a node leads.
     async fn image(&mut self, node: Member) -> Result<Image, Fault> {
         let known = self.controller(node).await?;
-        let (leader, epoch) = known.ok_or_else(|| Fault::InDoubt(format!("{node} knows no controller")))?;
+        let (leader, epoch) =
+            known.ok_or_else(|| Fault::InDoubt(format!("{node} does not know of a controller")))?;
         Ok(self.metadata_log(leader, epoch).await?.0)
     }
 
@@ -471,7 +474,7 @@ impl Wire {
                 }
             };
             if found.snapshot_id.end_offset >= 0 || found.diverging_epoch.end_offset >= 0 {
-                return Err(unreadable(&"it begins with a snapshot, or is another now"));
+                return Err(unreadable(&"it begins with a snapshot, or has diverged"));
             }
             let start = found.log_start_offset.max(0);
             let mut end = at;

@@ -136,7 +136,7 @@ struct Message<'a> {
 
 impl<'a> Message<'a> {
     fn parse(bytes: &'a [u8]) -> Result<Self, String> {
-        let (message, crc) = Self::fields(bytes).ok_or("a message that is shorter than its fields")?;
+        let (message, crc) = Self::fields(bytes).ok_or("a message shorter than its fields")?;
         if crc != crc32fast::hash(&bytes[MAGIC_AT..]) {
             return Err(format!("a wrong checksum at offset {}", message.offset));
         }

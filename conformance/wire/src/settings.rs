@@ -45,7 +45,9 @@ impl ClientSettings {
     pub(crate) fn of_guest(setup: &Setup, system: &str) -> Result<Self, Fault> {
         let (clients, nodes) = Self::split(setup)?;
         if let Some((key, value)) = nodes.first_key_value() {
-            return Err(Fault::Unsupported(format!("{key}={value}: the {system} was configured by others")));
+            return Err(Fault::Unsupported(format!(
+                "{key}={value}: the suite did not start this {system}, so it cannot configure it"
+            )));
         }
         if clients.exact_names || clients.auto_create || clients.reconfig {
             return Err(Fault::Unsupported(format!(

@@ -330,7 +330,7 @@ impl Probes for Cluster {
     fn ask(&mut self, node: Member, question: &Question) -> Result<Answer, Fault> {
         let topic = question.topic().map(|topic| self.real(topic)).unwrap_or_default();
         let answer = self.of_node(node, async |wire| wire.probe(node, &topic, question).await.map(Some))?;
-        answer.ok_or_else(|| Fault::InDoubt(format!("{node} does not run")))
+        answer.ok_or_else(|| Fault::InDoubt(format!("{node} is not running")))
     }
 
     fn landmark(

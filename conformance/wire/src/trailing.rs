@@ -24,7 +24,9 @@ pub(crate) async fn ask(
 ) -> Result<MetadataResponse, Fault> {
     let answer = tokio::time::timeout(PATIENCE, exchange(address, request, count)).await;
     let answer = answer.unwrap_or_else(|elapsed| Err(elapsed.into()));
-    answer.map_err(|error| Fault::InDoubt(format!("{address}, asked with {count} trailing bytes: {error}")))
+    answer.map_err(|error| {
+        Fault::InDoubt(format!("{address}, sent a request with {count} trailing bytes: {error}"))
+    })
 }
 
 async fn exchange(

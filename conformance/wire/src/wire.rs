@@ -267,8 +267,7 @@ impl Wire {
             Door::Broker => (&mut seat.broker, Some(seat.place.broker_address())),
             Door::Controller => (&mut seat.controller, seat.place.controller_address()),
         };
-        let place =
-            place.ok_or_else(|| Fault::Unsupported(format!("{node} has no place of a controller")))?;
+        let place = place.ok_or_else(|| Fault::Unsupported(format!("{node} has no controller address")))?;
         if let Some(connection) = held.as_ref().filter(|connection| !connection.is_closed()) {
             return Ok(connection.clone());
         }

@@ -31,7 +31,7 @@ fn write_text(text: &mut String, state: &ClusterState) -> std::fmt::Result {
                 ends.join(" ")
             )?;
         }
-        (None, None) => writeln!(text, "quorum  no leader answers")?,
+        (None, None) => writeln!(text, "quorum  no leader responds")?,
     }
     if state.traffic.total() > 0 {
         let Traffic { quorum, brokers, sessions, ensemble } = state.traffic;
@@ -52,7 +52,7 @@ fn write_text(text: &mut String, state: &ClusterState) -> std::fmt::Result {
         writeln!(text, "{}", partition_words(partition))?;
     }
     if state.more_partitions {
-        writeln!(text, "and more partitions")?;
+        writeln!(text, "more partitions not shown")?;
     }
     Ok(())
 }

@@ -161,10 +161,12 @@ impl Supervisor {
                 self.state.traffic = self.links.traffic();
                 Ok(Done::status(self.state.clone()))
             }
-            Command::Start { node } => self.start(node).map(|()| Done::saying(format!("node {node} starts"))),
+            Command::Start { node } => {
+                self.start(node).map(|()| Done::saying(format!("node {node} is starting")))
+            }
             Command::Stop { node } => {
                 self.stop(node)?;
-                Ok(Done::saying(format!("node {node} stops")))
+                Ok(Done::saying(format!("node {node} is stopping")))
             }
             Command::Kill { node } => {
                 self.process_of(node)?;
@@ -302,7 +304,7 @@ impl Supervisor {
             let _ = news.send(News { node: id, generation, what: What::Overdue });
         });
         self.set(id, ProcessState::Stopping);
-        self.tell(format!("node {id}: told to stop"));
+        self.tell(format!("node {id}: stopping"));
         self.running.get_mut(&id).ok_or_else(|| format!("node {id} has no process"))
     }
 
@@ -325,7 +327,7 @@ impl Supervisor {
                 if self.state.node(id).is_some_and(|node| node.process == ProcessState::Starting) {
                     self.set(id, ProcessState::Running);
                 }
-                self.tell(format!("node {id}: serves"));
+                self.tell(format!("node {id}: serving"));
                 if self.served.insert(id) {
                     self.serving.push(id);
                 }

@@ -44,9 +44,9 @@ pub enum Ended {
 impl fmt::Display for Ended {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self {
-            Self::Doubt => "the service does not answer, and another may lead by now",
-            Self::SessionOver => "the session is over",
-            Self::OfferGone => "somebody has deleted the offer",
+            Self::Doubt => "the service is not responding, and another candidate may lead by now",
+            Self::SessionOver => "the session has ended",
+            Self::OfferGone => "the offer was deleted",
         })
     }
 }

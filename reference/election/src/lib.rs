@@ -68,7 +68,7 @@ use zookeeper_client::{Acls, Client, CreateMode};
 #[non_exhaustive]
 pub enum Error {
     /// No server answered within the session's time.
-    #[error("{servers}: no session: {cause}; are these servers up, and do they reach a majority?")]
+    #[error("{servers}: no session: {cause}; are these servers up, and do they have a quorum?")]
     Unreachable {
         /// Where it was looked for.
         servers: String,
@@ -76,10 +76,10 @@ pub enum Error {
         cause: zookeeper_client::Error,
     },
     /// The session is over, and its offer with it. Make a new one.
-    #[error("the session is over, and the offer with it; make a new offer")]
+    #[error("the session has ended, and its offer is gone; make a new offer")]
     SessionOver,
     /// The session lives, but somebody has deleted its offer. Make a new one.
-    #[error("somebody has deleted the offer {0}; make a new one")]
+    #[error("the offer {0} was deleted; make a new one")]
     OfferGone(String),
     /// The service refused.
     #[error("{path}: {cause}")]

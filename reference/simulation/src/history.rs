@@ -110,7 +110,7 @@ impl History {
             Some(last) if last >= at && !tainted => Err(Violation::new(
                 Invariant::History,
                 format!("client {client} has batch {number} acknowledged at offset {at}"),
-                format!("an offset beyond {last}, where the one it sent before was acknowledged"),
+                format!("an offset above {last}, where its previous batch was acknowledged"),
             )),
             _ => Ok(()),
         }
@@ -148,7 +148,7 @@ impl History {
         else {
             return wrong(
                 format!("a consumer reads record {index} of batch {number} at offset {offset}"),
-                "a record that somebody sent there".to_owned(),
+                "a record that a producer sent there".to_owned(),
             );
         };
         if tainted {
@@ -156,15 +156,15 @@ impl History {
         }
         if sent.outcome == Outcome::Refused {
             return wrong(
-                format!("a consumer reads batch {number} at offset {offset}, which was refused"),
-                "nothing that was refused".to_owned(),
+                format!("a consumer reads batch {number} at offset {offset}, which was rejected"),
+                "no rejected batch".to_owned(),
             );
         }
         let base = offset - Offset::from(index);
         let first = *sent.read_at.get_or_insert(base);
         if first != base {
             return wrong(
-                format!("a consumer reads batch {number} at offset {base}, and at {first} before"),
+                format!("a consumer reads batch {number} at offset {base}, and earlier at {first}"),
                 "each batch once, however often it was sent".to_owned(),
             );
         }
@@ -219,7 +219,7 @@ impl History {
                 return Err(Violation::new(
                     Invariant::History,
                     format!("batch {number}, acknowledged at offset {at} with acks={}, is lost", sent.acks),
-                    "all that was acknowledged to be there in the end",
+                    "every acknowledged batch to survive",
                 ));
             }
         }
@@ -243,7 +243,7 @@ mod tests {
         history.read(1, 5, number, 0, false).expect("once");
         history.read(1, 5, number, 0, false).expect("the same again");
         let violation = history.read(1, 7, number, 0, false).expect_err("doubled");
-        assert!(violation.found.contains("at offset 7, and at 5 before"), "{violation}");
+        assert!(violation.found.contains("at offset 7, and earlier at 5"), "{violation}");
     }
 
     #[test]

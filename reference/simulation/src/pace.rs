@@ -60,18 +60,18 @@ pub const TROUBLES: &[Trouble] = &[
         timing: |timing| timing.quorum_pre_vote = false,
         ..trouble("the same, without pre-votes", |it| vec![killed(it.controller, 10)])
     },
-    trouble("the active controller stops in good order", |it| vec![stopped(it.controller, 10)]),
+    trouble("the active controller shuts down cleanly", |it| vec![stopped(it.controller, 10)]),
     Trouble {
         controllers: 5,
         ..trouble(
-            "of five controllers the active one stops in good order, and another stands still for 10 s",
+            "the active one of five controllers shuts down cleanly, and another is paused for 10 s",
             |it| {
                 let pause = Fault::Pause { node: it.voters[0], for_us: 10 * SECOND_US };
                 vec![pause, stopped(it.controller, 10)]
             },
         )
     },
-    trouble("the active controller hears nobody for 10 s", |it| {
+    trouble("the active controller receives nothing for 10 s", |it| {
         let (from, to) = (it.voters.clone(), vec![it.controller]);
         vec![Fault::Cut { from, to, both_ways: false, for_us: 10 * SECOND_US }]
     }),
@@ -80,34 +80,34 @@ pub const TROUBLES: &[Trouble] = &[
         timing: |timing| timing.quorum_pre_vote = false,
         ..trouble("the same, without pre-votes", cut_off)
     },
-    trouble("of three controllers one is left for 10 s", |it| {
+    trouble("only one of three controllers runs for 10 s", |it| {
         vec![killed(it.controller, 10), killed(it.voters[0], 10)]
     }),
-    trouble("all controllers are killed, and start again after 1 s", all_controllers_killed),
+    trouble("all controllers are killed, and restart after 1 s", all_controllers_killed),
     Trouble {
         timing: |timing| timing.quorum_pre_vote = false,
         ..trouble("the same, without pre-votes", all_controllers_killed)
     },
     Trouble {
         mischief: Some((MischiefKind::Lost, Among::Controllers)),
-        ..trouble("one message of a hundred between controllers is lost", |_| Vec::new())
+        ..trouble("1% of the messages between controllers are lost", |_| Vec::new())
     },
     trouble("the partition's leader is killed", |it| vec![killed(it.leader, 20)]),
-    trouble("the partition's leader stops in good order", |it| vec![stopped(it.leader, 10)]),
+    trouble("the partition's leader shuts down cleanly", |it| vec![stopped(it.leader, 10)]),
     trouble("a follower is killed", |it| vec![killed(it.followers[0], 20)]),
-    trouble("a follower does not reach its leader for 40 s", |it| {
+    trouble("a follower cannot reach its leader for 40 s", |it| {
         let (from, to) = (vec![it.followers[0]], vec![it.leader]);
         vec![Fault::Cut { from, to, both_ways: true, for_us: 40 * SECOND_US }]
     }),
     Trouble {
         timing: |timing| timing.replica_lag_time_max = 1_000,
-        ..trouble("a follower stands still for 3 s, `replica.lag.time.max.ms` is 1 s", |it| {
+        ..trouble("a follower is paused for 3 s, `replica.lag.time.max.ms` is 1 s", |it| {
             vec![Fault::Pause { node: it.followers[0], for_us: 3 * SECOND_US }]
         })
     },
     Trouble {
         mischief: Some((MischiefKind::Broken, Among::All)),
-        ..trouble("one message of a hundred breaks its connection", |_| Vec::new())
+        ..trouble("1% of the messages break their connection", |_| Vec::new())
     },
 ];
 

@@ -18,11 +18,11 @@ impl fmt::Display for UnknownFlaw {
         match self {
             UnknownFlaw::Id(id) => {
                 let known: Vec<&str> = flaws().map(|(id, _)| id).collect();
-                write!(f, "no flaw of the reference is called {id}; there are {}", known.join(", "))
+                write!(f, "the reference has no flaw {id}; it has {}", known.join(", "))
             }
             UnknownFlaw::NotBuilt(id) => write!(
                 f,
-                "the flaw {id} is not in this build; build the flaws in with `cargo build --release --features flaws`"
+                "the flaw {id} is not in this build; rebuild with `cargo build --release --features flaws`"
             ),
         }
     }

@@ -19,11 +19,7 @@ pub fn run(scenario: &Scenario, trace: bool) -> Result<Outcome, UnknownFlaw> {
     let rules = rules(scenario.flaw.as_deref())?;
     let mut world = World::new(scenario.clone(), rules, trace);
     let result = catch_unwind(AssertUnwindSafe(|| world.run())).unwrap_or_else(|panic| {
-        Err(Violation::new(
-            Invariant::Panic,
-            format!("a panic: {}", message(&*panic)),
-            "assertions that hold",
-        ))
+        Err(Violation::new(Invariant::Panic, format!("a panic: {}", message(&*panic)), "no panic"))
     });
     Ok(world.outcome(result))
 }
@@ -31,7 +27,7 @@ pub fn run(scenario: &Scenario, trace: bool) -> Result<Outcome, UnknownFlaw> {
 /// What a panic said.
 pub(crate) fn message(panic: &(dyn Any + Send)) -> String {
     let text = panic.downcast_ref::<&str>().map(|text| (*text).to_owned());
-    text.or_else(|| panic.downcast_ref::<String>().cloned()).unwrap_or_else(|| "without a word".to_owned())
+    text.or_else(|| panic.downcast_ref::<String>().cloned()).unwrap_or_else(|| "(no message)".to_owned())
 }
 
 /// What many seeds came to.

@@ -254,7 +254,7 @@ impl Stage {
         let world = &mut self.world;
         let result = catch_unwind(AssertUnwindSafe(|| act(world))).unwrap_or_else(|panic| {
             let found = format!("a panic: {}", message(&*panic));
-            Err(Violation::new(Invariant::Panic, found, "assertions that hold"))
+            Err(Violation::new(Invariant::Panic, found, "no panic"))
         });
         result.inspect_err(|violation| self.violation = Some(violation.clone()))
     }

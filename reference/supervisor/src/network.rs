@@ -172,7 +172,7 @@ fn wait_for(holder: u32) -> io::Result<()> {
     let deadline = Instant::now() + PATIENCE;
     while namespace(&holder.to_string()) == namespace("self") {
         if Instant::now() >= deadline {
-            return Err(io::Error::other("unshare made no namespace"));
+            return Err(io::Error::other("unshare did not create a namespace"));
         }
         std::thread::sleep(Duration::from_millis(5));
     }

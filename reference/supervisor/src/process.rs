@@ -127,7 +127,7 @@ impl Process {
             self.send(&members, Signal::KILL)?;
             while self.exited()?.is_none() || members.iter().any(Member::still_runs) {
                 if Instant::now() >= deadline {
-                    return Err(io::Error::other(format!("it still runs {DYING:?} after SIGKILL")));
+                    return Err(io::Error::other(format!("it is still running {DYING:?} after SIGKILL")));
                 }
                 std::thread::sleep(LOOK);
             }

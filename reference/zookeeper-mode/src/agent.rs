@@ -210,7 +210,7 @@ impl Agent {
     fn expire(&mut self) {
         for (_, purpose) in std::mem::take(&mut self.asked) {
             if let Purpose::Register(token) | Purpose::SeeRegistration(token) = purpose {
-                let refusal = not_registered("the session with ZooKeeper has ended");
+                let refusal = not_registered("the ZooKeeper session has ended");
                 self.out.push(registration(token, Err(refusal)));
             }
         }
@@ -222,7 +222,7 @@ impl Agent {
     fn resign(&mut self) {
         self.seat = Seat::Unknown;
         if let Some(elected) = self.elected.take() {
-            self.out.report(format!("no controller any more; it was in epoch {}", elected.epoch()));
+            self.out.report(format!("no longer the controller; was controller in epoch {}", elected.epoch()));
             elected.end(self.now, &mut self.out);
         }
     }
@@ -262,7 +262,7 @@ impl Agent {
                         let node = nodes.first().and_then(Option::as_ref);
                         member::registered(self.rules, id, session, node)
                     }
-                    _ => Err(not_registered("ZooKeeper did not answer")),
+                    _ => Err(not_registered("ZooKeeper did not respond")),
                 };
                 self.registered = registered.as_ref().ok().copied();
                 self.out.push(registration(token, registered));
@@ -380,7 +380,7 @@ impl Agent {
     /// A broker is alive while its session is. One that wants to stop has its leaderships moved first.
     fn heartbeat(&mut self, token: Token, heartbeat: Heartbeat) {
         if self.registered != Some(heartbeat.broker_epoch) {
-            let refusal = not_registered("its session with ZooKeeper has ended");
+            let refusal = not_registered("its ZooKeeper session has ended");
             let response = Some(ControllerResponse::Heartbeat(Err(refusal)));
             return self.out.push(Effect::Reply { token, response });
         }
@@ -429,7 +429,7 @@ impl Agent {
             let effect = match still_led {
                 Ok(led) => standing(token, false, led.is_empty()),
                 Err(code) => {
-                    let message = format!("the controller does not move its leaderships: {code}");
+                    let message = format!("the controller did not move its partition leaderships: {code}");
                     let refusal = ControllerError { code: ErrorCode::NOT_CONTROLLER.0, message };
                     let response = Some(ControllerResponse::Heartbeat(Err(refusal)));
                     Effect::Reply { token, response }

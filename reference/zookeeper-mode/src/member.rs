@@ -69,13 +69,13 @@ pub(crate) fn registered(
             Ok(node.stat.czxid)
         }
         Some(node) => refused(format!(
-            "{} belongs to the session {:#x}, this broker's is {session:#x}. A former process's node goes when its session ends; if another \
-             broker has the id {}, stop one of them",
+            "{} belongs to session {:#x}, but this broker's is {session:#x}. A previous process's node is \
+             deleted when its session ends; if another broker has the id {}, stop one of them",
             tree::broker(id),
             node.stat.owner,
             id.0
         )),
-        None => refused(format!("{} is not there yet", tree::broker(id))),
+        None => refused(format!("{} does not exist yet", tree::broker(id))),
     }
 }
 
@@ -95,8 +95,8 @@ pub(crate) fn looked(
     timestamp_ms: i64,
     answer: &Answer,
 ) -> Result<Look, String> {
-    let Answer::Nodes(nodes) = answer else { return Err(format!("an unexpected answer: {answer:?}")) };
-    let [seat, epoch] = &nodes[..] else { return Err(format!("an unexpected answer: {answer:?}")) };
+    let Answer::Nodes(nodes) = answer else { return Err(format!("an unexpected response: {answer:?}")) };
+    let [seat, epoch] = &nodes[..] else { return Err(format!("an unexpected response: {answer:?}")) };
     let found = match epoch {
         Some(node) => {
             let epoch =

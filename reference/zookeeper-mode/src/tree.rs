@@ -126,7 +126,7 @@ fn number<T: TryFrom<i64>>(object: &Map<String, Value>, key: &str) -> Result<T, 
 
 fn text<'a>(object: &'a Map<String, Value>, key: &str) -> Result<&'a str, String> {
     let value = object.get(key).and_then(Value::as_str);
-    value.ok_or_else(|| format!("found {key} {:?}, expected a text", object.get(key)))
+    value.ok_or_else(|| format!("found {key} {:?}, expected a string", object.get(key)))
 }
 
 fn nodes(value: Option<&Value>) -> Result<Vec<NodeId>, String> {
@@ -244,7 +244,7 @@ pub fn decode_broker(data: &[u8]) -> Result<Broker, String> {
     let endpoints = listed.map(|listed| listed.iter().map(endpoint).collect::<Option<Vec<Endpoint>>>());
     let endpoints = endpoints.flatten().ok_or_else(|| {
         format!(
-            "found the endpoints {:?}, expected such as [\"PLAINTEXT://host:9092\"]",
+            "found the endpoints {:?}, expected a list such as [\"PLAINTEXT://host:9092\"]",
             object.get("endpoints")
         )
     })?;

@@ -52,19 +52,20 @@ pub(super) fn claims(model: &[Held<Isr>], bounds: &Bounds) -> Vec<Claim<Partitio
     claims.push(Claim::always(
         "refines-isr",
         "isr/refinement/1",
-        "each step of cores and controller is a step of the model, a short fixed row of them, or none",
+        "each step of the cores and the controller maps to one model step, a short fixed sequence of them, \
+         or none",
         holds::<_, STRAYS>,
     ));
     claims.push(Claim::always(
         "leader-high-watermark-monotone",
         "isr/commit/1",
-        "the high watermark of who leads on does not fall",
+        "a leader's high watermark never decreases while it leads",
         holds::<_, HIGH_WATERMARK_BACK>,
     ));
     claims.push(Claim::always(
         "promised-is-committed",
         "isr/produce/1",
-        "a producer with acks=all is told that a record is safe only once it is committed by enough",
+        "a record with acks=all is acknowledged only once it is committed on enough replicas",
         holds::<_, PROMISED_TOO_SOON>,
     ));
     claims.extend(witnesses(bounds));
@@ -78,7 +79,7 @@ fn witnesses(bounds: &Bounds) -> Vec<Claim<PartitionCores>> {
         witnesses.push(Claim::sometimes(
             "shrunk",
             "isr/isr/5",
-            "the controller has taken a smaller ISR, and its leader knows",
+            "the controller has accepted a smaller ISR, and the leader knows it",
             |model: &PartitionCores, state: &State| {
                 let all = usize::from(model.bounds.replicas);
                 model.all(state).any(|replica| {
@@ -100,7 +101,7 @@ fn witnesses(bounds: &Bounds) -> Vec<Claim<PartitionCores>> {
         witnesses.push(Claim::sometimes(
             "expanded",
             "isr/isr/1",
-            "after two changes all are in the ISR",
+            "after two changes, all replicas are in the ISR",
             |model: &PartitionCores, state: &State| {
                 let partition = &model.register(state).partition;
                 partition.partition_epoch > 1 && partition.isr.len() == usize::from(model.bounds.replicas)
@@ -122,7 +123,7 @@ fn witnesses(bounds: &Bounds) -> Vec<Claim<PartitionCores>> {
         witnesses.push(Claim::sometimes(
             "refused",
             "isr/isr/3",
-            "the controller refuses a member that is not eligible",
+            "the controller rejects an ineligible member",
             |model: &PartitionCores, state: &State| {
                 state.in_flight().any(|name| {
                     let ineligible = Err(PartitionError::IneligibleReplica);
@@ -156,7 +157,7 @@ fn witnesses_of_elections(bounds: &Bounds) -> Vec<Claim<PartitionCores>> {
         Claim::sometimes(
             "zombie",
             "isr/fetch/1",
-            "two replicas presume to lead",
+            "two replicas believe that they lead",
             |model: &PartitionCores, state: &State| {
                 model.all(state).filter(|replica| replica.leads()).count() > 1
             },
@@ -166,7 +167,7 @@ fn witnesses_of_elections(bounds: &Bounds) -> Vec<Claim<PartitionCores>> {
         witnesses.push(Claim::sometimes(
             "nobody-leads",
             "isr/elr/1",
-            "a replica has learned that nobody leads",
+            "a replica has learned that there is no leader",
             |model: &PartitionCores, state: &State| {
                 model.all(state).any(|replica| replica.role() == Some(Role::Leaderless))
             },
@@ -176,7 +177,7 @@ fn witnesses_of_elections(bounds: &Bounds) -> Vec<Claim<PartitionCores>> {
         witnesses.push(Claim::sometimes(
             "preferred-again",
             "isr/elect/2",
-            "the first replica leads again, while who led before it still believes that it does",
+            "the first replica leads again, while the previous leader still believes that it leads",
             |model: &PartitionCores, state: &State| {
                 let first = model.replica(state, 0);
                 let others = model.all(state).filter(|replica| replica.index != 0 && replica.leads());
@@ -188,7 +189,7 @@ fn witnesses_of_elections(bounds: &Bounds) -> Vec<Claim<PartitionCores>> {
         witnesses.push(Claim::sometimes(
             "truncated",
             "isr/truncate/1",
-            "a follower has cut records",
+            "a follower has truncated records",
             |_, state: &State| state.stain & STAIN_TRUNCATED != 0,
         ));
     }

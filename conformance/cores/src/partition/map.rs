@@ -297,15 +297,15 @@ impl PartitionCores {
                 walk.inject(
                     fetched,
                     |slot| ModelAction::HandleResponse { slot },
-                    "an answer is taken that its receiver does not wait for",
+                    "a replica accepts a response that it is not waiting for",
                 )
             }
             Body::Altered { result: Ok(partition), .. } => walk.learn(to, partition, after),
             Body::Altered { asked, result: Err(PartitionError::IneligibleReplica) } => {
                 walk.hear_refusal(to, asked)
             }
-            Body::Altered { .. } => Err("a refusal that says nothing of the proposal changes something"),
-            Body::Alter(_) => Err("a replica is asked for another ISR"),
+            Body::Altered { .. } => Err("a rejection that does not decide the proposal changes the state"),
+            Body::Alter(_) => Err("an AlterPartition is sent to a replica"),
         }
     }
 }
@@ -367,17 +367,20 @@ impl Walk<'_> {
     /// What happens at a replica without a message.
     fn happen(&mut self, index: u8, event: Event, after: &Node) -> Result<(), Refusal> {
         match event {
-            Event::Produce(_) => {
-                self.take(ModelAction::Produce { leader: index }, "only a leader takes a record")
-            }
+            Event::Produce(_) => self.take(
+                ModelAction::Produce { leader: index },
+                "a replica that is not the leader accepts a record",
+            ),
             Event::Lag(_) => self.propose(index, after),
             Event::Fetch | Event::Retry => Ok(()),
-            Event::ShutDown => self.take(ModelAction::ShutDown { node: index }, "a running broker stops"),
+            Event::ShutDown => {
+                self.take(ModelAction::ShutDown { node: index }, "a broker shuts down that is not running")
+            }
             Event::Crash { kept } => {
-                self.take(ModelAction::Crash { node: index, keep: kept }, "so many may not crash at a time")
+                self.take(ModelAction::Crash { node: index, keep: kept }, "too many replicas crash at a time")
             }
             Event::Start => {
-                self.take(ModelAction::Restart { node: index }, "a broker comes back that was not fenced")
+                self.take(ModelAction::Restart { node: index }, "a broker returns without having been fenced")
             }
         }
     }
@@ -397,7 +400,7 @@ impl Walk<'_> {
         }
         let newest = self.at.controller;
         self.at.controller = self.state.partition(newest, partition);
-        self.take(ModelAction::Learn { node: index }, "old metadata are taken")?;
+        self.take(ModelAction::Learn { node: index }, "stale metadata is applied")?;
         self.at.controller = newest;
         self.forget_leaders();
         Ok(())
@@ -416,7 +419,8 @@ impl Walk<'_> {
         self.inject(
             fetch,
             |slot| ModelAction::HandleFetch { slot },
-            "a fetch is served that is of another epoch, of an older incarnation, or not for a leader",
+            "a fetch is served although it is from another epoch or an older incarnation, or the receiver \
+             is not a leader",
         )?;
         self.answer = self.sent();
         Ok(())
@@ -430,7 +434,7 @@ impl Walk<'_> {
         }
         let changed = after.pending() ^ node.isr();
         if node.pending() != 0 || changed.count_ones() != 1 {
-            return Err("a proposal is not one member more or less, or not the only one");
+            return Err("a proposal does not add or remove exactly one member, or another proposal is open");
         }
         let follower = changed.trailing_zeros() as u8;
         let action = if node.isr() & changed == 0 {
@@ -441,7 +445,7 @@ impl Walk<'_> {
         let newest = self.at.controller;
         let (epoch, partition_epoch) = (node.epoch, node.partition_epoch);
         self.at.controller = Controller { epoch, leader, partition_epoch, ..newest };
-        self.take(action, "a member is proposed that has not caught up, or one dropped that has")?;
+        self.take(action, "a proposal adds a member that has not caught up, or drops one that has")?;
         self.at.controller = newest;
         self.proposed = self.sent();
         Ok(())
@@ -454,17 +458,17 @@ impl Walk<'_> {
                 let successor = if self.at.controller.leader == node { after.leader } else { NOBODY };
                 self.take(
                     ModelAction::Fence { node, successor },
-                    "a broker is fenced and somebody else leads than may",
+                    "fencing a broker leaves a leader that the model does not allow",
                 )?;
             }
             Request::Heartbeat(node) if self.at.controller.fenced & !after.fenced & 1 << node != 0 => {
-                self.take(ModelAction::Unfence { node }, "a broker is unfenced that does not run")?;
+                self.take(ModelAction::Unfence { node }, "a broker that is not running is unfenced")?;
             }
             // Registration is part of the start.
             Request::Heartbeat(_) | Request::Alter(_) | Request::Register { .. } | Request::Prefer => {}
         }
         if after.epoch > self.at.controller.epoch {
-            self.take(ModelAction::Elect { node: after.leader }, "somebody is elected who may not lead")?;
+            self.take(ModelAction::Elect { node: after.leader }, "an ineligible replica is elected")?;
         }
         Ok(())
     }
@@ -485,14 +489,20 @@ impl Walk<'_> {
         if (before.leader, before.epoch, before.partition_epoch)
             != (alter.from(), alter.epoch(), alter.high())
         {
-            return Err("the controller takes a proposal that is not of its newest state");
+            return Err("the controller accepts a proposal that is not based on its latest state");
         }
-        self.inject(alter, |slot| ModelAction::HandleAlter { slot }, "the controller takes a proposal")?;
+        self.inject(
+            alter,
+            |slot| ModelAction::HandleAlter { slot },
+            "the controller accepts a proposal that the model does not",
+        )?;
         let is_refused = self.at.controller.isr == before.isr;
         self.sent();
         match (is_refused, is_ineligible) {
-            (true, false) => Err("the controller takes a member that is fenced or of an older incarnation"),
-            (false, true) => Err("the controller refuses a member that is eligible"),
+            (true, false) => {
+                Err("the controller accepts a member that is fenced or from an older incarnation")
+            }
+            (false, true) => Err("the controller rejects an eligible member"),
             _ => Ok(()),
         }
     }
@@ -504,9 +514,13 @@ impl Walk<'_> {
         if (node.epoch, node.partition_epoch, node.pending())
             != (refusal.epoch(), refusal.high(), refusal.low())
         {
-            return Err("a leader takes a refusal that is not of its proposal");
+            return Err("a leader accepts the rejection of another proposal");
         }
-        self.inject(refusal, |slot| ModelAction::HandleRefusal { slot }, "a leader takes a refusal")
+        self.inject(
+            refusal,
+            |slot| ModelAction::HandleRefusal { slot },
+            "a leader accepts a rejection that the model does not",
+        )
     }
 
     /// What a replica says.
@@ -520,28 +534,30 @@ impl Walk<'_> {
                 if asking.sent() == Some(said) {
                     Ok(())
                 } else {
-                    Err("a fetch is not from the end of its sender's log, or not of its epochs")
+                    Err("a fetch does not match its sender's log end or epochs")
                 }
             }
             Body::Fetched { answer, .. } if answer.error.is_some() => Ok(()),
             Body::Fetched { asked, answer, record } => {
                 let Some(expected) = self.answer else { return Ok(()) };
                 let said = self.state.fetched(message, expected.broker_epoch(), asked, answer, *record);
-                if said == expected { Ok(()) } else { Err("an answer to a fetch is not the model's") }
+                if said == expected { Ok(()) } else { Err("a fetch response differs from the model's") }
             }
             Body::Alter(asked) => {
                 let said = self.state.alter(ALTER, asked);
                 let own = (said.epoch(), said.high(), said.low());
                 if self.proposed.is_some_and(|proposed| proposed != said) {
-                    return Err("a proposal states other broker epochs than its leader knows by fetches");
+                    return Err(
+                        "a proposal's broker epochs differ from those that its leader learned from fetches",
+                    );
                 }
                 if own == (after.epoch, after.partition_epoch, after.pending()) {
                     Ok(())
                 } else {
-                    Err("a proposal is asked for that is not open")
+                    Err("an AlterPartition is sent for a proposal that is not open")
                 }
             }
-            Body::Altered { .. } => Err("a replica answers for the controller"),
+            Body::Altered { .. } => Err("a replica responds in place of the controller"),
         }
     }
 
@@ -549,7 +565,7 @@ impl Walk<'_> {
     fn reached(&self, after: &isr::State) -> Result<(), Refusal> {
         for (at, is) in self.at.nodes.iter().zip(&after.nodes) {
             if (at.status, at.epoch) != (is.status, is.epoch) {
-                return Err("role or epoch differ");
+                return Err("the role or epoch differs");
             }
             if at.log != is.log {
                 return Err("the log differs");
@@ -558,17 +574,17 @@ impl Walk<'_> {
                 return Err("the high watermark differs");
             }
             if (at.isr_pending, at.partition_epoch) != (is.isr_pending, is.partition_epoch) {
-                return Err("ISR or proposal differ");
+                return Err("the ISR or proposal differs");
             }
             if (at.start, at.followers) != (is.start, is.followers) {
-                return Err("what a leader knows of its followers differs");
+                return Err("a leader's view of its followers differs");
             }
         }
         if self.at.controller != after.controller {
-            return Err("what the controller has decided differs");
+            return Err("the controller's decisions differ");
         }
         if self.at.ghost != after.ghost {
-            return Err("what was acknowledged, exposed or went wrong differs");
+            return Err("the ghost variables differ (acknowledged records, exposed records or violations)");
         }
         Ok(())
     }

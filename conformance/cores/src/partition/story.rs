@@ -27,9 +27,9 @@ impl Storyboard for PartitionCores {
         for (request, register) in &course.decisions {
             let text = match request {
                 Request::Expire(broker) => format!("the session of {} ends", id_of(*broker)),
-                Request::Heartbeat(broker) => format!("hears of {}", id_of(*broker)),
+                Request::Heartbeat(broker) => format!("gets a heartbeat from {}", id_of(*broker)),
                 Request::Register { broker, .. } => format!("registers {}", id_of(*broker)),
-                Request::Prefer => "lets the preferred replica lead".to_owned(),
+                Request::Prefer => "elects the preferred replica".to_owned(),
                 Request::Alter(_) => "decides on the proposal".to_owned(),
             };
             events.push(self.told(CONTROLLER, Mark::Plain, text));
@@ -46,7 +46,7 @@ impl Storyboard for PartitionCores {
         self.tell_sent(before, *action, &course, after, &mut events);
         if let Err(refusal) = self.refines(before, *action, &course, after, &self.picture(after)) {
             let lane = course.reaction.map_or(CONTROLLER, |(replica, _)| replica);
-            events.push(self.told(lane, Mark::Plain, format!("no step of the model: {refusal}")));
+            events.push(self.told(lane, Mark::Plain, format!("matches no model step: {refusal}")));
         }
         events
     }
@@ -74,10 +74,10 @@ impl PartitionCores {
         match action {
             Action::At { replica, event } => {
                 let (mark, text) = match event {
-                    Event::Produce(_) => (Mark::Plain, "a producer's record arrives".to_owned()),
+                    Event::Produce(_) => (Mark::Plain, "receives a producer's record".to_owned()),
                     Event::Fetch => return,
                     Event::Lag(follower) => (Mark::Timeout, format!("finds {} lagging", id_of(follower))),
-                    Event::Retry => (Mark::Timeout, "asks the controller again".to_owned()),
+                    Event::Retry => (Mark::Timeout, "resends its proposal to the controller".to_owned()),
                     Event::ShutDown => (Mark::Crash, "shuts down cleanly".to_owned()),
                     Event::Crash { kept } => (Mark::Crash, format!("crashes; {kept} records survive")),
                     Event::Start => (Mark::Restart, "starts".to_owned()),
@@ -93,7 +93,7 @@ impl PartitionCores {
                 events.push(Told::Lose { from, to, text });
             }
             Action::Learn { replica } => {
-                events.push(self.told(replica, Mark::Plain, "learns what was decided".to_owned()));
+                events.push(self.told(replica, Mark::Plain, "learns the controller's decision".to_owned()));
             }
             Action::Fence { .. } | Action::Unfence { .. } | Action::Prefer => {}
         }

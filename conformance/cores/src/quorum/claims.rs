@@ -35,7 +35,7 @@ pub(super) fn claims(model: &[Held<Kraft>], bounds: &Bounds) -> Vec<Claim<Quorum
     claims.push(Claim::always(
         "refines-kraft",
         "kraft/refinement/1",
-        "each step of the cores is a step of the model, a short fixed row of them, or none",
+        "each step of the cores maps to one model step, a short fixed sequence of them, or none",
         holds::<_, REFINES>,
     ));
     claims.extend(witnesses(bounds));
@@ -57,7 +57,7 @@ fn witnesses(bounds: &Bounds) -> Vec<Claim<QuorumCores>> {
         Claim::sometimes(
             "follower-learns-high-watermark",
             "kraft/commit/5",
-            "a follower's high watermark moves",
+            "a follower's high watermark advances",
             |model: &QuorumCores, state: &State| {
                 model.all(state).any(|voter| {
                     voter.core.role() == RoleName::Follower
@@ -86,7 +86,7 @@ fn witnesses(bounds: &Bounds) -> Vec<Claim<QuorumCores>> {
         witnesses.push(Claim::sometimes(
             "two-leaders-of-different-epochs",
             "kraft/epoch/1",
-            "an old leader does not know yet that there is a new one",
+            "an old leader does not yet know that there is a new one",
             |model: &QuorumCores, state: &State| {
                 let mut epochs = model.leaders(state).map(|leader| leader.core.epoch());
                 epochs.next().is_some_and(|first| epochs.any(|other| other != first))
@@ -103,7 +103,7 @@ fn witnesses(bounds: &Bounds) -> Vec<Claim<QuorumCores>> {
         witnesses.push(Claim::sometimes(
             "loss-ahead",
             "kraft/flush/1",
-            "a voter that may crash holds records that the crash takes",
+            "a voter that may crash holds records that the crash would lose",
             |model: &QuorumCores, state: &State| {
                 state.restarts < model.bounds.restarts
                     && state.faults() < model.bounds.faults
@@ -113,7 +113,7 @@ fn witnesses(bounds: &Bounds) -> Vec<Claim<QuorumCores>> {
         witnesses.push(Claim::sometimes(
             "commit-after-restart",
             "kraft/epoch/2",
-            "something is committed by a leader that has restarted, or after a voter has",
+            "a record is committed, and some voter has restarted",
             |_, state: &State| state.restarts > 0 && !state.committed.is_empty(),
         ));
     }
@@ -131,7 +131,7 @@ fn witnesses(bounds: &Bounds) -> Vec<Claim<QuorumCores>> {
         witnesses.push(Claim::sometimes(
             "pre-vote-asked",
             "kraft/prevote/1",
-            "a voter asks for the promise of votes",
+            "a voter requests pre-votes",
             |model: &QuorumCores, state: &State| {
                 model.sets.value(state.lasting).iter().any(|name| {
                     let message = model.messages.value(*name);

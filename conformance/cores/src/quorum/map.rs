@@ -263,12 +263,17 @@ impl Walk<'_> {
     /// What happens at a voter without a message.
     fn happen(&mut self, voter: u8, event: Event, after: &Node) -> Result<(), Refusal> {
         match event {
-            Event::Expire(_) if self.node(voter).leads() && after.role == role::RESIGNED => {
-                self.take(ModelAction::Resign { node: voter }, "a timer makes only a leader resign")
-            }
+            Event::Expire(_) if self.node(voter).leads() && after.role == role::RESIGNED => self.take(
+                ModelAction::Resign { node: voter },
+                "a timer makes a voter resign that is not a leader in the model",
+            ),
             Event::Expire(_) | Event::Flushed | Event::Transmit => Ok(()),
-            Event::Append(_) => self.take(ModelAction::Append { node: voter }, "only a leader appends"),
-            Event::Resign => self.take(ModelAction::Resign { node: voter }, "only a leader resigns"),
+            Event::Append(_) => {
+                self.take(ModelAction::Append { node: voter }, "a voter that is not a leader appends")
+            }
+            Event::Resign => {
+                self.take(ModelAction::Resign { node: voter }, "a voter that is not a leader resigns")
+            }
             Event::Restart { kept, lost } => {
                 if self.node(voter).role != role::GONE {
                     // What a crash takes was not flushed, and what it leaves may have been.
@@ -282,7 +287,8 @@ impl Walk<'_> {
                 }
                 Ok(())
             }
-            Event::Wipe => self.take(ModelAction::Wipe { node: voter }, "a disk may be lost"),
+            Event::Wipe => self
+                .take(ModelAction::Wipe { node: voter }, "the model does not allow a disk to be lost here"),
         }
     }
 
@@ -301,7 +307,7 @@ impl Walk<'_> {
             role::FOLLOWER => ModelAction::FetchTimeout { node: voter },
             _ => ModelAction::ElectionTimeout { node: voter },
         };
-        self.take(action, "a leader does not campaign")
+        self.take(action, "a leader campaigns")
     }
 
     /// A leader whose flush point has moved counts again: some fetch that it has counted arrives once more.
@@ -355,7 +361,7 @@ impl Walk<'_> {
                 }
                 Ok(())
             }
-            Body::Request(Request::FetchSnapshot(_)) => Err("there are no snapshots"),
+            Body::Request(Request::FetchSnapshot(_)) => Err("the model has no snapshots"),
             Body::Answer { response, .. } => {
                 let (epoch, leader) = match response {
                     Response::Vote(vote) => (vote.epoch, vote.leader),
@@ -381,7 +387,7 @@ impl Walk<'_> {
             return Ok(());
         }
         if self.at.nodes.iter().all(|node| node.ballot.epoch < epoch) {
-            return Err("nobody was ever in an epoch that a message carries");
+            return Err("a message carries an epoch that no voter was ever in");
         }
         let node = &mut self.at.nodes[usize::from(voter)];
         node.ballot.hear(epoch);
@@ -414,7 +420,7 @@ impl Walk<'_> {
     fn say(&mut self, voter: u8, message: &Message) -> Result<(), Refusal> {
         match &message.body {
             Body::Request(Request::Fetch(_)) => self.say_fetch(voter, message),
-            Body::Request(_) => Err("only fetches pass"),
+            Body::Request(_) => Err("a request other than a fetch is sent as a transient message"),
             Body::Answer { request: Request::Vote(asked), response: Response::Vote(vote), .. } => {
                 let node = self.node(voter);
                 let bound = node.role == role::UNATTACHED
@@ -433,7 +439,7 @@ impl Walk<'_> {
                 Response::BeginQuorumEpoch(heard) | Response::EndQuorumEpoch(heard) => {
                     self.told(voter, heard.epoch, heard.leader)
                 }
-                _ => Err("an answer is not to its request"),
+                _ => Err("a response does not match its request"),
             },
         }
     }
@@ -444,11 +450,11 @@ impl Walk<'_> {
             return Ok(());
         }
         if small_epoch(epoch) != self.node(voter).ballot.epoch {
-            return Err("an answer does not carry its sender's epoch");
+            return Err("a response does not carry its sender's epoch");
         }
         let named = leader.map(|leader| index_of(leader) + 1);
         if named.is_some_and(|leader| self.at.leaders.get(small_epoch(epoch)) != leader) {
-            return Err("an answer names a leader that was never elected");
+            return Err("a response names a leader that was never elected");
         }
         Ok(())
     }
@@ -470,14 +476,14 @@ impl Walk<'_> {
             return Ok(());
         }
         if (said.epoch, said.offset, said.last) != (node.ballot.epoch, end.offset, end.epoch) {
-            return Err("a fetch is not from the end of its sender's log, or not of its epoch");
+            return Err("a fetch does not match its sender's log end or epoch");
         }
         if node.flushed < end.offset {
             return Err("a voter fetches before it has flushed");
         }
         if node.role == role::FOLLOWER {
             if said.to + 1 != usize::from(node.leader) {
-                return Err("a follower fetches from somebody else than its leader");
+                return Err("a follower fetches from a voter other than its leader");
             }
             self.at.messages = Default::default();
             self.force(ModelAction::Fetch { node: voter });
@@ -490,7 +496,7 @@ impl Walk<'_> {
         let Some(said) = picture_of_message(message) else { return Ok(()) };
         let Body::Answer { request, .. } = &message.body else { return Ok(()) };
         if !self.node(voter).leads() {
-            return Err("somebody answers a fetch who does not lead");
+            return Err("a voter that is not a leader serves a fetch");
         }
         let asked = Message { from: message.to, to: message.from, body: Body::Request(request.clone()) };
         let fetch = picture_of_message(&asked).expect("the model has fetches");
@@ -501,7 +507,7 @@ impl Walk<'_> {
             && fields.record == 0
             && fields.high_watermark <= self.node(voter).high_watermark;
         if !again.in_flight(said) && !nothing_new && again.expects(message.to, said) {
-            return Err("an answer to a fetch is not the model's");
+            return Err("a fetch response differs from the model's");
         }
         Ok(())
     }
@@ -518,7 +524,7 @@ impl Walk<'_> {
         for (at, is) in self.at.nodes.iter().zip(&after.nodes) {
             let voted = |node: &Node| if node.role == role::FOLLOWER { NOBODY } else { node.ballot.voted };
             if (at.ballot.epoch, at.role, at.leader) != (is.ballot.epoch, is.role, is.leader) {
-                return Err("epoch, role or leader differ");
+                return Err("the epoch, role or leader differs");
             }
             if voted(at) != voted(is) {
                 return Err("the vote differs");
@@ -530,22 +536,22 @@ impl Walk<'_> {
                 return Err("the high watermark differs");
             }
             if at.progress != is.progress {
-                return Err("what a leader or candidate has counted differs");
+                return Err("a leader's or candidate's count differs");
             }
             if at.flushed > is.flushed {
-                return Err("less is flushed than must be");
+                return Err("less is flushed than the model requires");
             }
         }
         if (self.at.committed, self.at.committed_in) != (after.committed, after.committed_in) {
-            return Err("what was ever committed differs");
+            return Err("the committed records differ");
         }
         if self.at.stain != after.stain {
-            return Err("what went wrong differs");
+            return Err("the recorded violations differ");
         }
         // The model forgets epochs that all have left.
         let known = |epoch: &u8| self.at.leaders.get(*epoch) != NOBODY;
         if (1..=7).filter(known).any(|epoch| self.at.leaders.get(epoch) != after.leaders.get(epoch)) {
-            return Err("who was elected differs");
+            return Err("the elected leaders differ");
         }
         Ok(())
     }
@@ -562,17 +568,17 @@ fn lasting(node: &Node, voter: u8, message: &Message) -> Result<(), Refusal> {
             if honest && candidate {
                 Ok(())
             } else {
-                Err("a vote is asked for with another log than the candidate's")
+                Err("a vote request does not match the candidate's log")
             }
         }
         Body::Request(Request::BeginQuorumEpoch(begin)) => {
             let honest = current && node.leads() && begin.leader == id_of(voter);
-            if honest { Ok(()) } else { Err("somebody is announced who does not lead") }
+            if honest { Ok(()) } else { Err("a voter that is not a leader is announced as one") }
         }
         Body::Request(Request::EndQuorumEpoch(end)) => {
             let honest = current && node.role == role::RESIGNED && end.leader == id_of(voter);
-            if honest { Ok(()) } else { Err("somebody resigns who did not lead") }
+            if honest { Ok(()) } else { Err("a voter that did not lead announces its resignation") }
         }
-        _ => Err("only votes, announcements and resignations last"),
+        _ => Err("a persistent message is not a vote, an announcement or a resignation"),
     }
 }

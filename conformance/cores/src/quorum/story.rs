@@ -61,7 +61,7 @@ impl Storyboard for QuorumCores {
                 Action::At { voter, .. } => voter,
                 Action::Arrive { message, .. } | Action::Lose { message } => self.messages.value(message).to,
             };
-            events.push(note(lane, Mark::Plain, format!("no step of the model: {refusal}")));
+            events.push(note(lane, Mark::Plain, format!("matches no model step: {refusal}")));
         }
         events
     }
@@ -117,15 +117,15 @@ impl QuorumCores {
 fn happened(event: Event) -> (Mark, String) {
     match event {
         Event::Expire(timer) => (Mark::Timeout, format!("timer: {timer:?}")),
-        Event::Flushed => (Mark::Plain, "its flush is done".to_owned()),
-        Event::Transmit => (Mark::Plain, "its fetch leaves".to_owned()),
-        Event::Append(_) => (Mark::Plain, "a client's record arrives".to_owned()),
-        Event::Resign => (Mark::Plain, "is told to resign".to_owned()),
+        Event::Flushed => (Mark::Plain, "completes a flush".to_owned()),
+        Event::Transmit => (Mark::Plain, "sends its fetch".to_owned()),
+        Event::Append(_) => (Mark::Plain, "receives a client record".to_owned()),
+        Event::Resign => (Mark::Plain, "is asked to resign".to_owned()),
         Event::Restart { kept, lost: true } => {
-            (Mark::Crash, format!("stops, losing what it had not flushed from offset {kept} on, and is back"))
+            (Mark::Crash, format!("restarts, losing unflushed records from offset {kept}"))
         }
-        Event::Restart { .. } => (Mark::Crash, "stops, and is back".to_owned()),
-        Event::Wipe => (Mark::Crash, "loses its disk, and is back blank".to_owned()),
+        Event::Restart { .. } => (Mark::Crash, "restarts".to_owned()),
+        Event::Wipe => (Mark::Crash, "restarts with a blank disk".to_owned()),
     }
 }
 

@@ -156,7 +156,7 @@ mod flaws {
                 |event| matches!(event, Event::Receive { text, .. } if text.starts_with("Vote epoch=1"))
             )
         );
-        let why = "no step of the model: a vote is granted that the model did not see";
+        let why = "matches no model step: a vote is granted that the model did not see";
         assert!(
             told.iter().any(|event| matches!(event, Event::Note { text, .. } if text == why)),
             "{told:#?}"

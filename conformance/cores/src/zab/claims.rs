@@ -75,7 +75,7 @@ fn witnesses(bounds: &Bounds) -> Vec<Claim<ZabCores>> {
         witnesses.push(Claim::sometimes(
             "committed-without-leader",
             "zab/broadcast/4",
-            "a transaction is committed that is not yet on its leader's disk",
+            "a transaction is committed before it is on its leader's disk",
             |model: &ZabCores, state: &State| {
                 any(model, state, |server| {
                     server.core.role() == RoleName::Leading && server.delivered() > server.flushed
@@ -88,7 +88,7 @@ fn witnesses(bounds: &Bounds) -> Vec<Claim<ZabCores>> {
             Claim::sometimes(
                 "two-leaders",
                 "zab/safety/4",
-                "a leader does not know yet that another one is established in a later epoch",
+                "a leader does not yet know that another is established in a later epoch",
                 |model: &ZabCores, state: &State| {
                     model.all(state).filter(|server| server.core.role() == RoleName::Leading).count() > 1
                 },
@@ -96,7 +96,7 @@ fn witnesses(bounds: &Bounds) -> Vec<Claim<ZabCores>> {
             Claim::sometimes(
                 "learner-ahead",
                 "zab/discovery/6",
-                "a learner with a more recent history than its leader's is about to be turned away",
+                "a learner with a more recent history than its leader's is about to be rejected",
                 |model: &ZabCores, state: &State| {
                     (0..model.bounds.servers).any(|learner| {
                         let Some(line) = model.line(state, learner) else { return false };
@@ -132,7 +132,7 @@ fn witnesses(bounds: &Bounds) -> Vec<Claim<ZabCores>> {
         witnesses.push(Claim::sometimes(
             "snapshot-sent",
             "zab/sync/3",
-            "a leader sends a learner all that it has",
+            "a leader sends a learner its full state",
             |model: &ZabCores, state: &State| {
                 is_next(model, state, |packet| matches!(packet, Packet::Snapshot { .. }))
             },

@@ -31,7 +31,7 @@ impl Storyboard for ZabCores {
             }
             Action::Meet { set } => {
                 let text =
-                    if set.count_ones() > 1 { "takes part in an election" } else { "hears of a leader" };
+                    if set.count_ones() > 1 { "takes part in an election" } else { "learns of a leader" };
                 events.extend(members(set).map(|server| note(server, Mark::Plain, text)));
             }
             Action::Down { learner } => {
@@ -105,12 +105,12 @@ fn role_name(server: &Server) -> String {
 /// What sets a step off.
 fn happened(event: Event) -> (Mark, String) {
     match event {
-        Event::Flushed => (Mark::Plain, "its flush is done".to_owned()),
-        Event::Append => (Mark::Plain, "a client's request arrives".to_owned()),
-        Event::Resign => (Mark::Timeout, "loses patience".to_owned()),
-        Event::Restart { kept } => (Mark::Crash, format!("crashes, and is back with {kept} transactions")),
+        Event::Flushed => (Mark::Plain, "completes a flush".to_owned()),
+        Event::Append => (Mark::Plain, "receives a client request".to_owned()),
+        Event::Resign => (Mark::Timeout, "times out".to_owned()),
+        Event::Restart { kept } => (Mark::Crash, format!("crashes, and restarts with {kept} transactions")),
         Event::Connected { to } => (Mark::Plain, format!("is connected to {}", id_of(to))),
-        Event::Broken { .. } => (Mark::Plain, "a link is gone".to_owned()),
+        Event::Broken { .. } => (Mark::Plain, "loses a link".to_owned()),
     }
 }
 

@@ -128,14 +128,14 @@ fn a_missing_line_makes_the_trace_incomplete() {
     let text = file(false, &format!("{VOTED}{REPLICATED}"));
     let without_vote: String =
         text.split_inclusive('\n').filter(|line| !line.contains("unattached")).collect();
-    assert!(verdict(without_vote).ends_with("file:4 is number 2 of n2, expected 1: one is missing"));
+    assert!(verdict(without_vote).ends_with("file:4 is event 2 of n2, expected 1: an event is missing"));
 }
 
 #[test]
 fn files_that_do_not_belong_together_are_an_error() {
     let one = file(false, VOTED);
     for (other, expected) in [
-        (one.clone(), "n1 is watched twice"),
+        (one.clone(), "n1 is traced twice"),
         (one.replace("n3000", "n3"), "differs from the first"),
         (one.replace("trace\":1", "trace\":2"), "expected a header"),
     ] {

@@ -133,7 +133,7 @@ fn event_that_is_missing_is_not_made_up() {
     trace.events.remove(3);
     let said = admit(&trace, Rules::default());
     assert!(
-        matches!(&said, Admission::Incomplete { because, .. } if because.contains("one is missing")),
+        matches!(&said, Admission::Incomplete { because, .. } if because.contains("an event is missing")),
         "{said}"
     );
 }

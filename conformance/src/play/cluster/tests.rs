@@ -147,7 +147,10 @@ fn finding_of_the_monitor_has_its_clause_and_the_last_view() {
     let played = play(&case.scenario, &mut flawed, 1);
     let Verdict::Fail(failure) = played.verdict else { panic!("{:?}", played.verdict) };
     assert_eq!(failure.invariant.as_deref(), Some("isr/commit/2"), "{failure}");
-    assert_eq!(failure.expected, "the high watermark to rest below min.insync.replicas");
+    assert_eq!(
+        failure.expected,
+        "the high watermark not to advance while the ISR is below min.insync.replicas"
+    );
     let last = played.scenes.last().and_then(|scene| scene.cluster.as_ref());
     assert!(last.is_some_and(|view| !view.topics.is_empty()));
 }

@@ -174,7 +174,7 @@ impl Cluster {
         };
         let running = self.running();
         let best = running.into_iter().max_by_key(|node| standing(node));
-        best.ok_or_else(|| Fault::InDoubt("no node runs".to_owned()))
+        best.ok_or_else(|| Fault::InDoubt("no node is running".to_owned()))
     }
 
     /// Asks the controller for something.
@@ -185,14 +185,14 @@ impl Cluster {
             Reply::Answer(answer) => match *answer {
                 ClientResponse::Controller(Some(response)) => Ok(response),
                 ClientResponse::Controller(None) => {
-                    Err(Fault::InDoubt(format!("{node} does not reach the controller")))
+                    Err(Fault::InDoubt(format!("{node} cannot reach the controller")))
                 }
                 other => {
-                    Err(Fault::Broken(format!("{node} answers a request to the controller with {other:?}")))
+                    Err(Fault::Broken(format!("{node} responds to a controller request with {other:?}")))
                 }
             },
-            Reply::NobodyListens => Err(Fault::Refused(format!("{node} does not run"))),
-            Reply::Silence => Err(Fault::InDoubt(format!("{node} does not answer"))),
+            Reply::NobodyListens => Err(Fault::Refused(format!("{node} is not running"))),
+            Reply::Silence => Err(Fault::InDoubt(format!("{node} does not respond"))),
         }
     }
 }
@@ -201,12 +201,12 @@ impl Cluster {
 fn decided<T>(answer: Result<Vec<Result<T, ControllerError>>, ControllerError>) -> Result<T, Fault> {
     let refused = |error: ControllerError| Fault::Refused(errors::told(error.code, &error.message));
     let mut answers = answer.map_err(refused)?;
-    let one = answers.pop().ok_or_else(|| Fault::Broken("the controller's answer is empty".to_owned()))?;
+    let one = answers.pop().ok_or_else(|| Fault::Broken("the controller's response is empty".to_owned()))?;
     one.map_err(refused)
 }
 
 fn nonsense<T>(other: &ControllerResponse) -> Result<T, Fault> {
-    Err(Fault::Broken(format!("the controller answers something else: {other:?}")))
+    Err(Fault::Broken(format!("unexpected response from the controller: {other:?}")))
 }
 
 impl System for Cluster {

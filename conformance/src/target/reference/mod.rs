@@ -86,13 +86,13 @@ impl Builder for Reference {
     }
 
     fn build(&mut self, setup: &Setup) -> Result<Box<dyn System>, Fault> {
-        let none = |of: &str| Fault::Unsupported(format!("the flaw is none of {of}"));
+        let none = |of: &str| Fault::Unsupported(format!("the flaw does not apply to {of}"));
         if !setup.ensemble.is_empty() {
-            self.ensemble.as_mut().ok_or_else(|| none("an ensemble's"))?.build(setup)
+            self.ensemble.as_mut().ok_or_else(|| none("an ensemble"))?.build(setup)
         } else if setup.cluster.is_empty() {
-            self.quorum.as_mut().ok_or_else(|| none("a quorum's"))?.build(setup)
+            self.quorum.as_mut().ok_or_else(|| none("a quorum"))?.build(setup)
         } else {
-            self.cluster.as_mut().ok_or_else(|| none("a cluster's"))?.build(setup)
+            self.cluster.as_mut().ok_or_else(|| none("a cluster"))?.build(setup)
         }
     }
 }

@@ -23,12 +23,13 @@ pub(super) struct Placed {
 /// An epoch as messages have it.
 pub(super) fn epoch(number: i64) -> Result<Epoch, Fault> {
     Epoch::try_from(number)
-        .map_err(|_| Fault::Unsupported(format!("an epoch of {number}: it has 32 bits with a sign")))
+        .map_err(|_| Fault::Unsupported(format!("epoch {number}: it does not fit a signed 32-bit integer")))
 }
 
 /// The clients' records of some batches.
 pub(super) fn records(bytes: &[u8]) -> Result<Vec<Placed>, Fault> {
-    let broken = |error: &dyn std::fmt::Display| Fault::Broken(format!("an answer has batches with {error}"));
+    let broken =
+        |error: &dyn std::fmt::Display| Fault::Broken(format!("a response has invalid batches: {error}"));
     let mut all = Vec::new();
     for batch in batches(bytes) {
         let batch = batch.map_err(|error| broken(&error))?;
@@ -131,6 +132,6 @@ pub(super) fn quorum_answer(response: &Response, bytes: &[u8]) -> Result<Answer,
         Response::BeginQuorumEpoch(answer) | Response::EndQuorumEpoch(answer) => {
             answer.error.map_or(Ok(Answer::Done), refused)
         }
-        other => Err(Fault::Broken(format!("a probe is answered with something else: {other:?}"))),
+        other => Err(Fault::Broken(format!("unexpected response to a probe: {other:?}"))),
     }
 }

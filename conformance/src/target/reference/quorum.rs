@@ -213,7 +213,7 @@ impl World {
                 *self.digests.entry(applied).or_insert(digest) == digest,
                 "kraft/safety/6",
                 "the state that was seen there before",
-                "{member} with another state after applying up to offset {applied}"
+                "{member} with a different state after applying up to offset {applied}"
             );
             self.trials.quorum(replica.quorum(), *now)?;
         }
@@ -285,7 +285,8 @@ impl World {
                         continue;
                     }
                     let caller = self.callers.remove(&token);
-                    let (to, correlation, request) = caller.ok_or_else(|| broken("an answer to nobody"))?;
+                    let (to, correlation, request) =
+                        caller.ok_or_else(|| broken("a response without a request"))?;
                     let id = self.next();
                     let mail = Mail::Response { correlation, request, response, bytes };
                     self.mail.insert(id, (member, to, mail));
@@ -511,7 +512,8 @@ impl Probes for World {
         self.handle(node, Input::Request { token, request })?;
         self.probe = None;
         let answer = self.probed.take();
-        let (response, bytes) = answer.ok_or_else(|| broken(format!("{node} does not answer at once")))?;
+        let (response, bytes) =
+            answer.ok_or_else(|| broken(format!("{node} does not respond immediately")))?;
         quorum_answer(&response, &bytes)
     }
 
@@ -546,7 +548,7 @@ impl Forgeries for World {
         let (follower, leader, mail) =
             self.mail.remove(&fetch).ok_or_else(|| broken(format!("there is no message {fetch}")))?;
         let Mail::Request { correlation, request: Request::Fetch(asked) } = mail else {
-            return Err(broken(format!("message {fetch} is no fetch")));
+            return Err(broken(format!("message {fetch} is not a fetch")));
         };
         let (response, bytes) = forged_answer(&asked, id_of(leader), records)?;
         self.handle(follower, Input::Response { correlation, response, bytes })
@@ -578,7 +580,7 @@ impl Quorum for World {
                 RoleName::Leader => {
                     "it leads, but the record that begins its epoch is not committed yet".to_owned()
                 }
-                role => format!("it does not lead, it is {role:?}"),
+                role => format!("it is {role:?}, not the leader"),
             };
             return Err(Fault::Refused(why));
         }

@@ -62,7 +62,9 @@ impl Node {
         if number == expected || number == 1 && matches!(event.seen, Seen::Started(_)) {
             return Ok(());
         }
-        Err(Objection::Unknown(format!("is number {number} of {name}, expected {expected}: one is missing")))
+        Err(Objection::Unknown(format!(
+            "is event {number} of {name}, expected {expected}: an event is missing"
+        )))
     }
 }
 
@@ -148,21 +150,21 @@ impl Monitor {
         let (before, started) = (self.node(name), matches!(event.seen, Seen::Started(_)));
         before.check_number(event)?;
         if self.unwatched.contains(&name) {
-            return unknown(format!("is from {name}, which is not watched"));
+            return unknown(format!("is from {name}, which is not traced"));
         }
         let after = match &event.seen {
             Seen::Down => Node { down: true, ..before },
             Seen::Wiped => Node { wiped: true, ..BLANK },
             Seen::Started(state) | Seen::Up(state) => {
                 let (Some(role), Some(epoch)) = (state.role, state.epoch) else {
-                    return unknown("leaves out the role or the epoch".to_owned());
+                    return unknown("omits the role or the epoch".to_owned());
                 };
                 if role != Role::Observer && !self.voters.contains(&name) {
                     return unknown(format!("is from {name}, which is not a voter"));
                 }
                 if started && before.number == 0 && epoch > 0 {
                     return unknown(format!(
-                        "starts {name} in epoch {epoch}; record from its first start on"
+                        "starts {name} in epoch {epoch}; start recording at its first start"
                     ));
                 }
                 let (log, high_watermark) = (state.position(), state.high_watermark);

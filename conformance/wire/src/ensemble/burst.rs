@@ -19,7 +19,7 @@ pub(super) async fn read(edition: Edition, servers: &str, count: u16) -> Result<
         Ok(Ok(answered)) if answered == count => return Ok(()),
         Ok(Ok(answered)) => format!("{answered} answers"),
         Ok(Err(cause)) => cause.to_string(),
-        Err(_) => format!("no end within {} s", PATIENCE.as_secs()),
+        Err(_) => format!("no completion within {} s", PATIENCE.as_secs()),
     };
     Err(Fault::Misbehaved { found, expected: format!("answers to {count} reads of {NODE_BYTES} bytes") })
 }

@@ -58,7 +58,7 @@ impl Client {
         edition: Edition,
     ) -> Result<Self, Fault> {
         let line = Line::open(servers).await;
-        let line = line.map_err(|error| Fault::Broken(format!("no line for {name}: {error}")))?;
+        let line = line.map_err(|error| Fault::Broken(format!("cannot open a proxy for {name}: {error}")))?;
         let doors: Vec<String> = line.doors.iter().map(ToString::to_string).collect();
         let actor = Actor {
             name,
@@ -144,7 +144,7 @@ impl Client {
         match tokio::time::timeout(within, change(&session, changes, settings)).await {
             Ok(Ok(())) => Ok(self.line.state.borrow().zxid),
             Ok(Err(cause)) => Err(told(cause)),
-            Err(_) => Err(Fault::InDoubt(format!("no answer within {} s", within.as_secs()))),
+            Err(_) => Err(Fault::InDoubt(format!("no response within {} s", within.as_secs()))),
         }
     }
 }

@@ -28,7 +28,7 @@ impl Edition {
         let creates = changes.iter().any(|change| matches!(change, Change::Create { .. }));
         let lacking = match self {
             Self::Old if settings.reconfig => "reconfig",
-            Self::Old if settings.ttl_ms.is_some() => "nodes with a time to live",
+            Self::Old if settings.ttl_ms.is_some() => "TTL nodes",
             Self::Old if creates && changes.len() > 1 => {
                 "create2, which the suite's client sends within multi"
             }

@@ -165,12 +165,12 @@ impl ReachedEnsemble {
                 Some(view) if view.role == Role::Leader => leader = Some(address.to_owned()),
                 Some(_) => others.push(address.to_owned()),
                 None => {
-                    let cure = "is there a server, and does it answer srvr?";
+                    let cure = "is a server running there, and does it answer srvr?";
                     return Err(Fault::Broken(format!("{address}: found no answer; {cure}")));
                 }
             }
         }
-        let none = || Fault::Broken(format!("{places}: found no leader among them, expected all servers"));
+        let none = || Fault::Broken(format!("{places}: found no leader among them; list all servers"));
         others.push(leader.ok_or_else(none)?);
         Ok(Self { addresses: others })
     }
@@ -240,9 +240,7 @@ fn serve(runtime: &Runtime, nodes: &mut Nodes) -> Result<(), Fault> {
         wait_for_leader(runtime, nodes)?;
         nodes.start(leader)?;
     }
-    Err(Fault::Broken(format!(
-        "n{last} does not become the leader, although it is last in the order of servers"
-    )))
+    Err(Fault::Broken(format!("n{last} does not become the leader, although it is the last server")))
 }
 
 /// Who leads, once all that run serve.

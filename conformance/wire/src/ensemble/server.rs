@@ -47,7 +47,7 @@ impl Server {
             Ok(Ok(znode)) => return Ok(Some(znode)),
             Ok(Err(Cause::NoNode)) => return Ok(None),
             Ok(Err(cause)) => cause.to_string(),
-            Err(_) => format!("no answer within {} s", PATIENCE.as_secs()),
+            Err(_) => format!("no response within {} s", PATIENCE.as_secs()),
         };
         self.reader = None;
         Err(Fault::InDoubt(format!("{}: {cause}", self.address)))

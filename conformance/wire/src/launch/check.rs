@@ -97,7 +97,7 @@ fn program(program: &Program) -> Result<(), String> {
             TextOr::Other(words) if words.is_empty() => return Err(format!("{key} is empty")),
             TextOr::Other(words) if words.iter().any(|word| word == "{{settings}}") => {
                 return Err(format!(
-                    "{key}: {{{{settings}}}} is several words, or none; write the command as one string"
+                    "{key}: {{{{settings}}}} expands to zero or more words; write the command as one string"
                 ));
             }
             _ => {}
@@ -109,7 +109,7 @@ fn program(program: &Program) -> Result<(), String> {
     match &program.ready {
         Some(Ready::Port(port)) => named.push(("ready", port)),
         Some(Ready::Log(text)) if text.is_empty() => return Err("ready.log is empty".to_owned()),
-        None if program.ports.is_empty() => return Err("ready is needed where there are no ports".to_owned()),
+        None if program.ports.is_empty() => return Err("a process without ports needs `ready`".to_owned()),
         _ => {}
     }
     if let Some((key, port)) = named.into_iter().find(|(_, port)| !program.ports.contains(port)) {

@@ -156,7 +156,7 @@ impl<'a> Scope<'a> {
             let is_nested = self.listed.is_some() || self.setting.is_some();
             match name.strip_prefix("list.") {
                 _ if is_nested && (name == "settings" || name.starts_with("list.")) => {
-                    Err(mistake("cannot stand within a list or a setting".to_owned()))
+                    Err(mistake("cannot be used inside a list or a setting".to_owned()))
                 }
                 Some(list) if self.launch.file.lists.contains_key(list) => self.add_list(output, list),
                 Some(list) => Err(mistake(format!("is not a list; add [lists.{list}] with the key `each`"))),
@@ -196,7 +196,7 @@ impl<'a> Scope<'a> {
             Who::Node(id) => Ok(id),
             Who::Service(_) => Err("has no value in a service, which is not a node".to_owned()),
         };
-        let setting = self.setting.ok_or("has a value in `each` of [settings] only");
+        let setting = self.setting.ok_or("has a value only in `each` of [settings]");
         Ok(match name {
             "id" => id()?.to_string(),
             "index" => (id()? - 1).to_string(),

@@ -35,7 +35,7 @@ fn mistake_is_told_with_its_place_and_cure() {
         ("[node]\ncommand = 'x {{service.a.host}}'".into(), "add [[services]] with name = \"a\""),
         (
             "[node]\ncommand = '{{list.a}}'\n[lists.a]\neach = '{{list.a}}'".into(),
-            "cannot stand within a list",
+            "cannot be used inside a list",
         ),
         (format!("{node}ports = ['peer']"), "node.ports: add \"client\""),
         (format!("{node}ready = {{ port = 'peer' }}"), "node.ready: \"peer\" is not a declared port"),

@@ -68,8 +68,7 @@ fn value(
 pub(super) fn filled(template: &str, own: &BTreeMap<String, String>) -> Result<String, String> {
     let mut output = Output::new(Purpose::Word);
     let filled = output.template(template, |output, name, written| {
-        let why =
-            format!("has no value here; these have: {}", Vec::from_iter(own.keys().cloned()).join(", "));
+        let why = format!("has no value here; available: {}", Vec::from_iter(own.keys().cloned()).join(", "));
         output.value(own.get(name).ok_or_else(|| Mistake { written: written.to_owned(), why })?);
         Ok(())
     });

@@ -162,8 +162,8 @@ impl Instance<'_> {
             (Some(Ready::Command(script)), _) => {
                 return Ok(match self.status("ready", script, left.max(CONNECTING))? {
                     Some(status) if status.success() => None,
-                    Some(status) => Some(format!("the command of `ready` fails ({status})")),
-                    None => Some("the command of `ready` does not end".to_owned()),
+                    Some(status) => Some(format!("the `ready` command fails ({status})")),
+                    None => Some("the `ready` command does not finish".to_owned()),
                 });
             }
             (None, Who::Node(_)) => CLIENT,
@@ -194,7 +194,7 @@ impl Instance<'_> {
     /// It ended, and nobody had asked it to.
     pub(super) fn died(&self, status: ExitStatus, is_starting: bool) -> Fault {
         let cure = if is_starting { self.cure("command", status) } else { String::new() };
-        self.failure(&format!("ended by itself ({status})"), &cure)
+        self.failure(&format!("exited unexpectedly ({status})"), &cure)
     }
 
     /// It did not end when it was asked to.

@@ -258,7 +258,7 @@ impl Nodes {
             Injection::Kill => self.kill(id),
             Injection::Stop => self.stop(id),
             Injection::Crash => Err(Fault::Unsupported(format!(
-                "a crash of {node}'s machine: what a process wrote survives its end, flushed or not"
+                "a crash of {node}'s machine: killing a process does not lose its unflushed writes"
             ))),
             Injection::Start => self.start(id),
             Injection::Wipe => self.wipe(id),
@@ -279,7 +279,7 @@ impl Nodes {
         let mut process = self.processes.remove(&Who::Node(id)).ok_or_else(|| is_down(id))?;
         let ended = how(&mut process);
         self.cuts.iter().for_each(|cuts| cuts.owners.set(id, None));
-        ended.map_err(|error| Fault::Broken(format!("n{id} cannot be ended: {error}")))
+        ended.map_err(|error| Fault::Broken(format!("n{id} cannot be killed: {error}")))
     }
 
     pub(crate) fn kill(&mut self, id: i32) -> Result<(), Fault> {
@@ -318,7 +318,7 @@ impl Nodes {
 
     fn signal(&self, id: i32, signal: Signal) -> Result<(), Fault> {
         let process = self.processes.get(&Who::Node(id)).ok_or_else(|| is_down(id))?;
-        process.signal(signal).map_err(|error| Fault::Broken(format!("n{id} takes no signal: {error}")))
+        process.signal(signal).map_err(|error| Fault::Broken(format!("cannot signal n{id}: {error}")))
     }
 
     fn cut(&mut self, from: i32, to: i32) -> Result<(), Fault> {
@@ -343,7 +343,7 @@ impl Nodes {
         match site.ports.iter().find(|(_, port)| peers.iter().any(|peer| peer.port() == **port)) {
             None => Ok(()),
             Some((name, _)) => Err(Fault::Unsupported(format!(
-                "a cut: n{from} reaches n{to} at {{{{port.{name}}}}}, past the proxies; in {}, give other nodes {{{{advertised.{name}}}}}, or cut with namespaces",
+                "a cut: n{from} reaches n{to} at {{{{port.{name}}}}}, bypassing the proxies; in {}, give other nodes {{{{advertised.{name}}}}}, or cut with namespaces",
                 self.launch.origin
             ))),
         }
@@ -377,7 +377,7 @@ impl Nodes {
 }
 
 fn is_down(id: i32) -> Fault {
-    Fault::Broken(format!("n{id} does not run"))
+    Fault::Broken(format!("n{id} is not running"))
 }
 
 /// Makes the first of `cluster-1`, `cluster-2`, … that is not in `parent` yet.

@@ -185,7 +185,7 @@ impl<'a> Measure<'a> {
             ));
         }
         let why = format!(
-            "the controller changed before it was killed, {TRIES} times. Keep the machine idle, or try a longer --session-timeout"
+            "the controller changed before it could be killed, {TRIES} times. Keep the machine idle, or try a longer --session-timeout"
         );
         Err(failed("waiting for a stable cluster", &why))
     }

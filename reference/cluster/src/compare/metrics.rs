@@ -44,7 +44,7 @@ pub(super) async fn look(address: SocketAddr) -> io::Result<Seen> {
     let number = |name: &str| {
         let value = page.lines().find_map(|line| line.strip_prefix(name)?.strip_prefix(' '));
         let number = value.and_then(|value| value.parse::<u32>().ok());
-        number.ok_or_else(|| io::Error::other(format!("no {name} among the metrics")))
+        number.ok_or_else(|| io::Error::other(format!("the metrics do not include {name}")))
     };
     Ok(Seen {
         leads: number("kafka_server_replicamanager_leadercount")?,

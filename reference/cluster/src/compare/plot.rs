@@ -38,14 +38,14 @@ struct Figure {
 
 const FIGURES: [Figure; 2] = [
     Figure {
-        title: "until the last partition has a new leader",
+        title: "time until the last partition has a new leader",
         of: Death::work_ms,
         first: Some(Death::first_work_ms),
         told: time,
         least: 1.0,
     },
     Figure {
-        title: "bytes between processes meanwhile",
+        title: "bytes sent between processes in that time",
         of: Death::moved,
         first: None,
         told: |bytes| size(bytes as u64),
@@ -88,10 +88,9 @@ pub fn svg(report: &Report) -> String {
         17,
         "start",
         "hw-text hw-bold",
-        "The controller dies, and with it the leader of every partition",
+        "The controller dies while it leads every partition",
     );
-    let subtitle =
-        format!("What follows once its session is over, {session} after its last sign in both modes");
+    let subtitle = format!("Measured from session expiry, {session} after its last heartbeat in both modes");
     text(&mut out, (24.0, 56.0), 13, "start", "hw-muted", &subtitle);
     legend(&mut out, report);
     for (panel, figure) in PANELS.into_iter().zip(&FIGURES) {
@@ -99,7 +98,7 @@ pub fn svg(report: &Report) -> String {
     }
     let rounds = report.deaths.first().map_or(0, |case| case.rounds.len());
     let foot = format!(
-        "{} brokers on one machine; medians of {rounds}, bars from the least to the most. Highwater {}, both modes.",
+        "{} brokers on one machine; medians of {rounds}, bars from minimum to maximum. Highwater {}, both modes.",
         report.nodes, report.version
     );
     text(&mut out, (24.0, HEIGHT - 16.0), 11, "start", "hw-muted", &foot);
@@ -117,7 +116,8 @@ fn description(report: &Report) -> String {
     let cases = report.deaths.iter().map(|case| {
         let Case { mode, partitions, .. } = case;
         format!(
-            "{mode} with {partitions} partitions: the last new leader {} after the session, {} moved.",
+            "{mode} with {partitions} partitions: last leader elected {} after session expiry, {} \
+             transferred.",
             time(case.median(Death::work_ms)),
             size(case.median(Death::moved) as u64)
         )
@@ -166,7 +166,7 @@ fn legend(out: &mut String, report: &Report) {
         x += 130.0;
     }
     let _ = writeln!(out, "<path class=\"hw-rail hw-first\" d=\"M{x} 79h30\"/>");
-    text(out, (x + 38.0, 83.5), 13, "start", "hw-muted", "until the first has");
+    text(out, (x + 38.0, 83.5), 13, "start", "hw-muted", "first partition");
 }
 
 /// From a power of ten below all to one above.

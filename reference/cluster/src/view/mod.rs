@@ -79,7 +79,7 @@ fn quorum_title(state: &ClusterState) -> String {
             " quorum: leader {}, epoch {}, HW {} ",
             quorum.leader, quorum.epoch, quorum.high_watermark
         ),
-        None => " quorum: no leader answers ".to_owned(),
+        None => " quorum: no leader responds ".to_owned(),
     }
 }
 
@@ -116,7 +116,7 @@ fn draw_nodes(frame: &mut Frame<'_>, area: Rect, state: &ClusterState, choice: &
         Constraint::Min(10),
     ];
     let (elects, end) = if state.zookeeper.is_some() { ("ensemble", "zxid") } else { ("quorum", "LEO") };
-    let heads = ["", "id", "process", "roles", "clients at", elects, "epoch", end, "does not hear"];
+    let heads = ["", "id", "process", "roles", "address", elects, "epoch", end, "cut off from"];
     let block = Block::bordered()
         .title(format!(" cluster {} ", state.cluster_id))
         .title(Line::from(quorum_title(state)).right_aligned());
@@ -181,7 +181,7 @@ fn draw_partitions(frame: &mut Frame<'_>, area: Rect, state: &ClusterState) {
         Constraint::Length(9),
         Constraint::Fill(2),
     ];
-    let heads = ["partition", "leader", "epoch", "ISR", "replicas, LEO/HW each"];
+    let heads = ["partition", "leader", "epoch", "ISR", "replicas (LEO/HW)"];
     // What does not fit is said.
     let room = usize::from(area.height.saturating_sub(3));
     let hidden = state.partitions.len().saturating_sub(room);

@@ -38,7 +38,7 @@ pub(crate) fn check_myid<D: Disk>(disk: &D, id: ServerId) -> Result<(), LogError
             MYID,
             None,
             found.to_string(),
-            format!("{}, as this server is configured", id.0),
+            format!("{}, this server's configured id", id.0),
             "Give each server its own dataDir, or correct myid.",
         )),
         _ => Ok(()),
@@ -54,7 +54,8 @@ fn read<D: Disk, N: std::str::FromStr>(disk: &D, path: &str) -> Result<Option<N>
         highwater_text::decode(&bytes).unwrap_or_else(|_| String::from_utf8_lossy(&bytes).into_owned());
     let number = text.trim_start().lines().next().and_then(|line| line.trim().parse().ok());
     number.map(Some).ok_or_else(|| {
-        let cure = "Write the number that the other servers know for this one, or let it start with a blank directory.";
+        let cure =
+            "Write the id that the other servers use for this one, or start it with an empty directory.";
         damaged(path, None, format!("{text:?}"), "a number", cure)
     })
 }

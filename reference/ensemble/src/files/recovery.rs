@@ -18,8 +18,8 @@ use super::scan::{Found, Scan};
 use super::{DIRECTORY, LOG, SNAPSHOT, damaged, io, list, path};
 
 /// What to do where a disk has lost something.
-const CURE: &str = "The disk has lost what was on it. Let this server start with a blank directory, and take all from the others; if there are none, restore \
-                    the directory from a backup.";
+const CURE: &str = "The disk has lost data. Start this server with an empty directory, so that it copies \
+    everything from the others; if there are none, restore the directory from a backup.";
 
 /// What was found when a log was opened.
 #[derive(Debug)]
@@ -58,7 +58,7 @@ pub(super) fn look_through<D: Disk>(
     let (mut earliest, mut left) = (needed, reach);
     while let Some(before) = earliest.checked_sub(1) {
         let name = path(LOG, files[before].first);
-        let size = disk.open(&name).and_then(|file| file.size()).map_err(io(&name, "look at its size"))?;
+        let size = disk.open(&name).and_then(|file| file.size()).map_err(io(&name, "get its size"))?;
         let Some(rest) = left.checked_sub(size.saturating_sub(padding)) else { break };
         (earliest, left) = (before, rest);
     }
@@ -72,9 +72,7 @@ pub(super) fn look_through<D: Disk>(
     for part in &mut files[earliest..needed] {
         if let Err(error) = reader.read(part, false) {
             let name = path(LOG, part.first);
-            reader
-                .reports
-                .push(format!("passed over {name}, which only learners could need that are behind: {error}"));
+            reader.reports.push(format!("skipped {name}, which only lagging learners could need: {error}"));
             reader.history = None;
         }
     }
@@ -96,7 +94,7 @@ impl<D: Disk> Reader<'_, D> {
         let flushed = self.flushed.filter(|flushed| flushed.first == part.first);
         let flushed = flushed.map_or(0, |flushed| flushed.end);
         let lost = |at, found: String| {
-            let expected = format!("a sound transaction, since all was flushed up to byte {flushed}");
+            let expected = format!("a valid transaction, since the file was flushed up to byte {flushed}");
             damaged(&name, at, found, expected, CURE)
         };
         let Some(mut scan) = Scan::open(&name, &file, 0)? else {
@@ -105,7 +103,7 @@ impl<D: Disk> Reader<'_, D> {
             }
             if is_last {
                 self.disk.remove(&name).map_err(io(&name, "remove it"))?;
-                let found = "found no header, as after a crash while it was being made";
+                let found = "found no header, probably from a crash while it was being created";
                 self.reports.push(format!("removed {name}: {found}"));
             }
             return Ok(!is_last);
@@ -116,16 +114,22 @@ impl<D: Disk> Reader<'_, D> {
                 Found::Transaction(zxid, _) => {
                     part.note(zxid, position);
                     self.take(zxid).map_err(|Gap { last, .. }| {
-                        let cure = "If a file of the log is missing, restore it; else let this server start with a blank \
-                                    directory, and take all from the others.";
-                        damaged(&name, position, format!("transaction {zxid}"), format!("what follows {last}"), cure)
+                        let cure = "If a log file is missing, restore it; otherwise start this server with \
+                            an empty directory, so that it copies everything from the others.";
+                        damaged(
+                            &name,
+                            position,
+                            format!("transaction {zxid}"),
+                            format!("what follows {last}"),
+                            cure,
+                        )
                     })?;
                 }
                 Found::End => break None,
                 Found::Unsound(found) => break Some(found),
             }
         };
-        let (end, size) = (scan.position, file.size().map_err(io(&name, "look at its size"))?);
+        let (end, size) = (scan.position, file.size().map_err(io(&name, "get its size"))?);
         part.end = end;
         // ZooKeeper's server may have cut an earlier file, and gone on in the next.
         if end < flushed && (is_last || unsound.is_some()) {
@@ -135,7 +139,7 @@ impl<D: Disk> Reader<'_, D> {
         if !is_last {
             return match unsound {
                 Some(found) if goes_on => {
-                    let expected = "a sound transaction, since sound ones follow";
+                    let expected = "a valid transaction, since valid ones follow";
                     Err(damaged(&name, end, found, expected, CURE))
                 }
                 _ => Ok(true),
@@ -145,7 +149,7 @@ impl<D: Disk> Reader<'_, D> {
             let behind = if goes_on { "; what follows was never flushed either" } else { "" };
             let bytes = size - end;
             self.reports
-                .push(format!("cut {bytes} bytes off {name} from byte {end} on: found {found}{behind}"));
+                .push(format!("truncated {bytes} bytes of {name} from byte {end}: found {found}{behind}"));
         }
         if end < size {
             file.truncate(end).map_err(io(&name, "cut it"))?;

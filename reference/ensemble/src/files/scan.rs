@@ -62,7 +62,7 @@ pub(super) struct Scan<'a, F> {
 impl<'a, F: File> Scan<'a, F> {
     /// Reads from the beginning, or from an entry that is known to begin at `from`. `None` if the file has no whole header: it was just being made.
     pub(super) fn open(path: &'a str, file: &'a F, from: u64) -> Result<Option<Self>, LogError> {
-        let size = file.size().map_err(io(path, "look at its size"))?;
+        let size = file.size().map_err(io(path, "get its size"))?;
         let header = HEADER.len() as u64;
         let mut scan = Self { path, file, size, begin: 0, buffer: Vec::new(), position: 0 };
         if from == 0 {
@@ -72,7 +72,7 @@ impl<'a, F: File> Scan<'a, F> {
             }
             if begin[..8] != HEADER[..8] {
                 let found = format!("{:02x?}", &begin[..8]);
-                let cure = "Move the file away if it is no transaction log.";
+                let cure = "Move the file away if it is not a transaction log.";
                 return Err(damaged(path, 0, found, "ZKLG and version 2", cure));
             }
         }
@@ -99,9 +99,7 @@ impl<'a, F: File> Scan<'a, F> {
             return Ok(Found::Unsound(format!("a transaction of {length} bytes")));
         }
         if self.position + (length + FRAME) as u64 > self.size {
-            return Ok(Found::Unsound(format!(
-                "a transaction of {length} bytes, of which the end is missing"
-            )));
+            return Ok(Found::Unsound(format!("a truncated transaction of {length} bytes")));
         }
         let position = self.position;
         let entry = self.look(length + FRAME)?;
@@ -112,7 +110,7 @@ impl<'a, F: File> Scan<'a, F> {
             return Ok(Found::Unsound("a transaction without its end mark".to_owned()));
         }
         if u64::from(simd_adler32::adler32(&transaction)) != checksum {
-            return Ok(Found::Unsound("a transaction with another checksum".to_owned()));
+            return Ok(Found::Unsound("a transaction with a wrong checksum".to_owned()));
         }
         let zxid = zxid_of(transaction).unwrap_or_default();
         let from = (position - self.begin) as usize + 12;

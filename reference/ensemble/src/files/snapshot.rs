@@ -132,7 +132,7 @@ impl Finished {
 /// How many bytes a snapshot has.
 pub(crate) fn size<D: Disk>(disk: &D, zxid: Zxid) -> Result<u64, LogError> {
     let name = path(SNAPSHOT, zxid);
-    disk.open(&name).and_then(|file| file.size()).map_err(io(&name, "look at its size"))
+    disk.open(&name).and_then(|file| file.size()).map_err(io(&name, "get its size"))
 }
 
 /// Finds the latest whole snapshot, and removes what was never finished. What it passed over is reported.
@@ -146,7 +146,7 @@ pub(crate) fn latest<D: Disk>(disk: &D, reports: &mut Vec<String>) -> Result<Opt
     for zxid in list(disk, SNAPSHOT)?.into_iter().rev() {
         let name = path(SNAPSHOT, zxid);
         let file = disk.open(&name).map_err(io(&name, "open it"))?;
-        let size = file.size().map_err(io(&name, "look at its size"))?;
+        let size = file.size().map_err(io(&name, "get its size"))?;
         let mut end = [0; END.len()];
         let is_whole = size >= (HEADER.len() + SEAL) as u64
             && file.read_at(size - END.len() as u64, &mut end).map_err(io(&name, "read it"))? == END.len()
@@ -155,7 +155,9 @@ pub(crate) fn latest<D: Disk>(disk: &D, reports: &mut Vec<String>) -> Result<Opt
             return Ok(Some(zxid));
         }
         // ZooKeeper writes snapshots under their name.
-        reports.push(format!("passed over {name}: found no end, as after a crash while it was written"));
+        reports.push(format!(
+            "skipped {name}: found no end marker, probably from a crash while it was being written"
+        ));
     }
     Ok(None)
 }
@@ -168,11 +170,11 @@ pub(crate) fn read<D: Disk>(
     mut take: impl FnMut(&[u8]) -> Result<Take, String>,
 ) -> Result<(), LogError> {
     let name = path(SNAPSHOT, zxid);
-    let cure = "Remove the file if the log goes back to the snapshot before; else let this server start with a blank \
-                directory, and take all from the others.";
+    let cure = "Remove the file if the log reaches back to the previous snapshot; otherwise start this \
+        server with an empty directory, so that it copies everything from the others.";
     let file = disk.open(&name).map_err(io(&name, "open it"))?;
     let mut checksum = Adler32::new();
-    let piece = file.size().map_err(io(&name, "look at its size"))?.min(PIECE as u64) as usize;
+    let piece = file.size().map_err(io(&name, "get its size"))?.min(PIECE as u64) as usize;
     let (mut position, mut buffer) = (0, Vec::with_capacity(2 * piece));
     loop {
         let kept = buffer.len();

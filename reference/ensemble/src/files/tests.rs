@@ -87,7 +87,7 @@ fn damage_before_the_last_file_is_refused_with_its_place() {
     let before = disk.files();
     let error = TransactionLog::open(&disk, SETTINGS, Zxid::ZERO, 0).unwrap_err().to_string();
     assert!(
-        error.starts_with(&format!("{name}, byte 16: found a transaction with another checksum")),
+        error.starts_with(&format!("{name}, byte 16: found a transaction with a wrong checksum")),
         "{error}"
     );
     assert_eq!(disk.files(), before, "nothing is changed");
@@ -112,7 +112,7 @@ fn damage_of_what_was_flushed_is_refused_in_the_last_file_too() {
     let entry = 13 + 32 + 10;
     let flipped = refused(|disk, name| disk.flip_bit(name, 16 + 20, 3));
     assert!(
-        flipped.contains("log.100000005, byte 16: found a transaction with another checksum"),
+        flipped.contains("log.100000005, byte 16: found a transaction with a wrong checksum"),
         "{flipped}"
     );
     let cut = refused(|disk, name| disk.open(name).unwrap().truncate(16 + 2 * 55).unwrap());

@@ -25,18 +25,18 @@ impl<D: Disk> Replica<D> {
             }
             let read = self.log.read(from, to, READ_BYTES)?;
             if read.is_empty() {
-                let expected = format!("what is committed up to {to}");
-                let cure = "Let this server start with a blank directory, and take all from the others.";
+                let expected = format!("the committed transactions up to {to}");
+                let cure = "Start this server with an empty directory, so that it copies everything from the others.";
                 return Err(damaged("the log", None, format!("no transaction after {from}"), expected, cure));
             }
             for (zxid, bytes) in read {
                 let transaction = Transaction::read(&bytes).map_err(|error| {
-                    let cure = "It was written by a later version: start that.";
+                    let cure = "A later version wrote it; run that version.";
                     damaged(
                         "the log",
                         None,
                         format!("transaction {zxid}: {error}"),
-                        "one that is understood",
+                        "a transaction that this version can read",
                         cure,
                     )
                 })?;

@@ -129,7 +129,7 @@ impl<D: Disk> Replica<D> {
         }
         self.links.insert(link, state);
         if !is_whole {
-            self.refuse_link(link, "it is behind what is left of the log")?;
+            self.refuse_link(link, "it needs transactions that are no longer in the log")?;
         }
         Ok(())
     }
@@ -250,8 +250,10 @@ impl<D: Disk> Replica<D> {
                             continue;
                         }
                         Ok(transaction) => {
-                            let found =
-                                format!("a transaction {} in a packet of another", transaction.header.zxid);
+                            let found = format!(
+                                "transaction {} in a packet with another zxid",
+                                transaction.header.zxid
+                            );
                             return self.refuse_link(link, &found);
                         }
                         Err(error) => return self.refuse_link(link, &format!("a transaction: {error}")),

@@ -255,9 +255,7 @@ impl<D: Disk> Replica<D> {
             }
             Input::Notification { from, frame } => match read_notification(&frame) {
                 Ok(notification) => self.zab.handle(self.now, ZabInput::Notification { from, notification }),
-                Err(found) => {
-                    self.report(format!("a notification of server {} was dropped: {found}", from.0))
-                }
+                Err(found) => self.report(format!("dropped a notification from server {}: {found}", from.0)),
             },
             Input::Unreachable { server } => self.zab.handle(self.now, ZabInput::Unreachable { server }),
             Input::LinkOpened { link: LinkId(link), dialled } => {

@@ -143,9 +143,9 @@ fn load<D: Disk>(disk: &D, settings: Settings, zxid: Zxid) -> Result<Database, L
 /// The state of a new ensemble, as a snapshot: ZooKeeper opens no log without one.
 fn begin<D: Disk>(disk: &D, settings: Settings) -> Result<Database, LogError> {
     if let Some(first) = files::first_log(disk)? {
-        let expected = "a snapshot from which it goes on";
-        let cure = "Restore the latest file snapshot.*; or let this server start with a blank directory, and take all \
-                    from the others.";
+        let expected = "a snapshot that it continues from";
+        let cure = "Restore the latest snapshot.* file, or start this server with an empty directory, so \
+            that it copies everything from the others.";
         return Err(files::damaged(&first, None, "a log alone", expected, cure));
     }
     let mut database = Database::new(settings);

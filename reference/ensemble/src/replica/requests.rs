@@ -58,7 +58,7 @@ impl<D: Disk> Replica<D> {
         let Some(op) = OpCode::from_number(op).filter(|op| !others.contains(op)) else {
             self.report_of(
                 client,
-                format_args!("was disconnected: found the operation {op}, expected one of a client's"),
+                format_args!("was disconnected: found the operation {op}, expected a client operation"),
             );
             self.tell(client, xid, ErrorCode::Unimplemented.number(), true);
             return Ok(());
@@ -66,7 +66,7 @@ impl<D: Disk> Replica<D> {
         let request = match Request::read(op, &mut &body[..]) {
             Ok(request) => request,
             Err(error) => {
-                self.report_of(client, format_args!("sent a malformed {op:?}, which was refused: {error}"));
+                self.report_of(client, format_args!("sent a malformed {op:?}, which was rejected: {error}"));
                 self.tell(client, xid, ErrorCode::MarshallingError.number(), false);
                 return Ok(());
             }

@@ -35,7 +35,9 @@ impl<D: Disk> Replica<D> {
         if seen > here {
             self.report_of(
                 client,
-                format_args!("was sent to another server: it has seen {seen}, and this one is at {here}"),
+                format_args!(
+                    "was disconnected to try another server: it has seen {seen}, but this one is at {here}"
+                ),
             );
             return self.close_client(client);
         }
@@ -45,10 +47,7 @@ impl<D: Disk> Replica<D> {
         let is_new = request.session_id == 0;
         let session = if is_new { self.session_ids.next_id() } else { request.session_id };
         if !is_new && request.password != password(session) {
-            self.report_of(
-                client,
-                format_args!("wanted the session {session:#x} with another password: refused"),
-            );
+            self.report_of(client, format_args!("was rejected: wrong password for session {session:#x}"));
             self.answer_session(client, request.read_only.is_some(), None);
             return self.close_client(client);
         }

@@ -34,7 +34,7 @@ pub(crate) fn encode(notification: &Notification, members: &str) -> Vec<u8> {
 /// Reads a notification; what is wrong with it, if it is none.
 pub(crate) fn decode(frame: &[u8]) -> Result<Notification, String> {
     let Some((fixed, _)) = frame.split_first_chunk::<36>() else {
-        return Err(format!("a notification of {} bytes, expected 36 at least", frame.len()));
+        return Err(format!("a notification of {} bytes, expected at least 36", frame.len()));
     };
     let number = |at: usize| {
         let mut bytes = [0; 8];
@@ -46,7 +46,7 @@ pub(crate) fn decode(frame: &[u8]) -> Result<Notification, String> {
         1 => ServerState::Following,
         2 => ServerState::Leading,
         3 => ServerState::Observing,
-        other => return Err(format!("a notification of state {other}, expected 0 to 3")),
+        other => return Err(format!("a notification with state {other}, expected 0 to 3")),
     };
     let (leader, zxid, epoch) = (number(4), number(12), number(28));
     let vote = match (u8::try_from(leader), u32::try_from(epoch)) {
@@ -54,7 +54,7 @@ pub(crate) fn decode(frame: &[u8]) -> Result<Notification, String> {
         _ if leader == NONE => None,
         _ => {
             return Err(format!(
-                "a vote for server {leader} of epoch {epoch}, expected a server of 0 to 255"
+                "a vote for server {leader} in epoch {epoch}, expected a server id from 0 to 255"
             ));
         }
     };

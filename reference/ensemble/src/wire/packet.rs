@@ -47,14 +47,14 @@ pub(crate) fn read(raw: Raw, from_learner: bool) -> Result<Heard, String> {
     let Raw { kind, zxid, data, identities } = raw;
     let unfit = |what: &str| format!("a packet of kind {kind} whose {what}");
     let one =
-        || if zxid.counter == 0 { Err(unfit("transaction has the number 0")) } else { Ok(Run::one(zxid)) };
+        || if zxid.counter == 0 { Err(unfit("transaction has zxid counter 0")) } else { Ok(Run::one(zxid)) };
     let packet = match kind {
         packet::FOLLOWER_INFO | packet::OBSERVER_INFO => {
             let Ok(info) = LearnerInfo::read(&mut &data[..]) else {
-                return Err(unfit("learner does not say who it is"));
+                return Err(unfit("learner id is missing"));
             };
             let Ok(id) = u8::try_from(info.server_id) else {
-                return Err(unfit("learner is no server of 0 to 255"));
+                return Err(unfit("learner id is not from 0 to 255"));
             };
             Packet::LearnerInfo {
                 from: ServerId(id),
@@ -82,7 +82,7 @@ pub(crate) fn read(raw: Raw, from_learner: bool) -> Result<Heard, String> {
                 (&data[..], Vec::with_capacity(data.len() / SessionTimeout::LEAST));
             while !rest.is_empty() {
                 let Ok(session) = SessionTimeout::read(&mut rest) else {
-                    return Err(unfit("sessions are cut off"));
+                    return Err(unfit("session list is truncated"));
                 };
                 sessions.push(session);
             }
@@ -100,9 +100,7 @@ pub(crate) fn read(raw: Raw, from_learner: bool) -> Result<Heard, String> {
         packet::REVALIDATE => return Ok(Heard::Revalidate(data)),
         packet::SYNC => return Ok(Heard::Synced),
         _ => {
-            return Err(unfit(
-                "meaning is not known here: servers that are added and removed are not supported",
-            ));
+            return Err(unfit("meaning is unknown: adding and removing servers is not supported"));
         }
     };
     Ok(Heard::Zab(packet, None))

@@ -60,7 +60,8 @@ impl Stream {
         let length = usize::try_from(word(12).max(0)).unwrap_or_default();
         if length > DATA_MAX || !(1..=19).contains(&kind) {
             return Err(format!(
-                "a packet of kind {kind} with {length} bytes, expected one of ZooKeeper's quorum protocol"
+                "a packet of kind {kind} with {length} bytes, expected a packet of ZooKeeper's quorum \
+                 protocol"
             ));
         }
         let Some(mut rest) = self.bytes.get(HEAD + length..) else { return Ok(None) };

@@ -20,7 +20,7 @@ pub(super) fn truncating(
     Err(Violation::new(
         Invariant::AppendOnly,
         format!(
-            "{} leads epoch {} of {} and cuts its log from {} to {end}",
+            "{} leads epoch {} of {} and truncates its log from {} to {end}",
             ledger.ids[node],
             replica.epoch,
             ledger.name(log),

@@ -26,7 +26,7 @@ pub(super) fn moved(ledger: &Ledger, node: usize) -> Check {
     Err(Violation::new(
         Invariant::CommitCertificate,
         format!(
-            "{} leads epoch {} and calls everything below {end} committed, which {} of the voters {} have on disk",
+            "{} leads epoch {} and treats everything below {end} as committed, but only {} of the voters {} have it on disk",
             ledger.ids[node],
             leader.epoch,
             ledger.told(holders),

@@ -19,17 +19,17 @@ pub(crate) fn metadata_committed(
 ) -> Result<Vec<LogIndex>, Violation> {
     let wrong = |found: String, expected: &str| Violation::new(Invariant::Controller, found, expected);
     let batch = batch::RecordBatch::parse(bytes)
-        .map_err(|error| wrong(format!("a committed batch: {error}"), "a sound batch"))?;
+        .map_err(|error| wrong(format!("a committed batch: {error}"), "a valid batch"))?;
     if batch.header().is_control() {
         return Ok(Vec::new());
     }
     let records =
-        batch.records().map_err(|error| wrong(format!("a committed batch: {error}"), "sound records"))?;
+        batch.records().map_err(|error| wrong(format!("a committed batch: {error}"), "valid records"))?;
     let mut partitions: BTreeSet<(Uuid, i32)> = BTreeSet::new();
     let mut brokers: BTreeSet<NodeId> = BTreeSet::new();
     for record in records {
         let record =
-            record.map_err(|error| wrong(format!("a committed record: {error}"), "a sound record"))?;
+            record.map_err(|error| wrong(format!("a committed record: {error}"), "a valid record"))?;
         let value = record.value.unwrap_or_default();
         let record = MetadataRecord::decode(value)
             .map_err(|error| wrong(format!("a committed record: {error}"), "a metadata record"))?;
@@ -40,7 +40,7 @@ pub(crate) fn metadata_committed(
         let change = ledger
             .image
             .apply(&record)
-            .map_err(|error| wrong(format!("{}: {error}", record.name()), "a record that applies"))?;
+            .map_err(|error| wrong(format!("{}: {error}", record.name()), "a record that can be applied"))?;
         for (key, before) in touched.iter().zip(before) {
             partition_changed(ledger, *key, before, unclean_allowed)?;
         }
@@ -75,7 +75,7 @@ fn partition_changed(
         if ledger.has_lost_committed(after.leader, log) {
             ledger.logs[log]
                 .tainted
-                .get_or_insert("everybody eligible crashed, and the last leader lost its tail");
+                .get_or_insert("every eligible replica crashed, and the last leader lost its tail");
         }
         return Ok(());
     }
@@ -134,7 +134,7 @@ fn broker_epoch(ledger: &Ledger, record: &MetadataRecord) -> Check {
     Err(Violation::new(
         Invariant::Controller,
         format!("{} registers with broker epoch {}", record.broker, record.broker_epoch),
-        format!("one above its last, {known}"),
+        format!("an epoch above its previous one, {known}"),
     ))
 }
 
@@ -196,7 +196,7 @@ fn epochs(ledger: &Ledger, log: LogIndex, before: &PartitionState, after: &Parti
             after.partition_epoch
         ),
         format!(
-            "epochs that grow from leader {:?}, leader epoch {}, partition epoch {}",
+            "epochs that increase from leader {:?}, leader epoch {}, partition epoch {}",
             before.leader, before.leader_epoch, before.partition_epoch
         ),
     ))

@@ -42,7 +42,7 @@ pub(super) fn changed(ledger: &Ledger, log: LogIndex) -> Check {
         Violation::new(
             Invariant::Durability,
             format!("{} {what} of {} and has {difference}", ledger.ids[node], ledger.name(log)),
-            format!("all that was acknowledged, which ends at {end}"),
+            format!("every acknowledged record, up to {end}"),
         )
     };
     if let Some((leader, leading)) = ledger.newest_leader(log)
@@ -64,7 +64,7 @@ pub(super) fn changed(ledger: &Ledger, log: LogIndex) -> Check {
     }
     Err(Violation::new(
         Invariant::Durability,
-        format!("nobody of ISR and ELR, {}, of {} has it", ledger.told(candidates), ledger.name(log)),
-        format!("somebody to have all that was acknowledged, which ends at {end}"),
+        format!("no member of the ISR or ELR, {}, of {} has it", ledger.told(candidates), ledger.name(log)),
+        format!("some member to have every acknowledged record, up to {end}"),
     ))
 }

@@ -31,7 +31,7 @@ pub(super) fn elected(
             ledger.name(log),
             after.leader_epoch
         ),
-        format!("somebody of the ISR {:?} or of the ELR {:?}", before.isr, before.elr),
+        format!("a member of the ISR {:?} or the ELR {:?}", before.isr, before.elr),
     ))
 }
 
@@ -45,7 +45,7 @@ pub(super) fn changed(ledger: &Ledger, log: LogIndex) -> Check {
     {
         return wrong(
             format!("{leader} leads {} with ISR {:?}", ledger.name(log), after.isr),
-            "a leader that is not fenced, in the ISR".to_owned(),
+            "an unfenced leader that is in the ISR".to_owned(),
         );
     }
     // Without eligible leader replicas the last member stays, fenced or not.
@@ -53,7 +53,7 @@ pub(super) fn changed(ledger: &Ledger, log: LogIndex) -> Check {
     match outside {
         Some(node) if ledger.elr || after.isr.len() > 1 => wrong(
             format!("{} is fenced and in the ISR {:?} of {}", ledger.ids[node], after.isr, ledger.name(log)),
-            "nobody fenced in an ISR".to_owned(),
+            "no fenced broker in an ISR".to_owned(),
         ),
         _ => Ok(()),
     }

@@ -19,6 +19,6 @@ pub(super) fn elected(ledger: &mut Ledger, node: usize, log: LogIndex, epoch: Ep
             ledger.ids[node],
             ledger.name(log)
         ),
-        "at most one leader in an epoch",
+        "at most one leader per epoch",
     ))
 }

@@ -14,6 +14,6 @@ pub(super) fn moved(ledger: &Ledger, node: usize, before: Offset) -> Check {
     Err(Violation::new(
         Invariant::HighWatermark,
         format!("the high watermark of the metadata log on {} falls to {after}", ledger.ids[node]),
-        format!("no less than {before}"),
+        format!("at least {before}"),
     ))
 }

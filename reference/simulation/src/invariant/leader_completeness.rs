@@ -23,6 +23,6 @@ pub(super) fn leads(ledger: &Ledger, node: usize) -> Check {
             replica.shadow.end(),
             replica.shadow.difference(committed, end)
         ),
-        format!("all that was committed up to its epoch, which ends at {end}"),
+        format!("every record committed up to its epoch, up to offset {end}"),
     ))
 }

@@ -15,12 +15,12 @@ pub(super) fn appended(ledger: &mut Ledger, node: usize, log: LogIndex, held: He
         return Err(Violation::new(
             Invariant::Uniqueness,
             format!("{node} appends {} to {name}", told(Some(batch))),
-            format!("what had been there before: {}", told(Some(known.batch))),
+            format!("the record that was there before: {}", told(Some(known.batch))),
         ));
     }
     Err(Violation::new(
         Invariant::LogMatching,
-        format!("{node} holds {} of {name} after other records than somebody else did", told(Some(batch))),
+        format!("{node} holds {} of {name} after different records than another node did", told(Some(batch))),
         "the same records before a record of the same offset and epoch",
     ))
 }

@@ -13,12 +13,12 @@ pub(super) fn changed(ledger: &Ledger, log: LogIndex) -> Check {
     Err(Violation::new(
         Invariant::QuorumSuperset,
         format!(
-            "{} leads the newest epoch {} of {} and counts with {}",
+            "{} leads the newest epoch {} of {} and waits only for {}",
             ledger.ids[leader],
             leading.epoch,
             ledger.name(log),
             ledger.told(leading.maximal_isr)
         ),
-        format!("the controller's ISR {} to be in it", ledger.told(isr)),
+        format!("that set to include the controller's ISR {}", ledger.told(isr)),
     ))
 }

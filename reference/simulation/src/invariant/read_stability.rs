@@ -16,7 +16,7 @@ pub(crate) fn read(ledger: &mut Ledger, node: usize, log: LogIndex, batch: Batch
     }
     let expected = match book.committed.batch_at(batch.base) {
         Some(held) => told(Some(held.batch)),
-        None => format!("nothing above every high watermark, {}", book.committed.end()),
+        None => format!("nothing above the highest high watermark, {}", book.committed.end()),
     };
     Err(Violation::new(
         Invariant::ReadStability,
@@ -40,6 +40,6 @@ pub(super) fn changed(ledger: &Ledger, log: LogIndex) -> Check {
             ledger.name(log),
             leading.shadow.difference(&book.committed, book.read)
         ),
-        format!("all that consumers read, which ends at {}", book.read),
+        format!("every record that consumers have read, up to {}", book.read),
     ))
 }

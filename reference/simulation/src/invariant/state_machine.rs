@@ -16,8 +16,8 @@ pub(super) fn truncating(ledger: &Ledger, node: usize, log: LogIndex, end: Offse
     }
     Err(Violation::new(
         Invariant::StateMachineSafety,
-        format!("{} cuts {} to {end}", ledger.ids[node], ledger.name(log)),
-        format!("nothing below its own high watermark, {}, to be cut", replica.high_watermark),
+        format!("{} truncates {} to {end}", ledger.ids[node], ledger.name(log)),
+        format!("no truncation below its own high watermark, {}", replica.high_watermark),
     ))
 }
 
@@ -39,7 +39,7 @@ pub(super) fn moved(ledger: &mut Ledger, node: usize, log: LogIndex) -> Result<b
         return Err(Violation::new(
             Invariant::StateMachineSafety,
             format!(
-                "{} has in {} below its high watermark {high_watermark} {difference}",
+                "{} has, in {} below its high watermark {high_watermark}, {difference}",
                 name.0,
                 ledger.name(log)
             ),

@@ -26,7 +26,7 @@ pub(super) fn changed(ledger: &Ledger, log: LogIndex) -> Check {
                         holding.shadow.difference(&leading.shadow, end)
                     ),
                     format!(
-                        "all below {end}, the high watermark of {}, which leads epoch {}",
+                        "every record below {end}, the high watermark of {}, which leads epoch {}",
                         ledger.ids[leader], leading.epoch
                     ),
                 ));

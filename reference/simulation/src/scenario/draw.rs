@@ -78,22 +78,20 @@ impl Profile {
     /// What it is like, in a line.
     pub fn summary(self) -> &'static str {
         match self {
-            Profile::Mixed => "A whole cluster under any faults",
+            Profile::Mixed => "A whole cluster under all kinds of faults",
             Profile::Elections => {
                 "The metadata quorum under short cuts, loss and restarts around its elections"
             }
-            Profile::Replicas => "Partitions whose leaders move, stop, stall and come back",
-            Profile::Leaders => "One partition whose leader changes all the time",
-            Profile::Unclean => "As leaders, but whoever lives may lead; loss is legal",
-            Profile::Tails => "Few replicas whose brokers crash with their tails one at a time",
-            Profile::Stale => {
-                "Fetches of followers and changes of the ISR that are late by elections and sessions"
-            }
+            Profile::Replicas => "Partitions whose leaders move, stop, stall and restart",
+            Profile::Leaders => "One partition whose leader changes constantly",
+            Profile::Unclean => "Like leaders, but any live replica may lead; data loss is allowed",
+            Profile::Tails => "Few replicas, whose brokers crash one at a time and lose their log tails",
+            Profile::Stale => "Follower fetches and ISR changes that are delayed past elections and sessions",
             Profile::Retries => {
-                "Leaders that change, under idempotent producers that send again what is not acknowledged"
+                "Changing leaders, with idempotent producers that resend unacknowledged batches"
             }
-            Profile::Lossy => "Everything may break, disks too; loss is legal",
-            Profile::Calm => "Nothing breaks: nobody is given up, and who asks is answered at once",
+            Profile::Lossy => "Anything may fail, including disks; data loss is allowed",
+            Profile::Calm => "No faults: no node is declared dead, and every request is answered promptly",
         }
     }
 }

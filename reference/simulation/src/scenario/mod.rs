@@ -78,7 +78,7 @@ impl Scenario {
         let scenario: Self = serde_json::from_str(text).map_err(|error| error.to_string())?;
         if scenario.version != SCENARIO_VERSION {
             return Err(format!(
-                "the scenario is of version {}, this program reads version {SCENARIO_VERSION}",
+                "the scenario has version {}, but this program reads version {SCENARIO_VERSION}",
                 scenario.version
             ));
         }

@@ -188,13 +188,13 @@ impl Shape {
         ids.sort_unstable();
         let doubled = ids.windows(2).any(|pair| pair[0] == pair[1]);
         if doubled || ids.first().is_some_and(|&id| id < 0) {
-            return Err("nodes: each needs an id of its own, not below 0".to_owned());
+            return Err("nodes: each needs a unique id of 0 or more".to_owned());
         }
         if self.nodes.len() > 16 {
-            return Err(format!("nodes: {} are too many, 16 are the most", self.nodes.len()));
+            return Err(format!("nodes: {} given; the limit is 16", self.nodes.len()));
         }
         if !self.nodes.iter().any(|node| node.controller) {
-            return Err("nodes: one of them at least has to be a controller".to_owned());
+            return Err("nodes: at least one must be a controller".to_owned());
         }
         if let Some(idle) = self.nodes.iter().find(|node| !node.controller && !node.broker) {
             return Err(format!("node {}: it is neither broker nor controller", idle.id));

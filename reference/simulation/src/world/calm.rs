@@ -60,7 +60,11 @@ impl World {
                 }
             }
             (_, ClientResponse::Controller(None)) => {
-                return Err(self.refused(client, "something of the controller", &"nobody could be reached"));
+                return Err(self.refused(
+                    client,
+                    "a response from the controller",
+                    &"no controller could be reached",
+                ));
             }
             _ => {}
         }
@@ -80,7 +84,7 @@ impl World {
     fn late(&self, client: u32, took_us: u64, patience_us: u64) -> Violation {
         Violation::new(
             Invariant::Calm,
-            format!("client {client} without an answer for {} ms, while nothing is broken", took_us / 1_000),
+            format!("client {client} without a response for {} ms, with no fault active", took_us / 1_000),
             format!("one within {} ms", patience_us / 1_000),
         )
     }
@@ -88,8 +92,8 @@ impl World {
     fn refused(&self, client: u32, wanted: &str, error: &dyn std::fmt::Debug) -> Violation {
         Violation::new(
             Invariant::Calm,
-            format!("client {client}, which wants {wanted}, is refused while nothing is broken: {error:?}"),
-            "what it wants",
+            format!("client {client}, which wants {wanted}, is rejected with no fault active: {error:?}"),
+            "success",
         )
     }
 
@@ -114,7 +118,7 @@ impl World {
             Some(log) => Err(Violation::new(
                 Invariant::Calm,
                 format!(
-                    "{} in leader epoch {} and partition epoch {}, while nothing is broken",
+                    "{} in leader epoch {} and partition epoch {}, with no fault active",
                     self.ledger.name(log),
                     now[log].0,
                     now[log].1

@@ -379,8 +379,8 @@ impl World {
             let batch = batch.map_err(|error| {
                 Violation::new(
                     Invariant::ReadStability,
-                    format!("{} gives a consumer: {error}", self.ledger.ids[node]),
-                    "sound batches",
+                    format!("{} sends a consumer invalid data: {error}", self.ledger.ids[node]),
+                    "valid batches",
                 )
             })?;
             let batch = shadow_of(batch.header());

@@ -74,13 +74,13 @@ impl World {
                 format!("{} -> {} {}", name(from), name(to), brief(response))
             }
             Event::Failed { to, correlation, .. } => {
-                format!("{} hears that request {correlation} failed", name(to))
+                format!("{} learns that request {correlation} failed", name(to))
             }
             Event::Asked { to, client, request, .. } => {
                 format!("client {client} -> {} {}", name(to), brief(request))
             }
             Event::Probed { to, from, request, .. } => {
-                format!("somebody as {from} -> {} {}", name(to), brief(request))
+                format!("a probe posing as {from} -> {} {}", name(to), brief(request))
             }
             Event::Answered { client, response, .. } => format!("client {client} <- {}", brief(response)),
             Event::Flushed { node, log, .. } => format!("{} flushes {log:?}", name(node)),

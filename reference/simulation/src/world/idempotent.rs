@@ -161,8 +161,8 @@ impl World {
             | PartitionError::InvalidTxnState => {
                 return Err(Violation::new(
                     Invariant::History,
-                    format!("producer {} is refused with {error:?}", producer.id),
-                    "that it is taken, or refused because of who leads, or of what is missing",
+                    format!("producer {} is rejected with {error:?}", producer.id),
+                    "success, or an error about leadership or something missing",
                 ));
             }
             // The preceding batch was lost in a way that the protocol allows.

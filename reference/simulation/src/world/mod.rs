@@ -232,7 +232,7 @@ impl World {
         match self.part {
             Part::Forming if self.lab.now.0 > FORMING_US => Err(Violation::new(
                 Invariant::Liveness,
-                "a cluster that has not formed, without any fault",
+                "a cluster that did not form, although no fault occurred",
                 format!("a leader, all brokers and all topics within {} s", FORMING_US / 1_000_000),
             )),
             Part::Faults => {
@@ -254,7 +254,7 @@ impl World {
         self.faults_from_us = self.lab.now.0;
         self.formed_with = self.epochs();
         self.network.unleash();
-        self.note(|| "the cluster has formed; from now on things break".to_owned());
+        self.note(|| "the cluster has formed; faults begin".to_owned());
     }
 
     fn handle(&mut self, event: Event) -> Result<(), Violation> {

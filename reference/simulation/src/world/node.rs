@@ -303,7 +303,7 @@ impl World {
             Violation::new(
                 Invariant::Stop,
                 format!("n{} cannot {what}: {error}", running.config.node_id.0),
-                "a node that starts on the disk that it left",
+                "a node that can restart from its own disk",
             )
         };
         let fresh = !running.formatted;
@@ -348,7 +348,7 @@ impl World {
             self.count();
             if self.lab.story.is_recording() {
                 let name = self.ledger.ids[index];
-                self.note(|| format!("{name} finds a timer run out"));
+                self.note(|| format!("{name}: a timer expires"));
             }
             return self.after(index);
         }
@@ -508,7 +508,7 @@ impl World {
             return Err(Violation::new(
                 Invariant::Stop,
                 format!("{} stops: {reason}", self.ledger.ids[index]),
-                "a node that goes on as long as its disk does",
+                "a node that keeps running while its disk works",
             ));
         }
         let down_us = running.leaving;

@@ -202,7 +202,7 @@ impl World {
                 return Ok(());
             }
             let Some(node) = &self.nodes[index].node else { return Ok(()) };
-            let unreadable = |found: String| Violation::new(Invariant::Disk, found, "a log that can be read");
+            let unreadable = |found: String| Violation::new(Invariant::Disk, found, "a readable log");
             let name = self.ledger.ids[index];
             let read = match node.read(seen.id, end, READ_BYTES) {
                 Ok(read) => read,
@@ -319,7 +319,7 @@ impl World {
                     new.end(),
                     new.difference(&old.shadow, flushed)
                 ),
-                format!("all below {flushed}, which was flushed"),
+                format!("every record below {flushed}, which was flushed"),
             ));
         }
         let lost = !new.agrees(&old.shadow, old.shadow.end());

@@ -113,7 +113,7 @@ impl World {
         }
         self.settling.until_us = self.lab.now.0 + self.scenario.shape.limits.settle_us;
         self.lab.schedule(self.lab.after(LOOK_US), Event::Look);
-        self.note(|| "all is healed; from now on the cluster has to converge".to_owned());
+        self.note(|| "all faults are healed; the cluster must now converge".to_owned());
         Ok(())
     }
 
@@ -122,14 +122,15 @@ impl World {
         if self.lab.now.0 > self.settling.until_us {
             let missing = missing.unwrap_or_else(|| match self.settling.stage {
                 Stage::Converging => "nothing".to_owned(),
-                Stage::Probing => "a record that is produced with acks=all and acknowledged".to_owned(),
-                Stage::Reading => "a consumer that reads everything".to_owned(),
+                Stage::Probing => "no acknowledgement for a record produced with acks=all".to_owned(),
+                Stage::Reading => "a consumer that has not read everything".to_owned(),
             });
             let seconds = self.scenario.shape.limits.settle_us as f64 / 1e6;
             return Err(Violation::new(
                 Invariant::Liveness,
                 format!("after {seconds} s without any fault there is {missing}"),
-                "one leader, equal replicas, full ISRs, and every partition to take and give records",
+                "one leader, equal replicas, full ISRs, and every partition accepting writes and serving \
+                 reads",
             ));
         }
         if missing.is_none() {
@@ -202,7 +203,7 @@ impl World {
     /// Why the cluster has not converged yet.
     fn missing(&self) -> Option<String> {
         if let Some(down) = (0..self.nodes.len()).find(|&node| !self.nodes[node].is_up()) {
-            return Some(format!("{}, which does not run", self.ledger.ids[down]));
+            return Some(format!("{}, which is not running", self.ledger.ids[down]));
         }
         if let Some(leaving) = (0..self.nodes.len()).find(|&node| self.nodes[node].leaving.is_some()) {
             return Some(format!("{}, which is about to stop", self.ledger.ids[leaving]));
@@ -215,11 +216,11 @@ impl World {
     fn quorum_missing(&self) -> Option<String> {
         let mut leaders = self.ledger.presumed_leaders(METADATA);
         let Some((leader, leading)) = leaders.next() else {
-            return Some("no leader of the quorum".to_owned());
+            return Some("no quorum leader".to_owned());
         };
         if let Some((other, _)) = leaders.next() {
             let (one, other) = (self.ledger.ids[leader], self.ledger.ids[other]);
-            return Some(format!("more than one leader of the quorum, {one} and {other}"));
+            return Some(format!("more than one quorum leader, {one} and {other}"));
         }
         let end = leading.shadow.end();
         let name = |node: usize| self.ledger.ids[node];

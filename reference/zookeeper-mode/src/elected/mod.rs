@@ -172,7 +172,7 @@ impl Elected {
 
     /// Reads the tree again, after a while. Who waits is sent to ask again.
     fn restore_again(&mut self, now: Instant, why: &str, out: &mut Out) {
-        out.report(format!("the controller of epoch {} reads the tree again: {why}", self.win.epoch));
+        out.report(format!("the controller of epoch {} is reloading the tree: {why}", self.win.epoch));
         self.refuse_all(now, out);
         // Nothing is asked, so nothing is taken for an answer.
         self.state = State::Restoring(Box::new(Restore::idle()));
@@ -294,14 +294,14 @@ impl Elected {
             Answer::Refused { path, by_version: true }
                 if self.rules.stale_version() == StaleVersion::IsKept =>
             {
-                out.report(format!("{path} has another version; what was asked is refused"));
+                out.report(format!("{path} has a different version; the request is rejected"));
                 active.take_back(now, self.win.epoch, out);
             }
             Answer::Refused { path, by_version } => {
                 let found = if by_version { "another version" } else { "other nodes" };
-                self.restore_again(now, &format!("{path} has {found} than it knows"), out);
+                self.restore_again(now, &format!("{path} has {found} than expected"), out);
             }
-            _ => self.restore_again(now, "nobody knows what came of the last write", out),
+            _ => self.restore_again(now, "the outcome of the last write is unknown", out),
         }
         self.pump(now, config, out);
         Ok(())
@@ -316,7 +316,7 @@ impl Elected {
         {
             self.win = Win { epoch, version: node.stat.version };
         }
-        self.restore_again(now, "another epoch is in the tree", out);
+        self.restore_again(now, "the tree has a different controller epoch", out);
     }
 
     /// Something watched may have changed.
@@ -347,7 +347,7 @@ impl Elected {
         let is_known = known.map_or(values.is_empty(), |known| known == values);
         let is_topic_gone = key.kind == ConfigKey::TOPIC && active.image.topic_id(&key.name).is_none();
         if active.is_idle() && !is_known && !is_topic_gone {
-            self.restore_again(now, "somebody else changed configuration", out);
+            self.restore_again(now, "another client changed the configuration", out);
         }
     }
 
@@ -363,7 +363,7 @@ impl Elected {
         let refusal = match (&self.state, &request) {
             (State::Restoring(_), _) => Some(not_controller()),
             (_, ControllerRequest::UnregisterBroker(_) | ControllerRequest::UpdateFeatures { .. }) => {
-                let message = "clusters on ZooKeeper do not have this".to_owned();
+                let message = "this is not supported in ZooKeeper mode".to_owned();
                 Some(ControllerError { code: ErrorCode::UNSUPPORTED_VERSION.0, message })
             }
             (State::Active(active), _) => size::check(active.core.image(), &request).err(),
@@ -542,7 +542,7 @@ impl Active {
                 let live = restore::live(&nodes)?;
                 let came = self.meet(now, live, out);
                 if came && self.waits_for_brokers {
-                    return Err("a broker came that may lead new partitions".to_owned());
+                    return Err("a broker joined that may lead new partitions".to_owned());
                 }
             }
             (Watched::Topics, Answer::Names(names)) => {
@@ -553,7 +553,7 @@ impl Active {
                 } else if names.len() != self.image.topic_names().len()
                     || names.iter().any(|name| self.image.topic_id(name).is_none())
                 {
-                    return Err("somebody else changed topics".to_owned());
+                    return Err("another client changed the topics".to_owned());
                 }
             }
             (Watched::Deletions, Answer::Names(names)) => {

@@ -137,7 +137,7 @@ impl Restore {
 }
 
 fn unexpected() -> String {
-    "ZooKeeper answered something else than was asked".to_owned()
+    "ZooKeeper's response does not match the request".to_owned()
 }
 
 fn first_stage(got: Vec<Answer>) -> Result<Found, String> {

@@ -33,7 +33,7 @@ impl Applications for Cluster {
             _ => None,
         };
         match answer
-            .ok_or_else(|| Fault::Broken(format!("{node} answers ListOffsets with something else")))?
+            .ok_or_else(|| Fault::Broken(format!("unexpected response to ListOffsets from {node}")))?
             .1
         {
             Ok(Some(found)) => {
@@ -45,7 +45,9 @@ impl Applications for Cluster {
     }
 
     fn positions(&mut self, topic: &str) -> Result<Vec<Position>, Fault> {
-        let unsound = |error: &dyn std::fmt::Display| Fault::Broken(format!("a consumer is given: {error}"));
+        let unsound = |error: &dyn std::fmt::Display| {
+            Fault::Broken(format!("a consumer received invalid data: {error}"))
+        };
         let led = self.led(topic)?;
         let replica = self.stage.node(led.node.0.into()).and_then(|node| node.replica(led.partition));
         let mut offset = replica.map_or(0, |replica| replica.log.start());

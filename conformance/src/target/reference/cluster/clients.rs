@@ -78,24 +78,24 @@ impl Cluster {
         let reply =
             self.stage.ask(node.0.into(), ClientRequest::Produce(produce), within).map_err(violated)?;
         let answer = match reply {
-            Reply::NobodyListens => return Err(Fault::Refused(format!("{node} does not run"))),
+            Reply::NobodyListens => return Err(Fault::Refused(format!("{node} is not running"))),
             _ if acks == Acks::None => return Ok(None),
-            Reply::Silence => return Err(Fault::InDoubt(format!("{node} does not answer"))),
+            Reply::Silence => return Err(Fault::InDoubt(format!("{node} does not respond"))),
             Reply::Answer(answer) => *answer,
         };
         let ClientResponse::Produce(mut answers) = answer else {
-            return Err(Fault::Broken(format!("{node} answers a producer with {answer:?}")));
+            return Err(Fault::Broken(format!("{node} responds to a producer with {answer:?}")));
         };
         match answers.pop() {
             Some((_, Ok(produced))) => u64::try_from(produced.base)
                 .map(Some)
-                .map_err(|_| Fault::Broken(format!("{node} says offset {}", produced.base))),
+                .map_err(|_| Fault::Broken(format!("{node} reports offset {}", produced.base))),
             Some((_, Err(refusal))) => {
                 let message = refusal.message.as_deref().unwrap_or_default();
                 let told = errors::told(refusal.error as i16, message);
                 Err(if is_open(refusal.error, acks) { Fault::InDoubt(told) } else { Fault::Refused(told) })
             }
-            None => Err(Fault::Broken(format!("{node} answers a producer with nothing"))),
+            None => Err(Fault::Broken(format!("{node} sends a producer an empty response"))),
         }
     }
 
@@ -119,15 +119,15 @@ impl Cluster {
             let left = until.saturating_sub(self.stage.now());
             let reply = self.stage.ask(node.0.into(), ClientRequest::Fetch(fetch), left).map_err(violated)?;
             let answer = match reply {
-                Reply::NobodyListens => return Err(Fault::Refused(format!("{node} does not run"))),
-                Reply::Silence => return Err(Fault::InDoubt(format!("{node} does not answer"))),
+                Reply::NobodyListens => return Err(Fault::Refused(format!("{node} is not running"))),
+                Reply::Silence => return Err(Fault::InDoubt(format!("{node} does not respond"))),
                 Reply::Answer(answer) => *answer,
             };
             let ClientResponse::Fetch(mut answers) = answer else {
-                return Err(Fault::Broken(format!("{node} answers a consumer with {answer:?}")));
+                return Err(Fault::Broken(format!("{node} responds to a consumer with {answer:?}")));
             };
             let Some(fetched) = answers.pop() else {
-                return Err(Fault::Broken(format!("{node} answers a consumer with nothing")));
+                return Err(Fault::Broken(format!("{node} sends a consumer an empty response")));
             };
             if let Some(error) = fetched.answer.error {
                 return Err(Fault::Refused(errors::told(error as i16, "")));
@@ -205,7 +205,8 @@ impl Clients for Cluster {
 
 /// Takes the records of whole batches from a position on.
 fn take(bytes: &[u8], position: &mut i64, read: &mut Vec<(u64, Value)>) -> Result<(), Fault> {
-    let unsound = |error: &dyn std::fmt::Display| Fault::Broken(format!("a consumer is given: {error}"));
+    let unsound =
+        |error: &dyn std::fmt::Display| Fault::Broken(format!("a consumer received invalid data: {error}"));
     for batch in batches(bytes) {
         let batch = batch.map_err(|error| unsound(&error))?;
         for record in batch.records().map_err(|error| unsound(&error))? {

@@ -21,17 +21,14 @@ fn way(post: &Post) -> Result<(Letter, i32, i32), Fault> {
         Kind::Metadata => Letter::Metadata,
         Kind::MetadataAnswer => Letter::MetadataAnswer,
         _ => {
-            return Err(Fault::Unsupported(format!(
-                "messages of a cluster of the kind {}",
-                post.kind.word()
-            )));
+            return Err(Fault::Unsupported(format!("cluster messages of the kind {}", post.kind.word())));
         }
     };
     Ok((letter, post.from.0.into(), post.to.0.into()))
 }
 
 fn none(post: &Post) -> Fault {
-    Fault::Broken(format!("there is no {post} that is held back"))
+    Fault::Broken(format!("no {post} is being held"))
 }
 
 impl Letters for Cluster {
@@ -58,7 +55,9 @@ impl Letters for Cluster {
             Delivery::Arrived => Ok(()),
             Delivery::NoneKept => Err(none(post)),
             Delivery::NobodyListens => Err(Fault::Refused(format!("{} is down", post.to))),
-            Delivery::NobodyAsks => Err(Fault::Refused(format!("{} has ended since it asked", post.to))),
+            Delivery::NobodyAsks => {
+                Err(Fault::Refused(format!("{} has exited since it sent the request", post.to)))
+            }
         }
     }
 

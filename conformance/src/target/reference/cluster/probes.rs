@@ -141,7 +141,7 @@ impl Probes for Cluster {
             | Question::EndEpoch { .. } => {
                 let request = quorum_request(node, question, |member| self.key(member))?;
                 let request =
-                    request.ok_or_else(|| Fault::Broken(format!("{question} is none of a quorum")))?;
+                    request.ok_or_else(|| Fault::Broken(format!("{question} is not a quorum request")))?;
                 match self.peer(question.sender().unwrap_or(node), node, PeerRequest::Quorum(request))? {
                     // Of the metadata log nothing is a client's.
                     PeerResponse::Quorum(response, _) => quorum_answer(&response, &[]),
@@ -203,11 +203,11 @@ fn refused(error: PartitionError) -> Answer {
 }
 
 fn empty<T>(node: Member) -> Result<T, Fault> {
-    Err(Fault::Broken(format!("found an empty answer of {node}")))
+    Err(Fault::Broken(format!("found an empty response from {node}")))
 }
 
 fn nonsense<T>(node: Member, answer: &impl std::fmt::Debug) -> Result<T, Fault> {
-    Err(Fault::Broken(format!("{node} answers a probe with something else: {answer:?}")))
+    Err(Fault::Broken(format!("unexpected response to a probe from {node}: {answer:?}")))
 }
 
 /// What a fetch of a partition says.
@@ -244,15 +244,15 @@ impl Cluster {
     pub(super) fn client(&mut self, node: Member, request: ClientRequest) -> Result<ClientResponse, Fault> {
         match self.stage.ask(node.0.into(), request, PATIENCE).map_err(violated)? {
             Reply::Answer(answer) => Ok(*answer),
-            Reply::NobodyListens => Err(Fault::InDoubt(format!("{node} does not run"))),
-            Reply::Silence => Err(Fault::InDoubt(format!("{node} does not answer"))),
+            Reply::NobodyListens => Err(Fault::InDoubt(format!("{node} is not running"))),
+            Reply::Silence => Err(Fault::InDoubt(format!("{node} does not respond"))),
         }
     }
 
     /// What a node answers another.
     fn peer(&mut self, from: Member, node: Member, request: PeerRequest) -> Result<PeerResponse, Fault> {
         let answer = self.stage.ask_as(from.0.into(), node.0.into(), request, PATIENCE).map_err(violated)?;
-        answer.ok_or_else(|| Fault::InDoubt(format!("{node} does not answer")))
+        answer.ok_or_else(|| Fault::InDoubt(format!("{node} does not respond")))
     }
 
     pub(super) fn fetch_for_client(

@@ -153,7 +153,7 @@ impl Stage {
             client.asked = None;
             client.answer.take()
         });
-        answer.unwrap_or_else(|| Err(Fault::InDoubt(format!("no answer within {} s", within.as_secs()))))
+        answer.unwrap_or_else(|| Err(Fault::InDoubt(format!("no response within {} s", within.as_secs()))))
     }
 
     /// A client that is bound to no server takes its session to the next one, and tries a wrong password at the old one.
@@ -364,7 +364,7 @@ impl Stage {
         let was_connected = client.is_connected;
         client
             .take()
-            .map_err(|why| Fault::Broken(format!("{name} is told what it does not understand: {why}")))?;
+            .map_err(|why| Fault::Broken(format!("{name} received something that it cannot parse: {why}")))?;
         if !was_connected && let Some(path) = client.watched.clone() {
             let child = vec![split(&path).0.to_owned()];
             let (data, exist) = if connection.is_multiple_of(3) {

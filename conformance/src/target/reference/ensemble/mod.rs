@@ -99,7 +99,7 @@ impl Builder for ReferenceEnsemble {
         // Among servers with the same history, the highest id wins.
         if stage.leader() != last {
             return Err(Fault::Violated(
-                "another leader than the last of servers that are all blank".to_owned(),
+                "the leader is not the last server, although all servers are blank".to_owned(),
             ));
         }
         // Waits for the first ping. Before it, learners still use the longer `initLimit`.
@@ -259,7 +259,7 @@ impl Letters for Ensemble {
     }
 
     fn copy(&mut self, post: &Post) -> Result<(), Fault> {
-        Err(Fault::Unsupported(format!("a copy of {post}: what is on a connection arrives once")))
+        Err(Fault::Unsupported(format!("a copy of {post}: a connection delivers each message once")))
     }
 
     fn held(&mut self, post: &Post) -> Result<usize, Fault> {
@@ -276,7 +276,7 @@ impl Letters for Ensemble {
 }
 
 fn none(post: &Post) -> Fault {
-    Fault::Broken(format!("there is no {post} that is held back"))
+    Fault::Broken(format!("no {post} is being held"))
 }
 
 impl Servers for Ensemble {
@@ -313,7 +313,7 @@ impl Servers for Ensemble {
     }
 
     fn znode(&mut self, node: Member, path: &str) -> Result<Option<Znode>, Fault> {
-        let silent = || Fault::InDoubt(format!("{node} serves nobody"));
+        let silent = || Fault::InDoubt(format!("{node} is not serving clients"));
         let server =
             self.stage.node(node).filter(|node| node.status().mode != Mode::Looking).ok_or_else(silent)?;
         // A read can set watches, so it runs on a copy.
@@ -328,7 +328,7 @@ impl Servers for Ensemble {
                 Err(ErrorCode::NoNode) => return Ok(None),
                 Err(error) => return Err(Fault::Broken(format!("{path} cannot be read: {error}"))),
             }
-            let unread = |error| Fault::Broken(format!("{path}: an answer that cannot be read: {error}"));
+            let unread = |error| Fault::Broken(format!("{path}: unreadable response: {error}"));
             Response::read(op, &mut &body[..]).map(Some).map_err(unread)
         };
         let asked = || ReadRequest { path: path.to_owned(), watch: false };

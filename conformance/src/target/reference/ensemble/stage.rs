@@ -184,7 +184,7 @@ impl Stage {
         self.lab.check()?;
         if at_once > MOMENT_MAX {
             return Err(Fault::Violated(format!(
-                "{MOMENT_MAX} things that happen at one moment, and no end of it"
+                "more than {MOMENT_MAX} events at one instant, with no end in sight"
             )));
         }
         Ok(is_done)
@@ -258,7 +258,7 @@ impl Stage {
         self.monitor.begin(&config, &disk);
         let opened = open(rules, config, disk, seed, now);
         // A server must be able to open what it wrote itself.
-        let refused = |error| Fault::Violated(format!("{node} does not start over what it wrote: {error}"));
+        let refused = |error| Fault::Violated(format!("{node} cannot restart from its own files: {error}"));
         self.server(node)?.node = Some(Box::new(opened.map_err(refused)?));
         let kept = self.network.begins(node);
         self.send_all(kept);
@@ -372,8 +372,7 @@ impl Stage {
             Output::Dial { to } => self.push(WAY, Event::Dial { from: node, life, to: member(to) }),
             Output::LinkSend { link, bytes, report } => {
                 let sent = self.network.send(link, &bytes);
-                let wrong =
-                    |why| Fault::Broken(format!("{node} sends what is no packet of ZooKeeper's: {why}"));
+                let wrong = |why| Fault::Broken(format!("{node} sends an invalid ZooKeeper packet: {why}"));
                 for (way, piece) in sent.map_err(wrong)? {
                     if let Load::Bytes(bytes) = &piece.load {
                         self.monitor.sent.push(Sent::Packets(link, bytes.clone()));
@@ -390,7 +389,7 @@ impl Stage {
                 let end = self.network.close(link);
                 self.send_all(end);
             }
-            Output::Stopped(why) => return Err(Fault::Violated(format!("{node} stops by itself: {why}"))),
+            Output::Stopped(why) => return Err(Fault::Violated(format!("{node} stops unexpectedly: {why}"))),
             Output::Report(_) | Output::Flush => {}
         }
         Ok(())
@@ -444,7 +443,7 @@ impl Stage {
         self.dials = if is_whole { self.dials + 1 } else { 0 };
         if self.dials > DIALS_MAX {
             return Err(Fault::Violated(format!(
-                "{from} connects to {to} again and again, although nothing fails (zab/liveness/1)"
+                "{from} keeps reconnecting to {to}, although nothing fails (zab/liveness/1)"
             )));
         }
         let other = self.server(to)?.life;

@@ -53,7 +53,7 @@ pub(super) fn run(core: &Controller, cluster: &str, now: Instant, dice: &mut Dic
         twin.standby == *twin.core.image(),
         "kraft/safety/6",
         "a standby to reach the same metadata",
-        "{TWIN} with metadata that its records do not give"
+        "{TWIN} with metadata that does not follow from its records"
     );
     let mut restored = Image::default();
     apply(&mut restored, &twin.standby.records())?;
@@ -61,7 +61,7 @@ pub(super) fn run(core: &Controller, cluster: &str, now: Instant, dice: &mut Dic
         restored == twin.standby,
         "kraft/snapshot/2",
         "the same metadata",
-        "a snapshot of {TWIN} that restores to something else"
+        "a snapshot of {TWIN} that restores to different metadata"
     );
     Ok(())
 }
@@ -121,7 +121,7 @@ impl Twin<'_> {
                 !is_early && !is_false,
                 "kraft/safety/8",
                 "it to wait for the commit",
-                "{TWIN} answering with an uncommitted decision"
+                "{TWIN} responding with an uncommitted decision"
             );
             return Ok(answer);
         }
@@ -201,7 +201,7 @@ fn registers(twin: &mut Twin<'_>, dice: &mut Dice) -> Check {
         eligible(twin) == if stated == old { before } else { 0 },
         "isr/elr/2",
         "only a clean shutdown of that epoch to keep its place in the ELR",
-        "{TWIN} misjudging {id}, registered under epoch {old}, which states a clean shutdown of {stated}"
+        "{TWIN} misjudging {id}, registered under epoch {old}, which reports a clean shutdown of {stated}"
     );
     let fair = twin.beat(epoch);
     for (beat, defect) in [
@@ -217,7 +217,7 @@ fn registers(twin: &mut Twin<'_>, dice: &mut Dice) -> Check {
             !twin.is_active(id),
             "isr/broker/3",
             "it to stay fenced",
-            "{TWIN} unfencing {id} by a heartbeat {defect}"
+            "{TWIN} unfencing {id} on a heartbeat {defect}"
         );
     }
     twin.ask(Request::Heartbeat(fair))?;
@@ -225,13 +225,13 @@ fn registers(twin: &mut Twin<'_>, dice: &mut Dice) -> Check {
         twin.register(2, epoch)?.is_none(),
         "isr/broker/1",
         "a refusal",
-        "{TWIN} registering a second process of {id} while the first lives"
+        "{TWIN} registering a second process of {id} while the first is alive"
     );
     demand!(
         twin.register(1, stated)? == Some(epoch) && twin.is_active(id),
         "isr/broker/3",
         "it to keep its epoch and stay unfenced",
-        "{TWIN} taking a repeated registration of {id} for a restart"
+        "{TWIN} treating a repeated registration of {id} as a restart"
     );
     Ok(())
 }
@@ -265,7 +265,7 @@ fn removes_brokers(twin: &mut Twin<'_>, dice: &mut Dice) -> Check {
     demand!(
         twin.core.image().broker(id).is_none() && !twin.is_in_sync(),
         "isr/safety/10",
-        "it to be gone, and in no ISR",
+        "it to be removed, and in no ISR",
         "{TWIN} keeping {id}, which was unregistered"
     );
     twin.end_all_sessions()?;
@@ -303,7 +303,7 @@ fn elects(twin: &mut Twin<'_>, dice: &mut Dice) -> Check {
         demand!(
             new.leader == expected && (new.leader == old.leader || new.leader_epoch > old.leader_epoch),
             "isr/elect/2",
-            "the preferred replica in a new epoch if it is in the ISR, and else no change",
+            "the preferred replica in a new epoch if it is in the ISR, and otherwise no change",
             "{TWIN} choosing a wrong leader in an election for all partitions"
         );
     }

@@ -71,7 +71,7 @@ impl Twin {
             appended.is_ok(),
             "isr/produce/1",
             "it to be appended",
-            "{self} refusing a batch as the leader of a large enough ISR"
+            "{self} rejecting a batch as the leader of a large enough ISR"
         );
         Ok(())
     }
@@ -141,15 +141,15 @@ fn ignores_stale_answers(mut twin: Twin) -> Check {
             twin.after(other, &cut) == before,
             "isr/truncate/2",
             "it to be dropped",
-            "{twin} taking the answer to a fetch from another position"
+            "{twin} accepting the response to a fetch from another position"
         );
     }
     let refusal = PartitionFetched { error: Some(PartitionError::NotLeaderOrFollower), ..twin.answer() };
     demand!(
         twin.after(asked, &refusal) == before,
         "isr/read/2",
-        "it to stay",
-        "{twin} taking the high watermark of a refusal"
+        "it to stay unchanged",
+        "{twin} adopting the high watermark of an error response"
     );
     for isr in [[twin.peer, twin.me()], [twin.me(), twin.peer]] {
         twin.elect(&isr);
@@ -157,14 +157,14 @@ fn ignores_stale_answers(mut twin: Twin) -> Check {
             twin.after(asked, &cut) == before,
             "isr/fetch/2",
             "it to be dropped",
-            "{twin} taking an answer of an earlier leader epoch"
+            "{twin} accepting a response from an earlier leader epoch"
         );
     }
     twin.core.assign(twin.now, &old);
     demand!(
         twin.core.role() == Role::Leader,
         "isr/elect/1",
-        "leader epochs that grow",
+        "leader epochs that increase",
         "{twin} going back to older metadata"
     );
     Ok(())
@@ -182,14 +182,14 @@ fn takes_answers(mut twin: Twin) -> Check {
         demand!(
             cut == shared.min(theirs),
             "isr/truncate/2",
-            "the lesser end",
+            "the smaller end offset",
             "{twin} truncating to {cut}, where an epoch ends at {shared} and the leader's at {theirs}"
         );
         demand!(
             high_watermark <= committed,
             "isr/read/2",
-            "it to stay",
-            "{twin} taking the high watermark of an answer that diverges"
+            "it to stay unchanged",
+            "{twin} adopting the high watermark of a diverging response"
         );
     }
     for (epoch, base, expected) in [
@@ -203,8 +203,8 @@ fn takes_answers(mut twin: Twin) -> Check {
         demand!(
             found == expected,
             "isr/safety/6",
-            "only the next records, of no later epoch than its own",
-            "{twin} going from log end {end} to {found} by a batch at {base}@{epoch}"
+            "only the next records, from no later epoch than its own",
+            "{twin} going from log end {end} to {found} on a batch at {base}@{epoch}"
         );
         demand!(
             high_watermark <= found,
@@ -251,7 +251,7 @@ fn acknowledges(mut twin: Twin) -> Check {
         twin.acknowledged() + late.acknowledged() == 0,
         "isr/produce/1",
         "an error",
-        "{twin} acknowledging an uncommitted batch when its time or its leadership ends"
+        "{twin} acknowledging an uncommitted batch when the request times out or its leadership ends"
     );
     Ok(())
 }
@@ -285,7 +285,7 @@ fn expands(mut twin: Twin) -> Check {
         twin.core.high_watermark() < end,
         "isr/commit/2",
         "only the committed ISR to count",
-        "{twin} reaching min.insync.replicas by a proposed member"
+        "{twin} reaching min.insync.replicas by counting a proposed member"
     );
     Ok(())
 }
@@ -302,12 +302,12 @@ fn keeps_proposals(mut twin: Twin) -> Check {
     // Otherwise it would wait for the follower anyway.
     twin.now = twin.now + 2 * twin.core.config().replica_lag_max;
     for (asked, result, what) in [
-        (&open, None, "a lost answer"),
+        (&open, None, "a lost response"),
         (&open, Some(Err(PartitionError::RequestTimedOut)), "REQUEST_TIMED_OUT"),
         (&open, Some(Err(PartitionError::NotController)), "NOT_CONTROLLER"),
         (&open, Some(Err(PartitionError::InvalidUpdateVersion)), "INVALID_UPDATE_VERSION"),
         (&open, Some(Err(PartitionError::FencedLeaderEpoch)), "FENCED_LEADER_EPOCH"),
-        (&earlier, Some(Err(PartitionError::IneligibleReplica)), "the refusal of an earlier proposal"),
+        (&earlier, Some(Err(PartitionError::IneligibleReplica)), "the rejection of an earlier proposal"),
         (&earlier, Some(Ok(state.clone())), "the grant of an earlier proposal"),
     ] {
         let mut after = twin.clone();
@@ -332,7 +332,7 @@ fn keeps_proposals(mut twin: Twin) -> Check {
         twin.core.maximal_isr().contains(&twin.peer),
         "isr/safety/7",
         "the newest ISR",
-        "{twin} undoing a grant by older metadata"
+        "{twin} undoing a grant because of older metadata"
     );
     Ok(())
 }
@@ -353,7 +353,7 @@ fn shrinks(mut twin: Twin) -> Check {
         demand!(
             !keeps_up || twin.core.proposal().is_none(),
             "isr/isr/5",
-            "it to stay",
+            "it to stay unchanged",
             "{twin} dropping a follower that keeps up with steady writes"
         );
     }

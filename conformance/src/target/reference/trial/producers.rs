@@ -73,7 +73,7 @@ pub(super) fn run(node: &Node<SimulatedDisk>, id: TopicPartition, dice: &mut Dic
                 state.check([batch]) == Ok(Verdict::Append),
                 CLAUSE,
                 "it to be appended",
-                "a copy of {me} turning down the next batch, sequence {}",
+                "a copy of {me} rejecting the next batch, sequence {}",
                 batch.base_sequence
             );
             state.append_batch(&batch, &[]);
@@ -109,7 +109,7 @@ pub(super) fn run(node: &Node<SimulatedDisk>, id: TopicPartition, dice: &mut Dic
                     state.check([BatchHeader { producer_epoch, base_sequence, ..batch }]).is_err(),
                     CLAUSE,
                     "a refusal",
-                    "a copy of {me} taking sequence {base_sequence} of producer epoch {producer_epoch}, where {next} of {epoch} is next"
+                    "a copy of {me} accepting sequence {base_sequence} of producer epoch {producer_epoch}, where {next} of {epoch} is next"
                 );
             }
             batch.base_sequence = next;

@@ -166,7 +166,7 @@ fn watches(mut twin: Twin, dice: &mut Dice) -> Check {
         demand!(
             told == due,
             "coordination/watch/1",
-            "exactly the events that are watched, each once",
+            "exactly the watched events, each once",
             "{TWIN} sending {} events for a write to {path}, where {} are due",
             told.len(),
             due.len()
@@ -189,14 +189,14 @@ fn expires(mut twin: Twin, dice: &mut Dice) -> Check {
     demand!(
         !ends_by(Instant(end.0 - 1)),
         "coordination/session/4",
-        "it to last",
-        "{TWIN} ending a session before its time-out"
+        "it to stay alive",
+        "{TWIN} ending a session before its timeout"
     );
     demand!(
         ends_by(end + TICK),
         "coordination/session/4",
         "it to end",
-        "{TWIN} keeping a session a tick after its time-out"
+        "{TWIN} keeping a session a tick after its timeout"
     );
     let revived = twin.proposer.adopt(CLIENT.session, TIMEOUT_MS, ServerId(1), end + TICK);
     demand!(!revived, "coordination/session/5", "a refusal", "{TWIN} resuming a session that has expired");
@@ -233,7 +233,7 @@ fn permits(mut twin: Twin, dice: &mut Dice) -> Check {
         demand!(
             granted == (needs != lacks),
             "coordination/acl/1",
-            "what the list allows",
+            "what the ACL allows",
             "{TWIN} {} {name}",
             if granted { "granting" } else { "refusing" }
         );

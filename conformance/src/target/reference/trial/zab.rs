@@ -158,7 +158,7 @@ fn gives_up(twin: Twin) -> Check {
         demand!(
             after.core.leader().is_none(),
             "zab/discovery/9",
-            "it to look again",
+            "it to look for a leader again",
             "{twin} waiting for n{}, which is in another round",
             from.0
         );
@@ -173,7 +173,7 @@ fn joins(mut twin: Twin) -> Check {
         !again.sends(|it| matches!(it, Packet::AckEpoch { current: Some(_), .. })),
         "zab/discovery/4",
         "only the first to count",
-        "{twin} promising epoch {accepted} twice"
+        "{twin} acknowledging epoch {accepted} twice"
     );
     let older = twin.after(&leader, Packet::LeaderInfo { epoch: accepted.saturating_sub(1) });
     demand!(
@@ -270,7 +270,7 @@ fn follows(mut twin: Twin) -> Check {
         !twin.sends(|it| matches!(it, Packet::Acks(_))),
         "zab/broadcast/3",
         "a new flush",
-        "{twin} acknowledging a proposal by a flush from before a truncation"
+        "{twin} acknowledging a proposal based on a flush from before a truncation"
     );
     Ok(())
 }
@@ -312,7 +312,7 @@ fn establishes(mut twin: Twin) -> Check {
         demand!(
             twin.after(from, packet).core.epochs().current == own.current,
             "zab/discovery/5",
-            "a quorum of first promises from voters that are not ahead",
+            "a quorum of first-time acknowledgements from voters that are not ahead",
             "{twin} entering its epoch with {whom}"
         );
     }
@@ -351,15 +351,15 @@ fn broadcasts(mut twin: Twin) -> Check {
             twin.after(from, Packet::Acks(acked)).core.committed() == last,
             "zab/broadcast/4",
             "them not to count",
-            "{twin} committing by acknowledgements {what}"
+            "{twin} committing based on acknowledgements {what}"
         );
     }
     twin.hear(&peers, Packet::Acks(run));
     demand!(
         synced_at_once || is_synced(&twin),
         "coordination/session/12",
-        "an answer",
-        "{twin} leaving a sync waiting when all is committed"
+        "a response",
+        "{twin} leaving a sync waiting when everything is committed"
     );
     for _ in 0..2 * twin.core.config().sync_limit + 3 {
         twin.core.expire(twin.now, Timer::Beat);
@@ -369,13 +369,13 @@ fn broadcasts(mut twin: Twin) -> Check {
         twin.core.learners().count() == learners.len(),
         "zab/broadcast/6",
         "it to stay",
-        "{twin} dropping a learner that answers pings and owes nothing"
+        "{twin} dropping a learner that answers pings and has no outstanding acknowledgements"
     );
     demand!(
         twin.core.append(twin.now, u32::MAX - 1).is_err() && twin.core.established().is_none(),
         "zab/broadcast/2",
-        "it to give up",
-        "{twin} leading on when its counter is used up"
+        "it to step down",
+        "{twin} still leading after its counter is exhausted"
     );
     Ok(())
 }

@@ -103,7 +103,7 @@ fn serves(
         demand!(
             error.is_some() && (barred || error == fenced),
             "isr/fetch/1",
-            "a refusal for another epoch, role or incarnation",
+            "an error for a wrong epoch, role or incarnation",
             "{node}, {} in epoch {epoch}, answering {} with {}",
             replica.role.words(),
             fetch.words(),
@@ -117,7 +117,7 @@ fn serves(
     demand!(
         found == expected,
         "isr/truncate/2",
-        "the position to be compared with its log",
+        "the position to be checked against its log",
         "{node} answering {} with {} instead of {}",
         fetch.words(),
         found.words(),
@@ -144,7 +144,7 @@ fn describes(node: NodeId, replica: &Snapshot, answer: &PartitionFetched) -> Che
         answer.error.is_some() || stated == own,
         "isr/read/2",
         "its own epoch, log start and high watermark",
-        "{node} stating {stated:?} instead of {own:?}"
+        "{node} reporting {stated:?} instead of {own:?}"
     );
     Ok(())
 }
@@ -170,7 +170,7 @@ fn lists(
     demand!(
         found == expected,
         "isr/read/3",
-        "an offset and epoch that cannot go back, from the leader alone",
+        "an offset and epoch that never decrease, from the leader only",
         "{} answering ListOffsets of epoch {} with {} instead of {}",
         replica.node,
         query.leader_epoch,
@@ -212,7 +212,7 @@ fn acknowledges(
         demand!(
             found == Err(*refusal) && own.log.end() == *offset,
             "isr/produce/3",
-            "a refusal, and nothing appended",
+            "an error, and nothing appended",
             "{node} answering a producer with {} instead of {}",
             found.words(),
             refusal.words()
@@ -236,7 +236,7 @@ fn acknowledges(
     demand!(
         justified,
         "isr/produce/1",
-        "an acknowledgement exactly when the acks are met",
+        "an acknowledgement exactly when acks is satisfied",
         "{node} answering the record at {offset}, {}, with {} at high watermark {}",
         acks.words(),
         found.words(),
@@ -386,7 +386,7 @@ impl Watch {
                 demand!(
                     replica.now.role == Role::Leader && replica.now.high_watermark <= *offset,
                     "isr/produce/1",
-                    "an answer once the record is committed or the leadership ends",
+                    "a response once the record is committed or the leadership ends",
                     "{node} leaving the producer of offset {offset} waiting"
                 );
             }
@@ -431,7 +431,7 @@ impl Watch {
                     demand!(
                         justified,
                         "isr/truncate/5",
-                        "success for committed records alone, once all live replicas have deleted them",
+                        "success only for committed records, once all live replicas have deleted them",
                         "{node} answering DeleteRecords({before}) with {}",
                         found.words()
                     );

@@ -166,7 +166,7 @@ impl Decisions {
                 && new.leader.iter().all(available)
                 && (!old.leader.iter().any(available) || new.leader == new.replicas.first().copied()),
             "isr/elect/1",
-            "a new epoch, and a live leader to give way only to the preferred replica",
+            "a new epoch, and a live leader replaced only by the preferred replica",
             "{}",
             change.told()
         );
@@ -176,7 +176,8 @@ impl Decisions {
         demand!(
             !better && new.isr == [leader],
             "isr/elect/1",
-            "the ISR before the ELR before any other, and a leader from outside the ISR alone in it",
+            "a leader from the ISR, else the ELR, else any replica; one from outside the ISR becomes its \
+             only member",
             "{}",
             change.told()
         );
@@ -246,7 +247,7 @@ impl Decisions {
             demand!(
                 new.elr.contains(node) == eligible,
                 "isr/elr/1",
-                "in the ELR exactly those that left a small ISR and had no unclean shutdown since",
+                "an ELR of exactly the replicas that left a small ISR and have had no unclean shutdown since",
                 "{}",
                 change.told()
             );

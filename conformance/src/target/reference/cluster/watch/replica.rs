@@ -177,8 +177,8 @@ impl Replica {
         demand!(
             least <= now.partition_epoch && now.partition_epoch <= most,
             "isr/isr/2",
-            "the newest committed state that it has heard of",
-            "{node} in partition epoch {}, having heard of {least}, with {most} committed",
+            "the newest committed state that it has seen",
+            "{node} in partition epoch {}, having seen {least}, with {most} committed",
             now.partition_epoch
         );
         let role = match now.leader {
@@ -210,7 +210,7 @@ impl Replica {
         demand!(
             answer.is_some(),
             "isr/fetch/2",
-            "a follower's log and high watermark to move only by an answer of its epoch",
+            "a follower's log and high watermark to change only on a response from its epoch",
             "{node} going from log end {was} to {end}, with high watermark {high_watermark}"
         );
         let Some(answer) = answer else { return Ok(()) };
@@ -225,7 +225,7 @@ impl Replica {
         demand!(
             end == expected,
             "isr/truncate/2",
-            "the log end that the leader's answer implies",
+            "the log end that the leader's response implies",
             "{node} going from log end {was} to {end} instead of {expected}"
         );
         let confirms = answer.error.is_none() && answer.diverging.is_none();
@@ -259,14 +259,14 @@ impl Replica {
             demand!(
                 self.has_claimed(follower, |offset, stated| (offset, stated) == (end, incarnation)),
                 "isr/commit/3",
-                "only what a matching fetch of its epoch said",
+                "only what a matching fetch in its epoch reported",
                 "the leader {node} counting {follower} at offset {end}"
             );
             let newest = broker_epoch(at.node.image(), follower).max(was.map_or(-1, |(_, seen)| seen));
             demand!(
                 incarnation == -1 || incarnation >= newest,
                 "isr/fetch/3",
-                "fetches of an older incarnation to be dropped",
+                "fetches from an older incarnation to be dropped",
                 "{node} counting {follower} under broker epoch {incarnation}, knowing of {newest}"
             );
         }
@@ -289,7 +289,7 @@ impl Replica {
         demand!(
             high_watermark == was || largest >= self.min_isr.min(former_min_isr),
             "isr/commit/2",
-            "the high watermark to rest below min.insync.replicas",
+            "the high watermark not to advance while the ISR is below min.insync.replicas",
             "{node} committing up to {high_watermark} with ISR {}",
             names(isr)
         );
@@ -312,7 +312,7 @@ impl Replica {
         demand!(
             high_watermark >= replicated || isr.len() < self.min_isr,
             "isr/commit/1",
-            "the least log end of the maximal ISR",
+            "the smallest log end in the maximal ISR",
             "{node} staying at high watermark {high_watermark}, with {replicated} replicated"
         );
         Ok(())
@@ -326,7 +326,7 @@ impl Replica {
             outdated || self.now.proposal == self.before.proposal,
             "isr/isr/7",
             "a proposal to stay open while a copy of it could be granted",
-            "{} giving up its proposal of partition epoch {}",
+            "{} abandoning its proposal of partition epoch {}",
             self.node,
             open.partition_epoch
         );
@@ -370,7 +370,7 @@ impl Replica {
             demand!(
                 now.state.recovery == LeaderRecovery::Recovered,
                 "isr/elect/3",
-                "it to stay alone until it has recovered",
+                "it to stay the only member until it has recovered",
                 "the recovering leader {node} proposing {joiner}"
             );
         }
@@ -381,7 +381,7 @@ impl Replica {
                 lag >= at.node.config().replica_lag_time_max
                     && noted(now, leaver).is_none_or(|(end, _)| end < now.log.end()),
                 "isr/isr/5",
-                "only followers to be dropped that are behind for replica.lag.time.max.ms",
+                "only followers that have lagged for replica.lag.time.max.ms to be dropped",
                 "{node} proposing to drop {leaver}, which was in sync {lag:?} ago or later"
             );
         }
@@ -402,7 +402,7 @@ impl Replica {
             demand!(
                 part.fetch == position && incarnation == own.broker_epoch,
                 "isr/truncate/3",
-                "a fetch to state the follower's true position and epochs",
+                "a fetch to report the follower's true position and epochs",
                 "{} at {offset}@{last_epoch} in epoch {} sending {leader} {} under broker epoch {incarnation}", self.node, position.leader_epoch, part.fetch.words()
             );
             Ok(())

@@ -56,7 +56,7 @@ impl Watch {
 }
 
 fn unreadable(error: DecodeError) -> String {
-    format!("sends a client what cannot be read: {error}")
+    format!("sends a client an unreadable message: {error}")
 }
 
 impl Server {
@@ -108,7 +108,7 @@ impl Server {
         require!(
             self.is.serves || self.was.serves,
             "zab/log/2",
-            "answers a client before a leader has synchronised it"
+            "responds to a client before a leader has synchronised it"
         );
         let Some(connection) = self.connections.iter_mut().find(|known| known.id == id) else {
             return Ok(());
@@ -129,7 +129,7 @@ impl Server {
                 require!(
                     granted == 0 || applied >= connection.seen,
                     "coordination/session/8",
-                    "is at {applied:#x}, and takes a client that has seen {:#x}",
+                    "is at {applied:#x}, but accepts a client that has seen {:#x}",
                     connection.seen
                 );
                 continue;
@@ -143,7 +143,7 @@ impl Server {
             require!(
                 connection.seen <= zxid && zxid <= applied,
                 "coordination/watch/2",
-                "is at {applied:#x}, and answers as of {zxid:#x} a client that has seen {:#x}",
+                "is at {applied:#x}, and responds as of {zxid:#x} to a client that has seen {:#x}",
                 connection.seen
             );
             connection.seen = zxid;
@@ -161,7 +161,7 @@ impl Server {
             require!(
                 !connection.is_touched || ping.chunks(12).any(names_it),
                 "coordination/session/4",
-                "does not tell its leader of a session that it has heard of"
+                "does not report an active session to its leader"
             );
             connection.is_touched = false;
         }
@@ -175,11 +175,11 @@ impl Server {
             else {
                 continue;
             };
-            require!(self.is.serves, "zab/sync/14", "keeps a client without having a leader");
+            require!(self.is.serves, "zab/sync/14", "keeps a client connected without having a leader");
             require!(
                 state.sessions.iter().any(|known| known.id == session),
                 "coordination/session/5",
-                "keeps a client whose session has ended"
+                "keeps a client connected after its session has ended"
             );
             connection.judge_watches(&state.tree)?;
             let write = connection
@@ -190,7 +190,7 @@ impl Server {
                 require!(
                     *zxid > self.committed,
                     "coordination/node/3",
-                    "has applied {zxid:#x}, and does not answer the client that waits for it"
+                    "has applied {zxid:#x}, but does not respond to the client that waits for it"
                 );
             }
         }
@@ -211,7 +211,7 @@ impl Connection {
         require!(
             self.watches.len() < count,
             "coordination/watch/1",
-            "sends an event of type {kind} for {path}, where no such watch is due"
+            "sends an event of type {kind} for {path}, although no such watch should fire"
         );
         Ok(())
     }
@@ -221,7 +221,7 @@ impl Connection {
             require!(
                 !watch.is_due(tree),
                 "coordination/watch/2",
-                "has not told a client of the change of {}, which it watches",
+                "has not notified a client of a change to {}, which it watches",
                 watch.path
             );
         }
@@ -238,7 +238,7 @@ impl Connection {
         let Some(Waiting { request, committed, xid }) =
             self.waiting.pop_front().filter(|first| first.xid == header.xid)
         else {
-            return Err("answers a client out of order (coordination/node/3)".to_owned());
+            return Err("responds to a client out of order (coordination/node/3)".to_owned());
         };
         let (zxid, error) = (self.seen, ErrorCode::from_number(header.err));
         let Some(tree) = service.states.get(&zxid).map(|state| &state.tree) else { return Ok(()) };
@@ -260,7 +260,7 @@ impl Connection {
                 require!(
                     zxid >= committed,
                     "coordination/session/12",
-                    "answers a sync at {zxid:#x}, and {committed:#x} was committed before it came"
+                    "completes a sync at {zxid:#x}, but {committed:#x} was committed before the sync arrived"
                 );
                 return Ok(());
             }
@@ -274,7 +274,7 @@ impl Connection {
                 require!(
                     is_true,
                     "coordination/node/3",
-                    "answers a write at {zxid:#x} with an outcome that is not committed"
+                    "responds to a write at {zxid:#x} with an uncommitted outcome"
                 );
                 return Ok(());
             }
@@ -282,7 +282,7 @@ impl Connection {
         require!(
             is_read_of(tree, &path, response.as_ref()),
             "coordination/node/2",
-            "reads {path} at {zxid:#x} with other data, children or stat than the requests leave"
+            "reads {path} at {zxid:#x} with data, children or a stat that the requests do not produce"
         );
         self.watches.extend(event.map(|event| Watch { path, event, since: header.zxid }));
         Ok(())

@@ -83,12 +83,12 @@ impl Server {
             require!(
                 was.elected.is_none() || is.elected.is_none(),
                 "zab/vote/8",
-                "does not tell {from} who leads"
+                "does not tell {from} which server leads"
             );
             require!(
                 counted.is_none() || round >= was.round,
                 "zab/vote/5",
-                "does not answer {from}, which is in an earlier round"
+                "does not reply to {from}, which is in an earlier round"
             );
         }
         if was.elected.is_some() {
@@ -101,13 +101,13 @@ impl Server {
             require!(
                 is.round >= round,
                 "zab/vote/4",
-                "stays in round {} after it heard of round {round}",
+                "stays in round {} after it learned of round {round}",
                 is.round
             );
             require!(
                 self.ballots.cast >= Some((notice.round, vote(&notice))),
                 "zab/vote/6",
-                "does not adopt the greater vote of {from}"
+                "does not adopt the higher vote of {from}"
             );
         }
         match (is.elected, counted) {
@@ -151,7 +151,7 @@ impl Server {
         require!(
             cast >= own && earlier <= Some((round, cast)),
             "zab/vote/1",
-            "gives up a greater vote for {leader} (epoch {epoch}, {zxid:#x})"
+            "abandons a higher vote for {leader} (epoch {epoch}, {zxid:#x})"
         );
         self.ballots.cast = Some((round, cast));
         Ok(())
@@ -180,7 +180,7 @@ impl Server {
         require!(
             is_confirmed,
             "zab/vote/9",
-            "takes {leader} for the leader on the word of its followers alone"
+            "accepts {leader} as leader based only on reports from its followers"
         );
         Ok(())
     }

@@ -49,17 +49,21 @@ impl Ledger {
         let server = &servers[at];
         let (committed, delivered, was, is) =
             (server.committed, self.delivered, server.was.zab, server.is.zab);
-        require!(committed >= before, "zab/safety/3", "is at {committed:#x}, and had delivered {before:#x}");
+        require!(
+            committed >= before,
+            "zab/safety/3",
+            "is at {committed:#x}, but had already delivered {before:#x}"
+        );
         require!(
             self.contains(is.logged, committed),
             "zab/safety/3",
-            "has delivered {committed:#x}, and its log ends at {:#x}",
+            "has delivered {committed:#x}, but its log ends at {:#x}",
             is.logged
         );
         require!(
             self.contains(committed.max(delivered), committed.min(delivered)),
             "zab/safety/1",
-            "delivers {committed:#x}, where another has delivered {delivered:#x}"
+            "delivers {committed:#x}, but another server has delivered {delivered:#x}"
         );
         if server.leads() && is.current > self.delivered_in {
             require!(
@@ -88,7 +92,7 @@ impl Ledger {
         require!(
             voters.is_quorum(holders),
             "zab/safety/8",
-            "leaves {:#x} delivered, and on the disks of no quorum",
+            "leaves {:#x} delivered but not on the disks of any quorum",
             self.delivered
         );
         Ok(())
@@ -134,7 +138,7 @@ impl Server {
             require!(
                 flushed <= sure,
                 "zab/broadcast/3",
-                "takes {flushed:#x} for durable by a flush that began before it was written"
+                "treats {flushed:#x} as durable after a flush that began before it was written"
             );
         }
         Ok(())
@@ -150,7 +154,7 @@ impl Server {
             require!(
                 last == before,
                 "zab/log/2",
-                "starts with a history up to {last:#x}, and its disk has one up to {before:#x}"
+                "starts with a history up to {last:#x}, but its disk has one up to {before:#x}"
             );
         } else if last == before {
             return Ok(());

@@ -66,7 +66,7 @@ impl Server {
         require!(
             self.has_quorum(voters, |link| link.learner.accepted < epoch),
             "zab/discovery/2",
-            "proposes epoch {epoch}, which is not beyond what its quorum has accepted"
+            "proposes epoch {epoch}, which is not above what its quorum has accepted"
         );
         Ok(())
     }
@@ -78,7 +78,7 @@ impl Server {
         require!(
             self.has_quorum(voters, counts),
             "zab/discovery/5",
-            "enters epoch {epoch} without a quorum of first acknowledgements from voters that are not ahead of it"
+            "enters epoch {epoch} without a quorum of first-time acknowledgements from voters that are not ahead of it"
         );
         require!(
             self.durable().holds(last),
@@ -141,7 +141,7 @@ impl Server {
                 require!(
                     lost.is_none(),
                     "zab/sync/16",
-                    "sets {peer} back to {:#x}, although both have more of the epoch's history",
+                    "truncates {peer} to {:#x}, although both have more of the epoch's history",
                     said.proposed
                 );
             }
@@ -244,7 +244,7 @@ impl Server {
             require!(
                 now <= *owes_since + patience,
                 "zab/broadcast/6",
-                "keeps {peer}, which has long left a proposal unacknowledged"
+                "keeps {peer}, which has left a proposal unacknowledged for too long"
             );
             if *is_open && said.up_to_date && !*has_backlog {
                 require!(

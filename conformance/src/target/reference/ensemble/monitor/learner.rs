@@ -39,7 +39,7 @@ impl Server {
                 require!(
                     zxid >> 32 == was.accepted,
                     "zab/discovery/1",
-                    "reports accepted epoch {}, and has {}",
+                    "reports accepted epoch {}, but has {}",
                     zxid >> 32,
                     was.accepted
                 );
@@ -114,18 +114,18 @@ impl Server {
         require!(
             is_acked || self.is.observes,
             "zab/broadcast/3",
-            "has {flushed:#x} on its disk, and does not acknowledge it"
+            "has {flushed:#x} on its disk, but does not acknowledge it"
         );
         require!(
             self.is.zab.logged == proposed,
             "zab/broadcast/3",
-            "has logged up to {:#x}, and was sent up to {proposed:#x}",
+            "has logged up to {:#x}, but was sent up to {proposed:#x}",
             self.is.zab.logged
         );
         require!(
             self.committed == committed.max(delivered_before),
             "zab/broadcast/5",
-            "has delivered up to {:#x}, and was sent commits up to {committed:#x}",
+            "has delivered up to {:#x}, but was sent commits up to {committed:#x}",
             self.committed
         );
         Ok(())

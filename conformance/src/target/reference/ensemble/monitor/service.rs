@@ -78,7 +78,7 @@ impl Service {
                 require!(
                     error.is_none() == (via == *home),
                     "coordination/session/6",
-                    "{verb} a request from {via} of a session that is at {home}"
+                    "{verb} a request from {via} for a session that is attached to {home}"
                 );
             }
             if changes.is_some() {
@@ -87,7 +87,7 @@ impl Service {
             require!(
                 !is_write || changes.is_some() || error.is_some(),
                 "zab/safety/7",
-                "proposes {zxid:#x} for a request that nobody made, or for the second time"
+                "proposes {zxid:#x} for a request that no client made, or for the second time"
             );
             let state = if before == 0 { Some(State::default()) } else { self.states.get(&before).cloned() };
             let is_specified =
@@ -110,32 +110,32 @@ impl Service {
         require!(
             applied == zxid,
             "zab/broadcast/5",
-            "has applied up to {applied:#x}, and {zxid:#x} is committed"
+            "has applied up to {applied:#x}, but {zxid:#x} is committed"
         );
         let Some(state) = self.states.get_mut(&zxid) else { return Ok(()) };
         let sessions = state.sessions.iter().map(|session| (session.id, session.timeout_ms));
         require!(
             database.sessions().eq(sessions),
             "coordination/session/3",
-            "has other sessions at {zxid:#x} than the transactions leave"
+            "has sessions at {zxid:#x} that differ from what the transactions produce"
         );
         let (counts, digest) = (database.counts(), database.digest());
         let ephemerals = state.tree.0.iter().filter(|entry| entry.owner.is_some()).count();
         require!(
             counts.ephemerals == ephemerals,
             "coordination/session/4",
-            "has {} ephemeral nodes at {zxid:#x}, where the requests leave {ephemerals}",
+            "has {} ephemeral nodes at {zxid:#x}, but the requests produce {ephemerals}",
             counts.ephemerals
         );
         require!(
             counts.nodes == state.tree.0.len() + OWN_NODES,
             "coordination/node/2",
-            "has other nodes at {zxid:#x} than the requests leave"
+            "has nodes at {zxid:#x} that differ from what the requests produce"
         );
         require!(
             *state.digest.get_or_insert(digest) == digest,
             "coordination/node/2",
-            "has another tree at {zxid:#x} than was seen there before"
+            "has a different tree at {zxid:#x} than was seen there before"
         );
         Ok(())
     }
@@ -165,7 +165,7 @@ impl State {
                 require!(
                     closed.paths.as_ref().is_none_or(is_exact),
                     "coordination/session/4",
-                    "closes a session by deleting other nodes than its own"
+                    "closes a session without deleting exactly its own nodes"
                 );
                 let timeout_ms = self.sessions.remove(at).timeout_ms;
                 let silent_ms =
@@ -189,7 +189,7 @@ impl State {
             require!(
                 error.is_some(),
                 "coordination/session/5",
-                "grants a request as {zxid:#x} after the end of its session"
+                "grants a request as {zxid:#x} after its session has ended"
             );
             return Ok(());
         };
@@ -202,7 +202,7 @@ impl State {
         require!(
             found == expected,
             "coordination/node/3",
-            "decides {zxid:#x} as {found}, where the requests before it lead to {expected}"
+            "decides {zxid:#x} as {found}, but the preceding requests imply {expected}"
         );
         if let Ok(tree) = after {
             require!(

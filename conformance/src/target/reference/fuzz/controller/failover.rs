@@ -28,7 +28,7 @@ fn replay(image: &mut Image, records: &[MetadataRecord]) -> Judged {
 fn from_snapshot(image: &Image) -> Judged<Image> {
     let (records, mut restored) = (image.records(), Image::default());
     replay(&mut restored, &records)?;
-    rule!(restored == *image, "kraft/snapshot/2", "a snapshot that restores to other metadata");
+    rule!(restored == *image, "kraft/snapshot/2", "a snapshot that restores to different metadata");
     let is_readable =
         records.first().is_none_or(|it| matches!(it, MetadataRecord::FeatureLevel(it) if it.name == VERSION));
     rule!(is_readable, "controller/features/1", "a snapshot that does not begin with {VERSION}");
@@ -102,7 +102,7 @@ impl Run<'_> {
         rule!(
             is_undone,
             "kraft/safety/6",
-            "a deposed controller at offset {applied}, without what is committed there"
+            "a deposed controller at offset {applied}, without the records committed there"
         );
         Ok(())
     }
@@ -127,14 +127,18 @@ impl Run<'_> {
             self.core.handle(self.now, Token::MAX, ControllerRequest::DeleteTopics(Vec::new()));
             if !image.is_in_transaction() && self.chance.one_in(3) {
                 self.core.restore(self.now, from_snapshot(&image)?, start);
-                rule!(self.core.is_active(), "kraft/activation/1", "no takeover after a snapshot of all");
+                rule!(
+                    self.core.is_active(),
+                    "kraft/activation/1",
+                    "no takeover after a snapshot of the whole log"
+                );
             }
         }
         for (end, records) in std::mem::take(&mut self.batches) {
             let replayed = self.core.replay(self.now, end, self.epoch - 1, &records);
             rule!(replayed.is_ok(), "controller/log/2", "{records:?} refused: {replayed:?}");
         }
-        rule!(self.core.is_active(), "kraft/activation/1", "no takeover once all is applied");
+        rule!(self.core.is_active(), "kraft/activation/1", "no takeover once every record is applied");
         // The record that begins the epoch.
         (self.base, self.committed, self.end) = ((start, image), start, start + 1);
         self.batches.push((self.end, Vec::new()));
@@ -177,7 +181,7 @@ impl Run<'_> {
         replay(&mut image, &[RemoveTopicRecord { topic: Uuid(5) }.into()])?;
         rule!(image.apply(&EndTransactionRecord {}.into()).is_err(), REPLAY, "an unknown topic removed");
         replay(&mut image, &[AbortTransactionRecord { reason: None }.into()])?;
-        rule!(image == self.standby, "controller/log/1", "a part of a transaction that was aborted");
+        rule!(image == self.standby, "controller/log/1", "part of an aborted transaction took effect");
         self.model = Model::of(self.model.config.clone(), &self.standby);
 
         for _ in 0..self.chance.below(4) {

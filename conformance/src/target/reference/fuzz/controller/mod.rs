@@ -168,7 +168,7 @@ impl Run<'_> {
                     rule!(
                         !self.model.partitions().iter().any(is_untold),
                         "controller/log/2",
-                        "a change that brokers are not told"
+                        "a change that is not sent to the brokers"
                     );
                 }
                 match record {
@@ -192,7 +192,7 @@ impl Run<'_> {
         self.model.compare(image, clause)?;
         let is_logged =
             *image == self.standby && self.core.applied() == self.end && !image.is_in_transaction();
-        rule!(is_logged, "controller/log/2", "metadata that its records do not give");
+        rule!(is_logged, "controller/log/2", "metadata that does not follow from its records");
         self.judge_replies()
     }
 
@@ -201,11 +201,11 @@ impl Run<'_> {
             let Some(place) = self.owed.iter().position(|owed| owed.token == token) else {
                 return Err(Broken {
                     clause: "controller/log/3",
-                    found: format!("a second answer: {response:?}"),
+                    found: format!("a second response: {response:?}"),
                 });
             };
             let Owed { after, clause, verdicts, .. } = self.owed.remove(place);
-            rule!(after <= self.committed, "controller/log/3", "an answer before the commit: {response:?}");
+            rule!(after <= self.committed, "controller/log/3", "a response before the commit: {response:?}");
             let found = facts(&response);
             let fits = |pair: (&Result<Fact, i16>, &Verdict)| match pair {
                 (Ok(Fact::Topic(_)), Ok(Fact::None)) => true,
@@ -217,7 +217,7 @@ impl Run<'_> {
             rule!(is_right, clause, "input {token} answered with {response:?} instead of {verdicts:?}");
         }
         let is_owed = self.owed.iter().any(|owed| owed.after <= self.committed);
-        rule!(!is_owed, "controller/log/3", "no answer after the commit");
+        rule!(!is_owed, "controller/log/3", "no response after the commit");
         Ok(())
     }
 
@@ -261,7 +261,7 @@ impl Run<'_> {
         rule!(
             !is_refused || self.end == start,
             "controller/log/4",
-            "records for a request that has to be refused"
+            "records for a request that must be rejected"
         );
         self.owed.push(Owed { token, after: self.end, clause, verdicts });
         self.settle(clause)
@@ -321,7 +321,7 @@ impl Run<'_> {
             self.chance.step(format_args!("the time is {} ms", now.0 / 1000));
             self.now = self.now.max(now);
             self.core.elapse(self.now);
-            rule!(self.core.deadline() != told, "isr/liveness/1", "a timer that runs out for ever");
+            rule!(self.core.deadline() != told, "isr/liveness/1", "a timer that keeps expiring");
             self.drain()?;
             for (id, _) in self.sessions.iter().filter(|(_, session)| session.ends <= now) {
                 self.model.fence(*id, self.core.image());

@@ -73,7 +73,7 @@ impl Model {
         );
         let is_same = (&self.features, &self.controllers, self.next_producer_id)
             == (image.features(), image.controllers(), image.next_producer_id());
-        rule!(is_same, clause, "other features, controllers or producer ids than expected");
+        rule!(is_same, clause, "unexpected features, controllers or producer ids");
         if self.topics == *image.topics() {
             return Ok(());
         }
@@ -92,7 +92,7 @@ impl Model {
                 rule!(expected == found, clause, "{found:?} instead of {expected:?}");
             }
         }
-        rule!(self.topics == *image.topics(), clause, "other topics or partitions than expected");
+        rule!(self.topics == *image.topics(), clause, "unexpected topics or partitions");
         Ok(())
     }
 
@@ -104,7 +104,7 @@ impl Model {
         let is_right = names == *image.topic_names()
             && image.leaderless().eq(self.partitions().into_iter().filter(|it| !is_led(it)))
             && (0..5).map(NodeId).all(|id| image.hosted_by(id).eq(self.hosted_by(id)));
-        rule!(is_right, "controller/log/2", "an index of topics or partitions that is out of date");
+        rule!(is_right, "controller/log/2", "a stale index of topics or partitions");
         Ok(())
     }
 

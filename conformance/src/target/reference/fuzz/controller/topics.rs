@@ -35,7 +35,7 @@ impl Run<'_> {
         rule!(
             (1..80).any(|number| leader(number) != leader(0)),
             "controller/topic/2",
-            "80 new topics with one leader"
+            "80 new topics with the same leader"
         );
         Ok(())
     }

@@ -134,7 +134,7 @@ impl Run<'_> {
         if let Some(open) = &self.reign.proposal {
             rule!(open == wish, "isr/isr/2", "a second proposal while one is open: {wish:?}");
             let is_due = self.reign.retry.take().is_some_and(|at| at <= self.now);
-            rule!(is_due, "isr/isr/9", "a proposal that is repeated without need: {wish:?}");
+            rule!(is_due, "isr/isr/9", "a needlessly repeated proposal: {wish:?}");
             return Ok(());
         }
         let (mut due, mut isr) =
@@ -184,10 +184,10 @@ impl Run<'_> {
     /// Nothing that it had to do by now is left undone.
     pub(super) fn is_on_time(&self) -> Judged {
         let is_waiting = self.producers.iter().any(|producer| producer.deadline <= self.now);
-        rule!(!is_waiting, "isr/produce/6", "a producer that waits beyond its deadline");
+        rule!(!is_waiting, "isr/produce/6", "a producer that waits past its deadline");
         let is_silent = self.reign.retry.is_some_and(|at| at <= self.now);
-        rule!(!is_silent, "isr/liveness/1", "a proposal without an outcome that it does not repeat");
-        rule!(self.shrinking().is_none(), "isr/isr/5", "a follower that lags and stays in the ISR");
+        rule!(!is_silent, "isr/liveness/1", "an undecided proposal that it does not retry");
+        rule!(self.shrinking().is_none(), "isr/isr/5", "a lagging follower that stays in the ISR");
         let (found, least) = (self.high_watermark, if self.leads() { self.commit_range().0 } else { 0 });
         rule!(found >= least, "isr/commit/1", "high watermark {found} instead of {least}");
         Ok(())

@@ -145,7 +145,7 @@ impl Run<'_> {
         let (until, mut at_once) = (self.now + ms(millis), 0);
         while let Some(due) = self.core.deadline().filter(|due| *due <= until) {
             at_once = if due > self.now { 0 } else { at_once + 1 };
-            rule!(at_once < 20, "isr/liveness/1", "a timer that runs out again and again at one moment");
+            rule!(at_once < 20, "isr/liveness/1", "a timer that keeps expiring at the same instant");
             self.now = self.now.max(due);
             self.step(&Step::Time)?;
         }

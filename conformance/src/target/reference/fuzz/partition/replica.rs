@@ -29,12 +29,12 @@ impl Run<'_> {
         }
         let (core, found) = (&self.core, self.high_watermark);
         let is_newest = core.role() == self.role && *core.state() == self.state;
-        rule!(is_newest, "isr/elect/1", "it as {:?} with {:?}", core.role(), core.state());
+        rule!(is_newest, "isr/elect/1", "it is {:?} with {:?}", core.role(), core.state());
         let is_shown = core.isr() == self.state.isr && core.leader_epoch() == self.state.leader_epoch;
-        rule!(is_shown, "isr/fetch/5", "it showing another ISR or leader epoch than it has");
+        rule!(is_shown, "isr/fetch/5", "it reports a different ISR or leader epoch than it has");
         rule!(self.log == outcome.log, "isr/truncate/2", "{:?} instead of {:?}", self.log, outcome.log);
         let is_known = *core.log() == self.log && core.high_watermark() == found;
-        rule!(is_known, "isr/safety/6", "a log or high watermark that its effects do not give");
+        rule!(is_known, "isr/safety/6", "a log or high watermark that does not follow from its effects");
         rule!(outcome.proposal.is_none(), "isr/liveness/1", "no proposal of {:?}", outcome.proposal);
         rule!(
             core.proposal() == self.reign.proposal.as_ref(),
@@ -52,7 +52,11 @@ impl Run<'_> {
                 clause,
                 "high watermark {found}, from {before}"
             );
-            rule!(core.epoch_start() == Some(self.reign.start), "isr/read/3", "another start of its epoch");
+            rule!(
+                core.epoch_start() == Some(self.reign.start),
+                "isr/read/3",
+                "a wrong start offset for its epoch"
+            );
         } else {
             rule!(least <= found && found <= most, "isr/read/2", "high watermark {found} instead of {most}");
         }
@@ -61,14 +65,14 @@ impl Run<'_> {
             rule!(is_right, "isr/fetch/1", "{answer:?} instead of {expected:?}");
         }
         let is_owed = self.producers.iter().any(|producer| producer.needs <= found || !self.leads());
-        rule!(!is_owed, "isr/produce/6", "a producer that waits for nothing");
+        rule!(!is_owed, "isr/produce/6", "a producer still waiting although its outcome is known");
         let has_news = |&(_, reader, offset): &(Token, Reader, Offset)| {
             outcome.wakes_all || offset < self.limit(reader) || offset < self.log.start()
         };
         rule!(
             !self.waiting.iter().any(has_news),
             "isr/fetch/6",
-            "a fetch that waits although it has an answer"
+            "a fetch that waits although its response is ready"
         );
         self.judge_position()
     }
@@ -286,7 +290,7 @@ impl Run<'_> {
 
     fn judge_position(&mut self) -> Judged {
         let found = self.core.position();
-        rule!(found == self.position(), "isr/truncate/3", "it about to fetch {found:?}");
+        rule!(found == self.position(), "isr/truncate/3", "it is about to fetch {found:?}");
         if found.is_some() && found != self.positions.last().copied() {
             if self.positions.len() == 4 {
                 self.positions.remove(0);
@@ -369,13 +373,17 @@ impl Run<'_> {
                 // A fetch that is woken for nothing in the step in which it begins to wait would spin.
                 let is_new = token == self.chance.steps as Token;
                 let spins = self.waiting.last().is_some_and(|it| is_new && it.2 >= self.limit(it.1));
-                rule!(!spins, "isr/fetch/6", "a fetch that may not wait although it has no answer");
+                rule!(
+                    !spins,
+                    "isr/fetch/6",
+                    "a fetch that is not allowed to wait although there is nothing to return"
+                );
                 let count = self.waiting.len();
                 self.waiting.retain(|waiting| waiting.0 != token);
                 rule!(
                     self.waiting.len() < count,
                     "isr/fetch/6",
-                    "a fetch that it wakes twice, or after it has gone"
+                    "a fetch that it wakes twice, or after it has completed"
                 );
             }
             Effect::HighWatermark(offset) => self.high_watermark = offset,

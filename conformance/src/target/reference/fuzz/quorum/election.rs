@@ -12,15 +12,15 @@ impl Run<'_> {
         let may_ask = self.is_flushed() && self.flush.is_none() || !self.is_voter;
         let is_late = may_ask && self.seat.due.is_some_and(|due| now > due);
         let clause = if self.term.resigned { "kraft/epoch/5" } else { "kraft/liveness/1" };
-        rule!(!is_late, clause, "it still {role:?} after its timeout");
+        rule!(!is_late, clause, "it is still {role:?} after its timeout");
         let is_held = self.held.iter().any(|(.., deadline)| now > *deadline);
-        rule!(!is_held, "kraft/fetch/7", "a fetch held beyond its deadline");
+        rule!(!is_held, "kraft/fetch/7", "a fetch held past its deadline");
         if role == RoleName::Leader && self.majority() > 1 {
             // It may count fetches in rounds, and a round may end long after its first fetch.
             let rounds = if self.majority() == 2 { 1 } else { 2 };
             let limit = (self.fetched_by(self.majority() - 1) + config.fetch_timeout * 3 / 2 * rounds)
                 .min(self.fetched_by(1) + config.fetch_timeout * 3 / 2);
-            rule!(now <= limit, "kraft/check-quorum/1", "it leading long after a majority fetched");
+            rule!(now <= limit, "kraft/check-quorum/1", "it still leads long after a majority last fetched");
         }
         let (retry, followed) = (config.request_timeout + 2 * config.retry_backoff, self.followed());
         for &voter in &self.others {
@@ -96,13 +96,13 @@ impl Run<'_> {
     pub(super) fn judge_election(&mut self, step: &Step) -> Judged {
         let (was, is, role, news) = (self.was, self.core.election(), self.core.role(), self.news(step));
         let resigns = matches!(step, Step::Input(Input::Request { request: Request::EndQuorumEpoch(_), .. }));
-        rule!((role == RoleName::Observer) != self.is_voter, "kraft/observers/1", "it in the role {role:?}");
+        rule!((role == RoleName::Observer) != self.is_voter, "kraft/observers/1", "it has the role {role:?}");
         // An observer takes an epoch on only together with its leader.
         let heard = news.filter(|(_, leader)| self.is_voter || leader.is_some() && !resigns);
         let epoch = heard.map_or(was.epoch, |(epoch, _)| epoch.max(was.epoch));
         let campaigns = is.epoch == epoch + 1 && matches!(role, RoleName::Candidate | RoleName::Leader);
         let is_right = (is.epoch == epoch || campaigns) && self.core.epoch() == is.epoch;
-        rule!(is_right, "kraft/epoch/1", "it in epoch {} instead of {epoch}", is.epoch);
+        rule!(is_right, "kraft/epoch/1", "it is in epoch {} instead of {epoch}", is.epoch);
         self.count_vote(step, epoch);
         self.judge_role(
             step,
@@ -123,16 +123,16 @@ impl Run<'_> {
         rule!(is.leader == leader || gives_up, "kraft/epoch/4", "{:?} as leader, not {leader:?}", is.leader);
         let has_gone = self.term.resigned || is.leader == Some(self.me()) && role != RoleName::Leader;
         let (told, true_leader) = (self.core.leader(), is.leader.filter(|_| !has_gone));
-        rule!(told == true_leader, "kraft/epoch/8", "it naming {told:?} as leader, not {true_leader:?}");
+        rule!(told == true_leader, "kraft/epoch/8", "it names {told:?} as leader, not {true_leader:?}");
         let follows = role == RoleName::Follower || !self.is_voter || named != leader || self.term.resigned;
-        rule!(follows || named.is_none(), "kraft/epoch/4", "it {role:?} after it heard who leads");
+        rule!(follows || named.is_none(), "kraft/epoch/4", "it is {role:?} after it learned who leads");
 
         if let Step::Input(Input::Request { token, request }) = step {
             self.judge_answer(*token, request, news.is_some())?;
         }
         let voted = is.voted.map(|voted| voted.id);
         let is_kept = voted == self.term.voted || voted.is_none() && is.leader.is_some();
-        rule!(is_kept, "kraft/vote/1", "a vote for {voted:?}, where it gave one to {:?}", self.term.voted);
+        rule!(is_kept, "kraft/vote/1", "a vote for {voted:?}, although it voted for {:?}", self.term.voted);
         Ok(())
     }
 
@@ -190,7 +190,7 @@ impl Run<'_> {
         if is == RoleName::Leader && (was != is || !is_same_epoch || matches!(step, Step::Start)) {
             let has_won =
                 if campaigns { alone } else { was == RoleName::Candidate && is_same_epoch && has_majority };
-            rule!(has_won, "kraft/vote/5", "it leading without a majority of this epoch's votes");
+            rule!(has_won, "kraft/vote/5", "it leads without a majority of this epoch's votes");
         }
         if matches!(step, Step::Start) {
             return Ok(());
@@ -202,9 +202,13 @@ impl Run<'_> {
             && is == was
             && is_same_epoch;
         let stalls = may_go_on && matches!(is, RoleName::Prospective | RoleName::Candidate);
-        rule!(!stalls, "kraft/vote/5", "it still {is:?} with a majority");
+        rule!(!stalls, "kraft/vote/5", "it is still {is:?} with a majority");
         let is_told = matches!(step, Step::Input(Input::Resign)) && was == RoleName::Leader;
-        rule!(!is_told || is == RoleName::Resigned, "kraft/epoch/5", "it {is:?} after it was told to resign");
+        rule!(
+            !is_told || is == RoleName::Resigned,
+            "kraft/epoch/5",
+            "it is {is:?} after it was told to resign"
+        );
         if (was, is) == (RoleName::Leader, RoleName::Resigned) {
             self.judge_resignation()?;
         }
@@ -228,7 +232,7 @@ impl Run<'_> {
             }
             _ => (is_time || campaigns || is == RoleName::Voted, "kraft/liveness/1"),
         };
-        rule!(has_reason, clause, "it going from {was:?} to {is:?} without a reason");
+        rule!(has_reason, clause, "it goes from {was:?} to {is:?} for no reason");
         Ok(())
     }
 
@@ -264,12 +268,12 @@ impl Run<'_> {
                 (it.error, it.epoch, it.leader)
             }
             (_, other) => {
-                return Err(Broken { clause: "kraft/liveness/1", found: format!("the answer {other:?}") });
+                return Err(Broken { clause: "kraft/liveness/1", found: format!("the response {other:?}") });
             }
         };
-        rule!(error.is_none() == is_valid, "kraft/vote/6", "an answer with the error {error:?}");
+        rule!(error.is_none() == is_valid, "kraft/vote/6", "a response with the error {error:?}");
         let is_true = (epoch, leader) == (self.core.epoch(), self.core.leader());
-        rule!(is_true, "kraft/epoch/6", "an answer that names epoch {epoch} and leader {leader:?}");
+        rule!(is_true, "kraft/epoch/6", "a response that names epoch {epoch} and leader {leader:?}");
         Ok(())
     }
 
@@ -326,7 +330,7 @@ impl Run<'_> {
             let place = successors.iter().position(|id| *id == self.me());
             let due = Some(if place == Some(0) { now } else { now + self.config.election_backoff_max });
             let is_eager = place > Some(0) && self.core.deadline() <= Some(now);
-            rule!(!is_eager, "kraft/epoch/5", "a later successor that gives the first no time");
+            rule!(!is_eager, "kraft/epoch/5", "a later successor that does not wait for the first");
             self.seat = Seat { since: now, due, heard: Some(false), ..Seat::default() };
         }
         Ok(is_new)

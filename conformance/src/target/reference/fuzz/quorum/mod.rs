@@ -134,7 +134,7 @@ pub(super) fn run(rules: Rules, chance: &mut Chance) -> Judged {
                 .map(|core| core.deadline_of(Timer::Election).map(|due| due.0 - at))
         };
         let timeouts = (0..8).map(timeout).collect::<Judged<BTreeSet<_>>>()?;
-        rule!(timeouts.len() > 1, "kraft/vote/7", "the election timeout {timeouts:?} at every start");
+        rule!(timeouts.len() > 1, "kraft/vote/7", "the same election timeout {timeouts:?} at every start");
     }
     let (core, now) = (open(&config, rules, saved, &log, None, Instant(0))?, Instant(0));
     let epoch = saved.epoch.max(log.last_epoch());
@@ -254,7 +254,7 @@ impl Run<'_> {
         let (until, mut at_once) = (self.now + ms(millis), 0);
         while let Some(due) = self.core.deadline().filter(|due| *due <= until) {
             at_once = if due > self.now { 0 } else { at_once + 1 };
-            rule!(at_once < 20, "kraft/liveness/1", "a timer that runs out again and again at one moment");
+            rule!(at_once < 20, "kraft/liveness/1", "a timer that keeps expiring at the same instant");
             self.now = self.now.max(due);
             self.step(&Step::Time)?;
         }

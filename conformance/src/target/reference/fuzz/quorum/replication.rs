@@ -55,16 +55,20 @@ impl Run<'_> {
             && is_new_seat
             && !matches!(step, Step::Start)
             && self.seat.contact.len() < self.others.len();
-        rule!(!is_silent, "kraft/liveness/1", "it {:?} without telling every voter", self.role);
+        rule!(!is_silent, "kraft/liveness/1", "it is {:?} without telling every voter", self.role);
         let has_written = effects.iter().any(|effect| matches!(effect, Effect::WriteSnapshot { .. }));
         let goes_on = self.seat.written.is_some_and(|it| Some(it) == outcome.offer.map(|offer| (offer, 0)));
         let is_done = has_written == outcome.part.is_some() && (goes_on || outcome.offer.is_none());
-        rule!(is_done || !outcome.is_due, "kraft/snapshot/1", "a snapshot or its part that is not taken");
+        rule!(
+            is_done || !outcome.is_due,
+            "kraft/snapshot/1",
+            "a snapshot, or part of one, that it does not accept"
+        );
         let waits = outcome.is_due
             && outcome.asks_on
             && (self.is_flushed() || !self.is_voter)
             && self.seat.asked.is_none();
-        rule!(!waits, "kraft/liveness/2", "no next request after an answer");
+        rule!(!waits, "kraft/liveness/2", "no next request after a response");
         if self.role == RoleName::Leader {
             self.judge_leader(committed)?;
         } else {
@@ -78,7 +82,13 @@ impl Run<'_> {
         }
         self.effects = effects;
         let (core, leads) = (&self.core, self.role == RoleName::Leader && self.committed > self.seat.start);
-        rule!(*core.log() == self.log, "kraft/flush/1", "it taking {:?} for {:?}", self.log, core.log());
+        rule!(
+            *core.log() == self.log,
+            "kraft/flush/1",
+            "its log is {:?}, but it believes it is {:?}",
+            self.log,
+            core.log()
+        );
         let told = core.high_watermark().unwrap_or(0);
         rule!(told == self.committed, "kraft/safety/7", "high watermark {told}, not {}", self.committed);
         rule!(core.snapshot() == self.snapshot, "kraft/snapshot/2", "the snapshot {:?}", core.snapshot());
@@ -234,7 +244,7 @@ impl Run<'_> {
             !is_idle || fetch.high_watermark.unwrap_or(0) < found || self.refusal_of(fetch).is_some()
         };
         let waits = self.held.iter().any(|(_, fetch, _)| has_news(fetch) || fetch.max_wait_ms == 0);
-        rule!(!waits, "kraft/fetch/7", "a fetch that it holds although it has an answer");
+        rule!(!waits, "kraft/fetch/7", "a fetch that it holds although its response is ready");
         Ok(())
     }
 
@@ -261,7 +271,7 @@ impl Run<'_> {
                 for extent in outcome.log.extents(self.log.end(), end) {
                     extend(&mut self.log, extent.epoch, extent.end - extent.base)?;
                 }
-                rule!(self.log.end() == end, "kraft/fetch/4", "records up to {end} that it must not take");
+                rule!(self.log.end() == end, "kraft/fetch/4", "records up to {end} that it must not accept");
             }
             Effect::Flush { through } => self.flush = Some(through),
             Effect::WriteSnapshot { snapshot, position, complete } => {
@@ -333,7 +343,7 @@ impl Run<'_> {
         rule!(
             is_true && epoch == self.was.epoch && (to != me.id || !self.is_voter),
             clause,
-            "it sending {to} {request:?}"
+            "it sends {to} {request:?}"
         );
         rule!(epoch == saved.epoch, "kraft/epoch/7", "a request in an epoch that is not stored");
         self.seat.asked = ask_of(request).filter(|_| self.followed().is_some());
@@ -357,7 +367,7 @@ impl Run<'_> {
                 rule!(
                     is_stored && self.saved.epoch == answer.epoch,
                     "kraft/vote/3",
-                    "an answer before {:?}",
+                    "a response before {:?}",
                     self.was
                 );
             }
@@ -370,7 +380,7 @@ impl Run<'_> {
             }
             (Response::Fetch(answer), _) => {
                 let Some(place) = self.held.iter().position(|(held, ..)| *held == token) else {
-                    return Err(Broken { clause: "kraft/fetch/7", found: "a second answer".to_owned() });
+                    return Err(Broken { clause: "kraft/fetch/7", found: "a second response".to_owned() });
                 };
                 let (_, fetch, _) = self.held.remove(place);
                 let is_direct = asked.is_some_and(|(own, _)| own == token);
@@ -418,7 +428,7 @@ impl Run<'_> {
             && snapshot.is_none()
             && fetch.max_wait_ms > 0
             && fetch.high_watermark.unwrap_or(0) >= told;
-        rule!(!is_early, "kraft/fetch/7", "an empty answer at once to a fetch that may wait");
+        rule!(!is_early, "kraft/fetch/7", "an immediate empty response to a fetch that may wait");
         Ok(())
     }
 }

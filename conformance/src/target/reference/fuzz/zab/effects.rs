@@ -143,7 +143,7 @@ impl Run<'_> {
             _ => (false, self.owed.first().map_or("zab/broadcast/8", |owed| owed.clause)),
         };
         let instead = self.owed.first().map(|owed| owed.effect);
-        rule!(is_allowed, clause, "{effect:?}, where {instead:?} is owed");
+        rule!(is_allowed, clause, "{effect:?}, but {instead:?} is due");
         Ok(())
     }
 

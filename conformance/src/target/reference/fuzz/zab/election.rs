@@ -204,7 +204,7 @@ impl Run<'_> {
 
     pub(super) fn looks_on_time(&self, looking: &Looking) -> Judged {
         let is_late = looking.shared_since.is_some_and(|since| self.now > since + self.config.finalize_wait);
-        rule!(!is_late, "zab/vote/7", "it still looking, although a quorum has long shared its vote");
+        rule!(!is_late, "zab/vote/7", "it is still looking, although a quorum has long shared its vote");
         for (to, at) in looking.notified.iter().filter(|(to, _)| self.votes(**to)) {
             let pause =
                 (at.since(looking.since) + self.config.notification_min).min(self.config.notification_max);

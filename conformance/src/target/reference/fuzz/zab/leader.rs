@@ -364,21 +364,21 @@ impl Run<'_> {
         rule!(
             serves || now <= it.since + INIT_LIMIT,
             "zab/discovery/7",
-            "it waiting for a quorum beyond initLimit"
+            "it waits for a quorum past initLimit"
         );
         let is_alone = serves && !self.is_quorum(it.connected()) && now > it.quorum_at + SYNC_LIMIT;
-        rule!(!is_alone, "zab/broadcast/6", "it leading long after it lost its quorum");
+        rule!(!is_alone, "zab/broadcast/6", "it still leads long after it lost its quorum");
         for (id, learner) in &it.learners {
             let (silent, owing) = it.overdue(learner);
             rule!(
                 now <= silent.max(learner.since) + TICK,
                 "zab/broadcast/6",
-                "it keeping {id}, which is silent"
+                "it keeps {id}, which is silent"
             );
             // It may watch one proposal at a time.
             let owes =
                 owing.is_some_and(|from| now > from.max(learner.since + SYNC_LIMIT) + SYNC_LIMIT + 2 * TICK);
-            rule!(!owes, "zab/broadcast/6", "it keeping {id}, which leaves a proposal unacknowledged");
+            rule!(!owes, "zab/broadcast/6", "it keeps {id}, which leaves a proposal unacknowledged");
             let is_left_alone =
                 learner.progress == Progress::Serving && now > learner.pinged_at.max(learner.since) + TICK;
             rule!(!is_left_alone, "zab/broadcast/6", "no ping to {id} for over a tick");

@@ -53,7 +53,7 @@ impl Log {
     pub(super) fn history(&self) -> Judged<History> {
         let mut history = History::empty_from(self.base);
         for zxid in &self.entries {
-            rule!(history.append(Run::one(*zxid)).is_ok(), "zab/log/2", "{zxid} refused at a start");
+            rule!(history.append(Run::one(*zxid)).is_ok(), "zab/log/2", "{zxid} rejected at startup");
         }
         history.flush_to(self.last());
         Ok(history)

@@ -177,7 +177,7 @@ impl Run<'_> {
         let (until, mut at_once) = (self.now + ms(millis), 0);
         while let Some(due) = self.core.deadline().filter(|due| *due <= until) {
             at_once = if due > self.now { 0 } else { at_once + 1 };
-            rule!(at_once < 20, "zab/liveness/1", "a timer that runs out again and again at one moment");
+            rule!(at_once < 20, "zab/liveness/1", "a timer that keeps expiring at the same instant");
             self.now = self.now.max(due);
             self.is_on_time()?;
             self.step(Step::Time)?;
@@ -192,9 +192,13 @@ impl Run<'_> {
             Role::Looking(looking) => self.looks_on_time(looking),
             Role::Leading(leading) => self.leads_on_time(leading),
             Role::Learning(learning) => {
-                rule!(self.now <= learning.patience, "zab/discovery/7", "it waiting for a silent leader");
+                rule!(
+                    self.now <= learning.patience,
+                    "zab/discovery/7",
+                    "it keeps waiting for a silent leader"
+                );
                 let is_idle = learning.refused_at.is_some_and(|at| self.now > at + 2 * TICK);
-                rule!(!is_idle, "zab/liveness/1", "it neither connecting again nor giving up");
+                rule!(!is_idle, "zab/liveness/1", "it neither reconnects nor gives up");
                 Ok(())
             }
         }

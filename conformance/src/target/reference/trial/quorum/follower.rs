@@ -78,10 +78,10 @@ type Defect = (fn(&mut Exchange), &'static str, &'static str);
 const STALE: [Defect; 6] = [
     (
         |it| (it.request.epoch, it.response.epoch) = (it.request.epoch - 1, it.request.epoch - 1),
-        "of the epoch before",
+        "from the previous epoch",
         "kraft/fetch/2",
     ),
-    (|it| it.request.last_epoch -= 1, "to a fetch after another last epoch", "kraft/fetch/4"),
+    (|it| it.request.last_epoch -= 1, "to a fetch with another last epoch", "kraft/fetch/4"),
     (
         |it| {
             it.request.offset += 1;
@@ -106,7 +106,7 @@ pub(super) fn ignores_stale_answers(mut twin: Twin, _: ReplicaKey) -> Check {
             after.core.log() == twin.core.log() && (confirms || after.committed() == twin.committed()),
             clause,
             "it to be dropped",
-            "{twin} taking an answer {defect}"
+            "{twin} accepting a response {defect}"
         );
     }
     Ok(())
@@ -126,8 +126,8 @@ pub(super) fn takes_answers(mut twin: Twin, _: ReplicaKey) -> Check {
     demand!(
         longer.committed() == twin.committed(),
         "kraft/commit/4",
-        "it to stay",
-        "{twin} moving its high watermark for a leader that states 0"
+        "it to stay unchanged",
+        "{twin} moving its high watermark for a leader that reports 0"
     );
     longer.give(Input::Flushed { through: offset + 1 });
     let early = longer.sent();
@@ -152,21 +152,21 @@ pub(super) fn takes_answers(mut twin: Twin, _: ReplicaKey) -> Check {
     demand!(
         log.end() == shared,
         "kraft/fetch/3",
-        "the lesser end of the shared epoch",
+        "the smaller end offset of the shared epoch",
         "{twin} truncating to {} instead of {shared}",
         log.end()
     );
     demand!(
         log.flushed() <= shared,
         "kraft/flush/1",
-        "their successors to need a flush",
+        "the records that replace them to need a flush",
         "{twin} counting truncated records as flushed"
     );
     demand!(
         cut.committed() == twin.committed(),
         "kraft/commit/5",
         "only a verified log to be committed",
-        "{twin} taking the high watermark of an answer that diverges"
+        "{twin} adopting the high watermark of a diverging response"
     );
     Ok(())
 }
@@ -184,7 +184,7 @@ pub(super) fn fetches_snapshots(mut twin: Twin, _: ReplicaKey) -> Check {
         demand!(
             !matches!(sent, Some((_, Request::FetchSnapshot(_)))),
             "kraft/snapshot/2",
-            "none that undoes commits or is of a later epoch",
+            "no snapshot that undoes commits or is from a later epoch",
             "{twin} fetching the snapshot {}@{}",
             unfit.end,
             unfit.epoch
@@ -195,7 +195,7 @@ pub(super) fn fetches_snapshots(mut twin: Twin, _: ReplicaKey) -> Check {
         loading.committed() == twin.committed(),
         "kraft/commit/5",
         "only a verified log to be committed",
-        "{twin} taking the high watermark of an answer that names a snapshot"
+        "{twin} adopting the high watermark of a response that names a snapshot"
     );
     let Some((leader, Request::FetchSnapshot(first))) = loading.sent() else { return Ok(()) };
     let second = FetchSnapshotRequest { position: 1, ..first };
@@ -204,13 +204,13 @@ pub(super) fn fetches_snapshots(mut twin: Twin, _: ReplicaKey) -> Check {
         (second.clone(), None, "that comes too early"),
         (first, Some(false), "that is the first"),
         (other, None, "of another snapshot"),
-        (FetchSnapshotRequest { epoch: epoch - 1, ..second }, None, "of the epoch before"),
+        (FetchSnapshotRequest { epoch: epoch - 1, ..second }, None, "from the previous epoch"),
         (second, Some(true), "that is the last"),
     ] {
         demand!(
             loading.takes_part(leader, request) == expected,
             "kraft/snapshot/1",
-            "exactly the awaited parts to be written",
+            "exactly the expected parts to be written",
             "{twin} mishandling a snapshot part {which}"
         );
     }
@@ -239,7 +239,7 @@ pub(super) fn outlives_its_leader(mut twin: Twin, other: ReplicaKey) -> Check {
         !twin.grants(pre_vote.clone()),
         "kraft/prevote/1",
         "a refusal",
-        "{twin} granting a pre-vote while its leader answers"
+        "{twin} granting a pre-vote while its leader still responds"
     );
     twin.ask(twin.resignation(leader, epoch));
     demand!(

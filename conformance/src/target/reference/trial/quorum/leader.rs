@@ -35,8 +35,8 @@ type Defect = (fn(&mut FetchRequest), &'static str, &'static str);
 
 /// Fetches that are not even a sign of life from a follower.
 const FOREIGN: [Defect; 3] = [
-    (|fetch| fetch.epoch += 1, "of a later epoch", "kraft/fetch/2"),
-    (|fetch| fetch.replica = STRANGER, "of an observer", "kraft/observers/1"),
+    (|fetch| fetch.epoch += 1, "from a later epoch", "kraft/fetch/2"),
+    (|fetch| fetch.replica = STRANGER, "from an observer", "kraft/observers/1"),
     (|fetch| fetch.replica = reformatted(fetch.replica), "from other disks", "kraft/epoch/3"),
 ];
 const DIVERGING: [Defect; 2] = [
@@ -70,7 +70,7 @@ pub(super) fn counts_fetches(mut twin: Twin, _: ReplicaKey) -> Check {
             after.committed() == twin.committed(),
             clause,
             "them not to count",
-            "{twin} committing by fetches {defect}"
+            "{twin} committing based on fetches {defect}"
         );
     }
     twin.is_fetched_by(&majority[1..], |_| {});
@@ -78,7 +78,7 @@ pub(super) fn counts_fetches(mut twin: Twin, _: ReplicaKey) -> Check {
         twin.committed() <= batch.base,
         "kraft/commit/3",
         "a majority",
-        "{twin} committing by the repeated fetches of a minority"
+        "{twin} committing based on repeated fetches from a minority"
     );
     Ok(())
 }
@@ -102,7 +102,7 @@ pub(super) fn checks_quorum(mut twin: Twin, _: ReplicaKey) -> Check {
     demand!(
         leads_at(&twin, twin.now + timeout),
         CLAUSE,
-        "it to lead on",
+        "it to keep leading",
         "{twin} resigning one fetch timeout after a majority fetched"
     );
     // The first fetches of a minority may complete a majority with earlier ones.
@@ -121,7 +121,7 @@ pub(super) fn checks_quorum(mut twin: Twin, _: ReplicaKey) -> Check {
             !leads_at(&twin, limit),
             CLAUSE,
             "it to resign",
-            "{twin} keeping the lead by fetches {defect}"
+            "{twin} staying leader based on fetches {defect}"
         );
     }
     Ok(())
@@ -139,8 +139,8 @@ pub(super) fn serves_snapshots(mut twin: Twin, replica: ReplicaKey) -> Check {
     demand!(
         start <= end,
         "kraft/snapshot/2",
-        "only committed records to give way to a snapshot",
-        "{twin} forgetting its log before {start}, with {end} committed"
+        "a snapshot to replace only committed records",
+        "{twin} discarding its log before {start}, with {end} committed"
     );
     let behind = FetchRequest { offset: start - 1, ..twin.fetch_by(replica) };
     let offers = matches!(twin.ask(Request::Fetch(behind)), Some(Response::Fetch(answer)) if answer.snapshot == Some(snapshot));
@@ -157,7 +157,7 @@ pub(super) fn serves_snapshots(mut twin: Twin, replica: ReplicaKey) -> Check {
             !serves,
             "kraft/fetch/2",
             "a refusal",
-            "{twin} serving a request for another snapshot, or of another epoch"
+            "{twin} serving a request for another snapshot, or from another epoch"
         );
     }
     Ok(())
@@ -170,7 +170,7 @@ pub(super) fn resigns(mut twin: Twin, _: ReplicaKey) -> Check {
         matches!(twin.sent(), Some((_, Request::EndQuorumEpoch(_)))),
         "kraft/epoch/5",
         "its followers to be told",
-        "{twin} not repeating an EndQuorumEpoch that nobody answered"
+        "{twin} not retrying an unanswered EndQuorumEpoch"
     );
     let appended = twin.core.append(twin.now, twin.core.epoch(), 1);
     demand!(appended.is_err(), "kraft/epoch/5", "a refusal", "{twin} appending after it resigned");

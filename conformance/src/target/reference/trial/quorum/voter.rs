@@ -48,7 +48,7 @@ impl Twin {
 pub(super) fn refuses_votes(twin: Twin, other: ReplicaKey) -> Check {
     let fair = twin.ballot(other, twin.core.epoch() + 1);
     for (request, clause, defect) in [
-        (VoteRequest { candidate: STRANGER, ..fair }, "kraft/observers/1", "from a node that is no voter"),
+        (VoteRequest { candidate: STRANGER, ..fair }, "kraft/observers/1", "from a node that is not a voter"),
         (
             VoteRequest { candidate: reformatted(other), ..fair },
             "kraft/epoch/3",
@@ -58,7 +58,7 @@ pub(super) fn refuses_votes(twin: Twin, other: ReplicaKey) -> Check {
         (
             VoteRequest { last_epoch: fair.epoch, last_offset: 1, ..fair },
             "kraft/vote/6",
-            "with a log of the epoch to be won",
+            "with a log from the epoch being contested",
         ),
         (
             VoteRequest { last_epoch: fair.epoch - 1, last_offset: -1, ..fair },
@@ -116,7 +116,7 @@ pub(super) fn ignores_false_leaders(twin: Twin, other: ReplicaKey) -> Check {
             demand!(
                 (after.core.election(), after.core.leader()) == (before, twin.core.leader()),
                 clause,
-                "only the leader of its epoch, or of a later one, to be heard",
+                "it to obey only the leader of its epoch or a later one",
                 "{twin} in epoch {} obeying {name}QuorumEpoch of {} for epoch {epoch}",
                 before.epoch,
                 leader.id
@@ -138,7 +138,7 @@ pub(super) fn keeps_its_vote(mut twin: Twin, first: ReplicaKey) -> Check {
         !twin.speaks_before_saving(),
         "kraft/vote/3",
         "the vote to be stored first",
-        "{twin} answering a candidate before it stores its vote"
+        "{twin} responding to a candidate before it stores its vote"
     );
     for turn in 0..6 {
         match turn {
@@ -159,7 +159,7 @@ pub(super) fn keeps_its_vote(mut twin: Twin, first: ReplicaKey) -> Check {
         demand!(
             !twin.clone().grants(twin.ballot(rival, epoch)),
             "kraft/vote/1",
-            "one vote in an epoch",
+            "one vote per epoch",
             "{twin} voting for {} and later for {} in epoch {epoch}",
             first.id,
             rival.id
@@ -180,10 +180,16 @@ pub(super) fn counts_votes(mut twin: Twin, other: ReplicaKey) -> Check {
             VoteRequest { epoch: epoch - 1, ..asked },
             VoteResponse { epoch: epoch - 1, ..grant },
             "kraft/vote/4",
-            "votes of the epoch before",
+            "votes from the previous epoch",
         ),
         (&others, asked.clone(), VoteResponse { granted: false, ..grant }, "kraft/vote/5", "refusals"),
-        (&strangers, asked.clone(), grant.clone(), "kraft/observers/1", "votes of a node that is no voter"),
+        (
+            &strangers,
+            asked.clone(),
+            grant.clone(),
+            "kraft/observers/1",
+            "votes from a node that is not a voter",
+        ),
     ];
     let has = others.iter().filter(|key| **key == other || twin.core.is_granted_by(key.id)).count();
     if 2 * (has + 1) <= others.len() + 1 {
@@ -203,7 +209,7 @@ pub(super) fn counts_votes(mut twin: Twin, other: ReplicaKey) -> Check {
             after.core.epoch() == epoch && after.core.role() != RoleName::Leader,
             clause,
             "a majority of this round's votes",
-            "{twin} winning its round by {what}"
+            "{twin} winning its round with {what}"
         );
     }
     Ok(())
@@ -244,7 +250,7 @@ pub(super) fn restarts(twin: Twin, other: ReplicaKey) -> Check {
             Dice::new(0),
             twin.now,
         )
-        .map_err(|error| format!("{twin} does not start from what it stored: {error}"))?;
+        .map_err(|error| format!("{twin} cannot restart from what it stored: {error}"))?;
         let (end, covered) = (core.log().end(), snapshot.map_or(0, |it| it.end));
         let mut after = Twin { core, now: twin.now, effects: Vec::new() };
         demand!(
@@ -258,7 +264,7 @@ pub(super) fn restarts(twin: Twin, other: ReplicaKey) -> Check {
         demand!(
             !is_bound || !after.grants(after.ballot(other, saved.epoch)),
             "kraft/vote/1",
-            "one vote in an epoch",
+            "one vote per epoch",
             "{twin} voting again after a restart"
         );
     }
