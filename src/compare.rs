@@ -9,7 +9,7 @@ pub(crate) fn run(arguments: &ComparisonArguments) -> Result<Exit, Failure> {
     let program = std::env::current_exe()
         .map_err(|error| Failure::usage(format!("cannot find the path of this executable: {error}")))?;
     let [json, svg] = output::open_all([("--json", &arguments.json), ("--svg", &arguments.svg)])?;
-    // Each connection through a door is two files here.
+    // Each proxied connection takes two file descriptors here.
     crate::broker::raise_open_files();
     let report = match compare::run(&arguments.of, &program, &mut output::say) {
         Ok(report) => report,

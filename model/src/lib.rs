@@ -1,19 +1,18 @@
 #![doc = include_str!("../README.md")]
 //!
-//! This crate is the oracle of Highwater: small abstract models, one a protocol, and nothing of any
+//! This crate is Highwater's oracle: one small abstract model per protocol, independent of any
 //! implementation. Read it in this order:
 //!
-//! 1. [`check`]: what a model owes the checker ([`check::Spec`], [`check::Claim`]) and the search itself.
-//! 2. [`family`]: a model as its users meet it: bounds, rules, flaws, grains, by name.
-//! 3. The models: [`kraft`], [`raft`], [`isr`], [`zab`], [`zk_election`], [`zk_controller`]; [`kip320`] is a benchmark.
-//!    The two ZooKeeper models share [`coordination`].
-//!    [`kraft`] and [`raft`] share [`voting`]; [`slots`] hold what is in flight,
-//!    [`orders`] are for symmetry.
-//! 4. [`trace`]: a counterexample as a story, and its renderings as text, JSON, SVG and HTML.
+//! 1. [`check`]: what a model must provide ([`check::Spec`], and its properties as [`check::Claim`]), and the
+//!    search itself.
+//! 2. [`family`]: a model as users see it, with named bounds, rules, flaws and granularities.
+//! 3. The models: [`kraft`], [`raft`], [`isr`], [`zab`], [`zk_election`], [`zk_controller`]; [`kip320`] is a
+//!    benchmark. The two ZooKeeper models share [`coordination`], and [`kraft`] and [`raft`] share
+//!    [`voting`]. [`slots`] holds messages in flight, and [`orders`] supports symmetry reduction.
+//! 4. [`trace`]: a counterexample as a story, rendered as text, JSON, SVG or HTML.
 //!
-//! **Invariants, many about absence.** The models know nothing of tokio, files, sockets or clocks. A model
-//! never reads a flaw, only a rule. A bound is a parameter of the model, never a cap on the search.
-//! Nothing here prints.
+//! **Invariants.** The models do not use tokio, files, sockets or clocks. A model reads only rules, never
+//! flaws. A bound is a parameter of the model, never a cap on the search. Nothing here prints.
 
 pub mod family;
 

@@ -148,7 +148,7 @@ mod tests {
         assert_eq!(
             failure(&format!("{answer}deliver fetch-answer n1 -> n2\n")),
             Some(
-                "line 9: deliver fetch-answer n1 -> n2: found n2 has ended since it asked, expected a running recipient"
+                "line 9: deliver fetch-answer n1 -> n2: found n2 has exited since it sent the request, expected a running recipient"
                     .to_owned()
             )
         );

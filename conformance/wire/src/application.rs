@@ -24,7 +24,7 @@ use highwater_wire::{ErrorCode, Request, Str};
 use crate::client::{self, name};
 use crate::records::Draft;
 use crate::system::Cluster;
-use crate::wire::{CONSUMER, Door, LATEST, Silence, Wire};
+use crate::wire::{CONSUMER, LATEST, Listener, Silence, Wire};
 
 /// The newest versions that ask about one group, and name topics by name.
 const FIND_ONE_COORDINATOR: i16 = 3;
@@ -185,7 +185,7 @@ impl Applications for Cluster {
         let producer = Some((sequence.producer, sequence.epoch, sequence.number));
         let draft = Draft { value, time: client::now(), padding: 0, producer };
         self.at(node, async |wire| {
-            let connection = wire.connect(node, Door::Broker).await.map_err(Silence::fault)?;
+            let connection = wire.connect(node, Listener::Broker).await.map_err(Silence::fault)?;
             client::send(&connection, &topic, Acks::All, &draft, within).await.or_else(|error| {
                 match error.code() {
                     Some(ErrorCode::DUPLICATE_SEQUENCE_NUMBER) => Ok(None),

@@ -9,7 +9,7 @@ use highwater_conformance::scenario::Member;
 use highwater_wire::codec::{Form, Input, Output, Wire};
 use highwater_wire::{Api, DecodeError, Message, Request};
 
-use crate::wire::Door;
+use crate::wire::Listener;
 
 /// How often a broker may leave a request unanswered that it has never answered, until the suite does without it.
 const TRIALS: u8 = 3;
@@ -94,10 +94,10 @@ impl Dialect {
     pub(crate) fn version<R: Request>(
         &self,
         to: &Connection,
-        door: Door,
+        listener: Listener,
         highest: i16,
     ) -> Result<i16, ClientError> {
-        if door == Door::Broker && self.given_up(R::API).is_some() {
+        if listener == Listener::Broker && self.given_up(R::API).is_some() {
             return Err(ClientError::Unsupported { place: to.place().to_owned(), api: R::API.name() });
         }
         to.version::<Broad<R>>(highest)

@@ -13,7 +13,7 @@
 //!
 //! ```text
 //! suite ── traits ──► system ──► nodes ──► highwater-supervisor: signals, proxies, namespaces
-//!                        └─────► wire, client ── Kafka's protocol ──► broker and controller doors of each node
+//!                        └─────► wire, client ── Kafka's protocol ──► broker and controller listeners of each node
 //! ```
 //!
 //! It is a crate of its own, not a feature of `highwater-conformance`: within a workspace a feature that one package wants is on for all, and

@@ -36,7 +36,7 @@ use highwater_wire::{ErrorCode, Request, Str};
 use crate::client::{FETCH_BYTES, FETCH_WAIT_MS, milliseconds, name};
 use crate::records::Stored;
 use crate::wire::{
-    ANY_REPLICA, CONSUMER, Door, EARLIEST, FETCH_BY_NAME, LATEST, METADATA_TOPIC, Silence, Wire,
+    ANY_REPLICA, CONSUMER, EARLIEST, FETCH_BY_NAME, LATEST, Listener, METADATA_TOPIC, Silence, Wire,
 };
 
 /// As whom the metadata log is read: an id that no node of a cluster under test has. The quorum takes it for one more observer.
@@ -107,7 +107,7 @@ impl Wire {
         topic: &str,
         question: &Question,
     ) -> Result<Answer, Fault> {
-        self.connect(node, Door::Broker).await.map_err(Silence::fault)?;
+        self.connect(node, Listener::Broker).await.map_err(Silence::fault)?;
         self.offers_question(question)?;
         match question {
             Question::Fetch { reader, epoch, offset, last_epoch, broker_epoch, .. } => {
@@ -121,7 +121,7 @@ impl Wire {
                 let replica_id = reader.map_or(Ok(CONSUMER), |reader| self.broker_id(reader))?;
                 let replica = ReplicaState { replica_id, replica_epoch: broker_epoch.unwrap_or(-1) };
                 let topic_id = self.topic_id(node, topic).await?;
-                self.probe_fetch(node, Door::Broker, (topic, topic_id), part, replica).await
+                self.probe_fetch(node, Listener::Broker, (topic, topic_id), part, replica).await
             }
             Question::EndOffset { epoch, current, .. } => {
                 let partitions = vec![OffsetForLeaderPartition {
@@ -219,7 +219,8 @@ impl Wire {
                 };
                 let replica_id = self.broker_id(reader.unwrap_or(node))?;
                 let replica = ReplicaState { replica_id, replica_epoch: -1 };
-                self.probe_fetch(node, Door::Controller, (&METADATA_LOG, METADATA_TOPIC), part, replica).await
+                self.probe_fetch(node, Listener::Controller, (&METADATA_LOG, METADATA_TOPIC), part, replica)
+                    .await
             }
             Question::BeginEpoch { from, epoch } => {
                 let part = begin::PartitionData {
@@ -273,7 +274,7 @@ impl Wire {
         node: Member,
         request: &R,
     ) -> Result<R::Response, Fault> {
-        self.knock(node, Door::Controller, request, i16::MAX, None).await.map_err(Silence::fault)
+        self.send_to(node, Listener::Controller, request, i16::MAX, None).await.map_err(Silence::fault)
     }
 
     async fn topic_id(&mut self, node: Member, topic: &str) -> Result<Uuid, Fault> {
@@ -286,7 +287,7 @@ impl Wire {
     async fn fetch_once(
         &mut self,
         node: Member,
-        door: Door,
+        listener: Listener,
         (topic, topic_id): (&str, Uuid),
         part: FetchPartition,
         replica_state: ReplicaState,
@@ -296,12 +297,12 @@ impl Wire {
         let replica_id = replica_state.replica_id;
         let mut request =
             FetchRequest { replica_id, max_bytes: FETCH_BYTES, topics, replica_state, ..Default::default() };
-        if let Some(bytes) = self.settings.fetch_bytes.filter(|_| door == Door::Broker) {
+        if let Some(bytes) = self.settings.fetch_bytes.filter(|_| listener == Listener::Broker) {
             // Far longer than the probe waits: a broker that holds the fetch back has not answered.
             (request.min_bytes, request.max_wait_ms) = (bytes, 30_000);
         }
         let highest = if topic_id == Uuid::ZERO { FETCH_BY_NAME } else { i16::MAX };
-        let answer = self.knock(node, door, &request, highest, None).await.map_err(Silence::fault)?;
+        let answer = self.send_to(node, listener, &request, highest, None).await.map_err(Silence::fault)?;
         if answer.error_code != 0 {
             return Ok(Err(answer.error_code));
         }
@@ -312,14 +313,14 @@ impl Wire {
     async fn probe_fetch(
         &mut self,
         node: Member,
-        door: Door,
+        listener: Listener,
         topic: (&str, Uuid),
         part: FetchPartition,
         replica: ReplicaState,
     ) -> Result<Answer, Fault> {
         let from = part.fetch_offset;
-        match self.fetch_once(node, door, topic, part, replica).await? {
-            Ok(found) => fetched(&found, from, door == Door::Broker),
+        match self.fetch_once(node, listener, topic, part, replica).await? {
+            Ok(found) => fetched(&found, from, listener == Listener::Broker),
             Err(code) => Ok(refused(code)),
         }
     }
@@ -465,7 +466,7 @@ impl Wire {
             };
             let replica = ReplicaState { replica_id: OBSERVER, replica_epoch: -1 };
             let found = match self
-                .fetch_once(node, Door::Controller, (&METADATA_LOG, METADATA_TOPIC), part, replica)
+                .fetch_once(node, Listener::Controller, (&METADATA_LOG, METADATA_TOPIC), part, replica)
                 .await?
             {
                 Ok(found) if found.error_code == 0 => found,

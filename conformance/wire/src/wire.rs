@@ -59,9 +59,9 @@ pub(crate) const ANY_REPLICA: i32 = -2;
 pub(crate) const LATEST: i64 = -1;
 pub(crate) const EARLIEST: i64 = -2;
 
-/// Behind which of a node's doors something is asked.
+/// The listener of a node that a request is sent to.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Door {
+pub(crate) enum Listener {
     Broker,
     Controller,
 }
@@ -225,26 +225,26 @@ impl Wire {
         highest: i16,
         wait: Option<Duration>,
     ) -> Result<R::Response, Silence> {
-        self.knock(node, Door::Broker, request, highest, wait).await
+        self.send_to(node, Listener::Broker, request, highest, wait).await
     }
 
-    pub(crate) async fn knock<R: Request + Clone>(
+    pub(crate) async fn send_to<R: Request + Clone>(
         &mut self,
         node: Member,
-        door: Door,
+        listener: Listener,
         request: &R,
         highest: i16,
         wait: Option<Duration>,
     ) -> Result<R::Response, Silence> {
-        let connection = self.connect(node, door).await?;
-        let version = self.dialect.version::<R>(&connection, door, highest)?;
+        let connection = self.connect(node, listener).await?;
+        let version = self.dialect.version::<R>(&connection, listener, highest)?;
         let wait = wait.unwrap_or(self.seat(node)?.patience);
         let began = Instant::now();
         let answer = connection.submit(&Broad(request.clone()), version).await?.within(wait).await;
         let timed_out = began.elapsed() >= wait;
         let seat = self.seat(node)?;
         match &answer {
-            _ if door == Door::Controller => {}
+            _ if listener == Listener::Controller => {}
             Ok(_) => {
                 seat.patience = PATIENCE;
                 self.dialect.answered(R::API);
@@ -261,11 +261,11 @@ impl Wire {
     }
 
     /// The connection to a node, opened if there is none. One that did not answer in time has ended.
-    pub(crate) async fn connect(&mut self, node: Member, door: Door) -> Result<Connection, Silence> {
+    pub(crate) async fn connect(&mut self, node: Member, listener: Listener) -> Result<Connection, Silence> {
         let seat = self.seat(node)?;
-        let (held, place) = match door {
-            Door::Broker => (&mut seat.broker, Some(seat.place.broker_address())),
-            Door::Controller => (&mut seat.controller, seat.place.controller_address()),
+        let (held, place) = match listener {
+            Listener::Broker => (&mut seat.broker, Some(seat.place.broker_address())),
+            Listener::Controller => (&mut seat.controller, seat.place.controller_address()),
         };
         let place = place.ok_or_else(|| Fault::Unsupported(format!("{node} has no controller address")))?;
         if let Some(connection) = held.as_ref().filter(|connection| !connection.is_closed()) {
@@ -273,11 +273,11 @@ impl Wire {
         }
         let began = Instant::now();
         let opened = Connection::open(&place, &connection_config(seat.patience)).await;
-        if opened.is_err() && door == Door::Broker && began.elapsed() >= seat.patience {
+        if opened.is_err() && listener == Listener::Broker && began.elapsed() >= seat.patience {
             seat.patience = (2 * seat.patience).min(PATIENCE);
         }
         let connection = held.insert(opened?).clone();
-        if door == Door::Broker {
+        if listener == Listener::Broker {
             self.dialect.learn(&connection);
         }
         Ok(connection)
@@ -285,7 +285,7 @@ impl Wire {
 
     /// Whether a node answers the one request that every broker has.
     async fn serves(&mut self, node: Member) -> bool {
-        let Ok(connection) = self.connect(node, Door::Broker).await else { return false };
+        let Ok(connection) = self.connect(node, Listener::Broker).await else { return false };
         connection.ask_for(&Broad(MetadataRequest::default()), i16::MAX, PATIENCE).await.is_ok()
     }
 
@@ -364,7 +364,7 @@ impl Wire {
         node: Member,
         topic: Option<&str>,
     ) -> Result<MetadataResponse, Silence> {
-        self.connect(node, Door::Broker).await?;
+        self.connect(node, Listener::Broker).await?;
         let name = |topic: &str| MetadataRequestTopic { name: Some(topic.into()), ..Default::default() };
         let topics = match topic {
             // Before version 4, naming a topic may create it. Null, or in version 0 no name, asks for all.
@@ -467,7 +467,7 @@ impl Wire {
     /// The active controller as a node knows it, and its epoch. [`Fault::Unsupported`] if no broker is ever one.
     pub(crate) async fn controller(&mut self, node: Member) -> Result<Option<(Member, i32)>, Fault> {
         if self.seat(node)?.place.controller.is_none() {
-            return self.controller_by_quorum(node, Door::Broker).await;
+            return self.controller_by_quorum(node, Listener::Broker).await;
         }
         let partition = FetchPartition {
             current_leader_epoch: 1,
@@ -478,17 +478,17 @@ impl Wire {
         let topic =
             FetchTopic { topic_id: METADATA_TOPIC, partitions: vec![partition], ..Default::default() };
         let request = FetchRequest { max_bytes: 1, topics: vec![topic], ..Default::default() };
-        let answer = match self.knock(node, Door::Controller, &request, i16::MAX, None).await {
+        let answer = match self.send_to(node, Listener::Controller, &request, i16::MAX, None).await {
             Ok(answer) => answer,
             Err(Silence::Asking(ClientError::Unsupported { .. })) => {
-                return self.controller_by_quorum(node, Door::Broker).await;
+                return self.controller_by_quorum(node, Listener::Broker).await;
             }
             Err(silence) => return silence.nothing(),
         };
         let partition = answer.responses.into_iter().flat_map(|topic| topic.partitions).next();
         let Some(partition) = partition else {
             // A controller that hears no fetch of a stranger.
-            return self.controller_by_quorum(node, Door::Controller).await;
+            return self.controller_by_quorum(node, Listener::Controller).await;
         };
         let known = partition.current_leader;
         Ok(self.member(known.leader_id)?.map(|leader| (leader, known.leader_epoch)))
@@ -498,9 +498,9 @@ impl Wire {
     async fn controller_by_quorum(
         &mut self,
         node: Member,
-        door: Door,
+        listener: Listener,
     ) -> Result<Option<(Member, i32)>, Fault> {
-        let answer = match self.knock(node, door, &describe_quorum(), i16::MAX, None).await {
+        let answer = match self.send_to(node, listener, &describe_quorum(), i16::MAX, None).await {
             Ok(answer) => answer,
             Err(Silence::Asking(ClientError::Unsupported { .. })) => {
                 return self.controller_by_metadata(node).await;
@@ -510,7 +510,7 @@ impl Wire {
         let partition = answer.topics.into_iter().flat_map(|topic| topic.partitions).next();
         // No quorum has an epoch 0 with a leader: who refuses and says that says nothing.
         let Some(found) = partition.filter(|found| found.leader_epoch > 0) else {
-            let is_stub = door == Door::Broker && !self.dialect.has_quorum;
+            let is_stub = listener == Listener::Broker && !self.dialect.has_quorum;
             return if is_stub { self.controller_by_metadata(node).await } else { Ok(None) };
         };
         self.dialect.has_quorum = true;

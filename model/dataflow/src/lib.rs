@@ -1,34 +1,35 @@
 //! One search by several processes, on one machine or many, over [timely dataflow](https://github.com/TimelyDataflow/timely-dataflow).
 //!
-//! The search itself is that of `highwater-model`, which knows only the trait [`Peers`]: parcels go to other processes, and a
-//! *step* ends when everybody has closed it and nothing is on its way. [`meet`] connects the processes and gives each its
-//! [`Flow`], which is that trait on a dataflow.
+//! The search itself is in `highwater-model`, which knows only the trait [`Peers`]: parcels of states go to
+//! other processes, and a *step* ends when every process has closed it and no parcel is in flight. [`meet`]
+//! connects the processes and gives each a [`Flow`], which implements that trait on a dataflow.
 //!
 //! # Why a dataflow
 //!
-//! The search goes level by level, and a level may be expanded only when all states of it are known, wherever they were found. That
-//! is what timely's progress tracking tells: parcels carry the number of the step as their timestamp, and when the frontier at
-//! the operator that takes them has passed it, no process can send any more and none is on its way.
+//! The search goes level by level, and may expand a level only once all its states are known, in every
+//! process. Timely's progress tracking detects that. Parcels carry the step number as their timestamp; once
+//! the frontier at the receiving operator has passed it, no more can be sent and none is in flight.
 //!
-//! The dataflow is one exchange and one operator. Its loop is closed by the search, which takes states out of it and puts their
-//! successors in, at the next timestamp. So expansion is not an operator, and the search can do without a dataflow: it is the same
-//! code with one process and with many. Its threads share one table, as ever, and only what another process owns is sent:
-//! threads of one process send each other nothing.
+//! The dataflow is one exchange and one operator. The search closes the loop: it takes states out, and puts
+//! their successors in at the next timestamp. Because expansion is not an operator, the same search code also
+//! runs in a single process without a dataflow. A process's threads share one table, so only states that
+//! another process owns are sent.
 //!
 //! # What ends a search
 //!
-//! Timely takes a lost connection for a reason to panic, in threads of its own, which aborts the process. So it is given connections
-//! that never fail (`link.rs`): they note what was lost, and let timely come to an end in good order. The search then ends as
-//! incomplete in all processes that are left.
+//! When a connection is lost, timely panics in its own threads, which aborts the process. So it is given
+//! connections that never fail (`link.rs`): they record the loss and let timely shut down cleanly. The search
+//! then ends as incomplete in all remaining processes.
 //!
-//! Memory is bounded by the levels, by parcels that are taken in before anything is expanded, and by a pause in expanding while too much
-//! waits to be sent: the dataflow itself would take any amount.
+//! The dataflow itself would buffer any amount. Memory is bounded because the search goes by levels, takes in
+//! parcels before it expands anything, and pauses while too much is waiting to be sent.
 //!
-//! # What is not done
+//! # Limitations
 //!
-//! - Links are plain TCP, without encryption or passwords: for networks that are trusted. All that is checked is that all processes
-//!   search the same thing.
-//! - A process that is lost is not replaced. The search goes on from its last checkpoint, in as many processes as there are then.
+//! - Links are plain TCP, without encryption or authentication; use a trusted network. Processes check only
+//!   that they run the same search.
+//! - A lost process is not replaced. Resume the search from its last checkpoint, with any number of
+//!   processes.
 
 mod flow;
 mod link;

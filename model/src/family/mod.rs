@@ -1,14 +1,14 @@
-//! A model as its users meet it: a name, bounds, rules, flaws and grains, each by name.
+//! A model as users see it: a name, and named bounds, rules, flaws and granularities.
 //!
-//! A [`Family`] is a model with its parameters; an [`Entry`] is the same with its types erased, which is all
-//! that the command sees. [`catalogue`] lists them.
+//! A [`Family`] is a model with its parameters. An [`Entry`] is a type-erased family, which is all that the
+//! command sees. [`catalogue`] lists them.
 //!
 //! - A **bound** is an integer parameter (nodes, epochs, records, …) that makes the state space finite.
-//! - A **rule** is one rule of the protocol, correct by default; `off` is how it is broken when nobody says how.
-//! - A **flaw** is a historic bug: a name plus a change to the rules, with the claims that it must break and
-//!   the length of the shortest way there.
-//! - A **control** is a change that looks like a flaw and must break nothing.
-//! - A **grain** is a coarser model of the same protocol that affords larger bounds.
+//! - A **rule** is one rule of the protocol, correct by default; `off` is the default way to break it.
+//! - A **flaw** is a known bug: a named change to the rules, with the properties that it must violate and the
+//!   length of each shortest counterexample.
+//! - A **control** is a change that looks like a flaw but must violate nothing.
+//! - A **granularity** (`Grain`) is a coarser model of the same protocol, which allows larger bounds.
 
 mod catalogue;
 mod entry;

@@ -51,13 +51,13 @@ struct State {
     loop_begins: bool,
     last: bool,
     classes: String,
-    events: Vec<Told>,
+    events: Vec<EventText>,
     lanes: Vec<Card>,
     json: String,
 }
 
 /// An event in words.
-struct Told {
+struct EventText {
     class: &'static str,
     sign: char,
     what: String,
@@ -164,7 +164,7 @@ impl State {
                 Event::Receive { .. } => post.ended_at_once(moment),
                 _ => false,
             };
-            (!told_by_the_other).then(|| Told::of(story, event, post.at(moment), at_once.is_some()))
+            (!told_by_the_other).then(|| EventText::of(story, event, post.at(moment), at_once.is_some()))
         });
         Self {
             index,
@@ -181,7 +181,7 @@ impl State {
     }
 }
 
-impl Told {
+impl EventText {
     fn of(story: &Story, event: &Event, post: Option<(&Message<'_>, Option<End>)>, at_once: bool) -> Self {
         let name = |lane: &usize| words::clean(&words::lane_name(story, *lane)).into_owned();
         let text = |text: &str| words::clean(text).into_owned();

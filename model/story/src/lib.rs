@@ -1,26 +1,27 @@
-//! A counterexample as a story that any renderer can tell without knowing the model.
+//! A counterexample as a story, which a renderer can show without knowing the model.
 //!
-//! A model that implements [`Storyboard`] turns a [`check::Walk`](highwater_search::Walk) into a [`Story`], by
-//! [`tell`]; the renderers see only that:
+//! [`tell`] turns a [`check::Walk`](highwater_search::Walk) of a model that implements [`Storyboard`] into a
+//! [`Story`]. The renderers see only the story:
 //!
 //! | form | for | where |
 //! |---|---|---|
 //! | transcript | a terminal, a review, a golden file | [`text::render`] |
 //! | JSON | other programs; the schema is `specs/story.schema.json` | serde |
 //! | space–time diagram | a README | [`svg::render`] |
-//! | page to step through | a reader who wants to understand | [`html::render`] |
+//! | page to step through | studying a counterexample | [`html::render`] |
 //!
 //! [`report`] holds the verdicts of a search with its story. With the feature `junit`, the module of that name renders them as JUnit XML.
 //!
-//! What the renderers share: [`words`] says things in English, [`messages`] pairs what was sent with what arrived, and
-//! [`layout`] decides where everything stands in the diagram, so that `svg` only has to draw it.
+//! The renderers share three modules: [`words`] has the English phrases, [`messages`] pairs sends with
+//! deliveries, and [`layout`] positions everything in the diagram, so that `svg` only draws.
 //!
-//! **Promises**, each a clause of `specs/story.md`: no story makes a renderer panic, however odd; hostile text
-//! stays text (no markup, no terminal escapes); a rendering needs nothing from outside itself; the same
-//! story gives the same bytes; the work is linear in the story.
+//! **Guarantees**, each a clause of `specs/story.md`: no story makes a renderer panic; text cannot inject
+//! markup or terminal escapes; each rendering is self-contained; the same story gives the same bytes; the
+//! work is linear in the story's size.
 //!
-//! **Not here**: any knowledge of a protocol. A renderer knows lanes, logs and messages, and reads one field by
-//! name (`epoch` or `term`, for colour and for `n1@2`), and the role for whether the lane leads ([`words::leads`]).
+//! Renderers know nothing about any protocol, only lanes, logs and messages. They read one field by name
+//! (`epoch` or `term`, for colours and for `n1@2`), and use the role to tell whether a lane leads
+//! ([`words::leads`]).
 
 use serde_json::Value;
 

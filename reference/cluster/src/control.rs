@@ -1,4 +1,5 @@
-//! Orders to a running cluster: one line of JSON each over a Unix socket in its directory, answered by one line.
+//! Commands to a running cluster. Each request and response is one line of JSON, over a Unix socket in the
+//! cluster's directory.
 //!
 //! ```text
 //! {"command":"kill","node":1}           → {"ok":true,"done":"node 1: killed"}
@@ -26,75 +27,75 @@ const ORDER_MAX: u64 = 64 << 10;
 /// No answer takes longer; a stop takes longest.
 const ANSWER_MAX: Duration = Duration::from_secs(60);
 
-/// What a cluster can be told.
+/// A command to a cluster.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(tag = "command", rename_all = "snake_case")]
 pub enum Command {
     /// Kill a node with SIGKILL.
     Kill {
-        /// Which.
+        /// The node's id.
         node: i32,
     },
-    /// Stop a node in good order.
+    /// Shut a node down cleanly.
     Stop {
-        /// Which.
+        /// The node's id.
         node: i32,
     },
-    /// Start a node that does not run.
+    /// Start a node that is not running.
     Start {
-        /// Which.
+        /// The node's id.
         node: i32,
     },
     /// Pause a node with SIGSTOP.
     Pause {
-        /// Which.
+        /// The node's id.
         node: i32,
     },
-    /// Let a paused node go on.
+    /// Resume a paused node.
     Resume {
-        /// Which.
+        /// The node's id.
         node: i32,
     },
     /// Cut the link between two nodes.
     Cut {
-        /// The one.
+        /// One end.
         node: i32,
-        /// The other.
+        /// The other end.
         other: i32,
     },
-    /// Cut what goes to a node from another.
+    /// Cut the traffic from one node to another.
     CutFrom {
-        /// Who hears nothing any more.
+        /// The receiver.
         node: i32,
-        /// Of whom.
+        /// The sender.
         from: i32,
     },
     /// Cut all links of a node.
     Isolate {
-        /// Which.
+        /// The node's id.
         node: i32,
     },
     /// Heal links.
     Heal {
-        /// That between these; all if there are none.
+        /// The two ends of the link to heal; `None` heals all links.
         between: Option<(i32, i32)>,
     },
-    /// Say how the cluster is.
+    /// Report the cluster's state.
     Status,
 }
 
-/// The answer to a command.
+/// The response to a command.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Done {
-    /// Whether it was done.
+    /// Whether the command succeeded.
     pub ok: bool,
     /// What was done.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub done: Option<String>,
-    /// Why it was not.
+    /// Why it failed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub error: Option<String>,
-    /// How the cluster is, if that was asked.
+    /// The cluster's state, if requested.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub status: Option<ClusterState>,
 }
@@ -185,10 +186,10 @@ async fn converse(stream: UnixStream, orders: mpsc::Sender<Order>) -> io::Result
     }
 }
 
-/// Gives an order to the cluster that runs in a directory.
+/// Sends a command to the cluster that runs in a directory.
 ///
 /// # Errors
-/// If none runs there, or it refuses.
+/// If no cluster runs there, or it rejects the command.
 pub fn order(directory: &Path, command: &Command) -> Result<Done, ClusterError> {
     let place = directory.display();
     let path = socket(directory);

@@ -1,6 +1,7 @@
-//! Which nodes there are, at which ports, and the files that each is started with.
+//! The nodes, their ports, and their configuration files.
 //!
-//! A layout is made once and kept in the cluster's directory, so that what is started there again has the same nodes at the same ports.
+//! A layout is created once and stored in the cluster's directory, so a restarted cluster has the same nodes
+//! and ports.
 
 use std::fmt;
 use std::fs::{self, File};
@@ -26,7 +27,7 @@ const FILE: &str = "cluster.json";
 /// The form of that file.
 const VERSION: u32 = 1;
 
-/// More nodes than that make more doors between them than a machine has a use for.
+/// The maximum number of nodes. The number of proxies between them grows quadratically.
 pub const NODES_MAX: u16 = 16;
 
 /// Properties of a coordination server that a broker hosts begin so.
@@ -35,7 +36,7 @@ const HOSTED: &str = "highwater.coordination.";
 /// The largest layout file.
 const FILE_BYTES_MAX: u64 = 1 << 20;
 
-/// The nodes of a cluster, and the doors between them.
+/// The nodes of a cluster, and the proxies between them.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Layout {
     version: u32,
@@ -43,12 +44,14 @@ pub struct Layout {
     pub cluster_id: String,
     /// In the order of their ids.
     pub nodes: Vec<NodePlan>,
-    /// `zookeeper.connect`, if controllers are elected by a ZooKeeper that is not the cluster's own. Then no node is a controller by its roles.
+    /// `zookeeper.connect`, if an external ZooKeeper elects the controller. No node then has the controller
+    /// role.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub zookeeper: Option<String>,
-    /// By whom each controller is reached, and where. Empty if nodes reach each other directly.
+    /// The proxy from each node to each controller. Empty if nodes connect directly.
     pub quorum_doors: Vec<QuorumDoor>,
-    /// By whom each server of the cluster's own ensemble is reached, and where. Empty if there is none, or nodes reach each other directly.
+    /// The proxies from each node to each server of the built-in ensemble. Empty if there is no ensemble, or
+    /// nodes connect directly.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub ensemble_doors: Vec<EnsembleDoor>,
 }
@@ -85,53 +88,54 @@ pub struct BrokerPorts {
     pub client: u16,
     /// For other brokers.
     pub internal: u16,
-    /// Where other brokers are told that it is: the door before [`BrokerPorts::internal`], or that itself.
+    /// The port advertised to other brokers: the proxy in front of [`BrokerPorts::internal`], or that port
+    /// itself.
     pub told: u16,
 }
 
-/// Where a node reaches a controller.
+/// The proxy through which a node reaches a controller.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct QuorumDoor {
-    /// Which node.
+    /// The connecting node.
     pub from: i32,
-    /// Which controller.
+    /// The controller.
     pub to: i32,
-    /// The door.
+    /// The proxy's port.
     pub port: u16,
 }
 
-/// Where a node reaches a coordination server.
+/// The proxies through which a node reaches a coordination server.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct EnsembleDoor {
-    /// Which node.
+    /// The connecting node.
     pub from: i32,
-    /// Which server.
+    /// The server.
     pub to: i32,
-    /// The doors before its ports.
+    /// The proxies' ports.
     pub ports: ServerPorts,
 }
 
-/// By whom controllers are elected.
+/// How the controller is elected.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Electorate {
-    /// By the quorum of controllers: so many that are no brokers; with 0, all nodes are both.
+    /// By a quorum of this many dedicated controllers. With 0, every node is both broker and controller.
     Quorum(u16),
-    /// By the ZooKeeper there.
+    /// By the ZooKeeper at this address.
     ZooKeeper(String),
-    /// By an ensemble of the cluster's own: of so many nodes that are no brokers; with 0, each broker hosts a server.
+    /// By a built-in ensemble of this many dedicated servers. With 0, each broker hosts a server.
     Ensemble(u16),
 }
 
-/// What a cluster is to look like.
+/// The requested shape of a cluster.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Shape {
-    /// How many nodes; of brokers, if there are others.
+    /// The number of brokers.
     pub nodes: u16,
-    /// By whom controllers are elected.
+    /// How the controller is elected.
     pub electorate: Electorate,
-    /// Whether nodes reach each other without doors between them.
+    /// Whether nodes connect directly, without proxies.
     pub direct: bool,
-    /// The port at which clients find the first broker, the others after it; free ones are drawn if there is none.
+    /// The first broker's client port; the other brokers use the following ports. `None` picks free ports.
     pub port: Option<u16>,
 }
 
@@ -141,7 +145,7 @@ pub(crate) fn loopback(port: u16) -> SocketAddr {
 }
 
 impl Electorate {
-    /// How many nodes are no brokers.
+    /// The number of nodes that are not brokers.
     fn others(&self) -> u16 {
         match self {
             Self::Quorum(others) | Self::Ensemble(others) => *others,
@@ -150,7 +154,7 @@ impl Electorate {
     }
 }
 
-/// As the command line says it.
+/// As spelled on the command line.
 impl fmt::Display for Electorate {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
@@ -179,14 +183,14 @@ impl NodePlan {
         self.broker.is_none() && self.coordination.is_some()
     }
 
-    /// Where clients reach it; none if it is no broker.
+    /// Its client address; `None` if it is not a broker.
     pub fn address(&self) -> Option<SocketAddr> {
         self.broker.map(|ports| loopback(ports.client))
     }
 }
 
 impl Layout {
-    /// The layout that is kept in a directory, if there is one.
+    /// The layout stored in a directory, if any.
     ///
     /// # Errors
     /// If it cannot be read.
@@ -211,10 +215,10 @@ impl Layout {
         Ok(Some(layout))
     }
 
-    /// A new one, at ports that are free.
+    /// A new layout, on free ports.
     ///
     /// # Errors
-    /// If there are not enough, or one that was asked for is not free.
+    /// If there are too few free ports, or a requested port is in use.
     pub fn new(shape: Shape) -> Result<Self, ClusterError> {
         Self::reserving(shape, &mut Ports::default())
     }
@@ -267,7 +271,7 @@ impl Layout {
         Ok(Self { version: VERSION, cluster_id, nodes, zookeeper, quorum_doors, ensemble_doors })
     }
 
-    /// Keeps it in a directory.
+    /// Stores it in a directory.
     ///
     /// # Errors
     /// If it cannot be written.
@@ -283,7 +287,7 @@ impl Layout {
         self.nodes.iter().find(|node| node.id == id)
     }
 
-    /// What it looks like. Its first broker's port is said, though it may have been drawn.
+    /// Its shape. This includes the first broker's port, even if that was picked automatically.
     pub fn shape(&self) -> Shape {
         let count = |is: fn(&&NodePlan) -> bool| self.nodes.iter().filter(is).count() as u16;
         let others = count(|node| node.broker.is_none());
@@ -303,7 +307,7 @@ impl Layout {
         }
     }
 
-    /// Whether controllers are elected by ZooKeeper, the cluster's own or another.
+    /// Whether ZooKeeper, built-in or external, elects the controller.
     pub fn is_on_zookeeper(&self) -> bool {
         self.zookeeper.is_some() || self.has_ensemble()
     }
@@ -313,7 +317,7 @@ impl Layout {
         self.nodes.iter().any(|node| node.coordination.is_some())
     }
 
-    /// Whether nodes reach each other without doors, so that no link can be cut.
+    /// Whether nodes connect without proxies, so that no link can be cut.
     pub fn is_direct(&self) -> bool {
         self.shape().direct
     }
@@ -340,10 +344,11 @@ impl Layout {
         self.zookeeper.clone().or_else(|| (!own.is_empty()).then(|| own.join(",")))
     }
 
-    /// Writes a node's `server.properties`, with what all nodes are to have over it, and formats its data directory unless it is.
+    /// Writes a node's `server.properties`, with the cluster-wide overrides applied, and formats its data
+    /// directory if needed.
     ///
     /// # Errors
-    /// If that cannot be written, or is no configuration.
+    /// If the file cannot be written, or the configuration is invalid.
     pub fn prepare(
         &self,
         directory: &Path,
@@ -399,7 +404,8 @@ impl Layout {
             .map_err(|error| ClusterError::Refused(error.to_string()))
     }
 
-    /// Says in a data directory whose it is. The first broker that starts says it to ZooKeeper.
+    /// Records in a data directory which cluster and node it belongs to. The first broker to start writes the
+    /// cluster id to ZooKeeper.
     fn identify(&self, node: &NodePlan, data: &Path) -> Result<(), ClusterError> {
         let refused = |why: String| ClusterError::Refused(format!("{}: {why}", data.display()));
         let disk = RealDisk::open(data).map_err(|error| refused(error.to_string()))?;
@@ -414,7 +420,8 @@ impl Layout {
         meta_properties::save(&disk, &identity).map_err(|error| refused(error.to_string()))
     }
 
-    /// What a coordination server is told, in the names of `zoo.cfg`. Properties that begin with [`HOSTED`] come over it.
+    /// A coordination server's settings, under their `zoo.cfg` names. Properties that begin with [`HOSTED`]
+    /// override them.
     fn server_keys(
         &self,
         node: &NodePlan,
@@ -447,7 +454,7 @@ impl Layout {
         keys
     }
 
-    /// A node's `server.properties`. `hosted` is what its coordination server is told.
+    /// A node's `server.properties`. `hosted` holds the settings of its coordination server.
     fn text(
         &self,
         node: &NodePlan,

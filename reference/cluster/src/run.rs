@@ -191,19 +191,19 @@ fn lay_out(arguments: &RunArguments, directory: &Path, ports: &mut Ports) -> Res
     Ok(layout)
 }
 
-/// Opens the doors between nodes. They are shut when what is returned is dropped.
-pub(crate) async fn open_doors(
+/// Opens the proxies between nodes. Dropping the result closes them.
+pub(crate) async fn open_proxies(
     layout: &Layout,
     links: &Links,
     ports: &mut Ports,
 ) -> Result<JoinSet<()>, ClusterError> {
     let mut ways = Vec::new();
-    for door in &layout.quorum_doors {
-        if let Some(port) = layout.node(door.to).and_then(|node| node.controller) {
+    for link in &layout.quorum_doors {
+        if let Some(port) = layout.node(link.to).and_then(|node| node.controller) {
             let target = loopback(port);
             ways.push((
-                door.port,
-                Route { from: Sender::Node(door.from), to: door.to, target, talk: Talk::Quorum },
+                link.port,
+                Route { from: Sender::Node(link.from), to: link.to, target, talk: Talk::Quorum },
             ));
         }
     }
@@ -226,7 +226,7 @@ pub(crate) async fn open_doors(
             ));
         }
     }
-    let mut doors = JoinSet::new();
+    let mut proxies = JoinSet::new();
     for (port, way) in ways {
         let listener = TcpListener::bind(loopback(port)).await.map_err(|error| {
             ClusterError::Refused(format!(
@@ -236,9 +236,9 @@ pub(crate) async fn open_doors(
             ))
         })?;
         ports.release(port);
-        doors.spawn(proxy::serve(listener, way, links.clone()));
+        proxies.spawn(proxy::serve(listener, way, links.clone()));
     }
-    Ok(doors)
+    Ok(proxies)
 }
 
 /// The signals that mean to stop.
@@ -287,7 +287,7 @@ async fn start(
         layout.prepare(&home.path, node, &arguments.properties)?;
     }
     let links = Links::default();
-    let doors = open_doors(&layout, &links, &mut ports).await?;
+    let proxies = open_proxies(&layout, &links, &mut ports).await?;
     let (order, orders) = mpsc::channel(ORDERS_MAX);
     tokio::spawn(control::serve(control::listen(&home.path)?, order));
     let (tell, news) = mpsc::unbounded_channel();
@@ -309,7 +309,7 @@ async fn start(
     let grace = if arguments.dir.is_some() { GRACE } else { GRACE_OF_NOTHING };
     stop(&mut supervisor, &mut inbox, &mut face, grace).await;
     // Whatever way it ended, nobody is left.
-    drop((supervisor, doors));
+    drop((supervisor, proxies));
     drop(home);
     ended
 }

@@ -1,4 +1,4 @@
-//! The cluster as it is seen from outside: what the view shows and `status` tells.
+//! The cluster's state as seen from outside, which the view and `status` show.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::fmt;
@@ -19,21 +19,21 @@ pub struct ClusterState {
     pub cluster_id: String,
     /// The nodes, in the order of their ids.
     pub nodes: Vec<NodeState>,
-    /// The links that are cut: what goes from the first to the second.
+    /// The links that are cut, as (sender, receiver).
     pub cuts: BTreeSet<Link>,
-    /// The metadata quorum, as its leader tells.
+    /// The metadata quorum, as its leader reports it.
     pub quorum: Option<QuorumState>,
-    /// Without a quorum: who elects the controller, and whom.
+    /// In ZooKeeper mode: the ensemble's leader and the controller.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub zookeeper: Option<ZooKeeperState>,
     /// The partitions, by topic and number.
     pub partitions: Vec<PartitionState>,
     /// Whether there are more partitions than those.
     pub more_partitions: bool,
-    /// How many bytes went between nodes since the cluster was started; none if they reach each other directly.
+    /// Bytes sent between nodes since the cluster started; zero if they connect directly.
     #[serde(default)]
     pub traffic: Traffic,
-    /// What happened lately, the newest last.
+    /// Recent events, oldest first.
     #[serde(default, skip_serializing_if = "VecDeque::is_empty")]
     pub events: VecDeque<Event>,
 }
@@ -45,36 +45,36 @@ pub struct NodeState {
     pub id: i32,
     /// `process.roles`.
     pub roles: String,
-    /// Where clients reach it; none if it is no broker.
+    /// Its client address; `None` if it is not a broker.
     pub address: Option<SocketAddr>,
-    /// What its process does.
+    /// The state of its process.
     pub process: ProcessState,
-    /// Its process, if there is one.
+    /// Its process id, if it has a process.
     pub pid: Option<u32>,
-    /// What it says of the quorum; none if it does not answer.
+    /// Its view of the quorum; `None` if it does not respond.
     pub quorum: Option<QuorumBelief>,
-    /// What its coordination server says; none if it has none, or does not answer.
+    /// The state of its coordination server; `None` if it has none, or that does not respond.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub coordination: Option<ServerState>,
 }
 
-/// What a process does.
+/// The state of a node's process.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum ProcessState {
-    /// It runs, and does not serve yet.
+    /// It is running, but not yet serving.
     Starting,
     /// It serves.
     Running,
     /// It is stopped with SIGSTOP.
     Paused,
-    /// It was told to stop.
+    /// It is shutting down.
     Stopping,
-    /// It was stopped in good order.
+    /// It shut down cleanly.
     Stopped,
     /// It was killed.
     Killed,
-    /// It ended by itself.
+    /// It exited unexpectedly.
     Failed,
 }
 
@@ -99,7 +99,7 @@ impl fmt::Display for ProcessState {
     }
 }
 
-/// What a node takes for the quorum's leader.
+/// A node's view of who leads the quorum.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct QuorumBelief {
     /// The leader; none if it knows of none.
@@ -111,26 +111,26 @@ pub struct QuorumBelief {
 /// The metadata quorum.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct QuorumState {
-    /// Who says so: the leader with the highest epoch.
+    /// The source of this state: the leader with the highest epoch.
     pub leader: i32,
     /// Its epoch.
     pub epoch: i32,
     /// Of the metadata log.
     pub high_watermark: i64,
-    /// Where the logs of voters end, as the leader knows.
+    /// The voters' log end offsets, as known to the leader.
     pub ends: BTreeMap<i32, i64>,
 }
 
-/// What a coordination server says of itself.
+/// A coordination server's state, as it reports it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ServerState {
-    /// What it does in its ensemble.
+    /// Its role in the ensemble.
     pub mode: ServerMode,
-    /// The last transaction that it knows: an epoch, and a number in it.
+    /// Its last transaction: an epoch and a counter.
     pub zxid: u64,
 }
 
-/// What a coordination server does in its ensemble.
+/// A coordination server's role in its ensemble.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum ServerMode {
@@ -140,7 +140,7 @@ pub enum ServerMode {
     Follower,
     /// It is the only one.
     Standalone,
-    /// It serves nobody, and looks for a leader.
+    /// It is looking for a leader, and serves no clients.
     Looking,
 }
 
@@ -150,7 +150,7 @@ impl ServerState {
         self.zxid >> 32
     }
 
-    /// Whether it decides.
+    /// Whether it is the leader or standalone.
     pub fn leads(&self) -> bool {
         matches!(self.mode, ServerMode::Leader | ServerMode::Standalone)
     }
@@ -167,14 +167,15 @@ impl fmt::Display for ServerMode {
     }
 }
 
-/// The coordination service of a cluster without a quorum, and whom it elected.
+/// The ensemble and the controller of a cluster in ZooKeeper mode.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ZooKeeperState {
     /// The broker that is the controller; none if no broker knows of one.
     pub controller: Option<i32>,
-    /// The server that leads the cluster's own ensemble; none if none says so, or the ensemble is another's.
+    /// The leader of the built-in ensemble; `None` if no server reports that it leads, or the ensemble is
+    /// external.
     pub leader: Option<i32>,
-    /// The epoch in which it does.
+    /// That leader's epoch.
     pub epoch: Option<u64>,
 }
 
@@ -210,14 +211,14 @@ pub struct PartitionState {
     pub replicas: Vec<ReplicaState>,
 }
 
-/// A replica as it says itself.
+/// A replica's state, as it reports it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ReplicaState {
-    /// Whose.
+    /// Its node.
     pub node: i32,
-    /// Where its log ends; none if it does not answer.
+    /// Its log end offset; `None` if it does not respond.
     pub log_end: Option<i64>,
-    /// The high watermark that it knows; none if it does not answer.
+    /// Its high watermark; `None` if it does not respond.
     pub high_watermark: Option<i64>,
 }
 
@@ -226,7 +227,7 @@ pub struct ReplicaState {
 pub struct Event {
     /// How long after the start, in milliseconds.
     pub at_ms: u64,
-    /// What.
+    /// Its description.
     pub what: String,
 }
 
@@ -236,7 +237,7 @@ impl fmt::Display for Event {
     }
 }
 
-/// What the nodes said, at about the same time.
+/// The result of polling all nodes once.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Observation {
     /// By node.
@@ -245,9 +246,9 @@ pub struct Observation {
     pub quorum: Option<QuorumState>,
     /// Coordination servers, by node.
     pub servers: BTreeMap<i32, ServerState>,
-    /// Who is the controller, as brokers know that ZooKeeper elected one.
+    /// The controller that ZooKeeper elected, as the brokers report it.
     pub controller: Option<i32>,
-    /// The partitions; none if nobody said.
+    /// The partitions; `None` if no node reported them.
     pub partitions: Option<Vec<PartitionState>>,
     /// Whether there are more.
     pub more_partitions: bool,
@@ -288,7 +289,7 @@ impl ClusterState {
         self.events.push_back(event);
     }
 
-    /// Takes what the nodes said, and tells what is new in it.
+    /// Applies an observation, and records an event for each change.
     pub fn observe(&mut self, seen: Observation) -> Vec<String> {
         let mut told = Vec::new();
         for node in &mut self.nodes {

@@ -47,17 +47,17 @@ const INTERVAL: Duration = Duration::from_millis(250);
 /// How long an answer may take.
 const PATIENCE: Duration = Duration::from_millis(500);
 
-/// So many partitions are looked at.
+/// The most partitions that are polled.
 pub(crate) const PARTITIONS_MAX: i32 = 200;
 
-/// Who asks as this sees replicas that do not lead, and beyond the high watermark.
+/// The debugging replica id, which may read followers and past the high watermark.
 const DEBUG: i32 = -2;
 
 /// What `timestamp` says for the end of a log.
 const LATEST: i64 = -1;
 
 /// A node, and the connections to it.
-struct Eye {
+struct Poller {
     node: i32,
     broker: Option<Line>,
     controller: Option<Line>,
@@ -92,17 +92,17 @@ struct Ends {
     high_watermark: Option<i64>,
 }
 
-/// Asks until nobody wants to hear it.
+/// Polls the nodes until the receiver is dropped.
 pub(crate) async fn watch(
     layout: Layout,
     answering: watch::Receiver<BTreeSet<i32>>,
     seen: mpsc::Sender<Observation>,
 ) {
     let line = |port| Line { place: loopback(port).to_string(), connection: None };
-    let mut eyes: Vec<Eye> = layout
+    let mut pollers: Vec<Poller> = layout
         .nodes
         .iter()
-        .map(|node| Eye {
+        .map(|node| Poller {
             node: node.id,
             broker: node.broker.map(|ports| line(ports.client)),
             controller: node.controller.map(line),
@@ -113,18 +113,18 @@ pub(crate) async fn watch(
     loop {
         let began = Instant::now();
         let asked = answering.borrow().clone();
-        let mut looks = JoinSet::new();
-        for mut eye in eyes.drain(..) {
-            let is_asked = asked.contains(&eye.node);
-            looks.spawn(async move {
-                let said = if is_asked { eye.look().await } else { eye.shut() };
-                (eye, said)
+        let mut polls = JoinSet::new();
+        for mut poller in pollers.drain(..) {
+            let is_asked = asked.contains(&poller.node);
+            polls.spawn(async move {
+                let said = if is_asked { poller.poll().await } else { poller.disconnect() };
+                (poller, said)
             });
         }
         let mut all = BTreeMap::new();
-        for (eye, said) in looks.join_all().await {
-            all.insert(eye.node, said);
-            eyes.push(eye);
+        for (poller, said) in polls.join_all().await {
+            all.insert(poller.node, said);
+            pollers.push(poller);
         }
         if seen.send(merge(all)).await.is_err() {
             return;
@@ -148,16 +148,16 @@ impl Line {
     }
 }
 
-impl Eye {
+impl Poller {
     /// Of a node that does not answer.
-    fn shut(&mut self) -> Said {
+    fn disconnect(&mut self) -> Said {
         for line in [&mut self.broker, &mut self.controller].into_iter().flatten() {
             line.connection = None;
         }
         Said::default()
     }
 
-    async fn look(&mut self) -> Said {
+    async fn poll(&mut self) -> Said {
         let (quorum, server, replicas) = tokio::join!(
             async {
                 match &mut self.controller {

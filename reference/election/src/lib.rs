@@ -1,8 +1,9 @@
 //! Leader election among processes, by ephemeral sequential nodes on any ZooKeeper.
 //!
-//! Every candidate makes an **offer**, a node that vanishes with its session. The service numbers offers as they come; whoever owns the smallest
-//! number leads, and each of the others watches the offer just below its own. A resource that the leader works on is shown the leader's
-//! **token**, which is larger with every leader, and turns away whoever comes with a smaller one than it has seen.
+//! Every candidate makes an **offer**: a node that is deleted when its session ends. The service numbers
+//! offers in order. The owner of the smallest number leads, and every other candidate watches the offer just
+//! below its own. The leader passes its fencing **token**, which grows with each new leader, to the resource
+//! that it works on. The resource rejects any token smaller than the largest it has seen.
 //!
 //! ```no_run
 //! use highwater_election::{Election, Error, Token};
@@ -12,11 +13,11 @@
 //! let election = Election::new("127.0.0.1:2181,127.0.0.1:2182", "/mailer/election").named("host-a");
 //! loop {
 //!     let mut offer = election.offer().await?;
-//!     // Waits until this process leads; fails once the session is over: then a new offer has to be made.
+//!     // Waits until this process leads; fails once the session has ended, and a new offer is needed.
 //!     while let Ok(leadership) = offer.lead().await {
 //!         tokio::select! {
-//!             ended = leadership.ended() => eprintln!("leads no more: {ended}"),
-//!             // All that only the leader may do, shown to the resource with the token.
+//!             ended = leadership.ended() => eprintln!("no longer the leader: {ended}"),
+//!             // Do the leader's work, passing the token to the resource.
 //!             () = async { write(leadership.token()) } => {}
 //!         }
 //!     }
@@ -24,26 +25,33 @@
 //! # }
 //! ```
 //!
-//! # What is promised
-//! The clauses are those of `specs/zk-election.md`; the model `zk-election` has searched what they allow.
+//! # Guarantees
+//! The clauses are in `specs/zk-election.md`, and the model `zk-election` checks them.
 //!
-//! - An offer is a candidate's own only if its present session owns it (`zk-election/offer/2`). The name of an offer begins with the session's id, which no other
-//!   session has, so that one whose create went unanswered is found again and not made twice (`zk-election/offer/3`), be it that the answer was lost or
-//!   that nobody waited for it any more.
-//! - Only the predecessor is watched (`zk-election/watch/1`), by the request that sees that it exists (`zk-election/watch/2`), and no event is taken for more than a reason to
-//!   read the children again (`zk-election/watch/3`).
-//! - Who leads is in doubt as soon as the connection is lost, or the service has not answered for three quarters of the session's time ([`Leadership::holds`]). It
-//!   is never assumed that a session is over: [`Offer::lead`] says so once the service has (`zk-election/session/3`, `4`).
-//! - Who resigns stops leading first (`zk-election/lead/3`): [`Offer::resign`] cannot be called while there is a [`Leadership`].
+//! - An offer belongs to a candidate only if its current session owns it (`zk-election/offer/2`). An offer's
+//!   name begins with the unique session id. So if the response to a create is lost, or the call is
+//!   cancelled, the offer is found again instead of created twice (`zk-election/offer/3`).
+//! - A candidate watches only its predecessor (`zk-election/watch/1`), using the same request that checks
+//!   that it exists (`zk-election/watch/2`). An event only prompts it to read the children again
+//!   (`zk-election/watch/3`).
+//! - Leadership is in doubt as soon as the connection is lost, or the service has not responded for three
+//!   quarters of the session timeout ([`Leadership::holds`]). A session is never assumed to have expired:
+//!   [`Offer::lead`] reports that only once the service has (`zk-election/session/3`, `4`).
+//! - A leader stops leading before it resigns (`zk-election/lead/3`): [`Offer::resign`] cannot be called
+//!   while a [`Leadership`] exists.
 //!
 //! # Why the token is needed
-//! A process may stand still between asking whether it leads and writing, and its write may be long on the way. No service can close that
-//! window; only the resource can (`zk-election/resource/1`), by remembering the largest token that it was shown.
+//! A process may pause between checking that it leads and writing, and its write may be delayed. No
+//! coordination service can close that window. Only the resource can (`zk-election/resource/1`), by
+//! remembering the largest token that it has seen.
 //!
-//! # What is not here
-//! - An offer that somebody else deletes is noticed when its owner next asks the service, not at once: nobody watches their own.
-//! - The service's counter has 31 bits. After two thousand million offers and deletions below one parent, take another parent.
-//! - ACLs: offers are the world's. Open the session with a client of your own ([`Election::offer_on`]) to authenticate it.
+//! # Limitations
+//! - A candidate does not watch its own offer. If another client deletes it, the owner notices only at its
+//!   next request.
+//! - The service's counter has 31 bits. After two billion offers and deletions under one parent, switch to
+//!   another parent.
+//! - Offers have a world-accessible ACL. To authenticate the session, open it with your own client
+//!   ([`Election::offer_on`]).
 
 #[cfg(feature = "flaws")]
 mod flaws;

@@ -1,9 +1,11 @@
 //! A replicated state machine for any program: Kafka's quorum as a library.
 //!
-//! A program has a state that changes by records ([`StateMachine`]). Some processes, three mostly, each run a [`Member`]. A record that one of them
-//! proposes is committed once a majority has it on disk, and is applied by all, in the same order. While a majority lives, the others go
-//! on; whoever comes back catches up. The election, the log, its files and what members say to each other are those of Kafka's controllers (KRaft), and
-//! what decides is the quorum core that the broker runs, that is simulated and checked ([`highwater_core::quorum`]).
+//! Your program has a state that changes by applying records ([`StateMachine`]). Several processes, usually
+//! three, each run a [`Member`]. A proposed record is committed once a majority has it on disk, and all
+//! members apply it in the same order. The quorum keeps working while a majority is up, and a member that
+//! returns catches up. The election, log, files and messages are those of Kafka's controllers (KRaft). The
+//! logic is the same quorum core that the broker runs, which is simulated and model-checked
+//! ([`highwater_core::quorum`]).
 //!
 //! ```
 //! use std::io::{self, Read, Write};
@@ -34,7 +36,7 @@
 //! # #[tokio::main(flavor = "current_thread")]
 //! # async fn main() -> Result<(), Box<dyn std::error::Error>> {
 //! # let directory = tempfile::tempdir()?;
-//! // One member of one; with three, each process names all: [1, 2, 3].
+//! // A quorum of one. With three members, each process lists them all: [1, 2, 3].
 //! let config = Config::new("counters", 1, [1]);
 //! let disk = RealDisk::open(directory.path())?;
 //! Replica::<_, Counter>::format(&config, &disk)?; // once, when the member is set up
@@ -55,49 +57,56 @@
 //! # Ok(())
 //! # }
 //! ```
-//! `examples/key_value.rs` is a store of three processes that survives the death of its leader.
+//! `examples/key_value.rs` is a three-process store that survives the death of its leader.
 //!
 //! # Parts
-//! | part | is | knows of |
+//! | part | is | depends on |
 //! |---|---|---|
-//! | [`log::QuorumLog`] | the core over its log and snapshots; the broker's node is built on it, too, and so its simulation runs it | core, log |
-//! | [`Replica`] | a member without network, clock and threads: inputs and the time go in, outputs come out | core, log, state machine |
-//! | [`Member`] | a replica on a thread of its own | clocks, threads |
+//! | [`log::QuorumLog`] | the core with its log and snapshots; the broker's node uses it too, so the simulation covers it | core, log |
+//! | [`Replica`] | a member without network, clock or threads: it takes inputs and the time, and returns outputs | core, log, state machine |
+//! | [`Member`] | a replica on its own thread | clocks, threads |
 //! | [`Transport`] | how members reach each other; [`Tcp`] is ready-made | sockets |
 //! | [`Disk`](disk::Disk) | where the log is; [`RealDisk`](disk::RealDisk) and [`SimulatedDisk`](disk::SimulatedDisk) are ready-made | files |
 //! | [`kafka`] | the members' messages as Kafka's Vote, BeginQuorumEpoch, EndQuorumEpoch, Fetch and FetchSnapshot | the wire |
 //!
-//! # What it promises
-//! - **What was answered stays.** [`Member::propose`] answers once a majority has flushed the record and this member has applied it.
-//! - **One order.** All state machines apply the same records at the same offsets.
-//! - **Reads are linearizable** ([`Member::read`]): what is read holds all that anybody was told of before the read began. A read goes by the log:
-//!   it waits for a record that was appended after it was asked, if need be one that says nothing. So it relies on no clock, neither on its
-//!   rate nor on its time; and costs a flush of a majority, which all that come at a time share. A confirmation by the next fetches alone
-//!   would not do: a fetch may have been under way since before the read, and its sender have voted for another leader meanwhile.
-//! - **At most once, unless told otherwise**: a refused proposal was not and will not be applied. [`ProposeError::Unknown`] is the exception; a program that
-//!   proposes such a record again should tell by something in it that it is the same.
-//! - **Clocks decide nothing** but when to give up waiting. A quorum whose clocks are wrong may elect too often, and errs in nothing.
-//! - A disk error stops the member; nothing that it had not said yet is said.
+//! # Guarantees
+//! - **Acknowledged records are durable.** [`Member::propose`] returns once a majority has flushed the record
+//!   and this member has applied it.
+//! - **Total order.** All state machines apply the same records at the same offsets.
+//! - **Reads are linearizable** ([`Member::read`]): a read reflects everything that any client had seen
+//!   before it began. It goes through the log, waiting for a record that was appended after the read was
+//!   requested, a no-op if necessary. So it does not rely on clocks, and costs one flush on a majority,
+//!   shared by concurrent reads. Confirming leadership by the next fetches alone would be unsafe: a fetch may
+//!   have been in flight since before the read, and its sender may since have voted for another leader.
+//! - **A rejected proposal is never applied.** The exception is [`ProposeError::Unknown`]. A program that
+//!   retries such a record should include an id by which it can detect duplicates.
+//! - **Clocks only drive timeouts.** Wrong clocks may cause extra elections, but never wrong results.
+//! - A disk error stops the member, and its pending outputs are discarded.
 //!
-//! # Voters that change
-//! Set up the first member with [`Replica::format_standalone`], and every other with [`Replica::format_joining`]. On the leader, [`Member::add_voter`] and
-//! [`Member::remove_voter`] then change the voters, one at a time (KIP-853). To replace a lost disk, remove the voter, format it as joining, and add it.
+//! # Changing the voters
+//! Set up the first member with [`Replica::format_standalone`], and the others with
+//! [`Replica::format_joining`]. On the leader, [`Member::add_voter`] and [`Member::remove_voter`] then change
+//! the voters, one at a time (KIP-853). To replace a lost disk, remove the voter, format it as joining, and
+//! add it.
 //!
 //! # Files
-//! The disk holds what that of a Kafka controller does: `meta.properties`, and in `__cluster_metadata-0` the log, `quorum-state` and snapshots
-//! `OFFSET-EPOCH.checkpoint`. A record is a record's value; a snapshot's state is cut into the values of its records. `highwater dump-log`
-//! and Kafka's DumpLogSegments read them.
+//! The disk layout is that of a Kafka controller: `meta.properties`, and in `__cluster_metadata-0` the log,
+//! `quorum-state` and snapshots named `OFFSET-EPOCH.checkpoint`. Each of your records is the value of a Kafka
+//! record, and a snapshot's state is split over the values of its records. `highwater dump-log` and Kafka's
+//! DumpLogSegments read these files.
 //!
-//! # What is not implemented
-//! - Changes of the voters of a quorum that was set up by [`Replica::format`]. Where those are configured by id alone, a member that lost its disk and is
-//!   formatted anew has forgotten its votes and what it acknowledged, and may undo what was promised. Where they are configured with the
-//!   ids of their directories ([`Config::voters`]), it is an observer, which replicates and counts for nothing, until all members are restarted with its
-//!   new one: do that only while the others are whole.
-//! - Authentication and encryption: whoever reaches the listener is trusted.
-//! - Forwarding: a follower refuses, and says who leads.
+//! # Not implemented
+//! - Changing the voters of a quorum that was set up by [`Replica::format`]. If its voters are configured by
+//!   id alone, a member that is reformatted after losing its disk has forgotten its votes and
+//!   acknowledgements, which can break the guarantees. If they are configured with directory ids
+//!   ([`Config::voters`]), it is an observer, which replicates but does not count, until all members are
+//!   restarted with its new directory id. Do that only while the other members are intact.
+//! - Authentication and encryption: anyone who reaches the listener is trusted.
+//! - Forwarding: a follower rejects proposals, and names the leader.
 //! - Deduplication of proposals, and leases for cheaper reads.
-//! - Snapshots are taken on the member's thread, and are in memory as a whole meanwhile. A state of gigabytes wants another library.
-//! - ApiVersions and DescribeQuorum, so that Kafka's tools do not talk to a member, but to its files.
+//! - Large snapshots: they are taken on the member's thread and held in memory. For gigabytes of state, use
+//!   another library.
+//! - ApiVersions and DescribeQuorum, so Kafka's tools can read a member's files but cannot talk to it.
 
 mod config;
 #[cfg(feature = "member")]

@@ -1,7 +1,7 @@
 //! A walk through the cores as a story: lanes as the model draws them, events as they happened.
 
 use highwater_model::check::Walk;
-use highwater_model::trace::{Event as Told, Lane, LaneView, Mark, Storyboard};
+use highwater_model::trace::{Event as StoryEvent, Lane, LaneView, Mark, Storyboard};
 
 use super::PartitionCores;
 use super::controller::Request;
@@ -19,7 +19,7 @@ impl Storyboard for PartitionCores {
         self.isr.view(&self.picture(state))
     }
 
-    fn narrate(&self, before: &State, action: &Action, after: &State) -> Vec<Told> {
+    fn narrate(&self, before: &State, action: &Action, after: &State) -> Vec<StoryEvent> {
         let mut events = Vec::new();
         let mut acted = *before;
         let course = self.run(&mut acted, *action);
@@ -32,21 +32,21 @@ impl Storyboard for PartitionCores {
                 Request::Prefer => "elects the preferred replica".to_owned(),
                 Request::Alter(_) => "decides on the proposal".to_owned(),
             };
-            events.push(self.told(CONTROLLER, Mark::Plain, text));
+            events.push(self.note_at(CONTROLLER, Mark::Plain, text));
             let partition = &self.registers.value(*register).partition;
             if *partition != self.register(before).partition {
-                events.push(self.told(CONTROLLER, Mark::Plain, partition_name(partition)));
+                events.push(self.note_at(CONTROLLER, Mark::Plain, partition_name(partition)));
             }
         }
         for index in 0..self.bounds.replicas {
             for (mark, text) in changes(self.replica(before, index), self.replica(after, index)) {
-                events.push(self.told(index, mark, text));
+                events.push(self.note_at(index, mark, text));
             }
         }
         self.tell_sent(before, *action, &course, after, &mut events);
         if let Err(refusal) = self.refines(before, *action, &course, after, &self.picture(after)) {
             let lane = course.reaction.map_or(CONTROLLER, |(replica, _)| replica);
-            events.push(self.told(lane, Mark::Plain, format!("matches no model step: {refusal}")));
+            events.push(self.note_at(lane, Mark::Plain, format!("matches no model step: {refusal}")));
         }
         events
     }
@@ -61,8 +61,8 @@ impl PartitionCores {
         if index == CONTROLLER { self.bounds.replicas.into() } else { index.into() }
     }
 
-    fn told(&self, index: u8, mark: Mark, text: String) -> Told {
-        Told::Note { lane: self.lane(index), mark, text }
+    fn note_at(&self, index: u8, mark: Mark, text: String) -> StoryEvent {
+        StoryEvent::Note { lane: self.lane(index), mark, text }
     }
 
     fn ends(&self, message: &Message) -> (usize, usize, String) {
@@ -70,7 +70,7 @@ impl PartitionCores {
     }
 
     /// What sets a step off.
-    fn tell_cause(&self, action: Action, events: &mut Vec<Told>) {
+    fn tell_cause(&self, action: Action, events: &mut Vec<StoryEvent>) {
         match action {
             Action::At { replica, event } => {
                 let (mark, text) = match event {
@@ -82,18 +82,22 @@ impl PartitionCores {
                     Event::Crash { kept } => (Mark::Crash, format!("crashes; {kept} records survive")),
                     Event::Start => (Mark::Restart, "starts".to_owned()),
                 };
-                events.push(self.told(replica, mark, text));
+                events.push(self.note_at(replica, mark, text));
             }
             Action::Arrive { message } => {
                 let (from, to, text) = self.ends(self.messages.value(message));
-                events.push(Told::Receive { from, to, text });
+                events.push(StoryEvent::Receive { from, to, text });
             }
             Action::Lose { message } => {
                 let (from, to, text) = self.ends(self.messages.value(message));
-                events.push(Told::Lose { from, to, text });
+                events.push(StoryEvent::Lose { from, to, text });
             }
             Action::Learn { replica } => {
-                events.push(self.told(replica, Mark::Plain, "learns the controller's decision".to_owned()));
+                events.push(self.note_at(
+                    replica,
+                    Mark::Plain,
+                    "learns the controller's decision".to_owned(),
+                ));
             }
             Action::Fence { .. } | Action::Unfence { .. } | Action::Prefer => {}
         }
@@ -105,7 +109,7 @@ impl PartitionCores {
         action: Action,
         course: &Course<'_>,
         after: &State,
-        events: &mut Vec<Told>,
+        events: &mut Vec<StoryEvent>,
     ) {
         let mut sent: Vec<u64> = course.reaction.map_or(Vec::new(), |(_, reaction)| reaction.said.clone());
         sent.extend(after.in_flight().filter(|name| !before.in_flight().any(|known| known == *name)));
@@ -113,9 +117,9 @@ impl PartitionCores {
         sent.dedup();
         for name in &sent {
             let (from, to, text) = self.ends(self.messages.value(*name));
-            events.push(Told::Send { from, to, text: text.clone() });
+            events.push(StoryEvent::Send { from, to, text: text.clone() });
             if !after.in_flight().any(|other| other == *name) {
-                events.push(Told::Lose { from, to, text });
+                events.push(StoryEvent::Lose { from, to, text });
             }
         }
         let handled = match action {
@@ -126,7 +130,7 @@ impl PartitionCores {
             let gone = name != handled && !after.in_flight().any(|other| other == name);
             if gone && !sent.contains(&name) {
                 let (from, to, text) = self.ends(self.messages.value(name));
-                events.push(Told::Lose { from, to, text });
+                events.push(StoryEvent::Lose { from, to, text });
             }
         }
     }

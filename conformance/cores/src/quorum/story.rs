@@ -1,7 +1,7 @@
 //! A walk through the cores as a story: lanes as the model draws them, events as they happened.
 
 use highwater_model::check::Walk;
-use highwater_model::trace::{Event as Told, Lane, LaneView, Mark, Storyboard};
+use highwater_model::trace::{Event as StoryEvent, Lane, LaneView, Mark, Storyboard};
 
 use super::message::record_name;
 use super::state::State;
@@ -18,10 +18,10 @@ impl Storyboard for QuorumCores {
         self.kraft.view(&self.picture(state))
     }
 
-    fn narrate(&self, before: &State, action: &Action, after: &State) -> Vec<Told> {
+    fn narrate(&self, before: &State, action: &Action, after: &State) -> Vec<StoryEvent> {
         let mut events = Vec::new();
-        let note = |lane: u8, mark, text: String| Told::Note { lane: lane.into(), mark, text };
-        let receive = |message: &Message| Told::Receive {
+        let note = |lane: u8, mark, text: String| StoryEvent::Note { lane: lane.into(), mark, text };
+        let receive = |message: &Message| StoryEvent::Receive {
             from: message.from.into(),
             to: message.to.into(),
             text: message.to_string(),
@@ -43,7 +43,7 @@ impl Storyboard for QuorumCores {
             Action::Lose { message } => {
                 let lost = self.messages.value(message);
                 let (from, to) = (lost.from.into(), lost.to.into());
-                events.push(Told::Lose { from, to, text: lost.to_string() });
+                events.push(StoryEvent::Lose { from, to, text: lost.to_string() });
                 None
             }
         };
@@ -72,7 +72,7 @@ impl Storyboard for QuorumCores {
 }
 
 impl QuorumCores {
-    fn tell_sent(&self, before: &State, after: &State, reaction: &Reaction, events: &mut Vec<Told>) {
+    fn tell_sent(&self, before: &State, after: &State, reaction: &Reaction, events: &mut Vec<StoryEvent>) {
         let known = self.sets.value(before.lasting);
         for name in reaction.lasting.iter().chain(&reaction.refusals).chain(&reaction.passing) {
             let message = self.messages.value(*name);
@@ -80,11 +80,11 @@ impl QuorumCores {
             if known.contains(name) {
                 continue;
             }
-            events.push(Told::Send { from, to, text: text.clone() });
+            events.push(StoryEvent::Send { from, to, text: text.clone() });
             if message.is_refusal() && reaction.refusals.contains(name) {
-                events.push(Told::Receive { from, to, text });
+                events.push(StoryEvent::Receive { from, to, text });
             } else if !message.lasts() && !after.in_flight().any(|other| other == *name) {
-                events.push(Told::Lose { from, to, text });
+                events.push(StoryEvent::Lose { from, to, text });
             }
         }
     }

@@ -2,7 +2,7 @@
 
 use highwater_core::zab::{Packet, RoleName};
 use highwater_model::check::Walk;
-use highwater_model::trace::{Event as Told, Lane, LaneView, Mark, Storyboard};
+use highwater_model::trace::{Event as StoryEvent, Lane, LaneView, Mark, Storyboard};
 
 use super::ZabCores;
 use super::server::{Event, Message, Server, id_of};
@@ -21,9 +21,10 @@ impl Storyboard for ZabCores {
         views.zip(self.all(state)).map(named).collect()
     }
 
-    fn narrate(&self, before: &State, action: &Action, after: &State) -> Vec<Told> {
+    fn narrate(&self, before: &State, action: &Action, after: &State) -> Vec<StoryEvent> {
         let mut events = Vec::new();
-        let note = |lane: u8, mark, text: &str| Told::Note { lane: lane.into(), mark, text: text.to_owned() };
+        let note =
+            |lane: u8, mark, text: &str| StoryEvent::Note { lane: lane.into(), mark, text: text.to_owned() };
         match *action {
             Action::At { server, event } => {
                 let (mark, text) = happened(event);
@@ -37,12 +38,12 @@ impl Storyboard for ZabCores {
             Action::Down { learner } => {
                 let line = self.line(before, learner).expect("something arrives on it");
                 let text = packet_text(self.messages.value(line.down[0]));
-                events.push(Told::Receive { from: line.to.into(), to: learner.into(), text });
+                events.push(StoryEvent::Receive { from: line.to.into(), to: learner.into(), text });
             }
             Action::Up { learner, .. } => {
                 let line = self.line(before, learner).expect("something arrives on it");
                 let text = packet_text(self.messages.value(line.up[0]));
-                events.push(Told::Receive { from: learner.into(), to: line.to.into(), text });
+                events.push(StoryEvent::Receive { from: learner.into(), to: line.to.into(), text });
             }
             Action::Break { learner } => {
                 events.push(note(learner, Mark::Timeout, "the link to its leader breaks"));

@@ -59,10 +59,10 @@ impl Client {
     ) -> Result<Self, Fault> {
         let line = Line::open(servers).await;
         let line = line.map_err(|error| Fault::Broken(format!("cannot open a proxy for {name}: {error}")))?;
-        let doors: Vec<String> = line.doors.iter().map(ToString::to_string).collect();
+        let proxies: Vec<String> = line.proxies.iter().map(ToString::to_string).collect();
         let actor = Actor {
             name,
-            servers: format!("{}{root}", doors.join(",")),
+            servers: format!("{}{root}", proxies.join(",")),
             session: tokio::sync::Mutex::default(),
             offers: Mutex::new(false),
             beliefs: beliefs.clone(),

@@ -1,7 +1,7 @@
 //! The line between a client and the service: forwards what they say to each other, message by message, and can stop at any.
 //!
 //! ```text
-//! client ──► a door of its own for each server (127.0.0.1) ──► the server
+//! client ──► its own proxy for each server (127.0.0.1) ──────► the server
 //!        ◄──                                              ◄──
 //! ```
 //! So a client can be cut off from any service, without root and without a word to either; an answer can be lost and its request not; and which events reached a client is
@@ -49,26 +49,26 @@ pub(crate) struct State {
     pub(crate) session: Option<(i64, Vec<u8>)>,
 }
 
-/// Doors to servers for one client. With it, all its connections end.
+/// One client's proxies to the servers. Dropping it closes all its connections.
 #[derive(Debug)]
 pub(crate) struct Line {
     pub(crate) state: watch::Sender<State>,
     /// Where the client finds the servers.
-    pub(crate) doors: Vec<SocketAddr>,
-    _doors: JoinSet<()>,
+    pub(crate) proxies: Vec<SocketAddr>,
+    _proxies: JoinSet<()>,
 }
 
 impl Line {
-    /// Opens a door to each of these servers, `HOST:PORT`.
+    /// Opens a proxy to each of these servers, `HOST:PORT`.
     pub(crate) async fn open(servers: &[String]) -> io::Result<Self> {
         let state = watch::Sender::new(State::default());
-        let (mut doors, mut tasks) = (Vec::new(), JoinSet::new());
+        let (mut proxies, mut tasks) = (Vec::new(), JoinSet::new());
         for server in servers {
             let listener = TcpListener::bind("127.0.0.1:0").await?;
-            doors.push(listener.local_addr()?);
+            proxies.push(listener.local_addr()?);
             tasks.spawn(attend(listener, server.clone(), state.clone()));
         }
-        Ok(Self { state, doors, _doors: tasks })
+        Ok(Self { state, proxies, _proxies: tasks })
     }
 }
 

@@ -7,7 +7,7 @@ use serde::de::DeserializeOwned;
 use crate::check::Spec;
 use crate::trace::Storyboard;
 
-pub(crate) mod stains;
+pub(crate) mod ghost_flags;
 #[cfg(test)]
 pub(crate) mod testing;
 

@@ -8,7 +8,7 @@ use super::state::{
     record_value, role, stain,
 };
 use super::story::{node_name, record_name, value_name, voter_name};
-use crate::family::stains::{self, Stain};
+use crate::family::ghost_flags::{self, GhostFlag};
 use crate::voting::{Ballot, NOBODY};
 
 /// A state of the quorum.
@@ -129,7 +129,7 @@ fn nobody() -> String {
     voter_name(NOBODY)
 }
 
-const STAINS: [Stain; 3] = [
+const GHOST_FLAGS: [GhostFlag; 3] = [
     (stain::SECOND_LEADER, "second-leader"),
     (stain::LEADER_LOG_CUT, "leader-log-cut"),
     (stain::HIGH_WATERMARK_BACK, "high-watermark-back"),
@@ -145,7 +145,7 @@ impl Kraft {
             committed: state.committed.records().map(record_name).collect(),
             committed_in: state.committed_in,
             leaders: (1..=epochs).map(|epoch| voter_name(state.leaders.get(epoch))).collect(),
-            stains: stains::names(&STAINS, state.stain),
+            stains: ghost_flags::names(&GHOST_FLAGS, state.stain),
             produced: state.produced,
             restarts: state.restarts,
             resignations: state.resignations,
@@ -205,7 +205,7 @@ impl Kraft {
         }
         state.leaders = leaders;
         for name in &readable.stains {
-            let bit = stains::bit(&STAINS, name);
+            let bit = ghost_flags::bit(&GHOST_FLAGS, name);
             state.stain |= bit.ok_or_else(|| format!("stains: unknown ghost flag {name}"))?;
         }
         state.produced = at_most("produced", readable.produced, 3)?;

@@ -3,7 +3,7 @@
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use crate::family::stains::{self, Stain};
+use crate::family::ghost_flags::{self, GhostFlag};
 use crate::voting::{Ballot, NOBODY};
 
 use super::Raft;
@@ -143,7 +143,7 @@ pub enum ReadableKind {
 }
 
 /// The names of the bits of `State::stain`.
-const STAINS: [Stain; 3] = [
+const GHOST_FLAGS: [GhostFlag; 3] = [
     (stain::TERM_WON_TWICE, "term-won-twice"),
     (stain::LEADER_REWROTE, "leader-rewrote"),
     (stain::COMMIT_WENT_BACK, "commit-went-back"),
@@ -178,7 +178,7 @@ impl Raft {
             committed: (1..=state.committed.len()).map(committed).collect(),
             won: (0..8).filter(|term| state.won >> term & 1 != 0).collect(),
             produced: state.produced,
-            broken: stains::names(&STAINS, state.stain),
+            broken: ghost_flags::names(&GHOST_FLAGS, state.stain),
             stable: state.is_stable(),
             fired: members(u32::from(state.calm & 0x1f)),
         }
@@ -220,7 +220,7 @@ impl Raft {
         }
         state.produced = readable.produced;
         for broken in &readable.broken {
-            let bit = stains::bit(&STAINS, broken);
+            let bit = ghost_flags::bit(&GHOST_FLAGS, broken);
             state.stain |= bit.ok_or_else(|| format!("broken: unknown ghost flag {broken}"))?;
         }
         state.calm = self.set_of(&readable.fired)? as u8 | if readable.stable { STABILISED } else { 0 };

@@ -8,7 +8,7 @@ use super::state::{
     stain, zxid,
 };
 use super::story::zxid_name;
-use crate::family::stains::{self, Stain};
+use crate::family::ghost_flags::{self, GhostFlag};
 
 /// A state, for reading and for `--from`. Transactions read like `x@2`, the first of epoch 2.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -118,7 +118,7 @@ fn is_zero(value: &u8) -> bool {
     *value == 0
 }
 
-const STAINS: [Stain; 5] = [
+const GHOST_FLAGS: [GhostFlag; 5] = [
     (stain::SECOND_LEADER, "second-leader"),
     (stain::EPOCH_AGAIN, "epoch-proposed-again"),
     (stain::TAKEN_BACK, "delivered-taken-back"),
@@ -134,7 +134,7 @@ pub(super) fn read(model: &Zab, state: &State) -> ReadableState {
         delivered_in: state.delivered_in,
         established: bits(state.established),
         acknowledged: bits(state.acknowledged),
-        stains: stains::names(&STAINS, state.stain),
+        stains: ghost_flags::names(&GHOST_FLAGS, state.stain),
         transactions: state.transactions,
         restarts: state.restarts,
         snapshots: state.snapshots,
@@ -223,8 +223,8 @@ pub(super) fn write(model: &Zab, readable: &ReadableState) -> Result<State, Stri
     state.snapshots = readable.snapshots;
     state.stable = u8::from(readable.stable);
     for stain in &readable.stains {
-        let names = STAINS.map(|(_, name)| name).join(", ");
-        let bit = stains::bit(&STAINS, stain);
+        let names = GHOST_FLAGS.map(|(_, name)| name).join(", ");
+        let bit = ghost_flags::bit(&GHOST_FLAGS, stain);
         state.stain |= bit.ok_or_else(|| format!("unknown ghost flag `{stain}`; expected one of {names}"))?;
     }
     Ok(state)

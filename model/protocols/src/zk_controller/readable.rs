@@ -3,7 +3,7 @@
 use serde::{Deserialize, Serialize};
 
 use crate::coordination::{Ephemeral, Link, Tie};
-use crate::family::stains::{self, Stain};
+use crate::family::ghost_flags::{self, GhostFlag};
 
 use super::state::{
     BROKERS_CHANGED, Broker, DEPOSED_ACTED, EPOCH_WENT_BACK, NOT_IN_ISR, Partition, PartitionState, Phase,
@@ -124,7 +124,7 @@ pub struct ReadableRequest {
     pub state: ReadablePartition,
 }
 
-const STAINS: [Stain; 4] = [
+const GHOST_FLAGS: [GhostFlag; 4] = [
     (DEPOSED_ACTED, "deposed-acted"),
     (TWO_LEADERS, "two-leaders"),
     (NOT_IN_ISR, "not-in-isr"),
@@ -146,7 +146,7 @@ pub(super) fn read(model: &ZkController, state: &State) -> ReadableState {
         controller_epoch: state.epoch,
         wins: state.wins,
         faults: state.faults,
-        stains: stains::names(&STAINS, state.stain),
+        stains: ghost_flags::names(&GHOST_FLAGS, state.stain),
         stabilised: state.stabilised != 0,
     }
 }
@@ -261,8 +261,8 @@ pub(super) fn write(model: &ZkController, readable: &ReadableState) -> Result<St
     state.faults = readable.faults;
     state.stabilised = u8::from(readable.stabilised);
     for stain in &readable.stains {
-        let names = STAINS.map(|(_, name)| name).join(", ");
-        let bit = stains::bit(&STAINS, stain);
+        let names = GHOST_FLAGS.map(|(_, name)| name).join(", ");
+        let bit = ghost_flags::bit(&GHOST_FLAGS, stain);
         state.stain |= bit.ok_or_else(|| format!("unknown ghost flag `{stain}`; expected one of {names}"))?;
     }
     Ok(state)

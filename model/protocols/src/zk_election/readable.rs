@@ -3,7 +3,7 @@
 use serde::{Deserialize, Serialize};
 
 use crate::coordination::{Ephemeral, Link, Tie};
-use crate::family::stains::{self, Stain};
+use crate::family::ghost_flags::{self, GhostFlag};
 
 use super::state::{Client, HERD, PARENT, Phase, REUSED, STALE_WRITE, State};
 use super::{OFFERS_MAX, ZkElection};
@@ -58,7 +58,7 @@ pub struct ReadableOffer {
     pub session: Option<String>,
 }
 
-const STAINS: [Stain; 3] = [(STALE_WRITE, "stale-write"), (HERD, "herd"), (REUSED, "number-reused")];
+const GHOST_FLAGS: [GhostFlag; 3] = [(STALE_WRITE, "stale-write"), (HERD, "herd"), (REUSED, "number-reused")];
 
 #[inline]
 pub(super) fn read(model: &ZkElection, state: &State) -> ReadableState {
@@ -83,7 +83,7 @@ pub(super) fn read(model: &ZkElection, state: &State) -> ReadableState {
         storms: state.storms,
         token: state.token,
         accepted: state.latest,
-        stains: stains::names(&STAINS, state.stain),
+        stains: ghost_flags::names(&GHOST_FLAGS, state.stain),
         stabilised: state.stabilised != 0,
     }
 }
@@ -147,8 +147,8 @@ pub(super) fn write(model: &ZkElection, readable: &ReadableState) -> Result<Stat
     state.latest = readable.accepted;
     state.stabilised = u8::from(readable.stabilised);
     for stain in &readable.stains {
-        let names = STAINS.map(|(_, name)| name).join(", ");
-        let bit = stains::bit(&STAINS, stain);
+        let names = GHOST_FLAGS.map(|(_, name)| name).join(", ");
+        let bit = ghost_flags::bit(&GHOST_FLAGS, stain);
         state.stain |= bit.ok_or_else(|| format!("unknown ghost flag `{stain}`; expected one of {names}"))?;
     }
     Ok(state)

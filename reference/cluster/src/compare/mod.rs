@@ -1,24 +1,26 @@
 //! `highwater compare`: why Kafka left ZooKeeper, measured.
 //!
-//! Two clusters of the same brokers, one after the other: in one the controller leads a quorum (KRaft), in the other ZooKeeper elected it. Twice something happens to who decides.
+//! Runs two clusters of the same brokers, one after the other. In one the controller leads a quorum (KRaft);
+//! in the other it is elected through ZooKeeper. There are two experiments.
 //!
-//! | experiment | who | what is looked at |
+//! | experiment | fault | measured |
 //! |---|---|---|
-//! | death | the broker that is the controller, and leads every partition, is killed with SIGKILL | when others lead, and how many bytes that took |
-//! | pause | who leads the quorum, or the ensemble, is stopped with SIGSTOP for a while | whose sessions end, and which partitions are led by others for it |
+//! | death | the broker that is the controller, and leads every partition, is killed with SIGKILL | the time until other brokers lead, and the bytes sent |
+//! | pause | the leader of the quorum or ensemble is stopped with SIGSTOP for a while | which sessions expire, and which partitions move as a result |
 //!
-//! # How
-//! - All is real: processes, disks, sockets. Links between nodes go through doors, which count bytes. Nobody else looks at the cluster.
-//! - **Death**: KRaft's nodes are broker and controller each. ZooKeeper has servers of its own, which all live on: the controller's death is nothing but that to them. This favours ZooKeeper.
-//! - **Pause**: controllers, as servers of ZooKeeper, are processes of their own, so that no broker is paused.
-//! - When a session was over and when there was a controller is read in the log of the quorum, or of the ensemble, once all is over: their leaders write the time to the millisecond.
-//!   Which broker leads is asked of the brokers' metrics, again and again, a tenth of the time at most.
-//! - A round begins with nothing: new directories, new processes.
+//! # Method
+//! - Processes, disks and sockets are real. Links between nodes go through proxies, which count bytes. Nothing else polls the cluster.
+//! - **Death**: each KRaft node is both broker and controller. ZooKeeper has dedicated servers, which all survive the controller's death. This favours ZooKeeper.
+//! - **Pause**: controllers, like ZooKeeper's servers, are separate processes, so that no broker is paused.
+//! - The times of session expiry and controller election are read afterwards from the log of the quorum or ensemble, which has millisecond timestamps.
+//!   Partition leaders come from polling the brokers' metrics, for at most a tenth of the time.
+//! - Each round starts with new directories and new processes.
 //!
 //! # What is ours, and what was Kafka's
-//! The figures are of this implementation. Kafka's controller read and wrote a node of ZooKeeper's for each partition, from version 1.1 on many at a time, before that one after the other. Ours
-//! asks for all states at once, and writes up to a thousand in a transaction. So its ZooKeeper mode is faster than Kafka's ever was; what is left is what the design takes: the new controller begins with nothing but
-//! what it reads, and tells every broker everything.
+//! The figures are for this implementation. Kafka's controller read and wrote one znode per partition:
+//! sequentially before version 1.1, pipelined since. Ours requests all states at once and writes up to a
+//! thousand per transaction, so its ZooKeeper mode is faster than Kafka's ever was. The remaining cost is
+//! inherent in the design: a new controller must read all state, and send all of it to every broker.
 
 mod arguments;
 mod journal;
@@ -39,10 +41,10 @@ pub use table::text;
 use crate::ClusterError;
 use measure::Measure;
 
-/// Measures, with `program` as what nodes are started with. `tell` hears of each round.
+/// Runs the experiments, starting nodes with `program`. Calls `tell` after each round.
 ///
 /// # Errors
-/// If a cluster does not start, or does not do what is waited for.
+/// If a cluster does not start, or does not reach an expected state.
 pub fn run(
     arguments: &CompareArguments,
     program: &Path,

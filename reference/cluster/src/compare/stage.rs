@@ -1,4 +1,4 @@
-//! A cluster that is measured: its nodes, the doors between them, and nobody who looks but whoever measures.
+//! A cluster under measurement: its nodes and the proxies between them. Only the experiment polls it.
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -18,7 +18,7 @@ use crate::layout::{Layout, NodePlan, Shape, loopback};
 use crate::links::Links;
 use crate::ports::Ports;
 use crate::process::News;
-use crate::run::open_doors;
+use crate::run::open_proxies;
 use crate::state::ProcessState;
 use crate::supervisor::Supervisor;
 
@@ -37,7 +37,7 @@ pub(super) struct Stage {
     pub(super) metrics: BTreeMap<i32, SocketAddr>,
     orders: mpsc::Sender<Order>,
     keeper: JoinHandle<()>,
-    _doors: JoinSet<()>,
+    _proxies: JoinSet<()>,
     _ports: Ports,
 }
 
@@ -68,7 +68,7 @@ impl Stage {
             layout.prepare(&directory, node, &properties)?;
         }
         let links = Links::default();
-        let doors = open_doors(&layout, &links, &mut ports).await?;
+        let proxies = open_proxies(&layout, &links, &mut ports).await?;
         let (tell, news) = mpsc::unbounded_channel();
         let mut supervisor =
             Supervisor::new(program.to_owned(), directory.clone(), layout.clone(), links.clone(), tell);
@@ -79,7 +79,7 @@ impl Stage {
         let stage = Self {
             keeper: tokio::spawn(keep(supervisor, news, receiver)),
             metrics: metrics.into_iter().map(|(id, port)| (id, loopback(port))).collect(),
-            _doors: doors,
+            _proxies: proxies,
             _ports: ports,
             layout,
             links,
@@ -186,7 +186,7 @@ impl Stage {
     }
 }
 
-/// Does what is ordered until nobody is left to order anything; then ends all nodes.
+/// Runs commands until every sender is dropped, then ends all nodes.
 async fn keep(
     mut supervisor: Supervisor,
     mut news: mpsc::UnboundedReceiver<News>,

@@ -51,8 +51,8 @@ pub(super) enum Waiting {
     Sync { xid: i32, request: PathRequest, is_done: bool },
     /// Its turn.
     Read { xid: i32, request: Request, estimated_bytes: usize },
-    /// Its turn to be told this, the number of an error or 0; and perhaps to be disconnected.
-    Told { xid: i32, error: i32, is_last: bool },
+    /// Its turn to get this error code (0 for success), and to be disconnected if `is_last`.
+    Reply { xid: i32, error: i32, is_last: bool },
 }
 
 /// All who are connected.

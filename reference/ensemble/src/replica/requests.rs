@@ -158,7 +158,7 @@ impl<D: Disk> Replica<D> {
 
     /// Tells a client something in its turn.
     fn tell(&mut self, client: ClientId, xid: i32, error: i32, is_last: bool) {
-        self.clients.wait(client, Waiting::Told { xid, error, is_last });
+        self.clients.wait(client, Waiting::Reply { xid, error, is_last });
         self.advance(client);
     }
 
@@ -233,7 +233,7 @@ impl<D: Disk> Replica<D> {
         loop {
             let first = self.clients.get(client).and_then(|client| client.line.front());
             match first {
-                Some(Waiting::Read { .. } | Waiting::Told { .. } | Waiting::Sync { is_done: true, .. }) => {}
+                Some(Waiting::Read { .. } | Waiting::Reply { .. } | Waiting::Sync { is_done: true, .. }) => {}
                 _ => return,
             }
             match self.clients.next(client) {
@@ -241,7 +241,7 @@ impl<D: Disk> Replica<D> {
                 Some(Waiting::Sync { xid, request, .. }) => {
                     self.answer_read(client, xid, &Request::Sync(request))
                 }
-                Some(Waiting::Told { xid, error, is_last }) => {
+                Some(Waiting::Reply { xid, error, is_last }) => {
                     let result = ErrorCode::from_number(error).map_or(Ok(()), Err);
                     self.reply(client, xid, result, &[]);
                     if is_last {

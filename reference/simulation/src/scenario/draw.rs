@@ -16,26 +16,26 @@ use crate::chance::{Draw, Purpose, dice, keyed};
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Profile {
-    /// A whole cluster under any faults.
+    /// A whole cluster under all kinds of faults.
     Mixed,
     /// The metadata quorum under short cuts, loss and restarts around its elections.
     Elections,
-    /// Partitions whose leaders move, stop, stall and come back.
+    /// Partitions whose leaders move, stop, stall and restart.
     Replicas,
-    /// One partition whose leader changes all the time, under short sessions and late messages.
+    /// One partition whose leader changes constantly, under short sessions and late messages.
     Leaders,
-    /// As leaders, but whoever lives may lead: loss is legal, logs still have to match.
+    /// Like `Leaders`, but any live replica may lead: data loss is allowed, but logs must still match.
     Unclean,
-    /// A partition of few replicas whose brokers crash with their tails one at a time.
+    /// A partition of few replicas whose brokers crash one at a time and lose their log tails.
     Tails,
-    /// One partition whose followers' fetches and whose leaders' wishes for another ISR come late: by elections, or by a broker's whole
+    /// One partition whose follower fetches and ISR proposals are delayed past elections, or past a broker's whole
     /// session and its next registration.
     Stale,
-    /// One or two partitions whose leaders change, under idempotent producers that send again what is not acknowledged.
+    /// One or two partitions whose leaders change, under idempotent producers that resend unacknowledged batches.
     Retries,
-    /// Everything may break, disks too; loss is legal.
+    /// Anything may fail, including disks; data loss is allowed.
     Lossy,
-    /// Nothing breaks: nobody is given up, and who asks is answered at once.
+    /// No faults: no node is declared dead, and every request is answered promptly.
     Calm,
 }
 

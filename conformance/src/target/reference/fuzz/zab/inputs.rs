@@ -246,7 +246,7 @@ impl Run<'_> {
         let packet = match (learner.progress, self.chance.below(24)) {
             (_, 0) => return Input::Broken { link: learner.link },
             (_, 1) => return Input::Heard { link: learner.link },
-            (Progress::Told, _) => {
+            (Progress::SentLeaderInfo, _) => {
                 let current = Some(self.near(self.epochs.current, 6)).filter(|_| !self.chance.one_in(8));
                 Packet::AckEpoch { current, last: self.zxid() }
             }

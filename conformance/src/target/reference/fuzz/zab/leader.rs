@@ -19,7 +19,7 @@ pub(super) enum Phase {
 #[derive(Clone, Copy, PartialEq, PartialOrd)]
 pub(super) enum Progress {
     Introduced,
-    Told,
+    SentLeaderInfo,
     Answered,
     Synchronising,
     Synchronised,
@@ -112,8 +112,11 @@ impl Run<'_> {
         let replaced = match &mut self.role {
             Role::Looking(looking) => looking.early.insert(id, introduction).map(|it| it.link),
             Role::Leading(it) if accepted < i32::MAX as u32 => {
-                let progress =
-                    if it.phase == Phase::Introduction { Progress::Introduced } else { Progress::Told };
+                let progress = if it.phase == Phase::Introduction {
+                    Progress::Introduced
+                } else {
+                    Progress::SentLeaderInfo
+                };
                 it.expected.remove(&id);
                 it.done.extend((counts && it.phase == Phase::Introduction).then_some(id));
                 self.reported = self.reported.max(accepted);
@@ -158,7 +161,7 @@ impl Run<'_> {
                     learner.heard_at = now;
                     let counts = match (packet, learner.progress) {
                         (None | Some(Packet::Ping { .. }), _) => false,
-                        (Some(Packet::AckEpoch { current, last }), Progress::Told) => {
+                        (Some(Packet::AckEpoch { current, last }), Progress::SentLeaderInfo) => {
                             (learner.progress, learner.has) = (Progress::Answered, last);
                             // The beginning of an epoch is no transaction.
                             let last = if last.counter == 0 { last.min(own.1) } else { last };
@@ -234,7 +237,7 @@ impl Run<'_> {
             it.epoch = self.epochs.accepted.max(self.reported) + 1;
             self.accept(it.epoch, "zab/discovery/3");
             for learner in it.learners.values_mut() {
-                learner.progress = Progress::Told;
+                learner.progress = Progress::SentLeaderInfo;
                 self.send("zab/discovery/2", learner.link, Packet::LeaderInfo { epoch: it.epoch });
             }
         }
