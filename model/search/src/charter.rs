@@ -1,4 +1,4 @@
-//! What a search is of: equal wherever it is shared out, and wherever it goes on.
+//! Identifies a search, so that processes and checkpoints can be checked against each other.
 
 use std::collections::HashSet;
 use std::hash::Hash;
@@ -6,18 +6,18 @@ use std::hash::Hash;
 use super::fingerprint::fingerprint;
 use super::spec::Spec;
 
-/// What must be the same in all processes of a search, and in a checkpoint and the search that goes on from it: the
-/// version, the model, its bounds and rules, each by name.
+/// What must match between all processes of a search, and between a checkpoint and the search that resumes
+/// it: named values such as the version, model, bounds and rules.
 #[derive(Debug, Clone, PartialEq, Eq, Default, serde::Serialize, serde::Deserialize)]
 pub struct Charter(pub Vec<(String, String)>);
 
 impl Charter {
-    /// Adds something that must be equal.
+    /// Adds a value that must match.
     pub fn add(&mut self, name: &str, value: impl ToString) {
         self.0.push((name.to_owned(), value.to_string()));
     }
 
-    /// The first thing in which another charter differs: its name, what it is here, and what it is there.
+    /// The first difference from another charter: its name, the value here, and the value there.
     pub fn difference(&self, other: &Self) -> Option<(String, String, String)> {
         let value = |charter: &Self, name: &str| {
             let found = charter.0.iter().find(|(known, _)| known == name);
@@ -32,8 +32,8 @@ impl Charter {
 /// How many states [`signature`] looks at.
 const SIGNED_STATES: usize = 4096;
 
-/// A number that tells models apart whose names, bounds and rules are the same, but not their code: of the fingerprints of the first
-/// states in breadth-first order, and of how many steps lead on from each.
+/// A checksum that distinguishes models with the same name, bounds and rules but different code. It covers
+/// the fingerprints of the first states in breadth-first order, and the number of actions in each.
 pub fn signature<M: Spec>(model: &M, symmetry: bool) -> u64 {
     let known_as = |state: M::State| if symmetry { model.canonical(&state) } else { state };
     let mut seen = HashSet::new();

@@ -1,8 +1,8 @@
-//! A state graph by the numbers of its states. It is not generic, so the search for fair cycles is compiled once.
+//! A state graph over state numbers. It is not generic, so the search for fair cycles is compiled once.
 
 use std::ops::Range;
 
-/// The class of an edge that nobody owes.
+/// The class of an edge that fairness never forces.
 pub const UNFAIR: u8 = u8::MAX;
 
 /// "No state", where an index is expected.
@@ -18,7 +18,8 @@ pub struct Edges {
     pub targets: Vec<u32>,
     /// The fairness class of each edge.
     pub classes: Vec<u8>,
-    /// For each state, the classes of which an action would change it, also those that leave the boundary.
+    /// For each state, the classes with an action that would change it, including actions that leave the
+    /// boundary.
     pub enabled: Vec<u64>,
     /// The number of the first state of each level, and the number of states.
     pub levels: Vec<usize>,

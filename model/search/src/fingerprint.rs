@@ -1,4 +1,4 @@
-//! The 64 bits by which a state is known.
+//! The 64-bit fingerprint that identifies a state.
 //!
 //! The hasher is stable across builds and runs, which is what makes counterexamples reproducible, and made for
 //! states that hash as a few whole `u64` words. Each word goes through one 64 by 64 to 128 bit multiplication;
@@ -14,7 +14,7 @@ const FOLD_LOW: u64 = 0x082e_fa98_ec4e_6c89;
 const FOLD_HIGH: u64 = 0x4528_21e6_38d0_1377;
 const FINISH: u64 = 0xbe54_66cf_34e9_0c6d;
 
-/// The fingerprint of a value, never 0: in tables, 0 means "nothing here".
+/// The fingerprint of a value. It is never 0, which marks an empty slot in tables.
 #[inline(always)]
 pub fn fingerprint<T: Hash>(value: &T) -> u64 {
     let mut hasher = Fingerprinter::default();

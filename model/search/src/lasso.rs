@@ -1,15 +1,16 @@
-//! Fair behaviours that owe something for ever: what refutes a `LeadsTo` claim.
+//! Finds fair behaviours that never reach their goal, which refute a `LeadsTo` property.
 //!
-//! A behaviour refutes `from ~> to` when it passes a state of `from`, sees no state of `to` from there on, and
-//! is fair: whatever class of actions is enabled for ever is taken again and again. In a finite graph it ends
-//! up in one strongly connected component of the states that owe, so the components decide:
+//! A behaviour refutes `from ~> to` if it passes a `from` state, never reaches a `to` state afterwards, and
+//! is fair: every class of actions that stays enabled is taken infinitely often. In a finite graph it ends up
+//! in one strongly connected component of the states in which `to` is pending, so it is enough to examine the
+//! components:
 //!
 //! - A component is fair when each class is disabled in one of its states or has an edge inside it. (A larger
 //!   component is fair whenever a part of it is, so that the maximal ones suffice. That is so for weak
 //!   fairness; for strong fairness it is not.)
 //! - A single state is a component too: a behaviour may stay there for ever when no class is enabled. That is
-//!   the terminal state, and also the state that only faults can leave, since nobody owes a fault.
-//! - A step that does not change the state is none: it neither enables a class nor satisfies it.
+//!   the terminal state, and also the state that only faults can leave, since faults never have to happen.
+//! - A stuttering step does not count: it neither enables a class nor satisfies it.
 
 use super::edges::{Edges, NOWHERE, UNFAIR};
 
@@ -24,10 +25,11 @@ pub struct Lasso {
     pub cycle: Vec<(u32, u8)>,
 }
 
-/// Bytes that [`find`] takes for each state of the graph, at the most.
+/// The most bytes that [`find`] uses per state of the graph.
 pub const BYTES_PER_STATE: u64 = 37;
 
-/// The fair behaviour with the shortest way to its cycle that sees `from` and from there on no `to`, if any.
+/// The fair behaviour that passes `from` and never reaches `to` afterwards, with the shortest path to its
+/// cycle; `None` if there is none.
 pub fn find(graph: &Edges, from: States<'_>, to: States<'_>) -> Option<Lasso> {
     let owing = Owing::search(graph, from, to);
     let fair = fair_components(graph, &owing);

@@ -1,4 +1,4 @@
-//! What ends a search early, and how often anybody hears of it.
+//! The limits that end a search early, and progress reporting.
 
 use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
@@ -28,7 +28,7 @@ impl<'a> Limits<'a> {
         self.began.elapsed()
     }
 
-    /// Whether the search was told to end or ran out of time.
+    /// Whether the search was cancelled or ran out of time.
     #[inline]
     pub fn out_of_time(&self) -> Option<Cut> {
         if self.options.cancel.is_some_and(|cancel| cancel.load(Ordering::Relaxed)) {
@@ -40,7 +40,7 @@ impl<'a> Limits<'a> {
         }
     }
 
-    /// Whether `bytes` are more than the search may take.
+    /// Whether `bytes` exceeds the memory limit.
     pub fn out_of_memory(&self, bytes: u64) -> Option<Cut> {
         self.options.memory_bytes_max.is_some_and(|max| bytes > max).then_some(Cut::Memory)
     }
@@ -51,7 +51,7 @@ impl<'a> Limits<'a> {
     }
 }
 
-/// Tells the observer how the search goes, and not too often.
+/// Reports progress to the observer, at a limited rate.
 pub struct Reporter<'a> {
     observer: Option<&'a dyn Observer>,
     began: Instant,
@@ -64,7 +64,7 @@ impl Reporter<'_> {
         Self { observer: None, began: Instant::now(), reported: Instant::now() }
     }
 
-    /// Tells the observer, if there is one and if it is time again; `due` says that it is in any case.
+    /// Notifies the observer, if there is one and the interval has passed; `due` forces a report.
     pub fn report(&mut self, due: bool, progress: impl FnOnce(Duration) -> Progress) {
         let Some(observer) = self.observer else { return };
         if due || self.reported.elapsed() >= REPORT_INTERVAL {

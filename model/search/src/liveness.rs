@@ -8,11 +8,12 @@ use super::options::Options;
 use super::outcome::{ClaimOutcome, ClaimVerdict, Fired, Outcome, Walk, sum};
 use super::spec::{ClaimKind, Spec};
 
-/// Builds the whole graph (never under symmetry) and decides the `LeadsTo` claims by fair cycles.
+/// Builds the whole graph (never under symmetry) and decides the `LeadsTo` properties by looking for fair
+/// cycles.
 ///
-/// Every claim is decided, whatever [`Options::stop`] says, on one thread. States are compared whole, so the
-/// chance that two were confused is nil. The refutation of a claim is a walk with the shortest possible way to
-/// its cycle; a cycle without steps (`loop_to` is the last state) stays there for ever.
+/// It runs on one thread and decides every property, regardless of [`Options::stop`]. Whole states are
+/// compared, so there are no fingerprint collisions. A counterexample has the shortest possible path to its
+/// cycle. An empty cycle (`loop_to` is the last state) means that the behaviour stays there for ever.
 pub fn liveness<M: Spec>(model: &M, options: &Options<'_>) -> Outcome<M> {
     let limits = Limits::start(options);
     let (graph, mut cut) = Graph::build(model, limits);

@@ -1,11 +1,11 @@
-//! How a search is run, and who hears of it.
+//! Search options and progress observers.
 
 use std::sync::atomic::AtomicBool;
 use std::time::Duration;
 
 use super::checkpoint::Saved;
 
-/// How a search is run; none of it changes what a complete search finds.
+/// How a search is run. No option changes what a complete search finds.
 #[derive(Clone, Copy)]
 pub struct Options<'a> {
     /// Worker threads, at least 1.
@@ -14,15 +14,15 @@ pub struct Options<'a> {
     pub symmetry: bool,
     /// When to stop.
     pub stop: Stop<'a>,
-    /// The `Sometimes` claim whose witness is wanted as a walk. Violations always come with theirs.
+    /// The `Sometimes` property for which to return a path to a witness. Violations always come with a path.
     pub witness: Option<&'a str>,
-    /// Bytes that the visited set, the frontier and the graph may take together.
+    /// The memory limit in bytes, for the visited set, the frontier and the graph together.
     pub memory_bytes_max: Option<u64>,
-    /// Wall time that the search may take.
+    /// The wall-time limit.
     pub time_max: Option<Duration>,
     /// Set from outside (Ctrl-C) to end the search as incomplete.
     pub cancel: Option<&'a AtomicBool>,
-    /// Told how the search goes, from the thread that called it.
+    /// Receives progress reports, on the thread that called the search.
     pub observer: Option<&'a dyn Observer>,
 }
 
@@ -44,12 +44,13 @@ impl Default for Options<'_> {
 /// When a search ends.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Stop<'a> {
-    /// At the end of the first level that violates a claim (every claim violated on that level is reported).
+    /// At the end of the first level that violates a property. All properties violated on that level are
+    /// reported.
     FirstViolation,
-    /// At the end of the level by which each of these claims is violated or, of a `sometimes`, witnessed. A claim
-    /// that never is keeps the search going to its end.
+    /// At the end of the level by which each of these properties is violated or, for a `sometimes`,
+    /// witnessed. If one never is, the search runs to completion.
     Decided(&'a [&'a str]),
-    /// When every state is visited: each violated claim gets its own shortest counterexample.
+    /// When every state is visited. Each violated property gets its own shortest counterexample.
     Exhausted,
 }
 
@@ -64,20 +65,20 @@ impl Stop<'_> {
     }
 }
 
-/// Hears of the progress of a search.
+/// Receives the progress of a search.
 pub trait Observer: Sync {
-    /// Called at least once a level and, on long levels, several times a second at the most.
+    /// Called at least once per level and, on long levels, at most a few times per second.
     fn progress(&self, progress: &Progress);
 
-    /// Called when a checkpoint was written; or when one could not be, with the reason. Then the last one stays, and there is no
-    /// other.
+    /// Called when a checkpoint was written, or with the reason if it could not be. After a failure the last
+    /// checkpoint is kept, and no more are written.
     fn checkpoint(&self, _saved: Result<Saved, &str>) {}
 }
 
-/// How far a search has come: of all processes, if several share it.
+/// The progress of a search, summed over all its processes.
 #[derive(Debug, Clone, Copy)]
 pub struct Progress {
-    /// Successors generated so far, the initial states included.
+    /// Successors generated so far, including the initial states.
     pub generated: u64,
     /// Distinct states (or orbits, under symmetry) so far.
     pub unique: u64,
@@ -89,18 +90,18 @@ pub struct Progress {
     pub next: u64,
     /// Bytes in use now.
     pub memory_bytes: u64,
-    /// Since the start.
+    /// Time since the start.
     pub elapsed: Duration,
     /// Processes that share the search.
     pub processes: usize,
-    /// The most states that a process owns, in units of what each would if all had the same.
+    /// The most states that any process owns, relative to the average.
     pub skew: f64,
     /// Bytes that processes sent each other.
     pub sent_bytes: u64,
 }
 
 impl Default for Progress {
-    /// Of a search that has not begun, by one process.
+    /// The progress of a single-process search that has not started.
     fn default() -> Self {
         Self {
             generated: 0,

@@ -8,42 +8,43 @@ use super::spec::Spec;
 
 /// What a search found.
 pub struct Outcome<M: Model> {
-    /// The sum of it.
+    /// The overall verdict.
     pub verdict: Verdict,
-    /// What cut the search short. `None` also where [`Stop`](super::Stop) ended it, which leaves claims unknown.
+    /// What cut the search short. Also `None` if [`Stop`](super::Stop) ended it, which leaves properties
+    /// unknown.
     pub cut: Option<Cut>,
-    /// If it was cut: the level after which another search can go on, from the last checkpoint.
+    /// If it was cut short: the last level that the latest checkpoint covers.
     pub checkpoint: Option<u32>,
-    /// Successors generated, the initial states included.
+    /// Successors generated, including the initial states.
     pub generated: u64,
     /// Distinct states (orbits, under symmetry).
     pub unique: u64,
-    /// Levels, that of the initial states included.
+    /// Levels, including that of the initial states.
     pub depth: u32,
     /// States without successors.
     pub terminal: u64,
     /// Wall time.
     pub elapsed: Duration,
-    /// The most memory that visited set, frontier and graph took.
+    /// Peak memory of the visited set, frontier and graph.
     pub memory_bytes_peak: u64,
-    /// Chance that any two distinct states shared a fingerprint.
+    /// The probability that any two distinct states shared a fingerprint.
     pub collision_probability: f64,
-    /// The verdict on each claim that this kind of search decides, `deadlock` last (safety only).
+    /// The verdict on each property that this kind of search decides, `deadlock` last (safety only).
     pub claims: Vec<ClaimOutcome<M>>,
     /// How often each kind of action led to a state, in the order of [`Spec::action_kinds`].
     pub actions: Vec<Fired>,
 }
 
-/// The sum of a search.
+/// The overall verdict of a search.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, serde::Serialize, serde::Deserialize, schemars::JsonSchema)]
 #[serde(rename_all = "kebab-case")]
 pub enum Verdict {
-    /// Every reachable state was visited, every claim holds.
+    /// Every reachable state was visited, and every property holds.
     Holds,
-    /// Some claim does not hold.
+    /// Some property is violated.
     Violated,
-    /// Some claim is unknown, since the search was cut short or had found what it was asked for; nothing that
-    /// was found until then is wrong, but that proves nothing.
+    /// Some property is unknown, because the search was cut short or had found what it was asked for. No
+    /// violation was found, but that proves nothing.
     Incomplete,
 }
 
@@ -57,7 +58,7 @@ pub enum Cut {
     Time,
     /// [`Options::cancel`](super::Options::cancel) was set.
     Interrupted,
-    /// One of the processes that shared the search is gone, and the states that it owned with it.
+    /// A process of the search was lost, along with the states that it owned.
     PeerLost,
 }
 
@@ -74,7 +75,7 @@ impl Cut {
     }
 }
 
-/// What a search says of one claim.
+/// The result for one property.
 pub struct ClaimOutcome<M: Model> {
     /// [`Claim::name`](super::Claim::name), or `deadlock`.
     pub name: &'static str,
@@ -84,30 +85,30 @@ pub struct ClaimOutcome<M: Model> {
     pub kind: &'static str,
     /// What was found.
     pub verdict: ClaimVerdict,
-    /// The shortest way to the violation, or, where [`Options::witness`](super::Options::witness) names this
-    /// claim, to its witness. Missing too where memory or time did not suffice to find it.
+    /// The shortest path to the violation, or to the witness if [`Options::witness`](super::Options::witness)
+    /// names this property. `None` also if there was not enough memory or time to find it.
     pub walk: Option<Walk<M>>,
 }
 
-/// The verdict on one claim.
+/// The verdict on one property.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, serde::Serialize, serde::Deserialize, schemars::JsonSchema)]
 #[serde(rename_all = "kebab-case")]
 pub enum ClaimVerdict {
-    /// Proven over all reachable states (or, of a `sometimes`, witnessed).
+    /// Proven over all reachable states or, for a `sometimes`, witnessed.
     Holds,
-    /// Refuted: by a walk or, of a `sometimes`, by a complete search that never met it.
+    /// Refuted by a counterexample or, for a `sometimes`, by a complete search without a witness.
     Violated,
-    /// The search ended before it could tell.
+    /// The search ended before deciding it.
     Unknown,
 }
 
-/// A walk through a model from an initial state; with `loop_to`, for ever.
+/// A path through a model from an initial state. With `loop_to` it is an infinite lasso.
 pub struct Walk<M: Model> {
-    /// Where it begins.
+    /// The initial state.
     pub start: M::State,
     /// Each action and the state that it led to.
     pub steps: Vec<(M::Action, M::State)>,
-    /// After the last step the walk goes on from the state with this index (0 is `start`), for ever.
+    /// After the last step, the path loops back to the state with this index (0 is `start`).
     pub loop_to: Option<usize>,
 }
 
@@ -116,7 +117,7 @@ pub struct Walk<M: Model> {
 pub struct Fired {
     /// One of [`Spec::action_kinds`].
     pub name: String,
-    /// Times that it led to a state, new or known.
+    /// How often it led to a state, new or known.
     pub fired: u64,
 }
 

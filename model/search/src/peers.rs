@@ -1,19 +1,19 @@
-//! The processes that share a search out among them, as one of them sees the others.
+//! One process's view of the other processes of a search.
 //!
-//! A search knows nothing of networks. It hands parcels to [`Peers`], and is told when a *step* is over: when every
-//! process has closed its part of it, and all that was sent in it has come. A level of the search is a step, and
-//! so is each question that the processes put to each other between levels. `highwater-dataflow` has the implementation on
-//! timely dataflow.
+//! The search knows nothing about networks. It hands parcels to [`Peers`], and learns when a *step* is over:
+//! when every process has closed it, and everything sent in it has arrived. Each level of the search is a
+//! step, and so is each exchange between levels. `highwater-dataflow` implements this on timely dataflow.
 
 use std::sync::Arc;
 use std::time::Duration;
 
-/// Bytes on their way from one process to another, wherever they lie.
+/// Bytes sent from one process to another, in any kind of buffer.
 pub type Parcel = Arc<dyn AsRef<[u8]> + Send + Sync>;
 
 /// The other processes of a search.
 ///
-/// All processes run the same search and ask for the same steps in the same order. Within a step anybody sends to anybody:
+/// All processes run the same search and go through the same steps in the same order. Within a step, any
+/// process may send to any other:
 ///
 /// ```text
 /// send … receive … close        until closed(): turn, receive        receive the rest, next_step
@@ -21,29 +21,29 @@ pub type Parcel = Arc<dyn AsRef<[u8]> + Send + Sync>;
 ///
 /// What a process sends after it closed a step belongs to the next one, and is not received before `next_step`.
 pub trait Peers {
-    /// This process, from 0.
+    /// This process's index, from 0.
     fn index(&self) -> usize;
-    /// All of them, this one too.
+    /// The number of processes, including this one.
     fn count(&self) -> usize;
-    /// Sends a parcel to another process. Never waits.
+    /// Sends a parcel to another process. Never blocks.
     fn send(&mut self, to: usize, parcel: Parcel);
-    /// The next parcel of this step, and who sent it.
+    /// The next parcel of this step, and its sender.
     fn receive(&mut self) -> Option<(usize, Parcel)>;
     /// This process sends nothing more in this step.
     fn close(&mut self);
     /// Whether every process has closed this step, and all that was sent in it can be received.
     fn closed(&self) -> bool;
-    /// Turns to the next step.
+    /// Advances to the next step.
     fn next_step(&mut self);
-    /// Tells all others something at once, whatever step they are in.
+    /// Sends a notice to all other processes immediately, whatever step they are in.
     fn notify(&mut self, notice: Parcel);
-    /// The next notice, and whose it is.
+    /// The next notice, and its sender.
     fn notice(&mut self) -> Option<(usize, Parcel)>;
-    /// Does what the links need done; waits so long at the most for something to come.
+    /// Drives the links, waiting at most this long for input.
     fn turn(&mut self, patience: Duration);
-    /// Whether a process was lost. Then nothing more comes of anybody, and nothing is closed any more.
+    /// Whether a process was lost. If so, nothing more arrives and no step closes.
     fn is_broken(&self) -> bool;
-    /// Bytes that wait to be sent: while they are many, a search should not make more.
+    /// Bytes waiting to be sent. While this is high, the search should not produce more.
     fn waiting_bytes(&self) -> u64;
     /// Bytes sent to other processes so far.
     fn sent_bytes(&self) -> u64;

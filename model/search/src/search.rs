@@ -14,17 +14,17 @@ use super::spec::{Claim, ClaimKind, Spec};
 use super::sweep::Sweep;
 use super::worker::{NONE, Quest, Test};
 
-/// The name and kind of the claim that every search makes: no state is without successors unless it may end.
+/// The name and kind of the built-in property: every state has a successor or is a valid final state.
 pub const DEADLOCK: &str = "deadlock";
 
 /// The clause of the claim that no state is without successors unless it may end.
 const DEADLOCK_CLAUSE: &str = "check/deadlock/1";
 
-/// Visits every reachable state and decides the `Always` and `Sometimes` claims, and deadlock.
+/// Visits every reachable state and decides the `Always` and `Sometimes` properties, and deadlock.
 ///
-/// The states are visited without a record of how they were reached. Where a walk is wanted, the search runs
-/// a second time, as deep as the walk is long, and keeps that record. If memory or time do not suffice for
-/// that, the verdict stands without its walk.
+/// The search does not record how states were reached. If a path is needed, it runs a second time, as deep as
+/// the path is long, and records that. If there is not enough memory or time for the second pass, the verdict
+/// stands without a path.
 pub fn search<M: Spec>(model: &M, options: &Options<'_>) -> Outcome<M> {
     let limits = Limits::start(options);
     let mut exchange = Exchange::alone();
@@ -32,9 +32,9 @@ pub fn search<M: Spec>(model: &M, options: &Options<'_>) -> Outcome<M> {
     run(model, options, limits, sweep, Findings::new(model), None, exchange, None)
 }
 
-/// What a search has around it, beyond its [`Options`].
+/// A search's environment, in addition to its [`Options`].
 pub struct Setting<'a, 'p> {
-    /// What the search is of: what a checkpoint must agree with. Processes have compared theirs before.
+    /// Identifies the search; a checkpoint must match it. The processes have already compared theirs.
     pub charter: &'a Charter,
     /// The processes that share the search. Each of them calls [`search_in`], and gets the same outcome.
     pub peers: Option<&'p mut dyn Peers>,
@@ -42,11 +42,12 @@ pub struct Setting<'a, 'p> {
     pub checkpoints: Option<Checkpoints<'a>>,
 }
 
-/// [`search`], shared out among processes, or with checkpoints, or both. What it finds is the same.
+/// [`search`] over several processes, with checkpoints, or both. The result is the same.
 ///
 /// # Errors
 ///
-/// Nothing was searched: there is no sound checkpoint to go on from, or one in the way. The message says so in every process.
+/// If there is no valid checkpoint to resume, or an existing one is in the way. Nothing was searched, and
+/// every process gets the message.
 pub fn search_in<M: Spec<State: Pod>>(
     model: &M,
     options: &Options<'_>,

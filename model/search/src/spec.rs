@@ -1,11 +1,11 @@
-//! What a model owes the checker, and what it claims.
+//! What a model must provide to the checker, and its properties.
 
 use std::fmt::Debug;
 use std::hash::Hash;
 
 use stateright::{Expectation, Model, Property};
 
-/// What a model owes the checker beyond [`stateright::Model`].
+/// What a model must provide in addition to [`stateright::Model`].
 ///
 /// Keep `State` small, `Copy` and without padding (derive [`bytemuck::Pod`] over bytes), and write its
 /// `Hash` over whole `u64` words: the search hashes every generated state.
@@ -21,56 +21,56 @@ pub trait Spec:
     /// The index into [`Spec::action_kinds`] of an action.
     fn kind_of(&self, action: &Self::Action) -> usize;
 
-    /// Everything that this model claims, safety, witnesses and liveness.
+    /// All properties of this model: safety, witnesses and liveness.
     fn claims(&self) -> Vec<Claim<Self>>;
 
     /// The representative of the states that differ from `state` only by the names of nodes.
     ///
-    /// Must be the same for every member of an orbit, and every claim must not tell members apart.
-    /// The identity (no symmetry) by default.
+    /// It must be the same for every member of an orbit, and no property may distinguish the members. The
+    /// default is the identity (no symmetry).
     fn canonical(&self, state: &Self::State) -> Self::State {
         *state
     }
 
-    /// Whether a state without successors is a legal end (bounds used up) rather than a deadlock.
+    /// Whether a state without successors is a valid final state (bounds exhausted) rather than a deadlock.
     fn may_end(&self, _state: &Self::State) -> bool {
         false
     }
 
-    /// The weak-fairness class of an action, below 64, or `None` where nobody owes it (faults).
+    /// The weak-fairness class of an action, below 64, or `None` if it never has to happen (faults).
     ///
-    /// A class that is enabled (by an action that changes the state) for ever is eventually taken.
+    /// A class that stays enabled (by an action that changes the state) is eventually taken.
     fn fairness(&self, _action: &Self::Action) -> Option<u8> {
         None
     }
 }
 
-/// One thing that a model claims about its behaviours.
+/// A property of a model's behaviours.
 pub struct Claim<M: Model> {
-    /// The name that reports carry, such as `leader-completeness`.
+    /// The name in reports, such as `leader-completeness`.
     pub name: &'static str,
-    /// The clause in `specs/` that demands it, such as `kraft/safety/4`.
+    /// The clause in `specs/` that requires it, such as `kraft/safety/4`.
     pub clause: &'static str,
     /// One sentence that says what holds.
     pub summary: &'static str,
-    /// What is claimed.
+    /// The kind of property, with its predicates.
     pub kind: ClaimKind<M>,
 }
 
 /// A predicate on the states of a model.
 pub type Predicate<M> = fn(&M, &<M as Model>::State) -> bool;
 
-/// The shape of a [`Claim`].
+/// The kind of a [`Claim`].
 pub enum ClaimKind<M: Model> {
     /// Holds in every reachable state.
     Always(Predicate<M>),
-    /// Holds in at least one reachable state: the witness that the model is not vacuous.
+    /// Holds in at least one reachable state, a witness that the model is not vacuous.
     Sometimes(Predicate<M>),
-    /// On every fair behaviour, a state of `from` is followed by a state of `to`.
+    /// In every fair behaviour, a `from` state is eventually followed by a `to` state.
     LeadsTo {
-        /// The states that owe something.
+        /// The premise.
         from: Predicate<M>,
-        /// What they owe.
+        /// The goal.
         to: Predicate<M>,
     },
 }
@@ -85,7 +85,7 @@ impl<M: Model> ClaimKind<M> {
         }
     }
 
-    /// Whether [`liveness`](super::liveness()) decides it, and not [`search`](super::search()).
+    /// Whether [`liveness`](super::liveness()) decides it, rather than [`search`](super::search()).
     pub fn is_live(&self) -> bool {
         matches!(self, Self::LeadsTo { .. })
     }
@@ -108,7 +108,7 @@ impl<M: Model> Clone for ClaimKind<M> {
 impl<M: Model> Copy for ClaimKind<M> {}
 
 impl<M: Model> Claim<M> {
-    /// A claim that `holds` is true in every reachable state.
+    /// The property that `holds` is true in every reachable state.
     pub const fn always(
         name: &'static str,
         clause: &'static str,
@@ -118,7 +118,7 @@ impl<M: Model> Claim<M> {
         Self { name, clause, summary, kind: ClaimKind::Always(holds) }
     }
 
-    /// A claim that `seen` is true in some reachable state.
+    /// The property that `seen` is true in some reachable state.
     pub const fn sometimes(
         name: &'static str,
         clause: &'static str,
@@ -128,7 +128,7 @@ impl<M: Model> Claim<M> {
         Self { name, clause, summary, kind: ClaimKind::Sometimes(seen) }
     }
 
-    /// A claim that every fair behaviour from a state of `from` reaches a state of `to`.
+    /// The property that every fair behaviour from a `from` state reaches a `to` state.
     pub const fn leads_to(
         name: &'static str,
         clause: &'static str,
@@ -140,7 +140,7 @@ impl<M: Model> Claim<M> {
     }
 }
 
-/// The claims of a model as Stateright knows them: what a model returns from its own `properties`.
+/// A model's properties in Stateright's form, to return from its own `properties`.
 ///
 /// Liveness is left out on purpose: Stateright's `eventually` is wrong on cycles and joined paths.
 pub fn stateright_properties<M: Spec>(model: &M) -> Vec<Property<M>> {

@@ -50,7 +50,7 @@ struct Links {
     levels: Box<[AtomicU32]>,
 }
 
-/// What became of an insertion.
+/// The result of an insertion.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Insertion {
     /// The fingerprint was not there before; it is in this segment.
@@ -76,8 +76,8 @@ impl Table {
         table
     }
 
-    /// Looks at the slot where a fingerprint would be first, and at one in the next cache line, where probing
-    /// often ends: brings both near, and tells whether it is there.
+    /// Prefetches a fingerprint's home slot and one in the next cache line, where probing often ends. The
+    /// result tells whether it is there.
     #[inline(always)]
     pub fn peek(&self, fingerprint: u64) -> u64 {
         let (segment, home) = self.home(fingerprint);
@@ -164,8 +164,8 @@ impl Table {
         self.used[segment] >= self.limit(segment)
     }
 
-    /// Grows every segment that is nearly full. `allow` is asked before each growth whether the table may
-    /// take so many bytes for the moment; the first refusal ends it.
+    /// Grows every segment that is nearly full. Before each growth, `allow` is asked whether the table may
+    /// temporarily use that many bytes; the first error stops it.
     pub fn make_room<E>(&mut self, mut allow: impl FnMut(u64) -> Result<(), E>) -> Result<(), E> {
         for segment in 0..SEGMENTS {
             if self.used[segment] < part(self.limit(segment), NEARLY_FULL) {

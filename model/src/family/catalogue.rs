@@ -23,7 +23,7 @@ pub fn catalogue() -> &'static [&'static dyn Entry] {
     &CATALOGUE
 }
 
-/// The model of a name.
+/// The model with this name.
 pub fn find(name: &str) -> Result<&'static dyn Entry, Usage> {
     catalogue().iter().copied().find(|entry| entry.name() == name).ok_or_else(|| {
         let names = catalogue().iter().map(|entry| entry.name()).collect::<Vec<_>>();

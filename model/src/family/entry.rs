@@ -1,4 +1,4 @@
-//! A family with its types erased: what the command plans, runs and lists.
+//! A type-erased family, which the command plans, runs and lists.
 
 use std::marker::PhantomData;
 use std::net::SocketAddr;
@@ -19,11 +19,11 @@ use crate::trace::{Heading, Story, tell};
 pub trait Entry: Sync {
     /// The name on the command line.
     fn name(&self) -> &'static str;
-    /// Everything that can be said of it without a search.
+    /// Its description, available without a search.
     fn card(&self) -> Card;
-    /// The searches that a request asks for. Whatever is wrong with a request is said here, before any search.
+    /// Plans the searches for a request. All errors in the request are reported here, before any search runs.
     fn plan(&self, request: &Request) -> Result<Vec<Box<dyn Planned>>, Usage>;
-    /// Serves Stateright's Explorer; returns when it ends, which it does not.
+    /// Serves Stateright's Explorer. Does not return while it is serving.
     fn explore(&self, request: &Request, address: SocketAddr) -> Result<(), Usage>;
     /// Runs one flaw of the matrix by its id.
     fn check_flaw(&self, id: &str, options: &Options<'_>) -> Result<FlawReport, Usage>;
@@ -37,12 +37,12 @@ pub trait Planned {
     fn model(&self) -> &'static str;
     /// `safety` or `liveness`.
     fn search(&self) -> &'static str;
-    /// Runs it. [`Options::stop`] and [`Options::witness`] are the plan's own, the rest is the caller's.
+    /// Runs it. The plan sets [`Options::stop`] and [`Options::witness`]; the caller sets the rest.
     fn run(&self, options: &Options<'_>) -> RunReport;
-    /// What must be the same in all processes that share the search, and in a checkpoint that it goes on from.
+    /// What must match in all processes of the search, and in a checkpoint that it resumes.
     fn charter(&self, options: &Options<'_>) -> Charter;
-    /// Runs it, shared out among processes, or with checkpoints, or both. Refuses that of a search for liveness, and a checkpoint
-    /// that is not sound, or of another search.
+    /// Runs it over several processes, with checkpoints, or both. Fails for a liveness search, and for a
+    /// checkpoint that is damaged or from another search.
     fn run_in(
         &self,
         options: &Options<'_>,
@@ -51,24 +51,24 @@ pub trait Planned {
     ) -> Result<RunReport, Usage>;
 }
 
-/// Everything that can be said of a model without a search.
+/// A model's description, available without a search.
 #[derive(Debug, Clone)]
 pub struct Card {
     /// The name on the command line.
     pub name: &'static str,
     /// One line.
     pub summary: &'static str,
-    /// Its bounds: name, summary, least, most, default.
+    /// Its bounds: name, summary, minimum, maximum, default.
     pub bounds: Vec<BoundCard>,
     /// Its rules: name, clause, summary.
     pub rules: Vec<RuleCard>,
-    /// Its claims: name, kind, clause, summary.
+    /// Its properties: name, kind, clause, summary.
     pub claims: Vec<ClaimCard>,
     /// Its flaws.
     pub flaws: Vec<FlawCard>,
     /// Its controls: name and summary.
     pub controls: Vec<(&'static str, &'static str)>,
-    /// Its grains beside the fine one: name and summary.
+    /// Its granularities other than the default, fine one: name and summary.
     pub grains: Vec<(&'static str, &'static str)>,
 }
 
@@ -79,11 +79,11 @@ pub struct BoundCard {
     pub name: &'static str,
     /// What it bounds.
     pub summary: &'static str,
-    /// Least value.
+    /// The minimum.
     pub min: u8,
-    /// Greatest value.
+    /// The maximum.
     pub max: u8,
-    /// Value without arguments.
+    /// The default.
     pub default: u8,
 }
 
@@ -98,7 +98,7 @@ pub struct RuleCard {
     pub summary: &'static str,
 }
 
-/// A claim, for lists.
+/// A property, for lists.
 #[derive(Debug, Clone, Copy)]
 pub struct ClaimCard {
     /// The name.
@@ -124,13 +124,13 @@ pub struct FlawCard {
     pub summary: &'static str,
     /// The rule that it breaks.
     pub rule: &'static str,
-    /// The claims that it breaks, each with the steps of the shortest counterexample.
+    /// The properties that it violates, each with the length of its shortest counterexample.
     pub breaks: Vec<(&'static str, usize)>,
-    /// The claims that hold all the same.
+    /// The properties that still hold.
     pub keeps: Vec<&'static str>,
     /// An operator's choice rather than a bug.
     pub legal: bool,
-    /// Where it is told.
+    /// Where the bug is reported.
     pub source: &'static str,
 }
 

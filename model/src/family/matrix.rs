@@ -1,5 +1,5 @@
-//! The kill matrix of the models: every flaw must break what it says, in as many steps as it says, and keep
-//! what it says; every control must break nothing.
+//! The kill matrix of the models. Every flaw must violate its declared properties in the declared number of
+//! steps, and preserve the ones it declares kept. Every control must violate nothing.
 
 use highwater_protocols::compiled::Compiled;
 use serde::Serialize;
@@ -9,57 +9,57 @@ use super::request::{Request, Switch, Usage, resolve};
 use super::{Break, Family};
 use crate::check::{ClaimVerdict, Options, Outcome, Stop, Verdict};
 
-/// What the matrix says of one flaw.
+/// The result for one flaw.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 pub struct FlawReport {
     /// The flaw's id.
     pub id: String,
     /// The model's name.
     pub model: String,
-    /// Everything is as the flaw says.
+    /// The results match the flaw's declaration.
     pub killed: bool,
-    /// Each claim that it should break.
+    /// Each property that it should violate.
     pub breaks: Vec<Broken>,
-    /// Each claim that should hold all the same.
+    /// Each property that should still hold.
     pub keeps: Vec<Kept>,
     /// Distinct states that the searches visited.
     pub unique: u64,
-    /// A search was cut short, so that nothing is proven.
+    /// A search was cut short, so nothing is proven.
     pub incomplete: bool,
 }
 
-/// A claim that should be broken.
+/// A property that should be violated.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 pub struct Broken {
-    /// The claim.
+    /// The property.
     pub claim: String,
     /// The verdict.
     pub verdict: ClaimVerdict,
-    /// The steps that the flaw's entry names.
+    /// The number of steps that the flaw declares.
     pub steps_expected: usize,
-    /// The steps that were found.
+    /// The number of steps found.
     pub steps: Option<usize>,
 }
 
-/// A claim that should hold.
+/// A property that should hold.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 pub struct Kept {
-    /// The claim.
+    /// The property.
     pub claim: String,
     /// The verdict.
     pub verdict: ClaimVerdict,
 }
 
-/// What the matrix says of one control.
+/// The result for one control.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 pub struct ControlReport {
     /// The control's name.
     pub name: String,
     /// The model's name.
     pub model: String,
-    /// Nothing broke, and the search was complete.
+    /// Nothing was violated, and the search was complete.
     pub green: bool,
-    /// The claims that broke.
+    /// The violated properties.
     pub violated: Vec<String>,
     /// Distinct states.
     pub unique: u64,

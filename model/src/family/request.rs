@@ -1,4 +1,4 @@
-//! What a user asks of a model, and how a request becomes a model, bounds and rules, or a refusal.
+//! A user's request for a model, and how it resolves to a model, bounds and rules, or to an error.
 
 use super::{Bound, Control, Family, Flaw, Grain, Rule, Scale};
 
@@ -9,13 +9,13 @@ pub struct Request {
     pub scale: RunScale,
     /// Bounds that were given by name.
     pub bounds: Vec<(String, i64)>,
-    /// The grain's name; the model's own, fine grain if none.
+    /// The granularity's name; `None` for the default, fine one.
     pub grain: Option<String>,
-    /// What is switched.
+    /// The flaw, rules or control to switch.
     pub switch: Switch,
     /// Start from this state (JSON, the model's readable form) instead of its initial ones.
     pub from: Option<String>,
-    /// The claim whose counterexample or witness is wanted.
+    /// The property whose counterexample or witness is wanted.
     pub claim: Option<String>,
     /// Which searches.
     pub searches: Searches,
@@ -36,16 +36,16 @@ pub enum RunScale {
 /// Which searches a request runs.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub enum Searches {
-    /// Safety, then liveness where the model claims any.
+    /// Safety, then liveness if the model has liveness properties.
     #[default]
     Both,
-    /// Safety alone.
+    /// Safety only.
     Safety,
-    /// Liveness alone.
+    /// Liveness only.
     Liveness,
 }
 
-/// What is switched in a model.
+/// A change to a model's rules.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub enum Switch {
     /// The correct protocol.
@@ -59,7 +59,7 @@ pub enum Switch {
     Control(String),
 }
 
-/// A request that makes no sense: what was found, what was expected, the nearest choice.
+/// An invalid request. The message says what was found, what was expected, and the nearest valid choice.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Usage(pub String);
 

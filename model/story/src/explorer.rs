@@ -1,4 +1,4 @@
-//! What Stateright's Explorer shows of a step and of a path: our words and our diagram.
+//! Our text and diagrams for steps and paths in Stateright's Explorer.
 
 use stateright::Path;
 
@@ -6,8 +6,8 @@ use super::layout::Frame;
 use super::{Heading, Story, Storyboard, svg, tell, words};
 use highwater_search::Walk;
 
-/// The two methods of [`stateright::Model`] that the Explorer asks, told as a [`Storyboard`] tells them. Used
-/// inside a model's `impl Model`.
+/// Implements the two methods of [`stateright::Model`] that the Explorer calls, using the model's
+/// [`Storyboard`]. Use it inside a model's `impl Model`.
 #[macro_export]
 macro_rules! explorer_views {
     () => {
@@ -44,7 +44,7 @@ pub fn step<M: Storyboard>(model: &M, before: &M::State, action: M::Action, afte
     lines.join("\n")
 }
 
-/// A path as a space-time diagram; `None` of a path without a state.
+/// A path as a space-time diagram; `None` if the path has no state.
 pub fn diagram<M: Storyboard>(model: &M, path: Path<M::State, M::Action>) -> Option<String> {
     let visited = path.into_vec();
     let (start, _) = *visited.first()?;

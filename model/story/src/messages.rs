@@ -1,15 +1,14 @@
-//! Which arrival belongs to which sending.
+//! Matches deliveries to sends.
 //!
-//! A [`Story`] tells of a message by its ends and its text alone. A later arrival or loss with the same ends and
-//! text is the same message; where several are on their way, the oldest that has not ended yet. What
-//! arrives although all have ended is a duplicate of the youngest; what was never sent was in flight
-//! at the start.
+//! A [`Story`] identifies a message only by its sender, receiver and text. A later delivery or loss that
+//! matches these is the same message; if several are in flight, it is the oldest. A delivery after all have
+//! ended is a duplicate of the newest. A message that was never sent was in flight at the start.
 
 use std::collections::{HashMap, VecDeque};
 
 use super::{Event, Story};
 
-/// One message, from where it left to everywhere it ended.
+/// One message: its send, and each delivery or loss.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Message<'a> {
     /// From this lane.
@@ -18,9 +17,9 @@ pub struct Message<'a> {
     pub to: usize,
     /// What it says.
     pub text: &'a str,
-    /// Where it left; `None` where it was in flight at the start.
+    /// When it was sent; `None` if it was in flight at the start.
     pub sent: Option<Moment>,
-    /// Where it arrived or was lost, in order. Empty where it never was delivered.
+    /// When it arrived or was lost, in order. Empty if it was never delivered.
     pub ends: Vec<End>,
 }
 
@@ -33,7 +32,7 @@ pub struct Moment {
     pub event: usize,
 }
 
-/// One end of a message.
+/// A delivery or loss of a message.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct End {
     /// When.
@@ -108,7 +107,7 @@ impl<'a> Post<'a> {
         post
     }
 
-    /// The message that an event is about, and which of its ends the event is (`None`: it is the sending).
+    /// The message that an event is about, and which of its ends the event is (`None` for the send).
     pub fn at(&self, moment: Moment) -> Option<(&Message<'a>, Option<End>)> {
         let (message, end) = self.by_moment.get(&moment)?;
         let message = &self.messages[*message];
@@ -120,14 +119,14 @@ impl<'a> Post<'a> {
         self.by_moment.get(&moment).copied()
     }
 
-    /// How the message that is sent at `moment` ends with the very next event, where it does.
+    /// The fate of the message sent at `moment`, if the very next event ends it.
     pub fn ends_at_once(&self, moment: Moment) -> Option<Fate> {
         let (message, None) = self.at(moment)? else { return None };
         let next = Moment { event: moment.event + 1, ..moment };
         message.ends.first().filter(|end| end.at == next).map(|end| end.fate)
     }
 
-    /// Whether an event ends a message that was sent with the event just before.
+    /// Whether an event ends a message that the previous event sent.
     pub fn ended_at_once(&self, moment: Moment) -> bool {
         let before = moment.event.checked_sub(1).map(|event| Moment { event, ..moment });
         before.is_some_and(|before| {

@@ -1,4 +1,4 @@
-//! What a run of a model reports: the JSON of `--json`, and what the command prints from.
+//! The report of a model run: the JSON of `--json`, and the source of what the command prints.
 
 use highwater_search::{ClaimVerdict, Cut, Fired, Verdict};
 use schemars::JsonSchema;
@@ -9,12 +9,12 @@ use crate::Story;
 /// All runs of one command.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct Report {
-    /// One a search.
+    /// One per search.
     pub runs: Vec<RunReport>,
 }
 
 impl Report {
-    /// The worst of all runs: a violation before an incomplete search before a pass.
+    /// The worst verdict of all runs: violated, then incomplete, then holds.
     pub fn verdict(&self) -> Verdict {
         let rank = |verdict: &Verdict| match verdict {
             Verdict::Violated => 2,
@@ -32,7 +32,7 @@ pub struct RunReport {
     pub model: String,
     /// `safety` or `liveness`.
     pub search: String,
-    /// The grain, `fine` by default.
+    /// The granularity, `fine` by default.
     pub grain: String,
     /// The bounds in force, by name.
     pub bounds: serde_json::Map<String, serde_json::Value>,
@@ -40,38 +40,38 @@ pub struct RunReport {
     pub switched: Option<String>,
     /// Whether orbits of node names were counted instead of states.
     pub symmetry: bool,
-    /// The sum.
+    /// The overall verdict.
     pub verdict: Verdict,
     /// What cut an incomplete search short.
     pub cut: Option<Cut>,
-    /// Of one that wrote checkpoints: the level after which `--resume` goes on.
+    /// If checkpoints were written: the level after which `--resume` continues.
     pub checkpoint: Option<u32>,
-    /// Successors generated, initial states included.
+    /// Successors generated, including the initial states.
     pub generated: u64,
     /// Distinct states; orbits under symmetry.
     pub unique: u64,
-    /// Levels, that of the initial states included.
+    /// Levels, including that of the initial states.
     pub depth: u32,
     /// States without successors.
     pub terminal: u64,
     /// Wall time in seconds.
     pub seconds: f64,
-    /// The most memory that the search held, in bytes.
+    /// The search's peak memory, in bytes.
     pub memory_bytes_peak: u64,
-    /// Chance that two distinct states shared a fingerprint.
+    /// The probability that two distinct states shared a fingerprint.
     pub collision_probability: f64,
-    /// The verdict on each claim.
+    /// The verdict on each property.
     pub properties: Vec<PropertyReport>,
     /// How often each kind of action fired.
     pub actions: Vec<Fired>,
-    /// The story of the claim that was asked for, or of the first one violated.
+    /// The story of the requested property, or of the first one violated.
     pub counterexample: Option<Story>,
 }
 
-/// The verdict on one claim.
+/// The verdict on one property.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct PropertyReport {
-    /// The claim.
+    /// The property's name.
     pub name: String,
     /// `always`, `sometimes`, `leads-to` or `deadlock`.
     pub kind: String,
@@ -79,6 +79,6 @@ pub struct PropertyReport {
     pub clause: String,
     /// The verdict.
     pub verdict: ClaimVerdict,
-    /// Steps of the shortest counterexample, where there is one.
+    /// The length of the shortest counterexample, if there is one.
     pub steps: Option<usize>,
 }

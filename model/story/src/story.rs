@@ -3,22 +3,22 @@
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-/// A counterexample, or the way to a witness.
+/// A counterexample, or the path to a witness.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct Story {
     /// The model's name.
     pub model: String,
-    /// The flaw or rule that was switched, where one was.
+    /// The flaw or rule that was switched, if any.
     pub switched: Option<String>,
-    /// The claim that the story is about.
+    /// The property that the story is about.
     pub claim: String,
     /// Its kind: `always`, `sometimes`, `leads-to`, `deadlock`.
     pub kind: String,
-    /// The clause that demands it.
+    /// The clause that requires it.
     pub clause: String,
-    /// The claim in a sentence.
+    /// The property in one sentence.
     pub summary: String,
-    /// The command that shows it again.
+    /// The command that reproduces it.
     pub command: String,
     /// The lanes.
     pub lanes: Vec<Lane>,
@@ -26,7 +26,7 @@ pub struct Story {
     pub start: Scene,
     /// The steps.
     pub steps: Vec<Step>,
-    /// After the last step it goes on from this state (0 is the start) for ever.
+    /// After the last step, the story loops back to this state (0 is the start) for ever.
     pub loop_to: Option<usize>,
 }
 
@@ -35,11 +35,11 @@ pub struct Story {
 pub struct Lane {
     /// `n1`, `controller`, `zk`.
     pub name: String,
-    /// What stands there.
+    /// What the lane represents.
     pub kind: LaneKind,
 }
 
-/// What stands in a lane.
+/// What a lane represents.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "kebab-case")]
 pub enum LaneKind {
@@ -65,7 +65,7 @@ pub struct Step {
 /// A state, for reading.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct Scene {
-    /// A famous state's name.
+    /// The name of a well-known state, such as one from Figure 8.
     pub landmark: Option<String>,
     /// Each lane.
     pub lanes: Vec<LaneView>,
@@ -80,9 +80,10 @@ pub struct LaneView {
     pub up: bool,
     /// `leader`, `follower`, `candidate`, …, or empty.
     pub role: String,
-    /// Named values in order, such as (`epoch`, `3`), (`isr`, `{1,2}`). Not the log, not the high watermark.
+    /// Named values in order, such as (`epoch`, `3`), (`isr`, `{1,2}`). The log and the high watermark are
+    /// not included.
     pub fields: Vec<(String, String)>,
-    /// The log, where the lane has one.
+    /// The log, if the lane has one.
     pub log: Option<LogView>,
 }
 
@@ -93,7 +94,7 @@ pub struct LogView {
     pub records: Vec<RecordView>,
     /// Offsets below it are committed as far as this lane knows.
     pub high_watermark: Option<u64>,
-    /// Offsets below it are on disk, where that is not all.
+    /// Offsets below it are on disk; absent if all are.
     pub flushed: Option<u64>,
 }
 
@@ -102,7 +103,7 @@ pub struct LogView {
 pub struct RecordView {
     /// The leader epoch (or term) that it was written in.
     pub epoch: u64,
-    /// `x`, `y`, or `LC` of a LeaderChange record.
+    /// `x`, `y`, or `LC` for a LeaderChange record.
     pub value: String,
 }
 
@@ -110,7 +111,8 @@ pub struct RecordView {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(tag = "event", rename_all = "kebab-case")]
 pub enum Event {
-    /// A message leaves. A later `receive` or `lose` with the same ends and text is the same message.
+    /// A message is sent. A later `receive` or `lose` with the same sender, receiver and text is the same
+    /// message.
     Send {
         /// From this lane.
         from: usize,
@@ -137,7 +139,7 @@ pub enum Event {
         /// The text it was sent with.
         text: String,
     },
-    /// Something in one lane.
+    /// A local event in one lane.
     Note {
         /// The lane.
         lane: usize,
@@ -148,13 +150,13 @@ pub enum Event {
     },
 }
 
-/// How a [`Event::Note`] is drawn.
+/// How an [`Event::Note`] is drawn.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "kebab-case")]
 pub enum Mark {
     /// A dot.
     Plain,
-    /// A timer ran out.
+    /// A timer expired.
     Timeout,
     /// Leadership won.
     Elected,
@@ -162,14 +164,14 @@ pub enum Mark {
     Deposed,
     /// A record appended.
     Append,
-    /// Records cut off.
+    /// Records truncated.
     Truncate,
     /// The high watermark moved.
     Commit,
     /// A node stopped.
     Crash,
-    /// A node came back.
+    /// A node restarted.
     Restart,
-    /// A session or a node of the tree went.
+    /// A session expired, or a znode was deleted.
     Expire,
 }

@@ -1,7 +1,7 @@
-//! A story as a space–time diagram: a lane a node, time downwards, messages as slanted arrows.
+//! A story as a space–time diagram: one lane per node, time running downwards, messages as slanted arrows.
 //!
-//! One SVG file with its own ground, light or dark as the reader prefers; no script and no reference to anything
-//! outside. [`layout`](super::layout) decides where everything stands.
+//! The result is one SVG file with its own background, light or dark as the reader prefers. It has no script
+//! and no external reference. [`layout`](super::layout) positions everything.
 
 use std::fmt::Write as _;
 
@@ -12,7 +12,7 @@ use super::layout::{
 use super::messages::Fate;
 use super::{LaneKind, Mark, Story, words};
 
-/// The diagram of `story`, as a file of its own.
+/// The diagram of `story`, as a standalone file.
 pub fn render(story: &Story, frame: &Frame) -> String {
     draw(story, &layout(story, frame))
 }

@@ -20,12 +20,12 @@ use super::messages::{Fate, Moment, Post};
 use super::words::{self, Ending, Repeat};
 use super::{Event, LaneView, Mark, Story};
 
-/// How a transcript is set.
+/// How a transcript is formatted.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct TextStyle {
-    /// Columns; longer lines are broken between words. 0 breaks none.
+    /// The width in columns; longer lines wrap between words. 0 disables wrapping.
     pub width: usize,
-    /// Styles by ANSI escapes.
+    /// Whether to use ANSI colours and styles.
     pub colour: bool,
 }
 
@@ -35,7 +35,7 @@ impl Default for TextStyle {
     }
 }
 
-/// The transcript of `story`, with a line break at its end.
+/// The transcript of `story`, ending in a newline.
 pub fn render(story: &Story, style: &TextStyle) -> String {
     let mut page = Page { out: String::new(), style: *style };
     let tone = match words::ending(story) {

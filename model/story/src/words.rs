@@ -1,4 +1,4 @@
-//! What the renderers say, so that all of them say the same.
+//! Phrases that all renderers share.
 
 use std::borrow::Cow;
 
@@ -7,9 +7,9 @@ use super::{Event, LaneView, LogView, Mark, Story};
 /// How a story ends.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Ending {
-    /// A claim does not hold.
+    /// A property is violated.
     Violation,
-    /// What should be possible is: the way to a witness.
+    /// A witness is reached.
     Witness,
 }
 
@@ -27,7 +27,7 @@ pub fn subject(story: &Story) -> String {
     }
 }
 
-/// What became of the claim: `leader-completeness is violated after 12 steps`.
+/// The property's outcome: `leader-completeness is violated after 12 steps`.
 pub fn outcome(story: &Story) -> String {
     let after = after_steps(story.steps.len());
     match (story.kind.as_str(), repeats(story)) {
@@ -53,7 +53,7 @@ fn after_steps(count: usize) -> String {
     }
 }
 
-/// What a story's end says was found, one line.
+/// What was found, in one line, for the end of a story.
 pub fn found(story: &Story) -> String {
     let state = match story.steps.len() {
         0 => "the state at the start".to_string(),
@@ -84,18 +84,18 @@ pub enum Repeat {
         /// The last of the story.
         last: usize,
     },
-    /// Nothing: the last state stays.
+    /// No step: the last state never changes.
     Stays,
 }
 
-/// What `story` repeats for ever, where it does.
+/// What `story` repeats for ever, if it is a lasso.
 pub fn repeats(story: &Story) -> Option<Repeat> {
     let last = story.steps.len();
     let to = story.loop_to?;
     Some(if to < last { Repeat::Steps { first: to + 1, last } } else { Repeat::Stays })
 }
 
-/// A lane's name; one that a story does not have is `?4`.
+/// A lane's name; an unknown lane is shown as `?4`.
 pub fn lane_name(story: &Story, lane: usize) -> Cow<'_, str> {
     match story.lanes.get(lane) {
         Some(lane) => Cow::Borrowed(&lane.name),
@@ -117,7 +117,7 @@ pub fn epoch(view: &LaneView) -> Option<&str> {
     view.fields.iter().find(is_epoch).map(|(_, value)| value.as_str())
 }
 
-/// Whether a lane leads, as far as it says itself.
+/// Whether a lane believes that it leads.
 pub fn leads(view: &LaneView) -> bool {
     view.role.starts_with("lead") || matches!(view.role.as_str(), "controller" | "active")
 }
@@ -132,7 +132,7 @@ pub fn role(view: &LaneView) -> String {
     }
 }
 
-/// What changed in one lane: a name, the value before, the value after; a value that is not there is `-`.
+/// What changed in one lane: a name, the value before, the value after; a missing value is `-`.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Change {
     /// `role`, `log`, or a field's name.
@@ -199,12 +199,12 @@ pub fn log(log: &LogView) -> String {
     format!("[{}]", parts.join(" "))
 }
 
-/// The log of a lane, where it has one.
+/// The log of a lane, if it has one.
 pub fn log_of(view: &LaneView) -> Option<String> {
     view.log.as_ref().map(log)
 }
 
-/// A sentence that says what an event is: `n1 sends n2: Vote epoch=1`.
+/// An event as a sentence: `n1 sends n2: Vote epoch=1`.
 pub fn sentence(story: &Story, event: &Event, again: bool) -> String {
     let name = |lane: &usize| lane_name(story, *lane);
     match event {
@@ -220,7 +220,7 @@ pub fn sentence(story: &Story, event: &Event, again: bool) -> String {
     }
 }
 
-/// The sign of a mark in a transcript.
+/// The symbol for a mark in a transcript.
 pub fn sign(mark: Mark) -> char {
     match mark {
         Mark::Plain => '·',
@@ -236,7 +236,7 @@ pub fn sign(mark: Mark) -> char {
     }
 }
 
-/// `text` without what could act on a terminal or is no XML: control characters become `�`, line breaks `⏎`.
+/// `text` made safe for terminals and XML: control characters become `�`, and line breaks `⏎`.
 pub fn clean(text: &str) -> Cow<'_, str> {
     let bad = |character: char| {
         character.is_control()

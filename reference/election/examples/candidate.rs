@@ -57,7 +57,7 @@ async fn campaign(offer: &mut Offer, name: &str) -> Error {
             // What only the leader may do, shown to the resource with the token.
             println!("{name}: works");
             tokio::select! {
-                ended = leadership.ended() => println!("{name}: leads no more: {ended}"),
+                ended = leadership.ended() => println!("{name}: no longer the leader: {ended}"),
                 () = tokio::time::sleep(Duration::from_secs(2)) => {}
             }
         }

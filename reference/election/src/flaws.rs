@@ -1,4 +1,4 @@
-//! Historic bugs of candidates, each a change to the rules.
+//! Known bugs of candidates, each a change to the rules.
 
 use highwater_core::Flaw;
 

@@ -1,8 +1,10 @@
-//! Belief, and what ends it.
+//! A candidate's belief that it leads, and what ends it.
 //!
-//! A leader may be deposed without hearing of it: its session is over when the service has not heard of it for the session's time. So a leader
-//! asks for its own offer from time to time, and believes in itself for three quarters of that time from the moment at which it asked last and was answered. The
-//! service counts from when it was asked, or later; a server that fails may take up to half a tick of what it heard with it, and a session is two ticks at least.
+//! A leader can be deposed without knowing: its session expires once the service has not heard from it for
+//! the session timeout. So a leader periodically checks its own offer, and trusts its leadership for three
+//! quarters of the timeout from when it sent the last request that was answered. The service counts from that
+//! moment or later. A failing server may lose up to half a tick of heartbeats, and a session lasts at least
+//! two ticks.
 
 use std::fmt;
 use std::pin::pin;
@@ -18,9 +20,11 @@ use zookeeper_client::{Client, SessionState, StateWatcher};
 use crate::offer::is_doubt;
 use crate::rules::Rules;
 
-/// Names a leadership to the resource that the leader works on: larger with every leader (the creation zxid of its offer).
+/// A fencing token, which identifies a leadership to the resource. It grows with each new leader: it is the
+/// creation zxid of the leader's offer.
 ///
-/// The resource remembers the largest that it was shown, and turns away what comes with a smaller one (`zk-election/resource/1`).
+/// The resource remembers the largest token that it has seen, and rejects smaller ones
+/// (`zk-election/resource/1`).
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Token(pub i64);
 
@@ -33,11 +37,12 @@ impl fmt::Display for Token {
 /// Why a leadership ended.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub enum Ended {
-    /// The service is not reached, or has not answered for too long. The offer may be there still: [`Offer::lead`](crate::Offer::lead) finds out.
+    /// The service is unreachable, or has not responded for too long. The offer may still exist:
+    /// [`Offer::lead`](crate::Offer::lead) finds out.
     Doubt,
-    /// The session is over.
+    /// The session has ended.
     SessionOver,
-    /// Somebody has deleted the offer.
+    /// The offer was deleted.
     OfferGone,
 }
 
@@ -51,9 +56,9 @@ impl fmt::Display for Ended {
     }
 }
 
-/// That a candidate leads: as long as [`holds`](Self::holds) says so.
+/// A candidate's leadership, valid while [`holds`](Self::holds) returns true.
 ///
-/// It borrows the offer, which can be withdrawn only when this is gone (`zk-election/lead/3`).
+/// It borrows the offer, which can be withdrawn only after this is dropped (`zk-election/lead/3`).
 #[derive(Debug)]
 pub struct Leadership<'offer> {
     token: Token,
@@ -89,19 +94,20 @@ impl Leadership<'_> {
         Self { token, states, until, ended, keeper, offer: std::marker::PhantomData }
     }
 
-    /// What the resource is shown with all that this leader does.
+    /// The fencing token to pass to the resource with every operation.
     pub fn token(&self) -> Token {
         self.token
     }
 
-    /// Whether it still leads, as far as can be known here and now. Once it does not, it never does again: ask for another with
-    /// [`Offer::lead`](crate::Offer::lead), which has the same token if nobody else has led meanwhile.
+    /// Whether it still leads, as far as is known locally. Once false, it stays false. Get a new leadership
+    /// from [`Offer::lead`](crate::Offer::lead); it has the same token if no other candidate has led in
+    /// between.
     pub fn holds(&self) -> bool {
         let until = *self.until.lock().unwrap_or_else(PoisonError::into_inner);
         self.ended.borrow().is_none() && Instant::now() < until && !has_changed(&self.states)
     }
 
-    /// Waits until it leads no more. Whoever leads must stop then.
+    /// Waits until the leadership ends. The caller must then stop acting as leader.
     pub async fn ended(&self) -> Ended {
         match self.ended.clone().wait_for(Option::is_some).await {
             Ok(ended) => ended.unwrap_or(Ended::Doubt),

@@ -71,35 +71,35 @@ pub use rules::Rules;
 pub use zookeeper_client;
 use zookeeper_client::{Acls, Client, CreateMode};
 
-/// Why there is no offer, or none any more.
+/// Why an offer could not be made, or no longer exists.
 #[derive(Debug, Clone, PartialEq, thiserror::Error)]
 #[non_exhaustive]
 pub enum Error {
-    /// No server answered within the session's time.
+    /// No server responded within the session timeout.
     #[error("{servers}: no session: {cause}; are these servers up, and do they have a quorum?")]
     Unreachable {
-        /// Where it was looked for.
+        /// The servers that were tried.
         servers: String,
-        /// What the client says.
+        /// The client's error.
         cause: zookeeper_client::Error,
     },
-    /// The session is over, and its offer with it. Make a new one.
+    /// The session has ended, and its offer is gone. Make a new one.
     #[error("the session has ended, and its offer is gone; make a new offer")]
     SessionOver,
-    /// The session lives, but somebody has deleted its offer. Make a new one.
+    /// The session is alive, but its offer was deleted. Make a new one.
     #[error("the offer {0} was deleted; make a new one")]
     OfferGone(String),
-    /// The service refused.
+    /// The service rejected a request.
     #[error("{path}: {cause}")]
     Refused {
-        /// Which node it was about.
+        /// The node's path.
         path: String,
-        /// What it said.
+        /// The service's error.
         cause: zookeeper_client::Error,
     },
 }
 
-/// An election: where it is held, and how a candidate comes to it.
+/// An election: its servers and parent node, and the candidate's settings.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Election {
     servers: String,
@@ -110,10 +110,11 @@ pub struct Election {
 }
 
 impl Election {
-    /// So long does a session live without its client, if nothing else is said.
+    /// The default session timeout.
     pub const SESSION: Duration = Duration::from_secs(6);
 
-    /// An election below the node `parent` of a service: `HOST:PORT`, with commas between several. The node need not exist.
+    /// An election under the node `parent`, which need not exist. `servers` is a comma-separated list of
+    /// `HOST:PORT`.
     pub fn new(servers: impl Into<String>, parent: impl Into<String>) -> Self {
         let mut parent = parent.into();
         parent.truncate(parent.trim_end_matches('/').len());
@@ -126,39 +127,41 @@ impl Election {
         }
     }
 
-    /// What others are told of this candidate: the data of its offer.
+    /// Sets the candidate's name, which others can read as the data of its offer.
     #[must_use]
     pub fn named(self, name: impl Into<Vec<u8>>) -> Self {
         Self { name: name.into(), ..self }
     }
 
-    /// How long a session is to live without its client. The service has bounds of its own for that.
+    /// Sets the session timeout. The service applies its own bounds.
     #[must_use]
     pub fn session(self, session: Duration) -> Self {
         Self { session, ..self }
     }
 
-    /// By other rules, for the suite's tests: there are none in what ships.
+    /// Uses other rules, for the suite's tests. Release builds have only the correct rules.
     #[doc(hidden)]
     #[must_use]
     pub fn under(self, rules: Rules) -> Self {
         Self { rules, ..self }
     }
 
-    /// Opens a session and makes an offer in it. Both end with the offer.
+    /// Opens a session and makes an offer in it. The session ends with the offer.
     ///
     /// # Errors
-    /// [`Error::Unreachable`] if no server answers within the session's time; otherwise see [`Election::offer_on`].
+    /// [`Error::Unreachable`] if no server responds within the session timeout; otherwise see
+    /// [`Election::offer_on`].
     pub async fn offer(&self) -> Result<Offer, Error> {
         let client = Client::connector().with_session_timeout(self.session).connect(&self.servers).await;
         let client = client.map_err(|cause| Error::Unreachable { servers: self.servers.clone(), cause })?;
         self.offer_on(&client).await
     }
 
-    /// Makes an offer in a session that there is, or finds the one that it has: a session has one at most (`zk-election/safety/6`). A lost connection is waited out.
+    /// Makes an offer in an existing session, or finds the one that it already has: a session has at most one
+    /// (`zk-election/safety/6`). If the connection is lost, waits for it to return.
     ///
     /// # Errors
-    /// [`Error::SessionOver`], and [`Error::Refused`] by a service that does not let this client write there.
+    /// [`Error::SessionOver`], or [`Error::Refused`] if this client may not write there.
     pub async fn offer_on(&self, client: &Client) -> Result<Offer, Error> {
         let refused = |cause| Error::Refused { path: self.parent.clone(), cause };
         let directory = CreateMode::Persistent.with_acls(Acls::anyone_all());

@@ -1,4 +1,4 @@
-//! An offer: made once, however often its answer is lost; watched by nobody but its successor.
+//! An offer: created once, however often the response is lost, and watched only by its successor.
 
 use std::time::Duration;
 
@@ -16,7 +16,8 @@ const PAUSE: Duration = Duration::from_millis(20);
 
 /// A candidate's offer to lead.
 ///
-/// It ends with its session: with the last client of it that is dropped, or, where the process ends without a word, once the service has waited for the session's time.
+/// It ends with its session: when the session's last client is dropped or, if the process dies, after the
+/// session timeout.
 #[derive(Debug)]
 pub struct Offer {
     client: Client,
@@ -68,17 +69,17 @@ impl Offer {
         format!("{}/{}", self.parent, self.name)
     }
 
-    /// The token that it leads with, once it does.
+    /// The token that it will lead with.
     pub fn token(&self) -> Token {
         self.token
     }
 
-    /// The session that it lives in.
+    /// The client of its session.
     pub fn client(&self) -> &Client {
         &self.client
     }
 
-    /// Waits until this candidate leads. A lost connection is waited out.
+    /// Waits until this candidate leads, even across lost connections.
     ///
     /// # Errors
     /// [`Error::SessionOver`] and [`Error::OfferGone`]: the candidate has to make a new offer.
@@ -122,7 +123,7 @@ impl Offer {
         Leadership::begin(&self.client, &self.path(), self.token, asked, states, self.rules)
     }
 
-    /// The data of the offer that leads now; nothing if there is none.
+    /// The data of the current leader's offer; `None` if there is no offer.
     ///
     /// # Errors
     /// As [`lead`](Self::lead).
@@ -144,7 +145,7 @@ impl Offer {
     /// Withdraws the offer, so that the next candidate leads at once.
     ///
     /// # Errors
-    /// [`Error::Refused`] by a service that does not let this client delete. The offer ends with its session then.
+    /// [`Error::Refused`] if this client may not delete the offer. It then ends with its session.
     pub async fn resign(self) -> Result<(), Error> {
         let path = self.path();
         match insist(&self.client, || self.client.delete(&path, None)).await {

@@ -1,4 +1,4 @@
-//! What a member is told once.
+//! A member's settings, and its errors.
 
 use std::fmt;
 use std::time::Duration;
@@ -12,50 +12,57 @@ use crate::log::LogSettings;
 /// The settings of a member.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Config {
-    /// The quorum's name: what is of another is refused, on disk and from the network.
+    /// The quorum's name. Disks and requests with another name are rejected.
     pub cluster_id: String,
-    /// Which member this is.
+    /// This member's id.
     pub id: NodeId,
-    /// All members that vote, the same everywhere. A directory of [`Uuid::ZERO`] stands for any; with the id that [`Replica::format`] gave it, a
-    /// member whose disk was lost cannot vote twice in an epoch.
+    /// All voting members; the list must be the same on each. A directory id of [`Uuid::ZERO`] matches any
+    /// directory. With the id that [`Replica::format`] returned, a member that lost its disk cannot vote
+    /// twice in an epoch.
     ///
     /// In a quorum whose voters can change, these are only the members to ask for the leader.
     ///
     /// [`Replica::format`]: crate::Replica::format
     pub voters: Vec<ReplicaKey>,
-    /// How long a member without a leader waits before it campaigns, at least; chance adds up to as much again. 1 s.
+    /// The minimum time that a member without a leader waits before it campaigns. Random jitter adds up to
+    /// the same again. Default: 1 s.
     pub election_timeout: Duration,
-    /// How long a member waits at most that starts and knows of no leader: what it asks for then binds nobody (KIP-996). 50 ms; `None`, as in Kafka,
-    /// stands for `election_timeout`.
+    /// The maximum wait for a starting member that knows no leader; its pre-vote binds no one (KIP-996).
+    /// Default: 50 ms. `None` uses `election_timeout`, as Kafka does.
     pub first_election_timeout_max: Option<Duration>,
-    /// How long a leader may be silent; it resigns when it has not heard of a majority for half as much again. 2 s.
+    /// How long followers tolerate a silent leader. A leader resigns if it has not heard from a majority for
+    /// 1.5 times this. Default: 2 s.
     pub fetch_timeout: Duration,
-    /// How long who lost an election waits at most before the next. 1 s.
+    /// The maximum backoff after a lost election. Default: 1 s.
     pub election_backoff_max: Duration,
-    /// When a request among members counts as lost. 2 s.
+    /// The timeout for requests between members. Default: 2 s.
     pub request_timeout: Duration,
-    /// How long after a failed request the next is sent. 20 ms.
+    /// The delay before retrying a failed request. Default: 20 ms.
     pub retry_backoff: Duration,
-    /// How long a leader may hold a fetch that it has nothing to answer to; less than half of `fetch_timeout`. 500 ms.
+    /// How long a leader may hold a fetch when it has nothing to return. Must be less than half of
+    /// `fetch_timeout`. Default: 500 ms.
     pub fetch_wait_max: Duration,
-    /// Whether a candidate asks for the promise of votes first, so that who comes back from a cut link deposes nobody (KIP-996). Yes.
+    /// Whether a candidate requests pre-votes first, so that a member returning from a partition does not
+    /// depose the leader (KIP-996). Default: true.
     pub pre_vote: bool,
-    /// How many bytes of records go in one answer, and of a snapshot in one part. 8 MiB.
+    /// The maximum bytes of records per response, and of a snapshot per part. Default: 8 MiB.
     pub fetch_bytes_max: u32,
-    /// The longest record. 1 MiB.
+    /// The maximum record size. Default: 1 MiB.
     pub record_bytes_max: usize,
-    /// How many proposals and reads may wait at a time. 10,000.
+    /// The maximum number of pending proposals and reads. Default: 10,000.
     pub waiting_max: usize,
-    /// After so many bytes of log a snapshot is taken, and the log before it forgotten. 20 MiB, as in Kafka.
+    /// A snapshot is taken after this many bytes of log, and the log before it is discarded. Default: 20 MiB,
+    /// as in Kafka.
     pub snapshot_bytes: u64,
-    /// A segment of the log holds so many bytes. 64 MiB.
+    /// The size of a log segment. Default: 64 MiB.
     pub segment_bytes: u32,
-    /// What the wall clock said when the driver's clock said zero, in milliseconds since 1970: for the timestamps in files, which decide nothing.
+    /// The wall-clock time at the driver's time zero, in milliseconds since 1970. Used only for timestamps in
+    /// files.
     pub clock_origin_ms: i64,
 }
 
 impl Config {
-    /// Kafka's own timeouts.
+    /// The default settings, with Kafka's timeouts.
     pub fn new(cluster_id: impl Into<String>, id: i32, voters: impl IntoIterator<Item = i32>) -> Self {
         let key = |id| ReplicaKey { id: NodeId(id), directory: Uuid::ZERO };
         Self {
@@ -79,7 +86,7 @@ impl Config {
         }
     }
 
-    /// All timeouts scaled so that a silent leader is missed after `silence`.
+    /// Scales all timeouts so that a silent leader is detected after `silence`.
     #[must_use]
     pub fn with_fetch_timeout(mut self, silence: Duration) -> Self {
         self.fetch_timeout = silence;
@@ -118,9 +125,9 @@ impl Config {
 /// Why a member cannot start. Nothing was changed.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct OpenError {
-    /// Where: a file, or a setting.
+    /// The file or setting at fault.
     pub place: String,
-    /// What was found, what was expected, what to do.
+    /// What was found, what was expected, and how to fix it.
     pub message: String,
 }
 
@@ -138,12 +145,12 @@ impl From<LogError> for OpenError {
     }
 }
 
-/// Why a member has to stop: its disk failed, or what is on it cannot be. What it had not said yet is not said.
+/// Why a member must stop: its disk failed or holds inconsistent data. Its pending outputs are discarded.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Fatal(pub String);
 
 impl Fatal {
-    /// What was done, and how it failed.
+    /// From the operation and its error.
     pub fn new(doing: impl fmt::Display, error: impl fmt::Display) -> Self {
         Self(format!("{doing}: {error}"))
     }

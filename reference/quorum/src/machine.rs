@@ -1,29 +1,31 @@
-//! What is replicated.
+//! The replicated state machine.
 
 use std::io::{self, Read, Write};
 
 use highwater_core::{Epoch, Offset};
 
-/// A state that changes by records alone, one after another, and by nothing else: no clock, no randomness, no order of a hash table. So all
-/// that applied the same records are equal.
+/// A deterministic state that changes only by applying records in order. It must not depend on clocks,
+/// randomness or hash table order, so that all members that applied the same records are equal.
 pub trait StateMachine: Send + Sized + 'static {
-    /// What comes of a record, for whoever proposed it.
+    /// The result of applying a record, returned to its proposer.
     type Answer: Send + 'static;
 
-    /// Takes a committed record. Offsets grow, with gaps: the quorum has records of its own between.
+    /// Applies a committed record. Offsets increase, with gaps for the quorum's own control records.
     ///
-    /// A record that makes no sense is an answer, not a panic: it is in the log, and all members come by it.
+    /// For an invalid record, return an error as the answer; do not panic. The record is in the log, so every
+    /// member will apply it.
     fn apply(&mut self, offset: Offset, epoch: Epoch, record: &[u8]) -> Self::Answer;
 
-    /// Writes the whole state. Records before it are forgotten then.
+    /// Writes the whole state. The records before it are then discarded.
     ///
     /// # Errors
-    /// Those of `out`. The member goes on, and tries again when the log has grown as much again.
+    /// Errors from `out`. The member keeps running, and retries once the log has grown by the same amount
+    /// again.
     fn snapshot(&self, out: &mut dyn Write) -> io::Result<()>;
 
-    /// The state that was written.
+    /// Reads a state that `snapshot` wrote.
     ///
     /// # Errors
-    /// If it is none: the member stops.
+    /// If the data is not a valid state. The member then stops.
     fn restore(from: &mut dyn Read) -> io::Result<Self>;
 }

@@ -1,4 +1,4 @@
-//! What goes into a replica and what comes out of it.
+//! A replica's inputs and outputs.
 
 use std::fmt;
 
@@ -6,123 +6,125 @@ use bytes::Bytes;
 use highwater_core::quorum::{ChangeError, Request, Response, RoleName};
 use highwater_core::{Epoch, NodeId, Offset, Token};
 
-/// What a driver tells a replica.
+/// An input from the driver to a replica.
 #[derive(Debug)]
 pub enum Input {
-    /// A request of another member came. The answer will carry the token, perhaps much later.
+    /// A request from another member arrived. The response will carry the token, perhaps much later.
     Request {
         /// Names the request; chosen by the driver.
         token: Token,
-        /// What it asks.
+        /// The request.
         request: Request,
     },
-    /// An answer came.
+    /// A response arrived.
     Response {
-        /// That of [`Output::Send`].
+        /// The correlation id from [`Output::Send`].
         correlation: u64,
-        /// What it says.
+        /// The response.
         response: Response,
-        /// The bytes that came along: of records, of a snapshot.
+        /// The payload: records, or part of a snapshot.
         bytes: Bytes,
     },
     /// A request will not be answered: its connection broke.
     Failed {
-        /// That of [`Output::Send`].
+        /// The correlation id from [`Output::Send`].
         correlation: u64,
     },
-    /// The program wants a record in the log. Ends in [`Output::Proposed`] with the token.
+    /// Proposes a record. Completes with [`Output::Proposed`] and the same token.
     Propose {
         /// Names the proposal; chosen by the driver.
         token: Token,
         /// The record.
         record: Bytes,
     },
-    /// The program wants to read what is in force now. Ends in [`Output::Readable`] with the token.
+    /// Requests a linearizable read. Completes with [`Output::Readable`] and the same token.
     Read {
         /// Names the read; chosen by the driver.
         token: Token,
     },
-    /// Leads no more, if it leads, and proposes a successor.
+    /// Resigns if it is the leader, and proposes a successor.
     Resign,
 }
 
-/// What a replica wants done, in order.
+/// An action that a replica asks its driver to perform, in order.
 #[derive(Debug)]
 pub enum Output<A> {
-    /// Send a request to another member. [`Input::Response`] or [`Input::Failed`] comes back under the number, or neither.
+    /// Send a request to another member. Report the outcome with [`Input::Response`] or [`Input::Failed`] and
+    /// the same correlation id, or not at all.
     Send {
-        /// To whom.
+        /// The recipient.
         to: NodeId,
         /// Names the request.
         correlation: u64,
-        /// What it asks.
+        /// The request.
         request: Request,
     },
-    /// Answer a request of another member.
+    /// Respond to another member's request.
     Reply {
-        /// Which.
+        /// The token of the input.
         token: Token,
-        /// What it says.
+        /// The response.
         response: Response,
-        /// The bytes that go along.
+        /// The payload.
         bytes: Bytes,
     },
     /// Flush the log: [`Replica::flush`](crate::Replica::flush) here, or [`Replica::flusher`](crate::Replica::flusher) on another thread.
     Flush,
-    /// What came of a proposal.
+    /// The outcome of a proposal.
     Proposed {
-        /// Which.
+        /// The token of the input.
         token: Token,
-        /// What.
+        /// The outcome.
         result: Result<Committed<A>, ProposeError>,
     },
-    /// Whether [`Replica::machine`](crate::Replica::machine) holds now, before the next input, all that was committed when the read was asked for.
-    /// Also the end of a [change of the voters](crate::Replica::change_voters).
+    /// On success, [`Replica::machine`](crate::Replica::machine) now holds everything that was committed when
+    /// the read was requested; read it before the next input. Also completes a [change of the
+    /// voters](crate::Replica::change_voters).
     Readable {
-        /// Which.
+        /// The token of the input.
         token: Token,
-        /// Whether; if not, why.
+        /// Success, or the reason for failure.
         result: Result<(), ProposeError>,
     },
-    /// For the operator.
+    /// A log message for the operator.
     Report(String),
-    /// The last output: the disk failed, and nothing that comes in has any effect any more.
+    /// The last output: the disk failed, and all further inputs are ignored.
     Stopped(String),
 }
 
 /// A record that is committed and applied.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Committed<A> {
-    /// Where in the log.
+    /// Its offset in the log.
     pub offset: Offset,
-    /// What the state machine answered.
+    /// The state machine's answer.
     pub answer: A,
 }
 
-/// Why a proposal or a read came to nothing.
+/// Why a proposal or a read failed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum ProposeError {
-    /// This member does not lead: nothing was done. Ask the leader.
+    /// This member is not the leader, and nothing was done. Send it to the leader.
     NotLeader {
-        /// Who does, if that is known. None also while an election is under way: try again in a while.
+        /// The leader, if known. `None` during an election: retry later.
         leader: Option<NodeId>,
     },
-    /// This member led when it took the proposal and does not any more: whether the record is committed is not known. To propose it again may apply it
-    /// twice. Never of a read.
+    /// This member lost leadership after it accepted the proposal, so the record may or may not be committed.
+    /// Proposing it again may apply it twice. Never returned for a read.
     Unknown,
     /// The record is too long: nothing was done.
     TooLong {
-        /// How many bytes it has.
+        /// Its size in bytes.
         found: usize,
-        /// How many it may have (`Config::record_bytes_max`).
+        /// The limit (`Config::record_bytes_max`).
         max: usize,
     },
-    /// As many wait as may: nothing was done.
+    /// Too many proposals and reads are pending: nothing was done.
     Busy {
-        /// How many (`Config::waiting_max`).
+        /// The limit (`Config::waiting_max`).
         max: usize,
     },
-    /// The member has stopped. What was proposed before may have been committed or not.
+    /// The member has stopped. Earlier proposals may or may not be committed.
     Stopped,
 }
 
@@ -161,7 +163,7 @@ impl std::error::Error for ProposeError {}
 pub enum VoterError {
     /// Nothing was done.
     Refused(ChangeError),
-    /// The member lost the lead or stopped. The change may still be committed.
+    /// The member lost leadership or stopped. The change may still be committed.
     Unknown,
 }
 
@@ -178,25 +180,25 @@ impl fmt::Display for VoterError {
 
 impl std::error::Error for VoterError {}
 
-/// How a member stands.
+/// A member's status.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Status {
-    /// Which.
+    /// Its id.
     pub id: NodeId,
-    /// What it is.
+    /// Its role.
     pub role: RoleName,
     /// Its epoch.
     pub epoch: Epoch,
-    /// The leader of that, as far as known.
+    /// The leader of that epoch, if known.
     pub leader: Option<NodeId>,
-    /// Whether it takes proposals: it leads, and has applied all that was committed before it did.
+    /// Whether it accepts proposals: it leads, and has applied everything committed before its election.
     pub serves: bool,
-    /// Below is committed, as far as it knows.
+    /// Offsets below this are known to be committed.
     pub committed: Offset,
-    /// Below is in its state machine.
+    /// Offsets below this are applied to its state machine.
     pub applied: Offset,
-    /// Where its log starts: what is before is in a snapshot.
+    /// Its log start offset. Earlier records are in a snapshot.
     pub log_start: Offset,
-    /// Where its log ends.
+    /// Its log end offset.
     pub log_end: Offset,
 }

@@ -1,4 +1,4 @@
-//! A member of a quorum without its network and without a clock.
+//! A member of a quorum, without network or clock.
 
 use std::collections::VecDeque;
 use std::time::Duration;
@@ -30,10 +30,11 @@ const BATCH_BYTES: usize = 1 << 20;
 /// A record of a snapshot holds so many bytes of the state.
 const SNAPSHOT_RECORD: usize = 32 << 10;
 
-/// A member of a quorum: the quorum core, its log on a disk, and the state machine that the log adds up to.
+/// A member of a quorum: the quorum core, its log on a disk, and the state machine that the log is applied
+/// to.
 ///
-/// Inputs and the time go in ([`Replica::handle`], [`Replica::elapse`]); what is wanted comes out of [`Replica::poll`], which has to be called until
-/// there is nothing left. Proposals that come between two polls go into the log as one batch, and through one flush.
+/// Pass it inputs and the time ([`Replica::handle`], [`Replica::elapse`]), then call [`Replica::poll`] until
+/// it returns no more outputs. Proposals made between two polls are appended as one batch, with one flush.
 ///
 /// - `applied <= committed <=` the end of the log, except while a snapshot is being loaded.
 /// - The machine is what the records below `applied` add up to.
@@ -62,12 +63,14 @@ pub struct Replica<D: Disk, S: StateMachine> {
 }
 
 impl<D: Disk, S: StateMachine> Replica<D, S> {
-    /// Makes a blank disk that of this member, and says which id its directory has. One that is this member's already is left alone.
+    /// Formats a blank disk for this member, and returns its directory id. A disk that already belongs to
+    /// this member is left unchanged.
     ///
-    /// To be done once, by whoever sets a member up: a member that formats whatever is blank by itself forgets its votes with its disk.
+    /// Call this once, when the member is set up. A member that formats any blank disk automatically forgets
+    /// its votes when it loses its disk.
     ///
     /// # Errors
-    /// If it is another's.
+    /// If the disk belongs to another member.
     pub fn format(config: &Config, disk: &D) -> Result<Uuid, OpenError> {
         let directory_id = Some(Uuid(uuid::Uuid::new_v4().as_u128()));
         let cluster_id = config.cluster_id.clone();
@@ -78,7 +81,7 @@ impl<D: Disk, S: StateMachine> Replica<D, S> {
     /// As [`Replica::format`], for the first member of a quorum whose voters can change. It is the only voter until it adds others.
     ///
     /// # Errors
-    /// If the disk is another's.
+    /// If the disk belongs to another member.
     pub fn format_standalone(config: &Config, disk: &D) -> Result<Uuid, OpenError> {
         Self::format_dynamic(config, disk, true)
     }
@@ -87,7 +90,7 @@ impl<D: Disk, S: StateMachine> Replica<D, S> {
     /// [`Config::voters`] for the leader, and observes until it is added.
     ///
     /// # Errors
-    /// If the disk is another's.
+    /// If the disk belongs to another member.
     pub fn format_joining(config: &Config, disk: &D) -> Result<Uuid, OpenError> {
         Self::format_dynamic(config, disk, false)
     }
@@ -104,15 +107,17 @@ impl<D: Disk, S: StateMachine> Replica<D, S> {
         Ok(key.directory)
     }
 
-    /// Opens the disk of this member. The state machine is `blank`, unless there is a snapshot. `seed` should differ from start to start.
+    /// Opens this member's disk. The state machine starts as `blank`, unless there is a snapshot. `seed`
+    /// should differ on each start.
     ///
     /// # Errors
-    /// If the disk was not formatted or is another's, if what is on it is damaged, or does not fit the settings. What it says is what to do.
+    /// If the disk is unformatted, belongs to another member, is damaged, or does not match the settings. The
+    /// message says how to fix it.
     pub fn open(config: Config, disk: D, blank: S, seed: u64, now: Instant) -> Result<Self, OpenError> {
         Self::open_under(Rules::default(), config, disk, blank, seed, now)
     }
 
-    /// The same under other rules than those of the protocol: for the suite's own tests.
+    /// The same with modified protocol rules, for the suite's own tests.
     ///
     /// # Errors
     /// As [`Replica::open`].
@@ -191,16 +196,16 @@ impl<D: Disk, S: StateMachine> Replica<D, S> {
         Ok(replica)
     }
 
-    /// Takes an input.
+    /// Handles an input.
     pub fn handle(&mut self, now: Instant, input: Input) {
         self.step(now, |replica| replica.take(input));
     }
 
-    /// Adds or removes a voter. Unless it is refused, it ends in [`Output::Readable`] with the token: without an error once it is committed, or
-    /// with [`ProposeError::Unknown`].
+    /// Adds or removes a voter. Unless it is rejected, it completes with [`Output::Readable`] and the same
+    /// token: with success once it is committed, or with [`ProposeError::Unknown`].
     ///
     /// # Errors
-    /// Why nothing was done.
+    /// If the change is rejected. Nothing was done.
     pub fn change_voters(
         &mut self,
         now: Instant,
@@ -217,7 +222,7 @@ impl<D: Disk, S: StateMachine> Replica<D, S> {
         result
     }
 
-    /// Lets time pass: what is due is done.
+    /// Advances time, and fires the timers that are due.
     pub fn elapse(&mut self, now: Instant) {
         self.step(now, |replica| {
             replica.log.elapse(now)?;
@@ -228,13 +233,13 @@ impl<D: Disk, S: StateMachine> Replica<D, S> {
         });
     }
 
-    /// When [`Replica::elapse`] has something to do, at the latest.
+    /// The latest time at which to call [`Replica::elapse`].
     pub fn deadline(&self) -> Option<Instant> {
         let deadlines = [self.log.core().deadline(), self.outstanding.deadline()];
         deadlines.into_iter().flatten().min().filter(|_| !self.stopped)
     }
 
-    /// The next that is wanted.
+    /// The next output.
     pub fn poll(&mut self) -> Option<Output<S::Answer>> {
         if self.outputs.is_empty() && !(self.proposals.is_empty() && self.reads.is_empty()) {
             self.step(self.now, Self::append);
@@ -242,12 +247,13 @@ impl<D: Disk, S: StateMachine> Replica<D, S> {
         self.outputs.pop_front()
     }
 
-    /// Does the flush that was asked for.
+    /// Performs the requested flush.
     pub fn flush(&mut self, now: Instant) {
         self.step(now, |replica| replica.log.flush(now));
     }
 
-    /// What flushes the log on another thread; nothing if there is nothing to flush. What it did belongs into [`Replica::flushed`].
+    /// A handle that flushes the log on another thread; `None` if there is nothing to flush. Pass its result
+    /// to [`Replica::flushed`].
     pub fn flusher(&mut self) -> Option<Flusher<D>> {
         let mut flusher = None;
         self.step(self.now, |replica| {
@@ -261,17 +267,17 @@ impl<D: Disk, S: StateMachine> Replica<D, S> {
         flusher
     }
 
-    /// Takes what a flusher did.
+    /// Handles a flusher's result.
     pub fn flushed(&mut self, now: Instant, flushed: Flushed) {
         self.step(now, |replica| replica.log.flushed(now, flushed));
     }
 
-    /// The state, as far as it is applied here: of a follower, what was in force a while ago.
+    /// The locally applied state. On a follower it may be stale.
     pub fn machine(&self) -> &S {
         &self.machine
     }
 
-    /// How it stands.
+    /// Its status.
     pub fn status(&self) -> Status {
         let core = self.log.core();
         Status {
@@ -287,20 +293,20 @@ impl<D: Disk, S: StateMachine> Replica<D, S> {
         }
     }
 
-    /// The quorum core, to be looked at.
+    /// The quorum core, for inspection.
     pub fn quorum(&self) -> &Quorum {
         self.log.core()
     }
 
-    /// Its log, to be looked at.
+    /// Its log, for inspection.
     pub fn log(&self) -> &Log<D> {
         self.log.log()
     }
 
-    /// Closes all in good order: the next start need not look through the log.
+    /// Shuts down cleanly, so that the next start need not scan the log.
     ///
     /// # Errors
-    /// If the disk fails. Nothing is lost by that, nor by not calling this.
+    /// If the disk fails. No data is lost if this fails or is never called.
     pub fn close(mut self) -> Result<(), OpenError> {
         if self.stopped {
             return Ok(());

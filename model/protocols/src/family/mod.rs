@@ -1,4 +1,4 @@
-//! What a model declares about itself: bounds, rules, flaws, controls and grains.
+//! What a model declares about itself: bounds, rules, flaws, controls and granularities.
 
 use bytemuck::Pod;
 use serde::Serialize;
@@ -11,7 +11,8 @@ pub(crate) mod ghost_flags;
 #[cfg(test)]
 pub(crate) mod testing;
 
-/// A model, its parameters and its flaws. Its states are plain bytes, to be sent to other processes and written to disk.
+/// A model, its parameters and its flaws. Its states are plain bytes, so that they can be sent to other
+/// processes and written to disk.
 pub trait Family: Spec<State: Pod> + Storyboard {
     /// The name on the command line: `kraft`.
     const NAME: &'static str;
@@ -28,9 +29,10 @@ pub trait Family: Spec<State: Pod> + Storyboard {
     fn new(bounds: Self::Bounds, rules: Self::Rules) -> Self;
     /// The bounds in force.
     fn bounds(&self) -> Self::Bounds;
-    /// The same model, started from `state` alone.
+    /// The same model, with `state` as its only initial state.
     fn starting_from(self, state: Self::State) -> Self;
-    /// Checks what the table of bounds cannot: combinations. The message names flag, limit and nearest choice.
+    /// Checks combinations of bounds, which the table cannot. The message names the flag, the limit and the
+    /// nearest valid choice.
     fn admit(_bounds: &Self::Bounds, _rules: &Self::Rules) -> Result<(), String> {
         Ok(())
     }
@@ -41,20 +43,20 @@ pub trait Family: Spec<State: Pod> + Storyboard {
     fn bounds_at(scale: Scale) -> Self::Bounds;
     /// The protocol's rules.
     fn rules() -> &'static [Rule<Self::Rules>];
-    /// The historic bugs.
+    /// The known bugs.
     fn flaws() -> &'static [Flaw<Self::Bounds, Self::Rules>];
-    /// What must stay green.
+    /// The changes that must violate nothing.
     fn controls() -> &'static [Control<Self::Bounds, Self::Rules>] {
         &[]
     }
-    /// The grains beside the default, fine one.
+    /// The granularities other than the default, fine one.
     fn grains() -> &'static [Grain<Self::Bounds>] {
         &[]
     }
 
     /// A state for reading and for `--from`.
     fn readable(&self, state: &Self::State) -> Self::Readable;
-    /// The state that a reader wrote; the message says what is impossible about it.
+    /// Converts a readable state back. The error says why the state is impossible.
     fn state_from(&self, readable: &Self::Readable) -> Result<Self::State, String>;
 }
 
@@ -69,7 +71,7 @@ pub enum Scale {
     Deep,
     /// The bounds of the liveness run: the whole graph is kept, without symmetry.
     Liveness,
-    /// What flaws start from before their own change of bounds.
+    /// The base to which each flaw applies its own change of bounds.
     Flaw,
 }
 
@@ -80,9 +82,9 @@ pub struct Bound<B> {
     pub name: &'static str,
     /// What it bounds.
     pub summary: &'static str,
-    /// The least value that makes sense.
+    /// The smallest meaningful value.
     pub min: u8,
-    /// The most that the packed state has room for.
+    /// The largest value that fits the packed state.
     pub max: u8,
     /// Reads it.
     pub get: fn(&B) -> u8,
@@ -97,13 +99,13 @@ pub struct Rule<R> {
     pub name: &'static str,
     /// The clause in `specs/`.
     pub clause: &'static str,
-    /// What the rule demands, one sentence.
+    /// What the rule requires, in one sentence.
     pub summary: &'static str,
     /// Breaks it.
     pub off: fn(&mut R),
 }
 
-/// A historic bug: a change to the rules.
+/// A known bug: a change to the rules.
 #[derive(Debug, Clone, Copy)]
 pub struct Flaw<B, R> {
     /// `A01`, as in `specs/flaws/A01.md`.
@@ -118,24 +120,25 @@ pub struct Flaw<B, R> {
     pub change: fn(&mut R),
     /// The bounds at which it shows, from [`Scale::Flaw`].
     pub bounds: fn(&mut B),
-    /// What it must break, each with the steps of its shortest counterexample. The first is the one to show.
+    /// The properties that it must violate, each with the length of its shortest counterexample. The first is
+    /// shown by default.
     pub breaks: &'static [Break],
-    /// Claims that must hold all the same.
+    /// Properties that must still hold.
     pub keeps: &'static [&'static str],
-    /// A choice that an operator may make, and pays for, rather than a bug.
+    /// A trade-off that an operator may choose, rather than a bug.
     pub legal: bool,
-    /// The name of the grain it is searched at, where the default is not the one.
+    /// The granularity to search at, if not the default.
     pub grain: Option<&'static str>,
-    /// Where the bug is told: `KAFKA-12619`.
+    /// Where the bug is reported: `KAFKA-12619`.
     pub source: &'static str,
 }
 
-/// A claim that a flaw breaks.
+/// A property that a flaw violates.
 #[derive(Debug, Clone, Copy)]
 pub struct Break {
-    /// The claim's name. A `leads-to` claim is decided at the liveness search.
+    /// The property's name. A `leads-to` property is decided by the liveness search.
     pub claim: &'static str,
-    /// Steps of the shortest counterexample (of a lasso: stem and loop).
+    /// The length of the shortest counterexample (for a lasso: stem plus loop).
     pub steps: usize,
 }
 
@@ -155,11 +158,11 @@ pub struct Control<B, R> {
 /// A coarser model of the same protocol.
 #[derive(Debug, Clone, Copy)]
 pub struct Grain<B> {
-    /// `atomic-fetch`: the name for `--grain`.
+    /// `atomic-fetch`: the name for `--granularity`.
     pub name: &'static str,
     /// What is coarser, and what it can no longer show.
     pub summary: &'static str,
-    /// Makes it so. The grain is part of the bounds.
+    /// Applies it. The granularity is part of the bounds.
     pub apply: fn(&mut B),
     /// Its own default bounds.
     pub bounds: fn() -> B,

@@ -1,4 +1,4 @@
-//! A member that runs: a replica on a thread of its own, reached from anywhere.
+//! A running member: a replica on its own thread, usable from any thread.
 //!
 //! - One thread owns the replica and does nothing but its steps; flushes are done by another, so that a slow disk costs no leader its office.
 //! - What a program waits for is bounded by `Config::waiting_max`, what members ask of each other by their protocol: one fetch and a
@@ -29,18 +29,19 @@ use driver::Driver;
 
 pub use tcp::{Addresses, Tcp};
 
-/// Carries requests to other members, and theirs to this one.
+/// Carries requests between this member and the others.
 ///
-/// Nothing is expected of it that a network does not give: it may lose, delay, repeat and reorder.
+/// It may lose, delay, duplicate and reorder messages, like any network.
 pub trait Transport: Send + 'static {
-    /// Is called once, before all else: requests of others and answers belong into `inbox`.
+    /// Called once, before anything else. Pass incoming requests and responses to `inbox`.
     fn start(&mut self, inbox: Inbox);
 
-    /// Sends a request, without waiting. [`Inbox::answered`] or [`Inbox::failed`] comes back under the number, or neither.
+    /// Sends a request without blocking. Report the outcome with [`Inbox::answered`] or [`Inbox::failed`] and
+    /// the same correlation id, or not at all.
     fn send(&mut self, to: NodeId, correlation: u64, request: Request);
 }
 
-/// Where a transport puts what comes for a member.
+/// Where a transport delivers a member's incoming messages.
 #[derive(Clone)]
 pub struct Inbox {
     put: Arc<dyn Fn(Mail) -> Result<(), Stopped> + Send + Sync>,
@@ -72,7 +73,7 @@ enum Mail {
 }
 
 impl Inbox {
-    /// Has a request of another member answered: the answer, and the bytes that go along.
+    /// Handles another member's request. Returns the response and its payload.
     ///
     /// # Errors
     /// If the member has stopped.
@@ -82,7 +83,7 @@ impl Inbox {
         answer.await.map_err(|_| Stopped)
     }
 
-    /// The answer to [`Transport::send`], with the bytes that came along.
+    /// Delivers the response to [`Transport::send`], with its payload.
     ///
     /// # Errors
     /// If the member has stopped.
@@ -90,7 +91,7 @@ impl Inbox {
         (self.put)(Mail::Response { correlation, response, bytes })
     }
 
-    /// There will be none.
+    /// Reports that a request will get no response.
     ///
     /// # Errors
     /// If the member has stopped.
@@ -115,7 +116,7 @@ enum Event<S: StateMachine> {
     Stop,
 }
 
-/// A member that runs. It stops when all its clones are dropped, or by [`Member::stop`].
+/// A running member. It stops when all its clones are dropped, or on [`Member::stop`].
 pub struct Member<S: StateMachine> {
     events: mpsc::Sender<Event<S>>,
     ended: watch::Receiver<Option<Result<(), String>>>,
@@ -145,10 +146,11 @@ impl<S: StateMachine> Drop for Alive<S> {
 }
 
 impl<S: StateMachine> Member<S> {
-    /// Opens the disk, which [`Replica::format`] made that of this member, and starts. The state machine is `blank`, unless there is a snapshot.
+    /// Opens a disk that [`Replica::format`] formatted for this member, and starts. The state machine starts
+    /// as `blank`, unless there is a snapshot.
     ///
     /// # Errors
-    /// As [`Replica::open`]; or if there is no thread to be had.
+    /// As [`Replica::open`], or if the thread cannot be spawned.
     pub fn start<D: Disk>(
         config: Config,
         disk: D,
@@ -186,12 +188,13 @@ impl<S: StateMachine> Member<S> {
         Ok(Self { _alive: Arc::new(Alive(events.clone())), events, ended })
     }
 
-    /// Has a record committed and applied, and says what the state machine answered.
+    /// Proposes a record, waits until it is committed and applied, and returns the state machine's answer.
     ///
-    /// To drop the future takes nothing back.
+    /// Dropping the future does not cancel the proposal.
     ///
     /// # Errors
-    /// Only [`ProposeError::Unknown`] and [`ProposeError::Stopped`] leave it open whether it was committed.
+    /// After [`ProposeError::Unknown`] or [`ProposeError::Stopped`] the record may or may not be committed.
+    /// After any other error it is not.
     pub async fn propose(&self, record: impl Into<Bytes>) -> Result<Committed<S::Answer>, ProposeError> {
         let (reply, answer) = oneshot::channel();
         let record = record.into();
@@ -199,13 +202,13 @@ impl<S: StateMachine> Member<S> {
         answer.await.map_err(|_| ProposeError::Stopped)?
     }
 
-    /// Looks at a state that holds all that anybody was told to be committed before this was called: a linearizable read. It costs what a
-    /// proposal costs, as it goes by the log; all that are asked for at a time share one record.
+    /// A linearizable read: the state includes every record acknowledged before this call. It goes through
+    /// the log, so it costs as much as a proposal; concurrent reads share one record.
     ///
     /// `look` runs on the member's thread and should be short.
     ///
     /// # Errors
-    /// If this member does not lead, or not for long enough.
+    /// If this member is not the leader, or loses leadership before the read completes.
     pub async fn read<R: Send + 'static>(
         &self,
         look: impl FnOnce(&S) -> R + Send + 'static,
@@ -219,7 +222,8 @@ impl<S: StateMachine> Member<S> {
         answer.await.map_err(|_| ProposeError::Stopped)?
     }
 
-    /// Looks at the state as far as it is applied here, which may be long ago, and at how the member stands. On any member; at no cost.
+    /// Reads the locally applied state, which may be stale, and the member's status. Works on any member,
+    /// without a round trip.
     ///
     /// # Errors
     /// If the member has stopped.
@@ -235,7 +239,7 @@ impl<S: StateMachine> Member<S> {
         answer.await.map_err(|_| Stopped)
     }
 
-    /// How the member stands.
+    /// The member's status.
     ///
     /// # Errors
     /// If the member has stopped.
@@ -247,7 +251,7 @@ impl<S: StateMachine> Member<S> {
     /// directory id, and have caught up. Every member's [`Transport`] must be able to reach it.
     ///
     /// # Errors
-    /// If this member does not lead, another change is under way, or the new member is behind.
+    /// If this member does not lead, another change is in progress, or the new member is behind.
     pub async fn add_voter(&self, key: ReplicaKey) -> Result<(), VoterError> {
         self.change(VoterChange::Add(crate::log::voter(key, Vec::new()))).await
     }
@@ -255,7 +259,8 @@ impl<S: StateMachine> Member<S> {
     /// Makes a voter an observer, and waits until that is committed. A leader that removes itself resigns then.
     ///
     /// # Errors
-    /// If this member does not lead, another change is under way, or the running voters would not be a majority.
+    /// If this member does not lead, another change is in progress, or the running voters would not be a
+    /// majority.
     pub async fn remove_voter(&self, key: ReplicaKey) -> Result<(), VoterError> {
         self.change(VoterChange::Remove(key)).await
     }
@@ -266,7 +271,7 @@ impl<S: StateMachine> Member<S> {
         answer.await.map_err(|_| VoterError::Unknown)?
     }
 
-    /// The voters by this member's log, in the order of their ids. The last change may not be committed yet.
+    /// The voters according to this member's log, ordered by id. The last change may not be committed yet.
     ///
     /// # Errors
     /// If the member has stopped.
@@ -276,7 +281,7 @@ impl<S: StateMachine> Member<S> {
         answer.await.map_err(|_| Stopped)
     }
 
-    /// Gives the lead up, if it has it, and names those who are furthest as successors.
+    /// Resigns if it is the leader, and names the most up-to-date voters as successors.
     ///
     /// # Errors
     /// If the member has stopped.
@@ -284,20 +289,20 @@ impl<S: StateMachine> Member<S> {
         self.events.send(Event::Resign).map_err(|_| Stopped)
     }
 
-    /// Stops in good order, and waits for it.
+    /// Shuts down cleanly, and waits for that.
     ///
     /// # Errors
-    /// Why it had stopped before, or did not stop in good order.
+    /// If it had already failed, or did not shut down cleanly.
     pub async fn stop(&self) -> Result<(), String> {
         // Whoever has stopped already need not be told.
         let _ = self.events.send(Event::Stop);
         self.ended().await
     }
 
-    /// Waits until it has stopped: well, or why not.
+    /// Waits until it has stopped.
     ///
     /// # Errors
-    /// Why it had to stop.
+    /// The reason, if it failed.
     pub async fn ended(&self) -> Result<(), String> {
         let mut ended = self.ended.clone();
         match ended.wait_for(Option::is_some).await {

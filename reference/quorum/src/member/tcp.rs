@@ -1,4 +1,4 @@
-//! Kafka's protocol over TCP, both sides.
+//! Kafka's protocol over TCP, client and server.
 //!
 //! - To each member go two connections, made when there is something to send: one for votes and announcements, one for fetches, which are
 //!   long. On each, one request is under way at a time.
@@ -40,10 +40,10 @@ const CONNECTIONS_MAX: usize = 256;
 /// How long the listener rests when the system has no more sockets to give.
 const REST: Duration = Duration::from_millis(100);
 
-/// Where members are, asked at each connecting: `host:port`.
+/// Resolves a member to `host:port`. Called for each new connection.
 pub type Addresses = Arc<dyn Fn(NodeId) -> io::Result<String> + Send + Sync>;
 
-/// Members over TCP. All of them are to be trusted: nothing is encrypted, and nobody has to say who it is.
+/// A transport over TCP, without encryption or authentication. Use it only on a trusted network.
 pub struct Tcp {
     shared: Arc<Shared>,
     runtime: Handle,
@@ -74,7 +74,8 @@ impl fmt::Debug for Tcp {
 }
 
 impl Tcp {
-    /// Serves other members at `listener`, and reaches them where `addresses` says. Has to be called on a tokio runtime, which it goes on to use.
+    /// Serves other members on `listener`, and connects to them using `addresses`. Must be called on a tokio
+    /// runtime, which it keeps using.
     pub fn new(config: &Config, listener: TcpListener, addresses: Addresses) -> Self {
         let speaker = Speaker {
             cluster: Str::from(config.cluster_id.clone()),
