@@ -121,7 +121,7 @@ fn gaps(card: &Card) -> Vec<String> {
         .claims
         .iter()
         .filter(|claim| claim.kind != "sometimes" && !broken(claim.name))
-        .map(|claim| format!("{}: no flaw breaks the claim {}", card.name, claim.name));
+        .map(|claim| format!("{}: no flaw breaks the property {}", card.name, claim.name));
     rules.chain(claims).collect()
 }
 

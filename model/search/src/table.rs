@@ -76,8 +76,8 @@ impl Table {
         table
     }
 
-    /// Prefetches a fingerprint's home slot and one in the next cache line, where probing often ends. The
-    /// result tells whether it is there.
+    /// Prefetches a fingerprint's home slot and one in the next cache line, where probing often ends. Returns
+    /// the fingerprint if either slot holds it.
     #[inline(always)]
     pub fn peek(&self, fingerprint: u64) -> u64 {
         let (segment, home) = self.home(fingerprint);

@@ -132,25 +132,25 @@ impl fmt::Display for ProposeError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::NotLeader { leader: Some(leader) } => {
-                write!(f, "this member does not lead: nothing was done; ask member {}", leader.0)
+                write!(f, "this member is not the leader: nothing was done; send it to member {}", leader.0)
             }
             Self::NotLeader { leader: None } => {
-                f.write_str("no leader is known at present: nothing was done; try again in a while")
+                f.write_str("no leader is known: nothing was done; try again later")
             }
             Self::Unknown => f.write_str(
-                "this member has lost the lead: whether the record is committed is not known; ask the new leader for \
-                 what is in force before proposing it again",
+                "this member lost leadership, and the record may or may not be committed; check the state \
+                 on the new leader before proposing it again",
             ),
             Self::TooLong { found, max } => write!(
                 f,
-                "found a record of {found} bytes, expected at most {max}: nothing was done; cut it up, or raise \
-                 record_bytes_max on all members"
+                "found a record of {found} bytes, expected at most {max}: nothing was done; split it, or \
+                 raise record_bytes_max on all members"
             ),
             Self::Busy { max } => write!(
                 f,
-                "{max} proposals and reads wait already: nothing was done; wait for some of them, or raise waiting_max"
+                "{max} proposals and reads are already pending: nothing was done; wait for some to complete, or raise waiting_max"
             ),
-            Self::Stopped => f.write_str("the member has stopped: see why it did, and ask another"),
+            Self::Stopped => f.write_str("the member has stopped: check why, and use another member"),
         }
     }
 }
@@ -172,7 +172,7 @@ impl fmt::Display for VoterError {
         match self {
             Self::Refused(why) => why.fmt(f),
             Self::Unknown => f.write_str(
-                "this member lost the lead or stopped, and the change may still be committed; ask the new leader for its voters",
+                "this member lost leadership or stopped, and the change may still be committed; ask the new leader for its voters",
             ),
         }
     }

@@ -1,9 +1,9 @@
 //! What both ZooKeeper models share: a client's link to the service, and ephemeral nodes.
 //!
-//! A **session** is a promise of the service: as long as it hears from the client, the client's ephemeral
-//! nodes stay. It is the *service* that ends a session, and the client learns of it only when it next
-//! reaches the service. Between the two the client holds beliefs that are no longer true; that window is
-//! what both models are about, so a [`Link`] keeps the two views apart:
+//! A client's ephemeral nodes exist as long as its **session** does, which is as long as the service hears
+//! from it. The *service* ends a session, and the client finds out only when it next reaches the service. In
+//! between, the client's beliefs are stale. Both models are about that window, so a [`Link`] tracks the two
+//! views separately:
 //!
 //! | link | connection | session at the service | what the client knows |
 //! |---|---|---|---|
@@ -13,16 +13,16 @@
 //! | [`Link::EXPIRED`] | none | **over** | that it has lost the connection, no more |
 //! | [`Link::DOWN`] | none | unattended, will expire | nothing: the process is gone |
 //!
-//! A session number appears nowhere. All that matters of a session is whether it lives and which nodes it
-//! owns, so a node remembers whether its owner is the *present* session of its client or a former one that
-//! the service has not expired yet ([`Ephemeral`]). That keeps the state spaces finite with any number of
-//! lost connections, pauses and expiries.
+//! There are no session ids. All that matters is whether a session is alive and which nodes it owns. So a
+//! node records whether its owner is its client's *current* session, or a former one that has not expired yet
+//! ([`Ephemeral`]). This keeps the state space finite with any number of lost connections, pauses and
+//! expiries.
 //!
-//! Watches are kept by the service per connection, fire once, and their events travel in the order of the
-//! connection (ZooKeeper Programmer's Guide, "Guarantees about watches"). A client therefore has at most one
-//! event of a watch in flight, which the models keep as a state of the watcher; the event is a message all the
-//! same: it leaves in one step, arrives in another, and is lost with the connection. A client that reconnects
-//! within its session hands its watches to the service again (`setWatches`) and is told what it missed.
+//! The service keeps watches per connection. They fire once, and their events arrive in connection order
+//! (ZooKeeper Programmer's Guide, "Guarantees about watches"). So a client has at most one event per watch in
+//! flight, which the models store in the watcher's state. It still behaves as a message: it is sent in one
+//! step, delivered in another, and lost with the connection. A client that reconnects within its session
+//! registers its watches again (`setWatches`) and receives the events that it missed.
 //!
 //! **Not modelled here**: several servers of the service that lag behind each other (`sync`), session moves,
 //! access control, quotas, persistent nodes and watches.

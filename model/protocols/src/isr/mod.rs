@@ -1,31 +1,32 @@
 //! Replication of one partition, with an always-consistent controller: leader and followers, in-sync
 //! replicas, high watermark, truncation by leader epoch, clean and unclean election.
 //!
-//! # Who does what
-//! - **Producers** send records to whoever presumes to lead. With `acks=all` a record is acknowledged once
-//!   it is below the high watermark; the ghost `acknowledged` remembers.
-//! - **Followers pull.** A fetch states the offset, the leader epoch, the epoch of the last record and the broker
-//!   epoch. The leader answers with the next record and its high watermark, or with a diverging epoch and its
-//!   end, upon which the follower truncates. Request and answer are two messages.
-//! - **The leader** notes by each fetch what the follower holds, moves its high watermark to the least log
-//!   end of the *maximal* ISR (committed and proposed), and asks the controller (AlterPartition) to shrink or
-//!   expand the ISR. Until it is answered it counts with both.
-//! - **The controller** is one register: leader, leader epoch, ISR, ELR, partition epoch, and for each broker
-//!   its broker epoch and whether it is fenced. It takes an AlterPartition only for the newest partition epoch,
-//!   with current, unfenced members, and a refusal for a member uses that epoch up. It fences a broker at any time, for a lost session is all it can see;
-//!   if that was the leader it elects another in the same step. It also moves leadership without need
-//!   (`elect`): the preferred replica, or the most complete one, is any of those that it may choose.
-//! - **Metadata** reach each broker by its own step (`learn`), so a deposed leader goes on in its old epoch
-//!   for as long as it likes: it appends, serves, and commits what its own ISR fetches.
-//! - **Brokers** shut down cleanly, or crash and keep any prefix of their log; they come back by registering,
-//!   which takes that they were fenced, gives a new broker epoch, and after a crash ends their eligibility.
+//! # Roles
+//! - **Producers** send records to any presumed leader. With `acks=all` a record is acknowledged once it is
+//!   below the high watermark; the ghost variable `acknowledged` records that.
+//! - **Followers pull.** A fetch carries the offset, the leader epoch, the last record's epoch and the broker
+//!   epoch. The leader responds with the next record and its high watermark, or with a diverging epoch and
+//!   its end offset, and the follower then truncates. Request and response are separate messages.
+//! - **The leader** learns each follower's log end from its fetches, and advances its high watermark to the
+//!   smallest log end in the *maximal* ISR (committed plus proposed). It asks the controller to shrink or
+//!   expand the ISR (AlterPartition), and waits for the members of both until it gets a response.
+//! - **The controller** is one register: leader, leader epoch, ISR, ELR, partition epoch, and each broker's
+//!   epoch and fenced flag. It accepts an AlterPartition only for the newest partition epoch, with current,
+//!   unfenced members; rejecting a member bumps that epoch. It may fence a broker at any time, since all it
+//!   can see is a lost session. If that was the leader, it elects another in the same step. It may also move
+//!   leadership at will (`elect`), which covers choosing the preferred or the most complete replica.
+//! - **Metadata** reaches each broker in a separate step (`learn`), so a deposed leader can stay in its old
+//!   epoch indefinitely: it appends, serves, and commits what its own ISR fetches.
+//! - **Brokers** shut down cleanly, or crash and keep any prefix of their log. They return by registering,
+//!   which requires that they were fenced, assigns a new broker epoch, and after a crash ends their
+//!   eligibility.
 //!
 //! # A replica's states
 //! | state | on | becomes |
 //! |---|---|---|
 //! | unattached | newest metadata: it leads | leader: epoch start = log end, followers unknown |
 //! | unattached | newest metadata: another leads | follower |
-//! | follower | response of its epoch | follower: appends, or truncates; high watermark = least of leader's and own end |
+//! | follower | response of its epoch | follower: appends, or truncates; high watermark = minimum of the leader's and its own log end |
 //! | follower | newer epoch: it leads | leader |
 //! | leader | fetch of its epoch | leader: follower noted, high watermark moved |
 //! | leader | newer partition epoch | leader: committed ISR replaced, proposal dropped |
@@ -33,45 +34,47 @@
 //! | any | shutdown, crash | down |
 //! | down | restart, once fenced | unattached, under a new broker epoch |
 //!
-//! # What is claimed, and under which assumption
-//! Clean elections lose nothing that was acknowledged or read, *provided* that fewer than
-//! `min.insync.replicas` replicas at a time have crashed uncleanly and are not back in the ISR. Acknowledged
-//! records are in page caches, not on disks; `min.insync.replicas` lossy crashes together lose data in any
-//! correct Kafka. The model builds that in: such a crash is not enabled (clean shutdowns are). The claims are in
-//! `claims.rs`, the clauses in `specs/isr.md`. Unclean elections break most of them, each by its own shortest story
-//! (flaw B38a), but not `log-matching`: the replicas converge on what is left.
+//! # Properties and their assumption
+//! Clean elections lose nothing that was acknowledged or read, *provided* that at any time fewer than
+//! `min.insync.replicas` replicas have crashed uncleanly and not yet rejoined the ISR. Acknowledged records
+//! are in page caches, not on disks, so `min.insync.replicas` simultaneous lossy crashes lose data in any
+//! correct Kafka. The model therefore does not enable such a crash (clean shutdowns are always enabled). The
+//! properties are in `claims.rs`, and the clauses in `specs/isr.md`. Unclean elections violate most of them,
+//! each with its own shortest counterexample (flaw B38a), but not `log-matching`: the replicas converge on
+//! what is left.
 //!
-//! # How the state space is kept small
-//! Each of these removes only behaviours that another one stands for:
-//! - A message that its receiver would refuse now and for ever is dropped at once. A message that somebody waits
-//!   for is late rather than lost: it would be sent again, with the same or newer content.
-//! - Who is not answered asks again, so a copy of an AlterPartition may come after its answer. It is in flight only where it could
-//!   still be granted, which a grant and, by the rules, a refusal end.
-//! - A fetch that would be refused, or teach neither side anything, is not sent; nor is a proposal that
-//!   the compare-and-set would refuse.
-//! - A follower whose leader leads no more learns of the newer epoch at once: all that late learning could do is to
-//!   delay its first fetch, which may be late anyway. This is off where a rule lets somebody act across
-//!   epochs. Whoever has a (zombie) leader still, or is to lead, learns when it likes.
-//! - A broker that is fenced while it runs is unfenced in the same step, unless the bound `unfence` asks for a
-//!   step of its own; registration and the first heartbeat are one step.
+//! # Reductions of the state space
+//! Each removes only behaviours that another behaviour represents:
+//! - A message that its receiver would always reject is dropped at once. An awaited message is delayed rather
+//!   than lost, since it would be resent with the same or newer content.
+//! - Unanswered requests are retried, so a copy of an AlterPartition may arrive after its response. The copy
+//!   stays in flight only while it could still be granted. A grant ends that, and under the correct rules so
+//!   does a rejection.
+//! - A fetch that would be rejected, or change nothing on either side, is not sent. Nor is a proposal that
+//!   the compare-and-set would reject.
+//! - A follower whose leader has stopped leading learns of the newer epoch at once. Learning later could only
+//!   delay its first fetch, which may be delayed anyway. This is off if a rule allows acting across epochs. A
+//!   replica that still has a (zombie) leader, or is about to lead, may learn at any time.
+//! - A running broker that is fenced is unfenced in the same step, unless the bound `unfence` makes that a
+//!   separate step. Registration and the first heartbeat are one step.
 //! - Replicas are interchangeable ([`Spec::canonical`]).
 //!
 //! # Sources
-//! KIP-101, 279, 320 (truncation by epoch, fencing), 392, 497 (AlterPartition), 595 (diverging fetch), 841, 903
-//! (broker epochs), 966 (eligible leader replicas); hachikuji/kafka-specification, whose StrongIsr is the first
-//! claim; Vanlightly/kafka-tlaplus, *replication correctness*. The issues are named with the flaws.
+//! KIP-101, 279, 320 (truncation by epoch, fencing), 392, 497 (AlterPartition), 595 (diverging fetch), 841,
+//! 903 (broker epochs), 966 (eligible leader replicas); hachikuji/kafka-specification, whose StrongIsr is the
+//! first property; Vanlightly/kafka-tlaplus, *replication correctness*. Each flaw names its own issues.
 //!
 //! # Not modelled
-//! - The controller's own replication, and metadata between the newest and what a broker has: `learn` takes a
-//!   broker to the newest. Having no leader takes no leader epoch of its own; brokers are not told of it.
-//! - Reassignment of replicas, topics deleted and created anew, more than one partition.
-//! - Flushing: any crash may lose any suffix, also what a real disk would have. The checkpoint of the high
-//!   watermark is lost in every crash (it may be arbitrarily old).
-//! - Retention and log start offsets, compaction, tiers, transactions and idempotent producers.
-//! - More than one record a response; OffsetsForLeaderEpoch as a request of its own; the wait for caught-up
-//!   replicas outside the ISR; delayed fetches. Time: lag and sessions end whenever they like.
-//! - The last known ELR and recovery when ISR and ELR are empty (KIP-966, second part).
-//! - The refusal of `acks=all` while the ISR is too small: the model lets any append through.
+//! - The controller's own replication, and intermediate versions of the metadata: `learn` takes a broker
+//!   straight to the newest. Having no leader does not use a leader epoch, and brokers are not told of it.
+//! - Replica reassignment, topics that are deleted and recreated, more than one partition.
+//! - Flushing: any crash may lose any suffix, even one that a real disk would keep. Every crash loses the
+//!   high watermark checkpoint (it may be arbitrarily old).
+//! - Retention and log start offsets, compaction, tiered storage, transactions and idempotent producers.
+//! - More than one record per response; OffsetsForLeaderEpoch as a separate request; waiting for caught-up
+//!   replicas outside the ISR; delayed fetches. Time: lag limits and sessions may expire at any moment.
+//! - The last known ELR, and recovery when the ISR and ELR are empty (KIP-966, second part).
+//! - Rejecting `acks=all` while the ISR is too small: the model allows every append.
 
 mod action;
 mod claims;

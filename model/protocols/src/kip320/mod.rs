@@ -6,7 +6,7 @@
 //! [`Bounds::COMPARISON`] this model has exactly the distinct states, the depth and the generated successors
 //! that TLC reports for it.
 //!
-//! # Who does what
+//! # Roles
 //!
 //! | part | does | clauses |
 //! |---|---|---|
@@ -37,7 +37,7 @@
 //!
 //! The rules that KIP-320 found are switches of [`Rules`], and one of the controller's beside them:
 //!
-//! | without | falls | steps | epochs | records |
+//! | without | violates | steps | epochs | records |
 //! |---|---|---|---|---|
 //! | [`Rules::fetch_fenced`] | `weak-isr` | 12 | 3 | 1 |
 //! | [`Rules::truncation_fenced`] | `strong-isr`, `weak-isr` | 13 | 3 | 2 |
@@ -57,7 +57,7 @@
 //! producers and acks. [`crate::isr`] is the model that has these. What this model leaves out of the
 //! specification: its fairness (it states no temporal property that would need it), and `TypeOk`, which the
 //! types here say. `LeaderInIsr`, which is false in the specification's own initial state (there is no leader
-//! yet), is claimed of states that have a leader.
+//! yet), is checked only in states that have a leader.
 
 mod action;
 mod claims;

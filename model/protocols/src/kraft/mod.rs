@@ -1,57 +1,59 @@
-//! KRaft: Raft by pull, the consensus among Kafka's controllers.
+//! KRaft: the pull-based Raft of Kafka's controllers.
 //!
-//! Raft's leader pushes log entries; KRaft's followers **fetch** them, as every Kafka replica does (KIP-595). All
-//! else follows from that. A follower says where its log ends (offset and last fetched epoch); the leader answers
-//! with records, or says from where on the logs differ, and the follower truncates. The next fetch of a follower is
-//! its acknowledgement of the previous answer. A leader says that it leads by BeginQuorumEpoch, not by heartbeats;
-//! followers that have not been answered for the fetch timeout campaign; a leader that goes says EndQuorumEpoch.
+//! Raft's leader pushes log entries; KRaft's followers **fetch** them, as every Kafka replica does (KIP-595).
+//! The other differences follow from that. A follower reports where its log ends (offset and last fetched
+//! epoch). The leader responds with records, or with the point where the logs diverge, and the follower then
+//! truncates. A follower's next fetch acknowledges the previous response. A leader announces itself with
+//! BeginQuorumEpoch instead of heartbeats, and sends EndQuorumEpoch when it resigns. Followers campaign if
+//! they get no response within the fetch timeout.
 //!
-//! # Who does what
+//! # Roles
 //! | role | on | does |
 //! |---|---|---|
-//! | unattached | vote request | votes, once an epoch, durably, for a log at least as up to date as its own |
+//! | unattached | vote request | votes, once per epoch and durably, for a log at least as up to date as its own |
 //! | unattached, candidate | BeginQuorumEpoch of its epoch | follows |
 //! | unattached, candidate, resigned | election timeout | flushes, campaigns for the next epoch |
-//! | follower | its own time | flushes, fetches from the end of its log |
-//! | follower | the answer to its fetch | appends or truncates, learns the high watermark |
+//! | follower | any time | flushes, fetches from the end of its log |
+//! | follower | the response to its fetch | appends or truncates, learns the high watermark |
 //! | follower | fetch timeout, EndQuorumEpoch | flushes, campaigns for the next epoch |
-//! | candidate | votes of more than half | leads; appends a LeaderChange record; announces itself |
-//! | candidate | rejection with a later epoch | is unattached in that |
-//! | leader | fetch of its epoch | validates the position, counts it, may commit, answers |
+//! | candidate | a majority of votes | leads; appends a LeaderChange record; announces itself |
+//! | candidate | rejection with a later epoch | becomes unattached in that epoch |
+//! | leader | fetch of its epoch | validates the position, counts it, may commit, responds |
 //! | leader | client | appends |
 //! | leader | shutdown, too few fetches, restart | resigns: inert until an election timeout |
-//! | any | vote request or BeginQuorumEpoch of a later epoch | is unattached in that, first of all |
+//! | any | vote request or BeginQuorumEpoch of a later epoch | first becomes unattached in that epoch |
 //!
 //! # How it is modelled
-//! - **Messages.** Votes, fetches and answers are separate messages in flight, a few at a time. They arrive in any
-//!   order, late or never; a bounded number arrives twice. Loss is a step of its own only where it makes room, since
-//!   what never arrives is as good as lost.
-//! - **Requests that last.** A vote request stays in flight, to every voter, until its sender campaigns again; an
-//!   announcement for ever. Neither takes a slot: both follow from what their senders did. So they come late,
-//!   twice, out of order or not at all.
-//! - **Rejections** arrive at once. A late one has the effect of a request that comes late. Fetches that are fenced are
-//!   not answered: an error would say no more than the announcement of the new leader does.
-//! - **Fetches.** One record an answer: a larger one is several that nothing comes between. A fetch that would bring
-//!   nothing is not sent, as a leader would hold it.
-//! - **Disk.** What follows the flush point is lost in a crash, all or nothing. A follower flushes when it fetches, a
-//!   candidate when it campaigns, a leader (which may serve what it is still writing) what it counts itself for.
-//! - **Restart** is one step: a voter that is down is one that does nothing. One that would lose only its high
-//!   watermark is left out.
-//! - **What can never matter again is dropped**: messages that no one would take, requests and winners of epochs that
-//!   all have left behind, a follower's vote (it votes for nobody, and comes back as a follower), flush points once
-//!   nothing more can be lost. States that behave alike are one state.
-//! - **History** is kept where a claim needs it: who won which epoch, what was ever committed, and a stain for steps
-//!   that no state shows ([`state::stain`]).
-//! - **Time.** Timers run out at any time. For liveness alone there is a step after which nothing fails and
-//!   timers behave ([`Bounds::stable_after`]).
+//! - **Messages.** Votes, fetches and responses are separate messages, a few in flight at a time. They arrive
+//!   in any order, late or never; a bounded number arrive twice. Loss is an explicit step only when it frees
+//!   a slot, since a message that never arrives is equivalent to a lost one.
+//! - **Persistent requests.** A vote request stays in flight to every voter until its sender campaigns again,
+//!   and an announcement stays for ever. Neither takes a slot, because both follow from the sender's history.
+//!   So they can arrive late, twice, out of order or never.
+//! - **Rejections** arrive immediately; a late one has the same effect as a late request. Fenced fetches get
+//!   no response, since an error would say no more than the new leader's announcement.
+//! - **Fetches.** Each response carries one record; a larger response is several with nothing in between. A
+//!   fetch that would return nothing is not sent, since the leader would park it.
+//! - **Disk.** A crash loses either everything after the flush point or nothing. A follower flushes when it
+//!   fetches, and a candidate when it campaigns. A leader may serve unflushed records, but flushes what it
+//!   counts itself for.
+//! - **Restart** is one step, because a voter that is down is equivalent to one that does nothing. A restart
+//!   that would lose only the high watermark is left out.
+//! - **Dead state is dropped**, so that equivalent states are merged: messages that no voter would accept,
+//!   requests and winners of epochs that all voters have left, a follower's vote (it grants none, and
+//!   restarts as a follower), and flush points once nothing more can be lost.
+//! - **Ghost variables** record the history that properties need: who won each epoch, what was ever
+//!   committed, and flags for violations that no single state shows ([`state::stain`]).
+//! - **Time.** Timers may expire at any time. For liveness only, there is a step after which faults stop and
+//!   timers are well-behaved ([`Bounds::stable_after`]).
 //!
-//! # What it taught
-//! - A candidate has to flush before it campaigns: otherwise a crash takes the record for which it got a vote that is
-//!   still on its way (E09). Kafka flushes as it appends.
-//! - Given the commit gate and exact correlation, neither side needs the epoch on fetches for safety: a
-//!   position beyond the start of an epoch can only have been reached in that epoch. Both fences are controls;
-//!   A15 shows when they carry weight.
-//! - With a fetch and its answer in one step, Figure 8 cannot happen: see the grain `atomic-fetch`.
+//! # Findings
+//! - A candidate must flush before it campaigns. Otherwise a crash can lose the record for which it was
+//!   granted a vote that is still in flight (E09). Kafka flushes on every append.
+//! - Given the commit gate and exact matching of responses, neither side needs the epoch on fetches for
+//!   safety: a position past the start of an epoch can only have been reached in that epoch. Both fences are
+//!   therefore controls; A15 shows when they matter.
+//! - If a fetch and its response are one step, Figure 8 cannot happen: see the granularity `atomic-fetch`.
 //!
 //! # Sources
 //! KIP-595 (the protocol), KIP-853 (directory ids), Kafka's `QuorumState`, `LeaderState` and `KafkaRaftClient` as
@@ -61,7 +63,7 @@
 //! # What is not modelled
 //! Snapshots and log start offsets; changes of the voter set (KIP-853 beyond identity); observers; pre-vote
 //! (KIP-996); the order of successors in EndQuorumEpoch; batches; the errors of fenced requests; a crash that keeps
-//! part of a tail; a torn or corrupt file; vote requests of all campaigns but each candidate's last; clocks.
+//! part of a tail; a torn or corrupt file; vote requests from a candidate's earlier campaigns; clocks.
 
 mod action;
 mod claims;

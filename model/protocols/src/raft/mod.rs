@@ -1,57 +1,58 @@
-//! Raft as in the paper (Ongaro and Ousterhout, extended version, 5.1 to 5.4), beside KRaft.
+//! Raft as in the paper (Ongaro and Ousterhout, extended version, 5.1 to 5.4), for comparison with KRaft.
 //!
-//! Servers elect a leader for a term by votes; clients give records to the leader; the leader pushes them to its
-//! peers with AppendEntries and commits what a majority holds. The clauses are in `specs/raft.md`.
+//! Servers elect a leader for a term. Clients send records to the leader, which pushes them to its peers with
+//! AppendEntries and commits what a majority holds. The clauses are in `specs/raft.md`.
 //!
 //! | state | on | becomes |
 //! |---|---|---|
-//! | follower, candidate | its election timer runs out | candidate of the next term, votes for itself |
+//! | follower, candidate | election timeout | candidate of the next term, votes for itself |
 //! | candidate | votes of a majority | leader: nextIndex after its log, matchIndex 0, a no-op appended |
 //! | candidate | AppendEntries of its own term | follower |
 //! | any | any message of a later term | follower of that term, without a vote |
 //! | any | crash and restart | follower of its term |
 //!
-//! **Two cures for an entry of an earlier term.** Figure 8 of the paper shows that such an entry may be on a
-//! majority and yet be overwritten. The *commit gate* says that counting commits entries of the leader's own
-//! term only, and the others with them: without it Raft loses what it committed (flaw A01). But with the gate
-//! alone an entry of an earlier term waits for a client to speak, possibly for ever (flaw E18): hence the
-//! *no-op* at the start of a term. The gate is safety, the no-op liveness, and each has its own switch.
-//! KRaft's LeaderChange record and its epoch-gated high watermark are the same two.
+//! **Entries from earlier terms need two rules.** Figure 8 of the paper shows that such an entry can be on a
+//! majority and still be overwritten. The *commit gate* lets a leader commit by counting only entries of its
+//! own term, and earlier ones along with them. Without it Raft loses committed entries (flaw A01). With the
+//! gate alone, an earlier term's entry waits for a client to write, possibly for ever (flaw E18), hence the
+//! *no-op* at the start of each term. The gate provides safety and the no-op liveness; each has its own
+//! switch. KRaft's epoch-gated high watermark and LeaderChange record are the same two rules.
 //!
-//! **Against KRaft.** Raft pushes. A leader keeps nextIndex and matchIndex for each peer and walks nextIndex
-//! back until the logs match, one refusal at a time, where KRaft's followers ask with their own position. An
-//! AppendEntries here carries one entry; a batch is a run of them. That is why Figure 8 shows even at the
-//! coarse grain, in which KRaft's atomic fetch hides it: a push of the old entry alone need not bring the new.
+//! **Compared with KRaft.** A Raft leader keeps nextIndex and matchIndex for each peer, and decrements
+//! nextIndex on each rejection until the logs match, whereas KRaft's followers send their own position. Here
+//! an AppendEntries carries one entry, and a batch is a sequence of them. So Figure 8 shows even at the
+//! coarse granularity, where KRaft's atomic fetch hides it: the old entry can be pushed without the new one.
 //!
-//! **What is left out of the state space, and why nothing is lost by it.**
-//! - A crash and the restart after it are one step: a server that is down is a server that is silent. With all
-//!   rules in force only a leader restarts, and its timer then runs out at once: nothing that a restarted
-//!   follower does is beyond one that was silent.
-//! - A message that is never delivered is lost; losing one is a step where its slot in flight is needed.
-//! - A refusal arrives in the step that refuses, and so does a heartbeat and its answer: neither carries anything
-//!   that could be late but what a later one would say as well. Votes, entries and successes do travel.
-//! - A message of a former term, to a receiver that has moved on, is forgotten: it would be refused, and whoever
-//!   sent it learns of the later term by sending again. So is AppendEntries that its receiver has absorbed.
-//!   A vote of a server that follows the term's leader counts as that leader's; a candidate whom a majority can no
-//!   longer elect is a follower. [`Raft`] does this only while the rules that make it harmless are in force.
-//! - A timer does not run out twice where nobody heard of the term in between.
-//! - Records have no meaning: states that differ by their names only are one under symmetry, as with servers.
+//! **Reductions of the state space, and why they are sound.**
+//! - A crash and the following restart are one step, because a server that is down is equivalent to a silent
+//!   one. With all rules on, only a leader restarts, and it then times out at once: a restarted follower can
+//!   do nothing that a silent one could not.
+//! - A message that is never delivered counts as lost. Loss is an explicit step only when its slot is needed.
+//! - Rejections, heartbeats and their responses are delivered in the step that sends them, because a late one
+//!   says nothing that a later one would not. Votes, entries and successes can be delayed.
+//! - A message from an earlier term than its receiver's is dropped: it would be rejected, and its sender
+//!   learns of the later term by sending again. So is an AppendEntries that its receiver has already
+//!   absorbed. A server that follows the term's leader counts as having voted for it, and a candidate that
+//!   can no longer win counts as a follower. [`Raft`] does this only while the rules that make it sound are
+//!   on.
+//! - A timer does not expire twice unless another server learned of the term in between.
+//! - Record values have no meaning, so symmetry reduction merges states that differ only in them, as it does
+//!   for server names.
 //!
-//! The ghosts are the committed entries with the term that first committed them, the terms that were won, and
-//! bits for steps that broke a rule.
+//! The ghost variables are the committed entries with the term that first committed them, the terms that were
+//! won, and flags for steps that broke a rule.
 //!
-//! **Liveness** is decided for a network that becomes stable at some point: from then on nothing is lost,
-//! doubled or restarted, timers run out only when all is quiet and no one leads, each once a round, and a
-//! term a server is kept in reserve. Clients are silent by then.
+//! **Liveness** assumes that the network eventually becomes stable. From then on no message is lost or
+//! duplicated, no server restarts, and clients are silent. Timers expire only when the system is idle and has
+//! no leader, each once per round, and one term per server is reserved for this phase.
 //!
-//! **Not modelled:** membership changes (6), snapshots (7), clients with sessions and linearizable reads (8), the
-//! pre-vote and leadership transfer of the thesis, batches (one entry a message), heartbeats that arrive late
-//! and, with all rules in force, refusals that do: the refusal that would move nextIndex below matchIndex
-//! (conformance case KH-13) therefore never occurs. commitIndex survives a restart here, as in implementations
-//! that persist it: what was applied, the world has seen. A leader's own entries are on disk when it sends
-//! them. That a success of an earlier term must not be counted is stated (raft/reply/1) but no flaw
-//! shows it: with three servers one acknowledgement is already a commit (a control holds it), and five at
-//! this grain are out of reach.
+//! **Not modelled:** membership changes (6), snapshots (7), client sessions and linearizable reads (8), the
+//! thesis's pre-vote and leadership transfer, batches, late heartbeats and, with all rules on, late
+//! rejections. So the rejection that would move nextIndex below matchIndex (conformance case KH-13) never
+//! occurs. commitIndex survives a restart, as in implementations that persist it, because applied entries
+//! have been observed. A leader's own entries are on disk when it sends them. The clause raft/reply/1 forbids
+//! counting a success from an earlier term, but no flaw shows why: with three servers one acknowledgement is
+//! already a commit (a control checks this), and five servers are too many at this granularity.
 
 use stateright::{Model, Property};
 

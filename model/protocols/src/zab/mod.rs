@@ -2,72 +2,83 @@
 //!
 //! # The protocol
 //!
-//! A leader numbers transactions by **zxids**, an epoch and a counter, and broadcasts them over an ordered link to each follower.
-//! One that a quorum has on disk is committed, and everybody delivers it in order. All the difficulty is in the change of
-//! leaders. A new one first secures an epoch that no quorum has promised to anybody else (*discovery*), then brings a quorum to
-//! exactly its own history (*synchronisation*), and with that commits all of it, whoever began it. Only then it is established
-//! and takes requests (*broadcast*). Each server keeps two epochs on disk: the **accepted** one, a promise to a leader, and the
-//! **current** one, which says whose history it has. Histories are compared by current epoch first: that is Zab's cure for what
-//! Raft calls Figure 8.
+//! A leader numbers transactions with **zxids**, an epoch and a counter, and broadcasts them over an ordered
+//! link to each follower. A transaction is committed once a quorum has it on disk, and every server delivers
+//! it in order. The hard part is changing leaders. A new leader first secures an epoch that no quorum has
+//! accepted from another leader (*discovery*). It then brings a quorum to exactly its own history
+//! (*synchronisation*), which commits all of that history, whoever proposed it. Only then is it established,
+//! and accepts requests (*broadcast*). Each server stores two epochs: the **accepted** epoch is the last that
+//! a leader proposed to it, and the **current** epoch says whose history it has. Histories are compared by
+//! current epoch first, which is Zab's fix for what Raft calls Figure 8.
 //!
-//! # Who does what
+//! # Phases
 //!
 //! | phase of a server | what comes next | and then it is |
 //! |---|---|---|
-//! | `looking` | elected, with a second one that looks; FOLLOWERINFO brings that one's accepted epoch, LEADERINFO leaves | `discovering` |
+//! | `looking` | elected together with another looking server; gets its accepted epoch (FOLLOWERINFO), sends LEADERINFO | `discovering` |
 //! | `looking` | finds a leader; FOLLOWERINFO, LEADERINFO | `registered` |
 //! | `registered` | LEADERINFO: accepts the epoch, on disk, and acknowledges it (ACKEPOCH) | `accepted`; `repeating` if it had accepted it before |
 //! | leader, `discovering` | the first ACKEPOCH that counts: the epoch is its current one | `synchronising` |
 //! | `accepted`, `repeating` | the leader gets its ACKEPOCH, and plans: DIFF, TRUNC or SNAP | `syncing` or `synced`; `looking` if it is ahead of its leader |
-//! | `syncing` | the first packet, where it does something by itself | `synced` |
+//! | `syncing` | the first packet, if it has an effect of its own | `synced` |
 //! | `synced` | NEWLEADER: transactions, then current epoch to disk; ACK | `ready` |
 //! | `ready` | the leader gets that ACK | `joined` |
 //! | leader, `synchronising` | a quorum has joined: its whole history is committed | `established` |
 //! | `joined` | UPTODATE | `serving` |
 //! | `serving` | PROPOSAL, to disk, ACK; COMMIT | |
 //!
-//! Any link may break, any leader give up, at any time and for no reason. A server may crash, and loses what was not on its disk.
+//! Any link may break, and any leader may step down, at any time. A server may crash, losing whatever was not
+//! on its disk.
 //!
 //! # How it is modelled
 //!
-//! - **Two grains.** The fine one has an oracle for the election: of two servers that look, one may lead whose history is at least
-//!   as recent as the other's. `full-election` has fast leader election with rounds, votes and notifications, from every combination of
-//!   small histories, and takes a leader with a follower for established; it is told in `election.rs`.
-//! - **Links.** A link is ordered and a leader's history only grows while it leads. So what is under way follows from where the two ends
-//!   stand: which transactions and commits have reached the learner, and which acknowledgements the leader. Each packet
-//!   arrives in a step of its own, or never. A commit may overtake proposals that were sent before it, which looks like a crash that takes these.
-//! - **What a server has sent when its link ends** could have arrived before, and is dropped with the link. For the same reason the
-//!   learners of a leader that stops look for another one at once.
-//! - **Disk.** A follower flushes what it acknowledges in the step in which it gets it; what it held unflushed would look as if it had not
-//!   come. A leader flushes in a step of its own, and may commit before. A learner writes twice at NEWLEADER, and may crash
-//!   in between ([`Action::CrashInSync`]).
-//! - **Restarts** are counted, and only those that lose something: any other is as good as a broken link.
-//! - **Snapshots.** A leader sends one where ZooKeeper must, and a bounded number of times where its log might not reach back.
-//! - **History** is kept where a claim needs it: the longest that was ever delivered, the epochs that were acknowledged and established,
-//!   and a stain for steps that no state shows ([`state::stain`]).
-//! - **Time.** For liveness alone there is a step after which nothing fails, and servers are patient.
+//! - **Two granularities.** The fine one replaces the election with an oracle: of two looking servers, one
+//!   may lead if its history is at least as recent as the other's. `full-election` models fast leader
+//!   election with rounds, votes and notifications, from every combination of small histories, and treats a
+//!   leader with a follower as established; see `election.rs`.
+//! - **Links.** A link is ordered, and a leader's history only grows while it leads. So the packets in flight
+//!   follow from the positions of the two ends: which transactions and commits have reached the learner, and
+//!   which acknowledgements have reached the leader. Each packet arrives in its own step, or never. A commit
+//!   may overtake earlier proposals, which is equivalent to a crash that loses them.
+//! - **Packets in flight when a link ends** are dropped; other behaviours cover their arriving first. For the
+//!   same reason, the learners of a leader that stops start looking at once.
+//! - **Disk.** A follower flushes what it acknowledges in the step in which it receives it, since unflushed
+//!   data is equivalent to data not yet received. A leader flushes in a separate step, and may commit before
+//!   that. A learner writes twice at NEWLEADER, and may crash in between ([`Action::CrashInSync`]).
+//! - **Restarts** are bounded, and only those that lose something are modelled: any other is equivalent to a
+//!   broken link.
+//! - **Snapshots.** A leader sends one whenever ZooKeeper must, and a bounded number of times when its log
+//!   might not reach back far enough.
+//! - **Ghost variables** record the history that properties need: the longest sequence ever delivered, the
+//!   epochs that were acknowledged and established, and flags for violations that no single state shows
+//!   ([`state::stain`]).
+//! - **Time.** For liveness only, there is a step after which faults stop and servers no longer time out
+//!   early.
 //!
-//! # What it taught
+//! # Findings
 //!
-//! - **Safety does not rest on the election.** With an oracle that lets anybody lead every claim holds: discovery turns
-//!   away whoever is ahead of its leader (control `anybody-may-lead`). The election is there for liveness.
-//! - An epoch **may** be proposed twice: a leader that nobody answered is followed by one that never heard of it. What holds is
-//!   that no epoch is proposed that a quorum has acknowledged.
-//! - ZooKeeper truncates a follower that comes back to what is *committed*, and sends it again what is not. Its old
-//!   acknowledgement still counts then: C35, found here.
+//! - **Safety does not depend on the election.** With an oracle that lets any server lead, every property
+//!   holds, because discovery rejects any learner that is ahead of its leader (control `anybody-may-lead`).
+//!   The election is needed for liveness.
+//! - An epoch **may** be proposed twice: a leader that got no response can be followed by one that never
+//!   heard of it. What does hold is that no epoch is proposed again once a quorum has acknowledged it.
+//! - ZooKeeper truncates a returning follower to the *commit point* and resends the rest, but still counts
+//!   its old acknowledgement. That is C35, found by this model.
 //!
 //! # Sources
 //!
-//! Junqueira, Reed, Serafini, *Zab: High-performance broadcast for primary-backup systems* (DSN 2011); ZooKeeper's wiki on Zab 1.0;
-//! its FastLeaderElection, Leader, LearnerHandler, Learner and Follower as of July 2026, and the history of their mistakes; the
-//! TLA+ specifications in its repository, for their invariants and the ambiguities that they found. The clauses are `specs/zab.md`.
+//! Junqueira, Reed, Serafini, *Zab: High-performance broadcast for primary-backup systems* (DSN 2011);
+//! ZooKeeper's wiki on Zab 1.0; its FastLeaderElection, Leader, LearnerHandler, Learner and Follower as of
+//! July 2026, and their bug history; the TLA+ specifications in its repository, for their invariants and the
+//! ambiguities that they found. The clauses are in `specs/zab.md`.
 //!
 //! # What is not modelled
 //!
-//! Observers and weights; reconfiguration; more than three servers, so that a leader and one learner are always a quorum; what a
-//! transaction does, and sessions (they are the coordination service's, not Zab's); lost histories and half-written epoch files; a
-//! crash that keeps a part of what was not flushed; timeouts, except as patience; in the full election late notifications beyond
-//! what their senders would still say, and restarts that forget the round.
+//! Observers and weights; reconfiguration; more than three servers (so a leader and one learner are always a
+//! quorum); the content of transactions, and sessions, which belong to the coordination service; lost
+//! histories and half-written epoch files; a crash that keeps part of the unflushed data; the length of
+//! timeouts. The full election omits late notifications that their senders would no longer send, and restarts
+//! that forget the round.
 
 mod action;
 mod claims;

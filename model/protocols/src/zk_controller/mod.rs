@@ -1,5 +1,5 @@
-//! Kafka's controller in the ZooKeeper era: one broker elected through an ephemeral node, who elects the leaders
-//! of all partitions.
+//! Kafka's controller in the ZooKeeper era: one broker, elected through an ephemeral node, that elects the
+//! leaders of all partitions.
 //!
 //! # The protocol
 //!
@@ -7,51 +7,57 @@
 //! version), `/brokers/ids/N` (ephemeral, one for each live broker) and the state of every partition: leader,
 //! leader epoch, ISR, each with the version of its node.
 //!
-//! Every broker registers, and then tries to create `/controller`. The first one wins; in the same transaction it
-//! increments `/controller_epoch`, and the new value is the epoch by which it acts. The others watch
-//! `/controller` and try again when it goes. The winner **restores**: it reads the live brokers, which it
-//! watches, and all partitions, and sends everybody what it found. When a broker's node vanishes it elects new
-//! leaders for every partition that the broker led, from the live members of the ISR, one conditional
-//! transaction a partition, and sends the brokers the outcome.
+//! Every broker registers, and then tries to create `/controller`. The first one wins. In the same
+//! transaction it increments `/controller_epoch`, and uses the new value as its epoch. The others watch
+//! `/controller` and try again when it is deleted. The winner **restores** its state: it reads and watches
+//! the live brokers, reads all partitions, and sends every broker what it found. When a broker's node
+//! disappears, the controller elects a new leader for each partition that the broker led, from the live
+//! members of the ISR. It writes one conditional transaction per partition, and sends the brokers the result.
 //!
-//! A controller whose session expires is **deposed** and may not know: its client gets a new session, through
-//! which its requests reach the tree again, before its own logic hears that the old one is over. This zombie is
-//! stopped at two fences. In the tree its transactions are refused, because they depend on the version of
-//! `/controller_epoch`; at the brokers its requests are refused, by those that have heard from its successor.
+//! A controller whose session expires is **deposed**, and may not know it. Its client gets a new session,
+//! through which its requests reach the tree again, before the controller's logic learns of the expiry. Two
+//! fences stop this zombie. The tree rejects its transactions, because they are conditional on the version of
+//! `/controller_epoch`. Brokers that have heard from its successor reject its requests.
 //!
-//! # Who does what
+//! # Phases
 //!
 //! | phase of a broker | what it does next | and then is |
 //! |---|---|---|
-//! | `standby` (and registered) | tries to create `/controller` | `won`, or `beaten`; disconnected if the answer is lost |
-//! | `beaten` | asks whether `/controller` exists, and watches it | `watching`, or `standby` if it has gone meanwhile |
-//! | `watching` | nothing; the service sends the event when `/controller` goes | `woken` |
+//! | `standby` (and registered) | tries to create `/controller` | `won`, or `beaten`; disconnected if the response is lost |
+//! | `beaten` | checks that `/controller` exists, and watches it | `watching`, or `standby` if it has been deleted |
+//! | `watching` | nothing; the service sends the event when `/controller` is deleted | `woken` |
 //! | `woken` | gets the event | `standby` |
 //! | `won` | reads brokers and partitions from the tree | `active` |
-//! | `active` | elects, sends, looks at the brokers again when they changed | `standby` if it is refused for its epoch, or learns of a new session |
+//! | `active` | elects, sends, rereads the brokers when they change | `standby` if its epoch is rejected, or it learns of a new session |
 //!
-//! Beside the race every broker takes requests, remembers the largest controller epoch and, of each partition, the
-//! latest leader epoch; and a leader may drop a replica from its ISR by a conditional write of its own, so that
-//! what the controller knows of a partition can be out of date ([`Action::Shrink`]).
+//! Apart from the race, every broker handles requests, and remembers the largest controller epoch and each
+//! partition's latest leader epoch. A leader may drop a replica from its ISR with its own conditional write,
+//! so the controller's view of a partition can be stale ([`Action::Shrink`]).
 //!
-//! Links, sessions and ephemeral nodes are those of [`coordination`](crate::coordination). The event of a watch is a
-//! message: the phase `woken` for `/controller`, the flag [`BROKERS_CHANGED`] for `/brokers/ids`. Requests to
-//! brokers travel in slots, in any order; a crash of the receiver loses them. A broker that comes back is
-//! known by the creation id of its node (its broker epoch), not by its number: what comparing creation ids would
-//! tell is kept as a bit for each controller and broker.
+//! Links, sessions and ephemeral nodes come from [`coordination`](crate::coordination). A watch event is a
+//! message: the phase `woken` for `/controller`, and the flag [`BROKERS_CHANGED`] for `/brokers/ids`.
+//! Requests to brokers are held in slots and arrive in any order; they are lost if the receiver crashes. A
+//! restarted broker is recognised by its node's creation id (its broker epoch), not by its id. The result of
+//! comparing creation ids is stored as one bit per controller and broker.
 //!
-//! # What is claimed
+//! # Properties
 //!
-//! Safety: a deposed controller changes nothing (`controller-fence`), epochs belong to one controller
-//! (`controller-epoch-unique`), two of them believe only if one has lost its session (`controller-belief`), one
-//! leader for each partition and leader epoch (`partition-leader-unique`), elected from the ISR
-//! (`leader-from-isr`), leader epochs only grow (`leader-epoch-monotone`), ephemeral nodes have live sessions
-//! (`ephemeral-session`), who believes that it is registered is (`registration`). Liveness: once faults stop, some
-//! broker is the controller, and every partition whose ISR has a live member is led.
+//! Safety:
+//! - `controller-fence`: a deposed controller changes nothing.
+//! - `controller-epoch-unique`: each epoch belongs to one controller.
+//! - `controller-belief`: if two brokers believe that they are the controller, one has lost its session.
+//! - `partition-leader-unique`, `leader-from-isr`: each partition has one leader per leader epoch, elected
+//!   from the ISR.
+//! - `leader-epoch-monotone`: leader epochs never decrease.
+//! - `ephemeral-session`: ephemeral nodes have live sessions.
+//! - `registration`: a broker that believes it is registered really is.
 //!
-//! `controller-fence` is meant place by place: in the tree from the successor's win on, at a broker from the first
-//! request of the successor on that this life of the broker has accepted. A broker that has not heard from the
-//! successor still obeys the predecessor, in Kafka as in this model.
+//! Liveness: once faults stop, some broker is the controller, and every partition whose ISR has a live member
+//! has a leader.
+//!
+//! `controller-fence` applies to each place separately: to the tree once the successor has won, and to a
+//! broker once its current incarnation has accepted a request from the successor. As in Kafka, a broker that
+//! has not heard from the successor still obeys the predecessor.
 //!
 //! # Sources
 //!
@@ -61,15 +67,16 @@
 //!
 //! # What is not modelled
 //!
-//! - Logs. Who is in the ISR is given, it only ever shrinks, and any member of it will do (see [`isr`](crate::isr)).
-//! - A new controller reads the tree in one step. Later changes of the brokers reach it by the watch that it sets
-//!   before it reads, later changes of a partition by the refusal of its conditional write.
+//! - Logs. The ISR is given and only shrinks, and any member may be elected (see [`isr`](crate::isr)).
+//! - A new controller reads the tree in one step. It learns of later broker changes through the watch that it
+//!   sets before reading, and of later partition changes when its conditional write is rejected.
 //! - UpdateMetadata, StopReplica, controlled shutdown, reassignment, topic deletion, unclean election.
-//! - Requests are lost only with a crash of their receiver and never duplicated: a controller sends again until the
-//!   broker's node vanishes, and a duplicate has a leader epoch that the broker knows already.
-//! - Requests that are refused go unanswered, and a zombie learns of its deposition from the tree or its session.
-//! - An outage of the whole service: here it would be many expiries, which are modelled one by one.
-//! - The broker epoch in requests (KIP-380's second half): a request to a former life of a broker dies with it.
+//! - Requests are lost only when their receiver crashes, and are never duplicated: a controller retries until
+//!   the broker's node disappears, and a duplicate has a leader epoch that the broker already knows.
+//! - Rejected requests get no response. A zombie learns that it is deposed from the tree or its session.
+//! - An outage of the whole service, which here would be many separate expiries.
+//! - The broker epoch in requests (the second half of KIP-380): a request to a broker's former incarnation is
+//!   lost with it.
 
 mod action;
 mod claims;

@@ -2,50 +2,53 @@
 //!
 //! # The protocol
 //!
-//! Every candidate creates one **offer**, an ephemeral sequential node below `/election`. The service numbers
-//! offers as they come, and never gives a number twice; since offers vanish with their sessions, the numbers
-//! that remain have gaps. Whoever owns the smallest number leads. Every other candidate watches the offer just
-//! below its own, and no other: when that goes, exactly one candidate is woken, and it does not conclude
-//! anything from that, but reads the children again.
+//! Every candidate creates one **offer**, an ephemeral sequential node under `/election`. The service numbers
+//! offers in order and never reuses a number. Offers are deleted with their sessions, so the remaining
+//! numbers have gaps. The owner of the smallest number leads. Every other candidate watches only the offer
+//! just below its own. When that is deleted, exactly one candidate is woken, and it reads the children again
+//! before it decides anything.
 //!
-//! Nothing here keeps two candidates from *believing* that they lead. A leader that stops for longer than
-//! its session (a collector's pause, a laptop's lid) is deposed without a chance to hear of it, and wakes up
-//! where it stopped. The window cannot be closed by the service; it is made harmless by the **resource** that
-//! the leader works on, which remembers the largest creation id that it has been shown and turns away what
-//! comes with a smaller one.
+//! Nothing here stops two candidates from *believing* that they lead. A leader that pauses for longer than
+//! its session timeout (a garbage collection, a suspended laptop) is deposed without knowing, and resumes
+//! where it stopped. The service cannot close this window. The **resource** that the leader works on makes it
+//! harmless: it remembers the largest creation id that it has seen, and rejects smaller ones.
 //!
-//! # Who does what
+//! # Phases
 //!
 //! | phase of a candidate | what it does next | and then is |
 //! |---|---|---|
-//! | `idle` | looks for an offer of its own session, creates one if there is none | `offered`; `idle` and disconnected if the answer is lost |
+//! | `idle` | looks for an offer of its own session, creates one if there is none | `offered`; `idle` and disconnected if the response is lost |
 //! | `offered` | reads the children | `leading` if its own is the smallest, else `listed` with the offer just below |
-//! | `listed` | asks whether that offer exists, and watches it, in one request | `waiting`, or `offered` if it has gone meanwhile |
-//! | `waiting` | nothing; the service sends the event when the offer goes | `woken` |
+//! | `listed` | checks that this offer exists, and watches it, in one request | `waiting`, or `offered` if it has been deleted |
+//! | `waiting` | nothing; the service sends the event when the offer is deleted | `woken` |
 //! | `woken` | gets the event | `offered` |
 //! | `leading` | writes to the resource; may resign | `leaving` |
-//! | `leaving` | deletes its offer (it no longer believes) | `idle` |
+//! | `leaving` | deletes its offer (it has already stopped leading) | `idle` |
 //!
-//! In any phase the candidate may stop ([`Action::Pause`]), lose its connection, crash; a session that is
-//! not attended may be ended by the service ([`Action::Expire`]). The **whole service** may stop
-//! ([`Action::Outage`]); when it returns, either all sessions have survived or, after a long collection or an
-//! election of its own, every one of them is over at once: the **session storm** ([`Action::Return`]).
+//! In any phase a candidate may pause ([`Action::Pause`]), lose its connection or crash, and the service may
+//! expire an unattended session ([`Action::Expire`]). The **whole service** may stop ([`Action::Outage`]).
+//! When it returns ([`Action::Return`]), either all sessions have survived or, after a long garbage
+//! collection or its own election, all have expired at once: a **session storm**.
 //!
-//! The link between candidate and service, and why no session numbers are needed, is told in
-//! [`coordination`](crate::coordination). A watch that has fired is a message in flight (`woken`), sent in one
-//! step, delivered in another, lost with the connection. `getChildren` is a read whose answer is used later:
-//! anything may happen between `listed` and the watch.
+//! [`coordination`](crate::coordination) describes the link between a candidate and the service, and why no
+//! session ids are needed. A watch that has fired is a message in flight (`woken`): it is sent in one step,
+//! delivered in another, and lost with the connection. The result of `getChildren` is used in a later step,
+//! so anything may happen between `listed` and the watch.
 //!
-//! # What is claimed
+//! # Properties
 //!
-//! Safety: once the resource has accepted a newer leader, it accepts nothing of an older (`mutual-exclusion`);
-//! two candidates believe at once only if one of them has no live session (`belief`); an ephemeral node implies
-//! a live session (`ephemeral-session`); a deletion wakes at most one (`no-herd`); numbers are never reused
-//! (`sequence-unique`); a session has one offer at most (`single-offer`). Liveness: once faults stop, with a
-//! candidate alive, some candidate leads (`leader-eventually`).
+//! Safety:
+//! - `mutual-exclusion`: once the resource has accepted a newer leader, it accepts nothing from an older one.
+//! - `belief`: if two candidates believe that they lead, one has no live session.
+//! - `ephemeral-session`: every ephemeral node has a live session.
+//! - `no-herd`: a deletion wakes at most one candidate.
+//! - `sequence-unique`: numbers are never reused.
+//! - `single-offer`: a session has at most one offer.
 //!
-//! No fault is counted: connections are lost, processes paused, crashed and expired any number of times. Only
-//! offers (sequence numbers) and session storms are bounded.
+//! Liveness (`leader-eventually`): once faults stop, some candidate leads, if any is alive.
+//!
+//! Lost connections, pauses, crashes and expiries are unlimited. Only offers (sequence numbers) and session
+//! storms are bounded.
 //!
 //! # Sources
 //!
@@ -56,14 +59,14 @@
 //!
 //! # What is not modelled
 //!
-//! - The service is one atomic state machine; its servers and their agreement are Zab's business. A client
-//!   never reads from a server that lags.
-//! - A request and its answer are one step, except for the create, whose answer may be lost. A request whose
-//!   effect is idempotent is simply made again.
-//! - A write to the resource is one step. A write that dawdles on the way is the same to the resource as a
-//!   leader that dawdles before sending it.
-//! - Fencing by the resource is all or nothing: a resource without memory of its token is flaw D01.
-//! - Time. Any unattended session may expire at any moment, none has to, until faults stop.
+//! - The service's servers: it is one atomic state machine, and their agreement is left to Zab. A client
+//!   never reads from a lagging server.
+//! - A request and its response are one step, except for create, whose response may be lost. An idempotent
+//!   request is simply retried.
+//! - A write to the resource is one step. To the resource, a delayed write is the same as a leader that
+//!   pauses before sending it.
+//! - Partial fencing. A resource that does not remember tokens is flaw D01.
+//! - Time. Until faults stop, any unattended session may expire at any moment, but none has to.
 
 mod claims;
 mod flaws;

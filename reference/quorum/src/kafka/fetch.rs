@@ -87,7 +87,7 @@ pub fn quorum(asked: &FetchRequest, speaker: &Speaker) -> fetch::FetchRequest {
 pub fn quorum_asked(request: fetch::FetchRequest) -> Result<FetchRequest, Untranslatable> {
     let of = || elsewhere("Fetch");
     let (id, _) =
-        fetcher(&request).ok_or_else(|| Untranslatable("Fetch does not say who fetches".to_owned()))?;
+        fetcher(&request).ok_or_else(|| Untranslatable("Fetch does not identify its sender".to_owned()))?;
     let max_wait_ms = unsigned(request.max_wait_ms);
     let is_metadata = is_of_metadata(&request);
     let mut topics = request.topics.into_iter();

@@ -224,7 +224,7 @@ pub fn asked_located(
             read!(FetchSnapshotRequest, FetchSnapshotResponse, FetchSnapshot, fetch::snapshot_asked)
         }
         other => untranslatable(format!(
-            "{} is none of the APIs of a quorum: Vote, BeginQuorumEpoch, EndQuorumEpoch, Fetch and FetchSnapshot",
+            "{} is not a quorum API; expected Vote, BeginQuorumEpoch, EndQuorumEpoch, Fetch or FetchSnapshot",
             other.name()
         )),
     }

@@ -186,7 +186,7 @@ impl<D: Disk> QuorumLog<D> {
         self.incoming_voters = match voters {
             Ok(voters) => voters,
             Err(why) => {
-                let report = format!("dropped what {from} answered on the quorum's log: {why}");
+                let report = format!("dropped a response from {from} on the quorum's log: {why}");
                 self.left.push_back(Left::Report(report));
                 return self.handle(now, quorum::Input::Failed { to: from, request });
             }

@@ -59,7 +59,7 @@ pub struct Stopped;
 
 impl fmt::Display for Stopped {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("the member has stopped: see why it did, and ask another")
+        f.write_str("the member has stopped: check why, and use another member")
     }
 }
 
@@ -307,7 +307,7 @@ impl<S: StateMachine> Member<S> {
         let mut ended = self.ended.clone();
         match ended.wait_for(Option::is_some).await {
             Ok(end) => end.clone().unwrap_or(Ok(())),
-            Err(_) => Err("the member's thread panicked: its last words are on standard error".to_owned()),
+            Err(_) => Err("the member's thread panicked: see standard error".to_owned()),
         }
     }
 }
