@@ -24,7 +24,7 @@ use highwater_wire::{ErrorCode, Request, Str};
 use crate::client::{self, name};
 use crate::records::Draft;
 use crate::system::Cluster;
-use crate::wire::{CONSUMER, Door, LATEST, Silence, Wire};
+use crate::wire::{CONSUMER, LATEST, Listener, Silence, Wire};
 
 /// The newest versions that ask about one group, and name topics by name.
 const FIND_ONE_COORDINATOR: i16 = 3;
@@ -56,7 +56,7 @@ fn check(code: i16) -> Result<(), Fault> {
 }
 
 fn no_partition() -> Fault {
-    Fault::InDoubt("the answer names no partition".to_owned())
+    Fault::InDoubt("the response names no partition".to_owned())
 }
 
 /// Version 0 of the consumer protocol: a subscription to one topic, or with `is_assignment` the assignment of its partition 0.
@@ -75,7 +75,7 @@ impl Cluster {
         what: impl AsyncFnOnce(&mut Wire) -> Result<T, Fault>,
     ) -> Result<T, Fault> {
         let done = self.of_node(node, async |wire| what(wire).await.map(Some))?;
-        done.ok_or_else(|| Fault::Refused(format!("{node} does not run")))
+        done.ok_or_else(|| Fault::Refused(format!("{node} is not running")))
     }
 
     fn request<R: Request + Clone>(
@@ -185,7 +185,7 @@ impl Applications for Cluster {
         let producer = Some((sequence.producer, sequence.epoch, sequence.number));
         let draft = Draft { value, time: client::now(), padding: 0, producer };
         self.at(node, async |wire| {
-            let connection = wire.connect(node, Door::Broker).await.map_err(Silence::fault)?;
+            let connection = wire.connect(node, Listener::Broker).await.map_err(Silence::fault)?;
             client::send(&connection, &topic, Acks::All, &draft, within).await.or_else(|error| {
                 match error.code() {
                     Some(ErrorCode::DUPLICATE_SEQUENCE_NUMBER) => Ok(None),

@@ -36,7 +36,7 @@ use highwater_wire::{ErrorCode, Request, Str};
 use crate::client::{FETCH_BYTES, FETCH_WAIT_MS, milliseconds, name};
 use crate::records::Stored;
 use crate::wire::{
-    ANY_REPLICA, CONSUMER, Door, EARLIEST, FETCH_BY_NAME, LATEST, METADATA_TOPIC, Silence, Wire,
+    ANY_REPLICA, CONSUMER, EARLIEST, FETCH_BY_NAME, LATEST, Listener, METADATA_TOPIC, Silence, Wire,
 };
 
 /// As whom the metadata log is read: an id that no node of a cluster under test has. The quorum takes it for one more observer.
@@ -53,12 +53,12 @@ fn refused(code: i16) -> Answer {
 }
 
 fn empty<T>(node: Member) -> Result<T, Fault> {
-    Err(Fault::Broken(format!("found an empty answer of {node}")))
+    Err(Fault::Broken(format!("found an empty response from {node}")))
 }
 
 fn short(number: i64) -> Result<i32, Fault> {
     i32::try_from(number)
-        .map_err(|_| Fault::Unsupported(format!("an epoch of {number}: it has 32 bits with a sign")))
+        .map_err(|_| Fault::Unsupported(format!("epoch {number}: it does not fit a signed 32-bit integer")))
 }
 
 fn maybe(number: Option<i64>) -> Result<i32, Fault> {
@@ -76,7 +76,8 @@ fn heard(node: Member, all: i16, of_log: Option<i16>) -> Result<Answer, Fault> {
 
 /// The clients' records of these bytes, as far as whole batches are there; and the offset behind the last.
 fn records(bytes: &[u8]) -> Result<(Vec<Stored>, Option<i64>), Fault> {
-    crate::records::read(bytes).map_err(|error| Fault::Broken(format!("an answer has batches with {error}")))
+    crate::records::read(bytes)
+        .map_err(|error| Fault::Broken(format!("a response has invalid batches: {error}")))
 }
 
 /// What a fetch says of its one partition.
@@ -106,7 +107,7 @@ impl Wire {
         topic: &str,
         question: &Question,
     ) -> Result<Answer, Fault> {
-        self.connect(node, Door::Broker).await.map_err(Silence::fault)?;
+        self.connect(node, Listener::Broker).await.map_err(Silence::fault)?;
         self.offers_question(question)?;
         match question {
             Question::Fetch { reader, epoch, offset, last_epoch, broker_epoch, .. } => {
@@ -120,7 +121,7 @@ impl Wire {
                 let replica_id = reader.map_or(Ok(CONSUMER), |reader| self.broker_id(reader))?;
                 let replica = ReplicaState { replica_id, replica_epoch: broker_epoch.unwrap_or(-1) };
                 let topic_id = self.topic_id(node, topic).await?;
-                self.probe_fetch(node, Door::Broker, (topic, topic_id), part, replica).await
+                self.probe_fetch(node, Listener::Broker, (topic, topic_id), part, replica).await
             }
             Question::EndOffset { epoch, current, .. } => {
                 let partitions = vec![OffsetForLeaderPartition {
@@ -218,7 +219,8 @@ impl Wire {
                 };
                 let replica_id = self.broker_id(reader.unwrap_or(node))?;
                 let replica = ReplicaState { replica_id, replica_epoch: -1 };
-                self.probe_fetch(node, Door::Controller, (&METADATA_LOG, METADATA_TOPIC), part, replica).await
+                self.probe_fetch(node, Listener::Controller, (&METADATA_LOG, METADATA_TOPIC), part, replica)
+                    .await
             }
             Question::BeginEpoch { from, epoch } => {
                 let part = begin::PartitionData {
@@ -272,20 +274,20 @@ impl Wire {
         node: Member,
         request: &R,
     ) -> Result<R::Response, Fault> {
-        self.knock(node, Door::Controller, request, i16::MAX, None).await.map_err(Silence::fault)
+        self.send_to(node, Listener::Controller, request, i16::MAX, None).await.map_err(Silence::fault)
     }
 
     async fn topic_id(&mut self, node: Member, topic: &str) -> Result<Uuid, Fault> {
         let answer = self.metadata(node, Some(topic)).await.map_err(Silence::fault)?;
         let found = answer.topics.into_iter().next().filter(|topic| topic.error_code == 0);
-        let unknown = || Fault::InDoubt(format!("{node} knows no topic {topic}"));
+        let unknown = || Fault::InDoubt(format!("{node} does not know the topic {topic}"));
         found.map(|topic| topic.topic_id).ok_or_else(unknown)
     }
 
     async fn fetch_once(
         &mut self,
         node: Member,
-        door: Door,
+        listener: Listener,
         (topic, topic_id): (&str, Uuid),
         part: FetchPartition,
         replica_state: ReplicaState,
@@ -295,12 +297,12 @@ impl Wire {
         let replica_id = replica_state.replica_id;
         let mut request =
             FetchRequest { replica_id, max_bytes: FETCH_BYTES, topics, replica_state, ..Default::default() };
-        if let Some(bytes) = self.settings.fetch_bytes.filter(|_| door == Door::Broker) {
+        if let Some(bytes) = self.settings.fetch_bytes.filter(|_| listener == Listener::Broker) {
             // Far longer than the probe waits: a broker that holds the fetch back has not answered.
             (request.min_bytes, request.max_wait_ms) = (bytes, 30_000);
         }
         let highest = if topic_id == Uuid::ZERO { FETCH_BY_NAME } else { i16::MAX };
-        let answer = self.knock(node, door, &request, highest, None).await.map_err(Silence::fault)?;
+        let answer = self.send_to(node, listener, &request, highest, None).await.map_err(Silence::fault)?;
         if answer.error_code != 0 {
             return Ok(Err(answer.error_code));
         }
@@ -311,14 +313,14 @@ impl Wire {
     async fn probe_fetch(
         &mut self,
         node: Member,
-        door: Door,
+        listener: Listener,
         topic: (&str, Uuid),
         part: FetchPartition,
         replica: ReplicaState,
     ) -> Result<Answer, Fault> {
         let from = part.fetch_offset;
-        match self.fetch_once(node, door, topic, part, replica).await? {
-            Ok(found) => fetched(&found, from, door == Door::Broker),
+        match self.fetch_once(node, listener, topic, part, replica).await? {
+            Ok(found) => fetched(&found, from, listener == Listener::Broker),
             Err(code) => Ok(refused(code)),
         }
     }
@@ -327,11 +329,12 @@ impl Wire {
         let Question::AlterPartition { from, leader_epoch, partition_epoch, broker_epoch, isr, .. } =
             question
         else {
-            return Err(Fault::Broken(format!("{question} is no AlterPartition")));
+            return Err(Fault::Broken(format!("{question} is not an AlterPartition")));
         };
         let image = self.image(node).await?;
         let topic_id = image.topic_id(topic);
-        let topic_id = topic_id.ok_or_else(|| Fault::InDoubt(format!("{node} knows no topic {topic}")))?;
+        let topic_id =
+            topic_id.ok_or_else(|| Fault::InDoubt(format!("{node} does not know the topic {topic}")))?;
         let registered = |id: i32| image.broker(NodeId(id)).map_or(-1, |broker| broker.epoch);
         let mut members = Vec::new();
         for member in isr {
@@ -441,7 +444,8 @@ impl Wire {
     /// What the metadata log says that a node leads.
     async fn image(&mut self, node: Member) -> Result<Image, Fault> {
         let known = self.controller(node).await?;
-        let (leader, epoch) = known.ok_or_else(|| Fault::InDoubt(format!("{node} knows no controller")))?;
+        let (leader, epoch) =
+            known.ok_or_else(|| Fault::InDoubt(format!("{node} does not know of a controller")))?;
         Ok(self.metadata_log(leader, epoch).await?.0)
     }
 
@@ -462,7 +466,7 @@ impl Wire {
             };
             let replica = ReplicaState { replica_id: OBSERVER, replica_epoch: -1 };
             let found = match self
-                .fetch_once(node, Door::Controller, (&METADATA_LOG, METADATA_TOPIC), part, replica)
+                .fetch_once(node, Listener::Controller, (&METADATA_LOG, METADATA_TOPIC), part, replica)
                 .await?
             {
                 Ok(found) if found.error_code == 0 => found,
@@ -471,7 +475,7 @@ impl Wire {
                 }
             };
             if found.snapshot_id.end_offset >= 0 || found.diverging_epoch.end_offset >= 0 {
-                return Err(unreadable(&"it begins with a snapshot, or is another now"));
+                return Err(unreadable(&"it begins with a snapshot, or has diverged"));
             }
             let start = found.log_start_offset.max(0);
             let mut end = at;

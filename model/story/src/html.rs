@@ -45,13 +45,13 @@ struct State {
     loop_begins: bool,
     last: bool,
     classes: String,
-    events: Vec<Told>,
+    events: Vec<EventText>,
     lanes: Vec<Card>,
     json: String,
 }
 
 /// An event in words.
-struct Told {
+struct EventText {
     class: &'static str,
     sign: char,
     what: String,
@@ -121,8 +121,8 @@ impl Page {
             diagram: svg::draw(story, &layout(story, &Frame { standalone: false, ..Frame::default() })),
             states,
             loop_back: repeat.map(|repeat| match repeat {
-                Repeat::Steps { first, .. } => format!("And on from step {first}, for ever."),
-                Repeat::Stays => "And so it stays, for ever.".to_string(),
+                Repeat::Steps { first, .. } => format!("Repeats from step {first} for ever."),
+                Repeat::Stays => "The state never changes again.".to_string(),
             }),
             loop_step: repeat.and_then(|repeat| match repeat {
                 Repeat::Steps { first, .. } => Some(first),
@@ -158,7 +158,7 @@ impl State {
                 Event::Receive { .. } => post.ended_at_once(moment),
                 _ => false,
             };
-            (!told_by_the_other).then(|| Told::of(story, event, post.at(moment), at_once.is_some()))
+            (!told_by_the_other).then(|| EventText::of(story, event, post.at(moment), at_once.is_some()))
         });
         Self {
             index,
@@ -175,7 +175,7 @@ impl State {
     }
 }
 
-impl Told {
+impl EventText {
     fn of(story: &Story, event: &Event, post: Option<(&Message<'_>, Option<End>)>, at_once: bool) -> Self {
         let name = |lane: &usize| words::clean(&words::lane_name(story, *lane)).into_owned();
         let text = |text: &str| words::clean(text).into_owned();
@@ -188,7 +188,7 @@ impl Told {
                 class: "send",
                 sign: if at_once { '⇒' } else { '→' },
                 what: if at_once {
-                    format!("{} to {}, at once", name(from), name(to))
+                    format!("{} to {}, delivered immediately", name(from), name(to))
                 } else {
                     format!("{} sends to {}", name(from), name(to))
                 },
@@ -308,7 +308,7 @@ impl Log {
             add(!flushed, "unflushed");
             add(offset >= kept as u64, "fresh");
             let mut title = format!("offset {offset}, epoch {}", record.epoch);
-            title.push_str(if committed { ", committed as far as known here" } else { "" });
+            title.push_str(if committed { ", known here to be committed" } else { "" });
             title.push_str(if flushed { "" } else { ", not on disk" });
             Record { class, value: words::clean(&record.value).into_owned(), epoch: record.epoch, title }
         };
@@ -318,7 +318,7 @@ impl Log {
                 class: "cut".to_string(),
                 value: words::clean(&cut.value).into_owned(),
                 epoch: cut.epoch,
-                title: format!("was at offset {offset}, epoch {}; cut off in this step", cut.epoch),
+                title: format!("was at offset {offset}, epoch {}; truncated in this step", cut.epoch),
             });
         }
         let mut caption: Vec<String> = vec![format!("end {end}")];

@@ -2,7 +2,7 @@
 
 use highwater_core::zab::{Packet, RoleName};
 use highwater_model::check::Walk;
-use highwater_model::trace::{Event as Told, Lane, LaneView, Mark, Storyboard};
+use highwater_model::trace::{Event as StoryEvent, Lane, LaneView, Mark, Storyboard};
 
 use super::ZabCores;
 use super::server::{Event, Message, Server, id_of};
@@ -21,9 +21,10 @@ impl Storyboard for ZabCores {
         views.zip(self.all(state)).map(named).collect()
     }
 
-    fn narrate(&self, before: &State, action: &Action, after: &State) -> Vec<Told> {
+    fn narrate(&self, before: &State, action: &Action, after: &State) -> Vec<StoryEvent> {
         let mut events = Vec::new();
-        let note = |lane: u8, mark, text: &str| Told::Note { lane: lane.into(), mark, text: text.to_owned() };
+        let note =
+            |lane: u8, mark, text: &str| StoryEvent::Note { lane: lane.into(), mark, text: text.to_owned() };
         match *action {
             Action::At { server, event } => {
                 let (mark, text) = happened(event);
@@ -31,18 +32,18 @@ impl Storyboard for ZabCores {
             }
             Action::Meet { set } => {
                 let text =
-                    if set.count_ones() > 1 { "takes part in an election" } else { "hears of a leader" };
+                    if set.count_ones() > 1 { "takes part in an election" } else { "learns of a leader" };
                 events.extend(members(set).map(|server| note(server, Mark::Plain, text)));
             }
             Action::Down { learner } => {
                 let line = self.line(before, learner).expect("something arrives on it");
                 let text = packet_text(self.messages.value(line.down[0]));
-                events.push(Told::Receive { from: line.to.into(), to: learner.into(), text });
+                events.push(StoryEvent::Receive { from: line.to.into(), to: learner.into(), text });
             }
             Action::Up { learner, .. } => {
                 let line = self.line(before, learner).expect("something arrives on it");
                 let text = packet_text(self.messages.value(line.up[0]));
-                events.push(Told::Receive { from: learner.into(), to: line.to.into(), text });
+                events.push(StoryEvent::Receive { from: learner.into(), to: line.to.into(), text });
             }
             Action::Break { learner } => {
                 events.push(note(learner, Mark::Timeout, "the link to its leader breaks"));
@@ -105,12 +106,12 @@ fn role_name(server: &Server) -> String {
 /// What sets a step off.
 fn happened(event: Event) -> (Mark, String) {
     match event {
-        Event::Flushed => (Mark::Plain, "its flush is done".to_owned()),
-        Event::Append => (Mark::Plain, "a client's request arrives".to_owned()),
-        Event::Resign => (Mark::Timeout, "loses patience".to_owned()),
-        Event::Restart { kept } => (Mark::Crash, format!("crashes, and is back with {kept} transactions")),
+        Event::Flushed => (Mark::Plain, "completes a flush".to_owned()),
+        Event::Append => (Mark::Plain, "receives a client request".to_owned()),
+        Event::Resign => (Mark::Timeout, "times out".to_owned()),
+        Event::Restart { kept } => (Mark::Crash, format!("crashes, and restarts with {kept} transactions")),
         Event::Connected { to } => (Mark::Plain, format!("is connected to {}", id_of(to))),
-        Event::Broken { .. } => (Mark::Plain, "a link is gone".to_owned()),
+        Event::Broken { .. } => (Mark::Plain, "loses a link".to_owned()),
     }
 }
 

@@ -3,7 +3,7 @@
 use serde::{Deserialize, Serialize};
 
 use crate::coordination::{Ephemeral, Link, Tie};
-use crate::family::stains::{self, Stain};
+use crate::family::ghost_flags::{self, GhostFlag};
 
 use super::state::{Client, HERD, PARENT, Phase, REUSED, STALE_WRITE, State};
 use super::{OFFERS_MAX, ZkElection};
@@ -58,7 +58,7 @@ pub struct ReadableOffer {
     pub session: Option<String>,
 }
 
-const STAINS: [Stain; 3] = [(STALE_WRITE, "stale-write"), (HERD, "herd"), (REUSED, "number-reused")];
+const GHOST_FLAGS: [GhostFlag; 3] = [(STALE_WRITE, "stale-write"), (HERD, "herd"), (REUSED, "number-reused")];
 
 #[inline]
 pub(super) fn read(model: &ZkElection, state: &State) -> ReadableState {
@@ -83,7 +83,7 @@ pub(super) fn read(model: &ZkElection, state: &State) -> ReadableState {
         storms: state.storms,
         token: state.token,
         accepted: state.latest,
-        stains: stains::names(&STAINS, state.stain),
+        stains: ghost_flags::names(&GHOST_FLAGS, state.stain),
         stabilised: state.stabilised != 0,
     }
 }
@@ -94,21 +94,21 @@ pub(super) fn write(model: &ZkElection, readable: &ReadableState) -> Result<Stat
     let created = readable.offers.len();
     if readable.candidates.len() != candidates {
         return Err(format!(
-            "the state has {} candidates, the model {candidates}: say --candidates {}",
+            "the state has {} candidates, but the model has {candidates}: use --candidates {}",
             readable.candidates.len(),
             readable.candidates.len()
         ));
     }
     if created > OFFERS_MAX {
-        return Err(format!("the state has {created} offers; there is room for {OFFERS_MAX}"));
+        return Err(format!("the state has {created} offers; the limit is {OFFERS_MAX}"));
     }
     let mut state = State::initial(model.bounds.candidates);
     for (index, candidate) in readable.candidates.iter().enumerate() {
         let link = Link::named(&candidate.link).ok_or_else(|| {
-            format!("`{}` is no link; there are {}", candidate.link, Link::NAMES.join(", "))
+            format!("unknown link `{}`; expected one of {}", candidate.link, Link::NAMES.join(", "))
         })?;
         let phase = Phase::named(&candidate.phase).ok_or_else(|| {
-            format!("`{}` is no phase; there are {}", candidate.phase, Phase::NAMES.join(", "))
+            format!("unknown phase `{}`; expected one of {}", candidate.phase, Phase::NAMES.join(", "))
         })?;
         let known = |offer: u8| usize::from(offer) <= created;
         if !known(candidate.own) || !(known(candidate.target) || candidate.target == PARENT) {
@@ -118,14 +118,14 @@ pub(super) fn write(model: &ZkElection, readable: &ReadableState) -> Result<Stat
     }
     for (index, offer) in readable.offers.iter().enumerate() {
         if offer.number == 0 {
-            return Err(format!("offer {} has no number; numbers begin with 1", index + 1));
+            return Err(format!("offer {} has no number; numbers start at 1", index + 1));
         }
         state.numbers[index] = offer.number;
         state.offers[index] = match (offer.owner, &offer.session) {
             (None, None) => Ephemeral::ABSENT,
             (Some(owner), Some(session)) if owner >= 1 && usize::from(owner) <= candidates => {
                 let tie = Tie::named(session).ok_or_else(|| {
-                    format!("`{session}` is no session; there are {}", Tie::NAMES.join(", "))
+                    format!("unknown session `{session}`; expected one of {}", Tie::NAMES.join(", "))
                 })?;
                 Ephemeral::of(owner - 1, tie)
             }
@@ -147,9 +147,9 @@ pub(super) fn write(model: &ZkElection, readable: &ReadableState) -> Result<Stat
     state.latest = readable.accepted;
     state.stabilised = u8::from(readable.stabilised);
     for stain in &readable.stains {
-        let names = STAINS.map(|(_, name)| name).join(", ");
-        let bit = stains::bit(&STAINS, stain);
-        state.stain |= bit.ok_or_else(|| format!("`{stain}` is no stain; there are {names}"))?;
+        let names = GHOST_FLAGS.map(|(_, name)| name).join(", ");
+        let bit = ghost_flags::bit(&GHOST_FLAGS, stain);
+        state.stain |= bit.ok_or_else(|| format!("unknown ghost flag `{stain}`; expected one of {names}"))?;
     }
     Ok(state)
 }

@@ -19,7 +19,7 @@ pub(super) enum Phase {
 #[derive(Clone, Copy, PartialEq, PartialOrd)]
 pub(super) enum Progress {
     Introduced,
-    Told,
+    SentLeaderInfo,
     Answered,
     Synchronising,
     Synchronised,
@@ -112,8 +112,11 @@ impl Run<'_> {
         let replaced = match &mut self.role {
             Role::Looking(looking) => looking.early.insert(id, introduction).map(|it| it.link),
             Role::Leading(it) if accepted < i32::MAX as u32 => {
-                let progress =
-                    if it.phase == Phase::Introduction { Progress::Introduced } else { Progress::Told };
+                let progress = if it.phase == Phase::Introduction {
+                    Progress::Introduced
+                } else {
+                    Progress::SentLeaderInfo
+                };
                 it.expected.remove(&id);
                 it.done.extend((counts && it.phase == Phase::Introduction).then_some(id));
                 self.reported = self.reported.max(accepted);
@@ -158,7 +161,7 @@ impl Run<'_> {
                     learner.heard_at = now;
                     let counts = match (packet, learner.progress) {
                         (None | Some(Packet::Ping { .. }), _) => false,
-                        (Some(Packet::AckEpoch { current, last }), Progress::Told) => {
+                        (Some(Packet::AckEpoch { current, last }), Progress::SentLeaderInfo) => {
                             (learner.progress, learner.has) = (Progress::Answered, last);
                             // The beginning of an epoch is no transaction.
                             let last = if last.counter == 0 { last.min(own.1) } else { last };
@@ -234,7 +237,7 @@ impl Run<'_> {
             it.epoch = self.epochs.accepted.max(self.reported) + 1;
             self.accept(it.epoch, "zab/discovery/3");
             for learner in it.learners.values_mut() {
-                learner.progress = Progress::Told;
+                learner.progress = Progress::SentLeaderInfo;
                 self.send("zab/discovery/2", learner.link, Packet::LeaderInfo { epoch: it.epoch });
             }
         }
@@ -364,21 +367,21 @@ impl Run<'_> {
         rule!(
             serves || now <= it.since + INIT_LIMIT,
             "zab/discovery/7",
-            "it waiting for a quorum beyond initLimit"
+            "it waits for a quorum past initLimit"
         );
         let is_alone = serves && !self.is_quorum(it.connected()) && now > it.quorum_at + SYNC_LIMIT;
-        rule!(!is_alone, "zab/broadcast/6", "it leading long after it lost its quorum");
+        rule!(!is_alone, "zab/broadcast/6", "it still leads long after it lost its quorum");
         for (id, learner) in &it.learners {
             let (silent, owing) = it.overdue(learner);
             rule!(
                 now <= silent.max(learner.since) + TICK,
                 "zab/broadcast/6",
-                "it keeping {id}, which is silent"
+                "it keeps {id}, which is silent"
             );
             // It may watch one proposal at a time.
             let owes =
                 owing.is_some_and(|from| now > from.max(learner.since + SYNC_LIMIT) + SYNC_LIMIT + 2 * TICK);
-            rule!(!owes, "zab/broadcast/6", "it keeping {id}, which leaves a proposal unacknowledged");
+            rule!(!owes, "zab/broadcast/6", "it keeps {id}, which leaves a proposal unacknowledged");
             let is_left_alone =
                 learner.progress == Progress::Serving && now > learner.pinged_at.max(learner.since) + TICK;
             rule!(!is_left_alone, "zab/broadcast/6", "no ping to {id} for over a tick");
