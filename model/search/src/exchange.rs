@@ -78,6 +78,8 @@ impl<S> Departure<S> {
 
 /// Where workers leave what is for other processes, and find what came from them.
 pub(crate) struct Post<S> {
+    /// `None` if the search has neither other processes nor checkpoints.
+    pub(crate) codec: Option<Codec<S>>,
     departures: Mutex<Vec<Departure<S>>>,
     arrivals: Mutex<Vec<Parcel>>,
     /// Of both lists, so that nobody takes a lock to find nothing.
@@ -86,8 +88,9 @@ pub(crate) struct Post<S> {
 }
 
 impl<S> Post<S> {
-    pub(crate) fn new() -> Self {
+    pub(crate) fn new(codec: Option<Codec<S>>) -> Self {
         Self {
+            codec,
             departures: Mutex::default(),
             arrivals: Mutex::default(),
             departing: AtomicUsize::new(0),
@@ -151,8 +154,8 @@ struct News {
 }
 
 /// The other processes, if there are any.
-pub(crate) struct Exchange<'a, S> {
-    with: Option<(&'a mut dyn Peers, Codec<S>)>,
+pub(crate) struct Exchange<'a> {
+    with: Option<&'a mut dyn Peers>,
     /// By process.
     news: Vec<News>,
     /// Sweeps begun: a search may make a second one after the first was cut.
@@ -163,14 +166,14 @@ pub(crate) struct Exchange<'a, S> {
     ending: Option<Instant>,
 }
 
-impl<'a, S> Exchange<'a, S> {
+impl<'a> Exchange<'a> {
     pub(crate) fn alone() -> Self {
         Self { with: None, news: Vec::new(), sweep: 0, cuts: Vec::new(), ending: None }
     }
 
-    pub(crate) fn among(peers: &'a mut dyn Peers, codec: Codec<S>) -> Self {
+    pub(crate) fn among(peers: &'a mut dyn Peers) -> Self {
         let news = vec![News::default(); peers.count()];
-        Self { with: Some((peers, codec)), news, ..Self::alone() }
+        Self { with: Some(peers), news, ..Self::alone() }
     }
 
     pub(crate) fn is_alone(&self) -> bool {
@@ -183,24 +186,20 @@ impl<'a, S> Exchange<'a, S> {
         self.ending = None;
     }
 
-    pub(crate) fn codec(&self) -> Option<Codec<S>> {
-        self.with.as_ref().map(|(_, codec)| *codec)
-    }
-
     pub(crate) fn share(&self) -> Share {
-        let share = |(peers, _): &(&mut dyn Peers, _)| Share { index: peers.index(), count: peers.count() };
+        let share = |peers: &&mut dyn Peers| Share { index: peers.index(), count: peers.count() };
         self.with.as_ref().map_or(Share::WHOLE, share)
     }
 
     /// Whether the links have more to send than they can.
     pub(crate) fn is_congested(&self) -> bool {
-        self.with.as_ref().is_some_and(|(peers, _)| peers.waiting_bytes() > WAITING_BYTES_MAX)
+        self.with.as_ref().is_some_and(|peers| peers.waiting_bytes() > WAITING_BYTES_MAX)
     }
 
     /// Sends what workers left and takes in what came; waits so long at the most for something to come. Tells why
     /// the search is to end, if anybody says so.
-    pub(crate) fn tend(&mut self, post: &Post<S>, patience: Duration) -> Option<Cut> {
-        let (peers, codec) = self.with.as_mut()?;
+    pub(crate) fn tend<S>(&mut self, post: &Post<S>, patience: Duration) -> Option<Cut> {
+        let (peers, codec) = (self.with.as_mut()?, post.codec?);
         for Departure { to, states, parents } in post.departures() {
             let mut parcel = (codec.parcel)(states);
             if !parents.is_empty() {
@@ -223,13 +222,13 @@ impl<'a, S> Exchange<'a, S> {
 
     /// Why this sweep is to end.
     fn cut(&self) -> Option<Cut> {
-        let broken = self.with.as_ref().is_some_and(|(peers, _)| peers.is_broken());
+        let broken = self.with.as_ref().is_some_and(|peers| peers.is_broken());
         let said = || self.cuts.iter().find(|(sweep, _)| *sweep == self.sweep).map(|(_, cut)| *cut);
         if broken { Some(Cut::PeerLost) } else { said() }
     }
 
     fn hear(&mut self) {
-        let Some((peers, _)) = &mut self.with else { return };
+        let Some(peers) = &mut self.with else { return };
         while let Some((from, notice)) = peers.notice() {
             let words = words_of(&notice);
             match *words {
@@ -247,7 +246,7 @@ impl<'a, S> Exchange<'a, S> {
 
     /// Tells all others that the search ends.
     pub(crate) fn announce(&mut self, cut: Cut) {
-        if let Some((peers, _)) = &mut self.with
+        if let Some(peers) = &mut self.with
             && self.ending.is_none()
         {
             peers.notify(parcel_of(&[self.sweep, cut.code()]));
@@ -259,37 +258,37 @@ impl<'a, S> Exchange<'a, S> {
     /// Whether there is no use in waiting for the others any more.
     fn is_broken(&self) -> bool {
         let overdue = self.ending.is_some_and(|since| since.elapsed() > ENDING_MAX);
-        overdue || self.with.as_ref().is_some_and(|(peers, _)| peers.is_broken())
+        overdue || self.with.as_ref().is_some_and(|peers| peers.is_broken())
     }
 
     /// Sends something that is no successor.
     pub(crate) fn send(&mut self, to: usize, parcel: Parcel) {
-        if let Some((peers, _)) = &mut self.with {
+        if let Some(peers) = &mut self.with {
             peers.send(to, parcel);
         }
     }
 
     /// What came of [`Exchange::send`]; waits so long at the most for something to come.
     pub(crate) fn receive(&mut self, patience: Duration) -> Vec<Parcel> {
-        let Some((peers, _)) = &mut self.with else { return Vec::new() };
+        let Some(peers) = &mut self.with else { return Vec::new() };
         peers.turn(patience);
         std::iter::from_fn(|| peers.receive()).map(|(_, parcel)| parcel).collect()
     }
 
     /// Nothing more is sent from here in this step.
     pub(crate) fn close(&mut self) {
-        if let Some((peers, _)) = &mut self.with {
+        if let Some(peers) = &mut self.with {
             peers.close();
         }
     }
 
     /// Whether the step is over everywhere, or will never be.
     pub(crate) fn is_over(&self) -> bool {
-        self.is_broken() || self.with.as_ref().is_none_or(|(peers, _)| peers.closed())
+        self.is_broken() || self.with.as_ref().is_none_or(|peers| peers.closed())
     }
 
     pub(crate) fn next_step(&mut self) {
-        if let Some((peers, _)) = &mut self.with {
+        if let Some(peers) = &mut self.with {
             while peers.receive().is_some() {}
             peers.next_step();
         }
@@ -305,7 +304,7 @@ impl<'a, S> Exchange<'a, S> {
     /// [`Exchange::ask`], in bytes.
     pub(crate) fn ask_bytes(&mut self, own: Vec<u8>) -> Option<Vec<Parcel>> {
         let own: Parcel = Arc::new(own);
-        let Some((peers, _)) = &mut self.with else { return Some(vec![own]) };
+        let Some(peers) = &mut self.with else { return Some(vec![own]) };
         let (index, count) = (peers.index(), peers.count());
         let mut said: Vec<Option<Parcel>> = vec![None; count];
         for to in (0..count).filter(|to| *to != index) {
@@ -314,7 +313,7 @@ impl<'a, S> Exchange<'a, S> {
         said[index] = Some(own);
         peers.close();
         while !self.is_over() {
-            if let Some((peers, _)) = &mut self.with {
+            if let Some(peers) = &mut self.with {
                 peers.turn(Duration::from_millis(100));
             }
             self.hear();
@@ -322,7 +321,7 @@ impl<'a, S> Exchange<'a, S> {
         if self.is_broken() {
             return None;
         }
-        let (peers, _) = self.with.as_mut()?;
+        let peers = self.with.as_mut()?;
         while let Some((from, parcel)) = peers.receive() {
             said[from] = Some(parcel);
         }
@@ -332,7 +331,7 @@ impl<'a, S> Exchange<'a, S> {
 
     /// Tells the others how this process gets on, and adds up how all do.
     pub(crate) fn whole(&mut self, own: Progress) -> Progress {
-        let Some((peers, _)) = &mut self.with else { return own };
+        let Some(peers) = &mut self.with else { return own };
         let sent_bytes = peers.sent_bytes();
         let Progress { generated, unique, queue, next, memory_bytes, .. } = own;
         peers.notify(parcel_of(&[generated, unique, queue, next, memory_bytes, sent_bytes]));

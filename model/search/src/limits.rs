@@ -74,9 +74,9 @@ impl Reporter<'_> {
     }
 
     /// The same where other processes take part: they hear of it too, and the observer of all of them.
-    pub(crate) fn report_among<S>(
+    pub(crate) fn report_among(
         &mut self,
-        exchange: &mut Exchange<'_, S>,
+        exchange: &mut Exchange<'_>,
         due: bool,
         progress: impl FnOnce(Duration) -> Progress,
     ) {

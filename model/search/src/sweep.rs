@@ -12,7 +12,7 @@ use std::sync::OnceLock;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::time::Duration;
 
-use super::exchange::{Exchange, Post};
+use super::exchange::{Codec, Exchange, Post};
 use super::frontier::{Chunk, Frontier};
 use super::limits::{Limits, Reporter};
 use super::options::Options;
@@ -25,8 +25,8 @@ use super::worker::{Attendant, Counts, NONE, Quest, Round, Worker};
 /// How long a process without work waits for some before it looks at clocks and flags again.
 const PATIENCE: Duration = Duration::from_millis(20);
 
-/// A search in progress. With `LINKS` it keeps how each state was reached.
-pub(crate) struct Sweep<'a, M: Spec, const LINKS: bool> {
+/// A search in progress.
+pub(crate) struct Sweep<'a, M: Spec> {
     model: &'a M,
     symmetry: bool,
     limits: Limits<'a>,
@@ -34,7 +34,7 @@ pub(crate) struct Sweep<'a, M: Spec, const LINKS: bool> {
     table: Table,
     frontier: Frontier<M::State>,
     post: Post<M::State>,
-    workers: Vec<Worker<M, LINKS>>,
+    workers: Vec<Worker<M>>,
     counts: Counts,
     /// The level that is found now: 1 for the initial states.
     level: u32,
@@ -69,13 +69,16 @@ pub(crate) struct Found {
     pub(crate) cut: Option<Cut>,
 }
 
-impl<'a, M: Spec, const LINKS: bool> Sweep<'a, M, LINKS> {
+impl<'a, M: Spec> Sweep<'a, M> {
+    /// With `links` it keeps how each state was reached.
     pub(crate) fn new(
         model: &'a M,
         options: &Options<'a>,
         limits: Limits<'a>,
         reporter: Reporter<'a>,
-        exchange: &mut Exchange<'_, M::State>,
+        codec: Option<Codec<M::State>>,
+        links: bool,
+        exchange: &mut Exchange<'_>,
     ) -> Self {
         exchange.begin_sweep();
         let kinds = model.action_kinds().len();
@@ -85,10 +88,10 @@ impl<'a, M: Spec, const LINKS: bool> Sweep<'a, M, LINKS> {
             symmetry: options.symmetry,
             limits,
             reporter,
-            table: Table::new(LINKS),
+            table: Table::new(links),
             frontier: Frontier::new(),
-            post: Post::new(),
-            workers: (0..options.threads.max(1)).map(|_| Worker::new(kinds, processes)).collect(),
+            post: Post::new(codec),
+            workers: (0..options.threads.max(1)).map(|_| Worker::new(kinds, processes, links)).collect(),
             counts: Counts::default(),
             level: 0,
             unique_before: 0,
@@ -99,7 +102,7 @@ impl<'a, M: Spec, const LINKS: bool> Sweep<'a, M, LINKS> {
     }
 
     /// Finds the initial states.
-    pub(crate) fn begin(&mut self, quest: &Quest<'_, M>, exchange: &mut Exchange<'_, M::State>) -> Found {
+    pub(crate) fn begin(&mut self, quest: &Quest<'_, M>, exchange: &mut Exchange<'_>) -> Found {
         let share = exchange.share();
         let mut generated = 0;
         for state in self.model.init_states() {
@@ -112,12 +115,13 @@ impl<'a, M: Spec, const LINKS: bool> Sweep<'a, M, LINKS> {
     }
 
     /// Finds what the states of the last level lead to. `None` when there were none.
-    pub(crate) fn advance(
-        &mut self,
-        quest: &Quest<'_, M>,
-        exchange: &mut Exchange<'_, M::State>,
-    ) -> Option<Found> {
+    pub(crate) fn advance(&mut self, quest: &Quest<'_, M>, exchange: &mut Exchange<'_>) -> Option<Found> {
         (self.totals.unique > self.all_before).then(|| self.finish_level(quest, exchange))
+    }
+
+    /// How states are stored in a checkpoint.
+    pub(crate) fn codec(&self) -> Codec<M::State> {
+        self.post.codec.expect("a search with checkpoints has plain states")
     }
 
     /// What all processes have found.
@@ -201,7 +205,7 @@ impl<'a, M: Spec, const LINKS: bool> Sweep<'a, M, LINKS> {
         self.counts.unique.load(Relaxed)
     }
 
-    fn finish_level(&mut self, quest: &Quest<'_, M>, exchange: &mut Exchange<'_, M::State>) -> Found {
+    fn finish_level(&mut self, quest: &Quest<'_, M>, exchange: &mut Exchange<'_>) -> Found {
         self.unique_before = self.unique();
         self.all_before = self.totals.unique;
         self.level += 1;
@@ -236,7 +240,7 @@ impl<'a, M: Spec, const LINKS: bool> Sweep<'a, M, LINKS> {
     }
 
     /// Works off what this process has to do now.
-    fn work(&mut self, quest: &Quest<'_, M>, exchange: &mut Exchange<'_, M::State>) -> Option<Cut> {
+    fn work(&mut self, quest: &Quest<'_, M>, exchange: &mut Exchange<'_>) -> Option<Cut> {
         let mut cut = None;
         while cut.is_none() {
             let expands = !exchange.is_congested();
@@ -253,7 +257,7 @@ impl<'a, M: Spec, const LINKS: bool> Sweep<'a, M, LINKS> {
     fn work_with_others(
         &mut self,
         quest: &Quest<'_, M>,
-        exchange: &mut Exchange<'_, M::State>,
+        exchange: &mut Exchange<'_>,
         mut cut: Option<Cut>,
     ) -> Option<Cut> {
         let mut closed = false;
@@ -286,7 +290,7 @@ impl<'a, M: Spec, const LINKS: bool> Sweep<'a, M, LINKS> {
     }
 
     /// What all processes found in a level, from what this one did.
-    fn add_up(&mut self, own: Found, exchange: &mut Exchange<'_, M::State>) -> Found {
+    fn add_up(&mut self, own: Found, exchange: &mut Exchange<'_>) -> Found {
         let fired = |kind: usize| self.workers.iter().map(|worker| worker.fired[kind]).sum::<u64>();
         let kinds = self.totals.fired.len();
         let mut words = vec![
@@ -318,12 +322,7 @@ impl<'a, M: Spec, const LINKS: bool> Sweep<'a, M, LINKS> {
     }
 
     /// Lets the workers run until there is nothing more to do, the table is full, or a limit is met.
-    fn round(
-        &mut self,
-        quest: &Quest<'_, M>,
-        exchange: &mut Exchange<'_, M::State>,
-        expands: bool,
-    ) -> Option<Cut> {
+    fn round(&mut self, quest: &Quest<'_, M>, exchange: &mut Exchange<'_>, expands: bool) -> Option<Cut> {
         // A thread is worth its while for no less than a chunk, or a parcel.
         let waiting = self.frontier.waiting() + self.post.arrived();
         let helpers = self.workers.len().min(waiting).saturating_sub(1);
@@ -337,7 +336,7 @@ impl<'a, M: Spec, const LINKS: bool> Sweep<'a, M, LINKS> {
             table: &self.table,
             frontier: &self.frontier,
             post: &self.post,
-            codec: exchange.codec(),
+            codec: self.post.codec.filter(|_| !exchange.is_alone()),
             share: if matches!(quest, Quest::Parents(_)) { Share::WHOLE } else { exchange.share() },
             expands,
             shares: self.table.shares(helpers + 1),

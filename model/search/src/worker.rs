@@ -121,14 +121,14 @@ impl<M: Spec> Round<'_, M> {
 }
 
 /// What only the calling thread does between two batches.
-pub(crate) struct Attendant<'t, 'r, 'x, S> {
+pub(crate) struct Attendant<'t, 'r, 'x> {
     pub(crate) reporter: &'t mut Reporter<'r>,
-    pub(crate) exchange: &'t mut Exchange<'x, S>,
+    pub(crate) exchange: &'t mut Exchange<'x>,
     pub(crate) batches: u32,
 }
 
-impl<S> Attendant<'_, '_, '_, S> {
-    fn attend<M: Spec<State = S>>(&mut self, round: &Round<'_, M>) {
+impl Attendant<'_, '_, '_> {
+    fn attend<M: Spec>(&mut self, round: &Round<'_, M>) {
         self.reporter.report_among(self.exchange, false, |elapsed| {
             round.counts.progress(round.level, round.unique_before, round.memory_bytes(), elapsed)
         });
@@ -143,7 +143,9 @@ impl<S> Attendant<'_, '_, '_, S> {
 }
 
 /// One thread's part in a search. Outlives the threads, which last a round.
-pub(crate) struct Worker<M: Spec, const LINKS: bool> {
+pub(crate) struct Worker<M: Spec> {
+    /// Whether it records how each state was reached.
+    links: bool,
     /// States that it took to expand.
     chunk: Chunk<M::State>,
     /// New states that it found.
@@ -168,9 +170,10 @@ pub(crate) struct Worker<M: Spec, const LINKS: bool> {
     pub(crate) terminal: u64,
 }
 
-impl<M: Spec, const LINKS: bool> Worker<M, LINKS> {
-    pub(crate) fn new(kinds: usize, processes: usize) -> Self {
+impl<M: Spec> Worker<M> {
+    pub(crate) fn new(kinds: usize, processes: usize, links: bool) -> Self {
         Self {
+            links,
             chunk: Vec::new(),
             out: Vec::new(),
             actions: Vec::new(),
@@ -180,7 +183,7 @@ impl<M: Spec, const LINKS: bool> Worker<M, LINKS> {
             parents: Vec::new(),
             parcel: None,
             departures: (0..processes).map(Departure::new).collect(),
-            remembered: if processes > 1 && !LINKS { vec![0; REMEMBERED] } else { Vec::new() },
+            remembered: if processes > 1 && !links { vec![0; REMEMBERED] } else { Vec::new() },
             taken: vec![0; SEGMENTS],
             found: Vec::new(),
             fired: vec![0; kinds],
@@ -204,11 +207,7 @@ impl<M: Spec, const LINKS: bool> Worker<M, LINKS> {
         own
     }
 
-    pub(crate) fn run(
-        &mut self,
-        round: &Round<'_, M>,
-        mut attendant: Option<Attendant<'_, '_, '_, M::State>>,
-    ) {
+    pub(crate) fn run(&mut self, round: &Round<'_, M>, mut attendant: Option<Attendant<'_, '_, '_>>) {
         loop {
             self.insert_batch(round);
             if let Some(attendant) = &mut attendant {
@@ -261,7 +260,7 @@ impl<M: Spec, const LINKS: bool> Worker<M, LINKS> {
 
     /// Fills the batch with states that came from other processes. False if there are none.
     fn unpack(&mut self, round: &Round<'_, M>, codec: Codec<M::State>) -> bool {
-        let record = size_of::<M::State>() + if LINKS { size_of::<u64>() } else { 0 };
+        let record = size_of::<M::State>() + if self.links { size_of::<u64>() } else { 0 };
         let mut arrived = false;
         while self.states.len() < BATCH {
             let Some((parcel, taken)) = self.parcel.take().or_else(|| Some((round.post.take()?, 0))) else {
@@ -277,7 +276,7 @@ impl<M: Spec, const LINKS: bool> Worker<M, LINKS> {
                 &mut self.states,
             );
             self.fingerprints.extend(self.states[before..].iter().map(fingerprint));
-            if LINKS {
+            if self.links {
                 let parents = &bytes[count * size_of::<M::State>()..];
                 let word = |bytes: &[u8]| u64::from_ne_bytes(bytes.try_into().expect("chunks of eight"));
                 self.parents.extend(parents.chunks_exact(8).take(end).skip(taken).map(word));
@@ -292,7 +291,7 @@ impl<M: Spec, const LINKS: bool> Worker<M, LINKS> {
     #[inline]
     fn expand(&mut self, round: &Round<'_, M>, state: &M::State) -> u64 {
         let model = round.model;
-        let parent = if LINKS { fingerprint(state) } else { NONE };
+        let parent = if self.links { fingerprint(state) } else { NONE };
         let mut actions = std::mem::take(&mut self.actions);
         actions.clear();
         model.actions(state, &mut actions);
@@ -327,7 +326,7 @@ impl<M: Spec, const LINKS: bool> Worker<M, LINKS> {
         let fingerprint = fingerprint(&state);
         if !round.share.owns(fingerprint) {
             // With links, the owner is to know of every state that leads there.
-            if !LINKS {
+            if !self.links {
                 let remembered = &mut self.remembered[fingerprint as usize % REMEMBERED];
                 if std::mem::replace(remembered, fingerprint) == fingerprint {
                     return;
@@ -338,7 +337,7 @@ impl<M: Spec, const LINKS: bool> Worker<M, LINKS> {
                 departure.states.reserve(PARCEL_STATES + BATCH);
             }
             departure.states.push(state);
-            if LINKS {
+            if self.links {
                 departure.parents.push(parent);
             }
             return;
@@ -350,7 +349,7 @@ impl<M: Spec, const LINKS: bool> Worker<M, LINKS> {
     fn add(&mut self, state: M::State, fingerprint: u64, parent: u64) {
         self.fingerprints.push(fingerprint);
         self.states.push(state);
-        if LINKS {
+        if self.links {
             self.parents.push(parent);
         }
     }
@@ -370,7 +369,7 @@ impl<M: Spec, const LINKS: bool> Worker<M, LINKS> {
             let mut new = 0;
             for position in 0..self.fingerprints.len() {
                 let fingerprint = self.fingerprints[position];
-                let insertion = if LINKS {
+                let insertion = if self.links {
                     round.table.insert_linked(fingerprint, self.parents[position], round.level)
                 } else if self.peeked[position] == fingerprint {
                     Insertion::Known
@@ -398,7 +397,7 @@ impl<M: Spec, const LINKS: bool> Worker<M, LINKS> {
         }
         self.states.drain(..done);
         self.fingerprints.drain(..done);
-        if LINKS {
+        if self.links {
             self.parents.drain(..done);
         }
     }

@@ -6,12 +6,10 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
-use super::super::exchange::{Codec, Exchange};
-use super::super::fingerprint::fingerprint;
+use super::super::exchange::Exchange;
+use super::super::levels::Levels;
 use super::super::outcome::Cut;
 use super::super::peers::Share;
-use super::super::spec::Spec;
-use super::super::sweep::Sweep;
 use super::manifest::{self, FoundBefore, Holds, Manifest};
 use super::save::{Saver, first_complaint};
 
@@ -38,12 +36,12 @@ impl From<String> for Unloaded {
 
 /// Fills a sweep with the newest checkpoint, in all processes, and returns which claims were decided by then. `None` if there is
 /// none and none is wanted.
-pub(crate) fn load<M: Spec>(
-    saver: &mut Saver<'_, M::State>,
-    sweep: &mut Sweep<'_, M, false>,
-    exchange: &mut Exchange<'_, M::State>,
+pub(crate) fn load(
+    saver: &mut Saver<'_>,
+    sweep: &mut dyn Levels,
+    exchange: &mut Exchange<'_>,
 ) -> Result<Option<Vec<FoundBefore>>, Unloaded> {
-    let (checkpoints, charter, codec) = saver.terms();
+    let (checkpoints, charter) = saver.terms();
     let directory = checkpoints.directory;
     let newest = manifest::newest(directory);
     let level = newest.as_ref().ok().and_then(|newest| newest.as_ref()).map_or(0, |(level, _)| *level);
@@ -97,7 +95,7 @@ pub(crate) fn load<M: Spec>(
         let files = manifest.files.iter().zip(&readers).filter(|(file, _)| file.holds == holds);
         let own: Vec<&manifest::File> =
             files.filter(|(_, reader)| **reader == exchange.share().index).map(|(file, _)| file).collect();
-        let mut dealer = Dealer { directory, codec, sweep, exchange, waiting: 0, cut: None };
+        let mut dealer = Dealer { directory, sweep, exchange, waiting: 0, cut: None };
         let read = own.into_iter().try_for_each(|file| dealer.read(file));
         dealer.finish();
         let cut = dealer.cut.map_or(0, Cut::code);
@@ -116,7 +114,7 @@ pub(crate) fn load<M: Spec>(
 const LOST: Unloaded = Unloaded::Cut(Cut::PeerLost);
 
 /// Refuses in all processes what one has to complain of.
-fn agree<S>(exchange: &mut Exchange<'_, S>, own: Option<String>) -> Result<(), Unloaded> {
+fn agree(exchange: &mut Exchange<'_>, own: Option<String>) -> Result<(), Unloaded> {
     match first_complaint(exchange, own.unwrap_or_default()) {
         None => Err(LOST),
         Some(complaint) if complaint.is_empty() => Ok(()),
@@ -125,10 +123,10 @@ fn agree<S>(exchange: &mut Exchange<'_, S>, own: Option<String>) -> Result<(), U
 }
 
 /// Who reads each file: of those that have it, in turns.
-fn readers<S>(
+fn readers(
     directory: &Path,
     manifest: &Manifest,
-    exchange: &mut Exchange<'_, S>,
+    exchange: &mut Exchange<'_>,
 ) -> Result<Vec<usize>, Unloaded> {
     // What a process has of a file: nothing, all, or so many bytes and 2.
     let has = |file: &manifest::File| match fs::metadata(directory.join(&file.name)) {
@@ -159,25 +157,24 @@ fn readers<S>(
 }
 
 /// Reads files, and gives each process what it owns.
-struct Dealer<'d, 's, 'm, 'x, M: Spec> {
+struct Dealer<'d, 's, 'x> {
     directory: &'d Path,
-    codec: Codec<M::State>,
-    sweep: &'s mut Sweep<'m, M, false>,
-    exchange: &'s mut Exchange<'x, M::State>,
+    sweep: &'s mut dyn Levels,
+    exchange: &'s mut Exchange<'x>,
     /// States that this process took.
     waiting: u64,
     /// Set when there is no memory for more.
     cut: Option<Cut>,
 }
 
-impl<M: Spec> Dealer<'_, '_, '_, '_, M> {
+impl Dealer<'_, '_, '_> {
     fn read(&mut self, file: &manifest::File) -> Result<(), String> {
         let path = self.directory.join(&file.name);
         let refuse = |error: std::io::Error| format!("{}: cannot be read: {error}", path.display());
         let mut reader = BufReader::new(File::open(&path).map_err(refuse)?);
         let record = match file.holds {
             Holds::Visited => size_of::<u64>(),
-            Holds::Waiting => size_of::<M::State>(),
+            Holds::Waiting => self.sweep.state_bytes(),
         };
         let mut crc32c = 0;
         let mut left = file.bytes;
@@ -205,20 +202,12 @@ impl<M: Spec> Dealer<'_, '_, '_, '_, M> {
             return self.take(holds, bytes);
         }
         let mut parts: Vec<Vec<u8>> = vec![Vec::new(); share.count];
-        match holds {
-            Holds::Visited => {
-                for (fingerprint, bytes) in words(bytes).zip(bytes.chunks_exact(8)) {
-                    parts[share.owner(fingerprint)].extend(bytes);
-                }
-            }
-            Holds::Waiting => {
-                let mut states = Vec::new();
-                (self.codec.append)(bytes, &mut states);
-                for state in &states {
-                    let state_bytes = (self.codec.bytes)(std::slice::from_ref(state));
-                    parts[share.owner(fingerprint(state))].extend(state_bytes);
-                }
-            }
+        let (fingerprints, record) = match holds {
+            Holds::Visited => (words(bytes), size_of::<u64>()),
+            Holds::Waiting => (self.sweep.fingerprints(bytes), self.sweep.state_bytes()),
+        };
+        for (fingerprint, bytes) in fingerprints.into_iter().zip(bytes.chunks_exact(record)) {
+            parts[share.owner(fingerprint)].extend(bytes);
         }
         for (to, part) in parts.into_iter().enumerate().filter(|(_, part)| !part.is_empty()) {
             if to == share.index {
@@ -256,18 +245,19 @@ impl<M: Spec> Dealer<'_, '_, '_, '_, M> {
 
     fn take(&mut self, holds: Holds, bytes: &[u8]) {
         let taken = match holds {
-            Holds::Visited => self.sweep.restore_visited(words(bytes)),
+            Holds::Visited => self.sweep.restore_visited(&words(bytes)),
             Holds::Waiting => {
-                let mut states = Vec::new();
-                (self.codec.append)(bytes, &mut states);
-                self.waiting += states.len() as u64;
-                self.sweep.restore_frontier(&states)
+                self.waiting += (bytes.len() / self.sweep.state_bytes()) as u64;
+                self.sweep.restore_frontier(bytes)
             }
         };
         self.cut = self.cut.or(taken.err());
     }
 }
 
-fn words(bytes: &[u8]) -> impl Iterator<Item = u64> {
-    bytes.chunks_exact(8).map(|bytes| u64::from_le_bytes(bytes.try_into().expect("chunks of eight")))
+fn words(bytes: &[u8]) -> Vec<u64> {
+    bytes
+        .chunks_exact(8)
+        .map(|bytes| u64::from_le_bytes(bytes.try_into().expect("chunks of eight")))
+        .collect()
 }

@@ -6,11 +6,9 @@ use std::path::{Path, PathBuf};
 use std::time::Instant;
 
 use super::super::charter::Charter;
-use super::super::exchange::{Codec, Exchange};
-use super::super::fingerprint::fingerprint;
+use super::super::exchange::Exchange;
+use super::super::levels::Levels;
 use super::super::options::Observer;
-use super::super::spec::Spec;
-use super::super::sweep::Sweep;
 use super::manifest::{self, FoundBefore, Holds, Manifest};
 use super::{Checkpoints, Saved};
 use crate::Parcel;
@@ -19,10 +17,9 @@ use crate::Parcel;
 const BUFFER_BYTES: usize = 1 << 20;
 
 /// Writes the checkpoints of a search, for one of its processes.
-pub(crate) struct Saver<'a, S> {
+pub(crate) struct Saver<'a> {
     checkpoints: Checkpoints<'a>,
     charter: &'a Charter,
-    codec: Codec<S>,
     observer: Option<&'a dyn Observer>,
     process: usize,
     saved: Instant,
@@ -36,18 +33,16 @@ pub(crate) struct Saver<'a, S> {
     failed: bool,
 }
 
-impl<'a, S> Saver<'a, S> {
+impl<'a> Saver<'a> {
     pub(crate) fn new(
         checkpoints: Checkpoints<'a>,
         charter: &'a Charter,
-        codec: Codec<S>,
         observer: Option<&'a dyn Observer>,
         process: usize,
     ) -> Self {
         Self {
             checkpoints,
             charter,
-            codec,
             observer,
             process,
             saved: Instant::now(),
@@ -59,8 +54,8 @@ impl<'a, S> Saver<'a, S> {
     }
 
     /// What was agreed for this search.
-    pub(super) fn terms(&self) -> (Checkpoints<'a>, &'a Charter, Codec<S>) {
-        (self.checkpoints, self.charter, self.codec)
+    pub(super) fn terms(&self) -> (Checkpoints<'a>, &'a Charter) {
+        (self.checkpoints, self.charter)
     }
 
     /// Goes on from a checkpoint: its fingerprints need not be written again.
@@ -75,11 +70,11 @@ impl<'a, S> Saver<'a, S> {
     }
 
     /// Called between two levels, by all processes: notes what the last one added, and writes a checkpoint if it is time.
-    pub(crate) fn between_levels<M: Spec<State = S>>(
+    pub(crate) fn between_levels(
         &mut self,
-        sweep: &mut Sweep<'_, M, false>,
+        sweep: &mut dyn Levels,
         found: impl FnOnce() -> Vec<FoundBefore>,
-        exchange: &mut Exchange<'_, S>,
+        exchange: &mut Exchange<'_>,
     ) {
         if self.failed {
             return;
@@ -125,27 +120,22 @@ impl<'a, S> Saver<'a, S> {
     }
 
     /// Notes the fingerprints of the states that were found last.
-    fn note<M: Spec<State = S>>(&mut self, sweep: &mut Sweep<'_, M, false>) -> Result<(), String> {
+    fn note(&mut self, sweep: &mut dyn Levels) -> Result<(), String> {
         let mut visited = match self.visited.take() {
             Some(visited) => visited,
             None => Writing::begin(self.checkpoints.directory, "visited", self.process)?,
         };
-        let mut bytes = Vec::new();
-        for chunk in sweep.waiting() {
-            bytes.clear();
-            bytes.extend(chunk.iter().flat_map(|state| fingerprint(state).to_le_bytes()));
-            visited.write(&bytes)?;
-        }
+        sweep.write_fingerprints(&mut |bytes| visited.write(bytes))?;
         self.visited = Some(visited);
         Ok(())
     }
 
     /// `None` if a process was lost; else the bytes that this one wrote, or what went wrong anywhere.
-    fn save<M: Spec<State = S>>(
+    fn save(
         &mut self,
-        sweep: &mut Sweep<'_, M, false>,
+        sweep: &mut dyn Levels,
         found: Vec<FoundBefore>,
-        exchange: &mut Exchange<'_, S>,
+        exchange: &mut Exchange<'_>,
     ) -> Option<Result<u64, String>> {
         let written = self.write_files(sweep);
         let (own, complaint) = match written {
@@ -172,10 +162,7 @@ impl<'a, S> Saver<'a, S> {
         Some(Ok(own.iter().map(|file| file.bytes).sum()))
     }
 
-    fn write_files<M: Spec<State = S>>(
-        &mut self,
-        sweep: &mut Sweep<'_, M, false>,
-    ) -> Result<Vec<manifest::File>, String> {
+    fn write_files(&mut self, sweep: &mut dyn Levels) -> Result<Vec<manifest::File>, String> {
         let level = sweep.level();
         let directory = self.checkpoints.directory;
         let mut files = Vec::new();
@@ -183,9 +170,7 @@ impl<'a, S> Saver<'a, S> {
             files.push(visited.finish(level, Holds::Visited)?);
         }
         let mut waiting = Writing::begin(directory, "waiting", self.process)?;
-        for chunk in sweep.waiting() {
-            waiting.write((self.codec.bytes)(chunk))?;
-        }
+        sweep.write_states(&mut |bytes| waiting.write(bytes))?;
         files.push(waiting.finish(level, Holds::Waiting)?);
         sync(directory)?;
         Ok(files)
@@ -227,7 +212,7 @@ fn remove_outdated(directory: &Path, level: u32, keep: &[manifest::File]) {
 }
 
 /// What went wrong in any process, or nothing. `None` if one was lost.
-pub(super) fn first_complaint<S>(exchange: &mut Exchange<'_, S>, own: String) -> Option<String> {
+pub(super) fn first_complaint(exchange: &mut Exchange<'_>, own: String) -> Option<String> {
     let said = exchange.ask_bytes(own.into_bytes())?;
     let complaints = said.iter().map(|said| String::from_utf8_lossy((**said).as_ref()).into_owned());
     Some(complaints.into_iter().find(|complaint| !complaint.is_empty()).unwrap_or_default())

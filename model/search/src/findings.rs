@@ -1,0 +1,122 @@
+//! Which properties a safety search has decided, and by which states.
+
+use super::checkpoint::FoundBefore;
+use super::options::Options;
+use super::outcome::ClaimVerdict;
+use super::search::DEADLOCK;
+use super::worker::NONE;
+
+/// A property without its predicate.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Property {
+    pub(crate) name: &'static str,
+    pub(crate) clause: &'static str,
+    pub(crate) kind: &'static str,
+    /// Whether a sighting confirms it. Otherwise a sighting violates it.
+    pub(crate) is_witness: bool,
+}
+
+/// A state that decides a property.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Sighting {
+    /// The property's index.
+    pub(crate) property: usize,
+    pub(crate) fingerprint: u64,
+    pub(crate) level: u32,
+}
+
+/// What was found so far.
+pub(crate) struct Findings {
+    /// The model's properties, then `deadlock`.
+    properties: Vec<Property>,
+    /// By property.
+    sightings: Vec<Option<Sighting>>,
+}
+
+impl Findings {
+    pub(crate) fn new(mut properties: Vec<Property>) -> Self {
+        properties.push(Property {
+            name: DEADLOCK,
+            clause: "check/deadlock/1",
+            kind: DEADLOCK,
+            is_witness: false,
+        });
+        Self { sightings: vec![None; properties.len()], properties }
+    }
+
+    fn deadlock(&self) -> usize {
+        self.properties.len() - 1
+    }
+
+    /// The model's properties that are still open.
+    pub(crate) fn open(&self) -> Vec<usize> {
+        (0..self.deadlock()).filter(|&index| self.sightings[index].is_none()).collect()
+    }
+
+    /// Records a level's results for the `open` properties and `deadlock`. True if one of them is newly violated.
+    pub(crate) fn settle(&mut self, open: &[usize], found: &[u64], level: u32) -> bool {
+        let deadlock = self.deadlock();
+        let mut violated = false;
+        for (position, &fingerprint) in found.iter().enumerate() {
+            let property = open.get(position).copied().unwrap_or(deadlock);
+            if fingerprint == NONE || self.sightings[property].is_some() {
+                continue;
+            }
+            // A deadlock shows when its state is expanded, one level later than the rest.
+            let level = if property == deadlock { level - 1 } else { level };
+            self.sightings[property] = Some(Sighting { property, fingerprint, level });
+            violated |= !self.properties[property].is_witness;
+        }
+        violated
+    }
+
+    /// Whether the property of this name has a sighting.
+    pub(crate) fn decided(&self, name: &str) -> bool {
+        self.position(name).is_some_and(|property| self.sightings[property].is_some())
+    }
+
+    fn position(&self, name: &str) -> Option<usize> {
+        self.properties.iter().position(|property| property.name == name)
+    }
+
+    /// The sightings, for a checkpoint.
+    pub(crate) fn save(&self) -> Vec<FoundBefore> {
+        let save = |sighting: &Sighting| FoundBefore {
+            claim: self.properties[sighting.property].name.to_owned(),
+            fingerprint: sighting.fingerprint,
+            level: sighting.level,
+        };
+        self.sightings.iter().flatten().map(save).collect()
+    }
+
+    /// Takes the sightings of a checkpoint.
+    pub(crate) fn restore(&mut self, found: &[FoundBefore]) {
+        for FoundBefore { claim, fingerprint, level } in found {
+            if let Some(property) = self.position(claim) {
+                self.sightings[property] =
+                    Some(Sighting { property, fingerprint: *fingerprint, level: *level });
+            }
+        }
+    }
+
+    /// The sightings to show as paths.
+    pub(crate) fn shown(&self, options: &Options<'_>) -> Vec<Sighting> {
+        let wanted = |sighting: &Sighting| {
+            let property = self.properties[sighting.property];
+            !property.is_witness || options.witness == Some(property.name)
+        };
+        self.sightings.iter().flatten().copied().filter(wanted).collect()
+    }
+
+    /// The verdict on each property.
+    pub(crate) fn verdicts(&self, complete: bool) -> impl Iterator<Item = (Property, ClaimVerdict)> {
+        self.properties.iter().zip(&self.sightings).map(move |(property, sighting)| {
+            let verdict = match (sighting.is_some(), complete) {
+                (false, false) => ClaimVerdict::Unknown,
+                (sighted, _) if sighted == property.is_witness => ClaimVerdict::Holds,
+                _ => ClaimVerdict::Violated,
+            };
+            (*property, verdict)
+        })
+    }
+}

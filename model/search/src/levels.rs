@@ -1,0 +1,133 @@
+//! A [`Sweep`] without its model's type. Everything that happens between levels uses this trait, so it is compiled once and not for each model.
+
+use super::exchange::Exchange;
+use super::fingerprint::fingerprint;
+use super::outcome::Cut;
+use super::peers::Share;
+use super::spec::Spec;
+use super::sweep::{Found, Sweep, Totals};
+use super::worker::{Quest, Test};
+
+/// What to look for in a level: a [`Quest`] that names its tests by index.
+#[derive(Clone, Copy)]
+pub(crate) enum Goal<'g> {
+    Tests(&'g [usize]),
+    Links,
+    Parents(&'g [u64]),
+}
+
+/// A search that proceeds level by level.
+pub(crate) trait Levels {
+    /// Finds the next level, beginning with the initial states. `None` if the last one was empty.
+    fn next(&mut self, goal: Goal<'_>, exchange: &mut Exchange<'_>) -> Option<Found>;
+    /// See [`Sweep::level`].
+    fn level(&self) -> u32;
+    /// See [`Sweep::depth`].
+    fn depth(&self) -> u32;
+    /// See [`Sweep::totals`].
+    fn totals(&self) -> &Totals;
+    /// See [`Sweep::link`].
+    fn link(&self, fingerprint: u64) -> Option<(u32, u64)>;
+
+    /// The size of a state in a checkpoint.
+    fn state_bytes(&self) -> usize;
+    /// Passes this process's part of the last level to `write`, as little-endian fingerprints.
+    fn write_fingerprints(&mut self, write: Writer<'_>) -> Result<(), String>;
+    /// The same as states.
+    fn write_states(&mut self, write: Writer<'_>) -> Result<(), String>;
+    /// The fingerprints of the states in `bytes`.
+    fn fingerprints(&self, bytes: &[u8]) -> Vec<u64>;
+    /// See [`Sweep::restore_visited`].
+    fn restore_visited(&mut self, fingerprints: &[u64]) -> Result<(), Cut>;
+    /// Adds the states in `bytes` to those that are still to be expanded.
+    fn restore_frontier(&mut self, bytes: &[u8]) -> Result<(), Cut>;
+    /// See [`Sweep::restore`].
+    fn restore(&mut self, level: u32, waiting: u64, totals: Totals, share: Share);
+}
+
+pub(crate) type Writer<'w> = &'w mut dyn FnMut(&[u8]) -> Result<(), String>;
+
+/// A sweep, and the tests that [`Goal::Tests`] chooses from.
+pub(crate) struct Tested<'a, M: Spec> {
+    pub(crate) sweep: Sweep<'a, M>,
+    pub(crate) tests: &'a [Test<M>],
+}
+
+impl<M: Spec> Tested<'_, M> {
+    fn states(&self, bytes: &[u8]) -> Vec<M::State> {
+        let mut states = Vec::new();
+        (self.sweep.codec().append)(bytes, &mut states);
+        states
+    }
+}
+
+impl<M: Spec> Levels for Tested<'_, M> {
+    fn next(&mut self, goal: Goal<'_>, exchange: &mut Exchange<'_>) -> Option<Found> {
+        let tests: Vec<Test<M>>;
+        let quest = match goal {
+            Goal::Tests(open) => {
+                tests = open.iter().map(|&index| Test { ..self.tests[index] }).collect();
+                Quest::Tests(&tests)
+            }
+            Goal::Links => Quest::Links,
+            Goal::Parents(children) => Quest::Parents(children),
+        };
+        match self.sweep.level() {
+            0 => Some(self.sweep.begin(&quest, exchange)),
+            _ => self.sweep.advance(&quest, exchange),
+        }
+    }
+
+    fn level(&self) -> u32 {
+        self.sweep.level()
+    }
+
+    fn depth(&self) -> u32 {
+        self.sweep.depth()
+    }
+
+    fn totals(&self) -> &Totals {
+        self.sweep.totals()
+    }
+
+    fn link(&self, fingerprint: u64) -> Option<(u32, u64)> {
+        self.sweep.link(fingerprint)
+    }
+
+    fn state_bytes(&self) -> usize {
+        size_of::<M::State>()
+    }
+
+    fn write_fingerprints(&mut self, write: Writer<'_>) -> Result<(), String> {
+        let mut bytes = Vec::new();
+        self.sweep.waiting().iter().try_for_each(|chunk| {
+            bytes.clear();
+            for state in chunk {
+                bytes.extend_from_slice(&fingerprint(state).to_le_bytes());
+            }
+            write(&bytes)
+        })
+    }
+
+    fn write_states(&mut self, write: Writer<'_>) -> Result<(), String> {
+        let codec = self.sweep.codec();
+        self.sweep.waiting().iter().try_for_each(|chunk| write((codec.bytes)(chunk)))
+    }
+
+    fn fingerprints(&self, bytes: &[u8]) -> Vec<u64> {
+        self.states(bytes).iter().map(fingerprint).collect()
+    }
+
+    fn restore_visited(&mut self, fingerprints: &[u64]) -> Result<(), Cut> {
+        self.sweep.restore_visited(fingerprints.iter().copied())
+    }
+
+    fn restore_frontier(&mut self, bytes: &[u8]) -> Result<(), Cut> {
+        let states = self.states(bytes);
+        self.sweep.restore_frontier(&states)
+    }
+
+    fn restore(&mut self, level: u32, waiting: u64, totals: Totals, share: Share) {
+        self.sweep.restore(level, waiting, totals, share);
+    }
+}

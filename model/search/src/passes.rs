@@ -1,0 +1,146 @@
+//! The two passes of a safety search: the first decides the properties, the second finds the paths to show.
+
+use super::charter::Charter;
+use super::checkpoint::{self, Checkpoints, Saver, Unloaded};
+use super::exchange::Exchange;
+use super::findings::{Findings, Property, Sighting};
+use super::levels::{Goal, Levels};
+use super::options::Options;
+use super::outcome::{ClaimVerdict, Cut};
+use super::sweep::Totals;
+use super::worker::NONE;
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Pass {
+    Verdicts,
+    /// Keeps how each state was reached.
+    Paths,
+}
+
+/// An [`Outcome`](super::Outcome) with fingerprints in the place of states.
+pub(crate) struct Searched {
+    pub(crate) properties: Vec<Decided>,
+    pub(crate) totals: Totals,
+    pub(crate) depth: u32,
+    pub(crate) cut: Option<Cut>,
+    pub(crate) checkpoint: Option<u32>,
+}
+
+pub(crate) struct Decided {
+    pub(crate) property: Property,
+    pub(crate) verdict: ClaimVerdict,
+    /// The fingerprints on the path to show.
+    pub(crate) chain: Option<Vec<u64>>,
+}
+
+/// Runs both passes on the sweeps that `start` makes. Fails only if a checkpoint is refused.
+pub(crate) fn run<'m>(
+    options: &Options<'_>,
+    start: &dyn Fn(Pass, &mut Exchange<'_>) -> Box<dyn Levels + 'm>,
+    mut findings: Findings,
+    mut exchange: Exchange<'_>,
+    checkpoints: Option<(Checkpoints<'_>, &Charter)>,
+) -> Result<Searched, String> {
+    let mut sweep = start(Pass::Verdicts, &mut exchange);
+    let process = exchange.share().index;
+    let mut saver =
+        checkpoints.map(|(checkpoints, charter)| Saver::new(checkpoints, charter, options.observer, process));
+    let mut cut = None;
+    if let Some(saver) = &mut saver {
+        match checkpoint::load(saver, &mut *sweep, &mut exchange) {
+            Ok(found) => findings.restore(&found.unwrap_or_default()),
+            Err(Unloaded::Refused(refusal)) => return Err(refusal),
+            Err(Unloaded::Cut(reason)) => cut = Some(reason),
+        }
+    }
+    let mut complete = false;
+    while cut.is_none() {
+        let open = findings.open();
+        let Some(found) = sweep.next(Goal::Tests(&open), &mut exchange) else {
+            complete = true;
+            break;
+        };
+        let violated = findings.settle(&open, &found.fingerprints, sweep.level());
+        cut = found.cut;
+        if cut.is_some() || options.stop.satisfied(violated, |name| findings.decided(name)) {
+            break;
+        }
+        if let Some(saver) = &mut saver {
+            saver.between_levels(&mut *sweep, || findings.save(), &mut exchange);
+        }
+    }
+    let (mut totals, depth) = (sweep.totals().clone(), sweep.depth());
+    drop(sweep);
+    let checkpoint = cut.and(saver.as_ref()).and_then(Saver::level);
+    if let Some(saver) = saver.filter(|_| cut.is_none()) {
+        saver.finish();
+    }
+    let mut properties: Vec<Decided> = findings
+        .verdicts(complete)
+        .map(|(property, verdict)| Decided { property, verdict, chain: None })
+        .collect();
+    let shown = findings.shown(options);
+    if !shown.is_empty() {
+        let mut sweep = start(Pass::Paths, &mut exchange);
+        for (sighting, chain) in shown.iter().zip(trace(&mut *sweep, &shown, &mut exchange)) {
+            properties[sighting.property].chain = chain;
+        }
+        totals.memory_bytes_peak = totals.memory_bytes_peak.max(sweep.totals().memory_bytes_peak);
+    }
+    Ok(Searched { properties, totals, depth, cut, checkpoint })
+}
+
+/// The fingerprints on the path to each sighting.
+fn trace(
+    sweep: &mut dyn Levels,
+    sightings: &[Sighting],
+    exchange: &mut Exchange<'_>,
+) -> Vec<Option<Vec<u64>>> {
+    let last = sightings.iter().map(|sighting| sighting.level).max().unwrap_or(1);
+    let mut children: Vec<u64> = sightings
+        .iter()
+        .filter(|sighting| sighting.level == last)
+        .map(|sighting| sighting.fingerprint)
+        .collect();
+    children.sort_unstable();
+    children.dedup();
+    let mut found = sweep.next(Goal::Links, exchange);
+    // The last level can be as large as all others together, and only its parents are needed.
+    for level in 2..=last {
+        if found.as_ref().is_some_and(|found| found.cut.is_some()) {
+            break;
+        }
+        let goal = if level < last { Goal::Links } else { Goal::Parents(&children) };
+        found = sweep.next(goal, exchange);
+    }
+    let parents = found.filter(|found| found.cut.is_none() && last > 1).map(|found| found.fingerprints);
+    let mut chain_to = |sighting: &Sighting| {
+        let mut chain = vec![sighting.fingerprint];
+        let mut level = sighting.level;
+        if level == last && last > 1 {
+            let child = children.binary_search(&sighting.fingerprint).expect("collected above");
+            chain.push(parents.as_ref()?[child]);
+            level -= 1;
+        }
+        loop {
+            let (known_level, parent) = link(sweep, exchange, *chain.last().expect("never empty"))?;
+            match known_level {
+                1 => break,
+                _ if known_level != level => return None,
+                _ => chain.push(parent),
+            }
+            level -= 1;
+        }
+        chain.reverse();
+        Some(chain)
+    };
+    sightings.iter().map(&mut chain_to).collect()
+}
+
+/// The level of a fingerprint and its parent, from whoever owns it.
+fn link(sweep: &dyn Levels, exchange: &mut Exchange<'_>, fingerprint: u64) -> Option<(u32, u64)> {
+    let (level, parent) = sweep.link(fingerprint).unwrap_or((0, NONE));
+    let said = exchange.ask(&[u64::from(level), parent])?;
+    let known = said.iter().find(|said| said[0] != 0)?;
+    Some((u32::try_from(known[0]).ok()?, known[1]))
+}
