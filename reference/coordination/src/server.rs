@@ -101,7 +101,7 @@ impl Server {
         let gate = Gate::new(config.connections_max, config.connections_per_ip_max);
         let (replica, traffic) = (task.handle, Arc::default());
         let context = Arc::new(Context { config, replica, gate, traffic, address, began });
-        tokio::spawn(listen(listener, context.clone()));
+        highwater_net::spawn(listen(listener, context.clone()));
         Ok(Self { context, ended: task.ended })
     }
 

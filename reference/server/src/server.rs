@@ -175,7 +175,7 @@ impl Server {
         context.zookeeper = agent;
         let context = Arc::new(context);
         if config.roles.controller {
-            tokio::spawn(voters::keep_up(context.clone()));
+            highwater_net::spawn(voters::keep_up(context.clone()));
         }
         let gate = Gate::new(config.limits.clone());
         for (listener, socket) in bound {
@@ -186,7 +186,7 @@ impl Server {
             Some((socket, address)) => {
                 tracing::info!(%address, "metrics");
                 let (metrics, node) = (context.metrics.clone(), node.handle.clone());
-                tokio::spawn(metrics::serve(socket, metrics, node, gate.clone()));
+                highwater_net::spawn(metrics::serve(socket, metrics, node, gate.clone()));
                 Some(address)
             }
             None => None,
@@ -371,7 +371,7 @@ fn port_of(listeners: &[BoundListener], name: &str) -> Option<u16> {
 
 #[inline(never)]
 fn accept(socket: TcpListener, listener: BoundListener, context: Arc<Context>, gate: Arc<Gate>) {
-    tokio::spawn(listen(socket, listener.kind, listener.name, context, gate));
+    highwater_net::spawn(listen(socket, listener.kind, listener.name, context, gate));
 }
 
 type Boxed<'a, T> = Pin<Box<dyn Future<Output = T> + Send + 'a>>;

@@ -124,7 +124,7 @@ fn admit(stream: TcpStream, address: SocketAddr, context: &Arc<Context>) {
         return gate.closed(address, &error);
     }
     let (context, stage) = (context.clone(), gate.stage.subscribe());
-    tokio::spawn(async move {
+    highwater_net::spawn(async move {
         match exchange::run(&context, stream, address, stage).await {
             End::Closed => tracing::debug!(%address, "a connection ended"),
             End::Because(reason) => context.gate.closed(address, &reason),

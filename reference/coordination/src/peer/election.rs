@@ -88,10 +88,10 @@ pub(super) fn start(
         let (sender, events) = mpsc::unbounded_channel();
         let (own, replica) = (own.clone(), replica.clone());
         let lane = Lane { own, peer: peer.clone(), replica, events, latest: None, is_unsaid: false };
-        tokio::spawn(lane.run());
+        highwater_net::spawn(lane.run());
         lanes.insert(peer.id, sender);
     }
-    tokio::spawn(accept(listener, own.id, lanes.clone()));
+    highwater_net::spawn(accept(listener, own.id, lanes.clone()));
     lanes
 }
 
@@ -105,7 +105,7 @@ async fn accept(
     loop {
         let (stream, address) = highwater_net::accept(&listener, "election").await;
         let (lanes, log) = (lanes.clone(), log.clone());
-        tokio::spawn(async move {
+        highwater_net::spawn(async move {
             let greeted = timeout(CONNECT_TIMEOUT, greeted(stream, own, &lanes)).await;
             if let Err(error) = greeted.unwrap_or_else(|_| Err(io::ErrorKind::TimedOut.into()))
                 && log.allows()

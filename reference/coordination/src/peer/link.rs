@@ -27,7 +27,7 @@ pub(super) async fn accept(listener: TcpListener, replica: Handle) {
     loop {
         let (stream, address) = highwater_net::accept(&listener, "quorum").await;
         let replica = replica.clone();
-        tokio::spawn(async move {
+        highwater_net::spawn(async move {
             if let Err(error) = highwater_net::prepare(&stream) {
                 return tracing::warn!(%address, "closed a learner's connection: {error}");
             }

@@ -45,7 +45,7 @@ impl Peers {
     pub(crate) fn new(config: &Arc<ServiceConfig>, replica: Handle, ports: Option<Ports>) -> Self {
         let lanes = match (config.own(), ports) {
             (Some(own), Some(ports)) => {
-                tokio::spawn(link::accept(ports.learners, replica.clone()));
+                highwater_net::spawn(link::accept(ports.learners, replica.clone()));
                 election::start(config, own, ports.elections, &replica)
             }
             _ => HashMap::new(),
@@ -63,7 +63,7 @@ impl Peers {
 
     /// Connects to the port for learners.
     pub(crate) fn dial(&self, to: ServerId) {
-        tokio::spawn(link::dial(self.config.clone(), to, self.replica.clone()));
+        highwater_net::spawn(link::dial(self.config.clone(), to, self.replica.clone()));
     }
 }
 

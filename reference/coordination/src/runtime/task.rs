@@ -77,7 +77,7 @@ pub(crate) fn spawn(
         reports: LogLimit::default(),
     };
     let (ending, ended) = watch::channel(None);
-    tokio::spawn(async move {
+    highwater_net::spawn(async move {
         let end = driver.run(jobs).await;
         ending.send_replace(Some(end));
     });

@@ -111,7 +111,7 @@ fn admit(
     };
     let gate = gate.clone();
     let closed = context.metrics.connections_closed.clone();
-    tokio::spawn(async move {
+    highwater_net::spawn(async move {
         let client = Client::new(address, kind, name.clone());
         let end = exchange::run(context, client, stream, terms, stage).await;
         match end {

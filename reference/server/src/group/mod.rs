@@ -98,7 +98,7 @@ impl Coordinators {
             origin: Instant::now(),
         };
         let (checks, asked) = mpsc::channel(QUEUE);
-        tokio::spawn(keeper.run(asked));
+        highwater_net::spawn(keeper.run(asked));
         Self { leads, routes, checks }
     }
 
@@ -188,7 +188,7 @@ impl Keeper {
                 let core = self.core.clone();
                 let coordinator =
                     Coordinator::new(partition, node, leads, jobs, core, self.commit_timeout, self.origin);
-                tokio::spawn(coordinator.run());
+                highwater_net::spawn(coordinator.run());
                 sender
             });
         }

@@ -32,7 +32,7 @@ pub(crate) async fn serve(listener: TcpListener, metrics: Arc<Metrics>, node: No
         let Ok(reader) = readers.clone().acquire_owned().await else { return };
         let (stream, _) = highwater_net::accept(&listener, "metrics").await;
         let (metrics, node, gate) = (metrics.clone(), node.clone(), gate.clone());
-        tokio::spawn(async move {
+        highwater_net::spawn(async move {
             let answered = timeout(READER_TIMEOUT, answer(stream, &metrics, &node, &gate)).await;
             if let Ok(Err(error)) = answered {
                 tracing::debug!("a metrics connection: {error}");

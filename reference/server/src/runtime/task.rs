@@ -112,7 +112,7 @@ pub(crate) async fn spawn<P: Peers>(
         };
         ending.send_replace(Some(end));
     };
-    tokio::spawn(life);
+    highwater_net::spawn(life);
     match opened.await {
         Ok(opened) => opened?,
         Err(_) => {

@@ -49,7 +49,7 @@ pub(crate) fn start(surroundings: Surroundings, handle: &Handle, jobs: mpsc::Unb
     let patience = orders::Patience { setup, answer };
     let me = config.node.node_id;
     let (asked, answers) = mpsc::unbounded_channel();
-    tokio::spawn(wait_for_answers(answers, handle.jobs.clone()));
+    highwater_net::spawn(wait_for_answers(answers, handle.jobs.clone()));
     let driver = Driver {
         asked,
         agent: Agent::new(config.clone(), Rules::default(), crate::server::seed(), now(origin)),
@@ -66,7 +66,7 @@ pub(crate) fn start(surroundings: Surroundings, handle: &Handle, jobs: mpsc::Unb
         stopping: HashMap::new(),
         next: 0,
     };
-    tokio::spawn(driver.run(jobs, zookeeper, client));
+    highwater_net::spawn(driver.run(jobs, zookeeper, client));
 }
 
 fn now(origin: Clock) -> Instant {
@@ -262,7 +262,7 @@ impl Driver {
     fn ask_to_stop(&self, to: NodeId, broker_epoch: i64) {
         let (node, listener, jobs) = (self.node.clone(), self.listener.clone(), self.jobs.clone());
         let (me, patience) = (self.me, self.patience);
-        tokio::spawn(async move {
+        highwater_net::spawn(async move {
             let address = node.look(move |node| {
                 let broker = node.image().broker(to)?;
                 let endpoint = broker.endpoints.iter().find(|endpoint| endpoint.name == listener)?;

@@ -64,7 +64,7 @@ impl Orders {
         let (me, patience) = (self.me, self.patience);
         let lane = self.lanes.entry(to).or_insert_with(|| {
             let (orders, receiver) = mpsc::unbounded_channel();
-            let task = tokio::spawn(tell(me, to, receiver, patience)).abort_handle();
+            let task = highwater_net::spawn(tell(me, to, receiver, patience)).abort_handle();
             Lane { broker_epoch, orders, task }
         });
         // It ends with its lane only.
