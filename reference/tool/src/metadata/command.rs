@@ -2,8 +2,6 @@
 
 use std::io::{self, Write};
 
-use globset::{GlobBuilder, GlobMatcher};
-
 use super::tree::{Node, Tree};
 
 /// How a command went.
@@ -281,7 +279,7 @@ impl Shell {
         let path = self.absolute(target);
         let mut found: Vec<Vec<String>> = vec![Vec::new()];
         for part in &path {
-            let Some(matcher) = matcher(part) else {
+            let Some(pattern) = pattern(part) else {
                 found.retain_mut(|path| {
                     path.push(part.clone());
                     self.node(path).is_some()
@@ -293,7 +291,7 @@ impl Shell {
                     Some(Node::Directory(names)) => names,
                     _ => Vec::new(),
                 };
-                let names = names.into_iter().filter(|name| matcher.is_match(name));
+                let names = names.into_iter().filter(|name| fast_glob::glob_match(&pattern, name));
                 names.map(|name| [path.as_slice(), &[name]].concat()).collect::<Vec<_>>()
             };
             found = found.into_iter().flat_map(below).collect();
@@ -341,14 +339,11 @@ impl Shell {
     }
 }
 
-/// What a part of a path with wildcards fits; `None` if there are none in it.
-fn matcher(part: &str) -> Option<GlobMatcher> {
-    if !part.contains(WILDCARDS) {
-        return None;
-    }
-    // What is no pattern is a name.
-    let glob = GlobBuilder::new(part).literal_separator(true).backslash_escape(true).build().ok()?;
-    Some(glob.compile_matcher())
+/// A part of a path as a glob. `None` if it is a plain name: it has no wildcards, or is not a valid pattern.
+fn pattern(part: &str) -> Option<String> {
+    // To the library, a leading `!` negates.
+    let glob = if part.starts_with('!') { format!("\\{part}") } else { part.to_owned() };
+    (part.contains(WILDCARDS) && fast_glob::validate(&glob).is_ok()).then_some(glob)
 }
 
 fn or_here(targets: &[String]) -> Vec<String> {
