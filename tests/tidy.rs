@@ -96,7 +96,7 @@ fn home(core: &str) -> (String, String, String) {
         }
         _ => {
             let home = "reference/core";
-            let package = format!("highwater-core --features flaws --test {core}");
+            let package = "highwater-core --features flaws --test cores".to_owned();
             (format!("{home}/src/{core}"), package, format!("{home}/tests/{core}"))
         }
     }

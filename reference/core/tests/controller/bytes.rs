@@ -3,7 +3,7 @@
 use highwater_core::controller::{DecodeError, MetadataRecord, MetadataVersion};
 use proptest::prelude::*;
 
-use crate::samples::samples;
+use crate::controller::samples::samples;
 
 /// A line for each sample: its bytes, and what Kafka's own dump reads in them. `.ci/kafka-metadata` holds the latter
 /// against Kafka.

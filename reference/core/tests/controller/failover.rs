@@ -5,7 +5,7 @@ use highwater_core::controller::{
     ControllerRequest, ControllerResponse, MetadataRecord, NewTopic, Rules, Timer,
 };
 
-use crate::world::{Event, World, config_with_elr};
+use crate::controller::world::{Event, World, config_with_elr};
 
 /// A cluster in which broker 1 is a replica of `hosted` partitions, and only others are of `elsewhere` more.
 fn cluster(hosted: usize, elsewhere: usize) -> World {

@@ -8,9 +8,9 @@ use highwater_core::controller::{
 use highwater_core::partition::{AlterPartition, AlterPartitionResult, LeaderRecovery, PartitionError};
 use highwater_core::{NodeId, Uuid};
 
-use crate::invariants::{self, Before};
-use crate::random;
-use crate::world::{World, config, config_with_elr, registration};
+use crate::controller::invariants::{self, Before};
+use crate::controller::random;
+use crate::controller::world::{World, config, config_with_elr, registration};
 
 /// A life in which a flaw shows.
 struct Life {

@@ -8,7 +8,7 @@ use highwater_core::controller::{
 use highwater_core::{NodeId, Uuid};
 use proptest::prelude::*;
 
-use crate::samples::samples;
+use crate::controller::samples::samples;
 
 const TOPIC: Uuid = Uuid(77);
 

@@ -6,7 +6,7 @@ use highwater_core::controller::{Image, MetadataRecord, MetadataVersion, Partiti
 use highwater_core::partition::{LeaderRecovery, PartitionState};
 use highwater_core::{NodeId, Offset, Uuid};
 
-use crate::world::World;
+use crate::controller::world::World;
 
 /// The partitions, as last seen.
 pub(crate) type Before = BTreeMap<(Uuid, i32), PartitionState>;

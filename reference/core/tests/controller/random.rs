@@ -14,8 +14,8 @@ use proptest::sample::Index;
 use proptest::strategy::ValueTree;
 use proptest::test_runner::TestRunner;
 
-use crate::invariants::{self, Before};
-use crate::world::{World, config, config_with_elr, registration};
+use crate::controller::invariants::{self, Before};
+use crate::controller::world::{World, config, config_with_elr, registration};
 
 /// One step; what does not fit the moment does nothing.
 #[derive(Debug, Clone)]

@@ -6,7 +6,7 @@ use highwater_core::controller::{
 };
 use highwater_core::{Dice, Instant, NodeId, Uuid};
 
-use crate::world::{World, config, config_with_elr, registration};
+use crate::controller::world::{World, config, config_with_elr, registration};
 
 const NOW: Instant = Instant(0);
 

@@ -10,9 +10,9 @@ use highwater_core::partition::{AlterPartition, LeaderRecovery};
 use highwater_core::{NodeId, Uuid};
 use highwater_lab::transcript::{Args, Outcome, Script, check_folder};
 
-use crate::invariants::{self, Before};
-use crate::tell;
-use crate::world::{Event, World, config, config_with_elr, registration};
+use crate::controller::invariants::{self, Before};
+use crate::controller::tell;
+use crate::controller::world::{Event, World, config, config_with_elr, registration};
 
 /// Checks the invariants after every command.
 struct Session {

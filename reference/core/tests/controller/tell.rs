@@ -9,7 +9,7 @@ use highwater_core::controller::{
 };
 use highwater_core::partition::{LeaderRecovery, PartitionState};
 
-use crate::world::Event;
+use crate::controller::world::Event;
 
 /// `1,2,3`
 fn ids(list: &[NodeId]) -> String {

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use highwater_core::coordination::{FLAWS, Rules};
 use highwater_lab::transcript::play;
 
-use crate::script::Session;
+use crate::coordination::script::Session;
 
 /// Flaw, transcript, and the property that is violated.
 const TRANSCRIPTS: &[(&str, &str, &str)] = &[

@@ -1,14 +1,14 @@
-//! Random writes of several clients, many of them under way at a time, against the [naive tree](crate::naive).
+//! Random writes of several clients, many of them under way at a time, against the [naive tree](crate::coordination::naive).
 
 use highwater_core::coordination::{Settings, is_proposed};
 use highwater_jute::response::{MultiResponse, OpResult};
 use highwater_jute::{ErrorCode, Request, Response, Stat};
 use proptest::prelude::*;
 
-use crate::naive::Naive;
-use crate::requests::Requests;
-use crate::snapshots::dump;
-use crate::world::{Frame, World};
+use crate::coordination::naive::Naive;
+use crate::coordination::requests::Requests;
+use crate::coordination::snapshots::dump;
+use crate::coordination::world::{Frame, World};
 
 /// What the answer says: paths that were created, or the error.
 fn outcome(response: &Result<Response, ErrorCode>) -> Result<Vec<String>, ErrorCode> {

@@ -14,7 +14,7 @@ use highwater_jute::response::OpResult;
 use highwater_jute::{Acl, CreateMode, Id, Request, Response, Stat};
 use highwater_lab::transcript::{Args, Outcome, Script, check_folder};
 
-use crate::world::{Frame, World};
+use crate::coordination::world::{Frame, World};
 
 pub(crate) struct Session {
     world: World,

@@ -7,7 +7,7 @@ use highwater_core::{Instant, ServerId};
 use highwater_jute::request::CreateRequest;
 use highwater_jute::{Acl, Request};
 
-use crate::world::{TICK, World};
+use crate::coordination::world::{TICK, World};
 
 #[test]
 fn password_is_what_zookeeper_computes() {

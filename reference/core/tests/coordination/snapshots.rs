@@ -7,8 +7,8 @@ use highwater_jute::txn::{CloseSessionTxn, CreateTxn, DeleteTxn, SetDataTxn};
 use highwater_jute::{Acl, Id, Request, Response, Stat, Transaction, Txn, TxnHeader};
 use proptest::prelude::*;
 
-use crate::requests::Requests;
-use crate::world::World;
+use crate::coordination::requests::Requests;
+use crate::coordination::world::World;
 
 const SETTINGS: fn() -> Settings = || Settings { ttl_nodes: true, ..Settings::default() };
 

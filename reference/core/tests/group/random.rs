@@ -22,8 +22,8 @@ use highwater_core::group::{
 use highwater_core::partition::PartitionError;
 use proptest::prelude::*;
 
-use crate::tell;
-use crate::world::{World, group_ids, look};
+use crate::group::tell;
+use crate::group::world::{World, group_ids, look};
 
 const GROUPS: [&str; 2] = ["g", "h"];
 const CLIENTS: usize = 5;

@@ -16,8 +16,8 @@ use highwater_core::group::{
 use highwater_core::partition::PartitionError;
 use highwater_lab::transcript::{Args, Outcome, Script, check_folder};
 
-use crate::bytes;
-use crate::world::World;
+use crate::group::bytes;
+use crate::group::world::World;
 
 /// A client's identity in its group.
 #[derive(Clone, Default)]

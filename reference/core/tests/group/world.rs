@@ -10,7 +10,7 @@ use highwater_core::partition::PartitionError;
 use highwater_core::{Dice, Instant, Token};
 use highwater_lab::Story;
 
-use crate::tell::{self, Names};
+use crate::group::tell::{self, Names};
 
 /// The time of day at the beginning, in milliseconds since 1970.
 pub(crate) const DAY_ONE: i64 = 1_700_000_000_000;

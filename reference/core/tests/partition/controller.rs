@@ -5,7 +5,7 @@ use highwater_core::partition::{
     AlterPartition, AlterPartitionResult, LeaderRecovery, PartitionError, PartitionState,
 };
 
-use crate::world::Broker;
+use crate::partition::world::Broker;
 
 /// The controller's state, and all metadata that it ever gave out.
 #[derive(Debug, Clone)]

@@ -6,8 +6,8 @@ use highwater_core::Dice;
 use highwater_core::partition::{FLAWS, Rules};
 use highwater_lab::transcript::play;
 
-use crate::random::{Limits, run};
-use crate::script::Session;
+use crate::partition::random::{Limits, run};
+use crate::partition::script::Session;
 
 /// Flaw, transcript, and the property that is violated.
 const TRANSCRIPTS: &[(&str, &str, &str)] = &[

@@ -4,7 +4,7 @@ use highwater_core::partition::{LeaderRecovery, Role};
 use highwater_core::{NodeId, Offset};
 use highwater_lab::invariant::logs_match;
 
-use crate::world::{Broker, World};
+use crate::partition::world::{Broker, World};
 
 type Claim = (&'static str, fn(&World) -> bool);
 

@@ -7,9 +7,9 @@ use highwater_core::{NO_EPOCH, Offset};
 use highwater_lab::Driver;
 use proptest::prelude::*;
 
-use crate::invariants;
-use crate::tell;
-use crate::world::{Message, Settings, World};
+use crate::partition::invariants;
+use crate::partition::tell;
+use crate::partition::world::{Message, Settings, World};
 
 /// What a run may do.
 #[derive(Debug, Clone)]
@@ -299,7 +299,7 @@ impl Run {
     fn has_converged(&self) -> bool {
         let world = &self.world;
         invariants::true_leader(world).is_some_and(|leader| {
-            let is_same = |broker: &crate::world::Broker| {
+            let is_same = |broker: &crate::partition::world::Broker| {
                 broker.records.ends_with(leader.slice(leader.start.max(broker.start), leader.end()))
                     && broker.high_watermark == broker.end()
             };

@@ -10,9 +10,9 @@ use highwater_core::{NO_EPOCH, NodeId};
 use highwater_lab::Driver;
 use highwater_lab::transcript::{Args, Outcome, Script, check_folder};
 
-use crate::invariants;
-use crate::tell;
-use crate::world::{End, Message, Settings, World};
+use crate::partition::invariants;
+use crate::partition::tell;
+use crate::partition::world::{End, Message, Settings, World};
 
 pub(crate) struct Session {
     world: World,

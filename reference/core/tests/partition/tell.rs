@@ -5,7 +5,7 @@ use highwater_core::partition::{
     AlterPartition, Effect, LeaderRecovery, PartitionFetch, PartitionFetched, Role,
 };
 
-use crate::world::{Broker, Message, Record, World};
+use crate::partition::world::{Broker, Message, Record, World};
 
 /// `n2 -> n1 Fetch 3@1 in epoch 1`: from offset 3 on, after a record of epoch 1.
 pub(crate) fn message(message: &Message) -> String {

@@ -10,8 +10,8 @@ use highwater_core::partition::{
 use highwater_core::{Epoch, Instant, NO_EPOCH, NodeId, Offset, Token};
 use highwater_lab::{Driver, Lab, log_view};
 
-use crate::controller::Controller;
-use crate::tell;
+use crate::partition::controller::Controller;
+use crate::partition::tell;
 
 /// The settings of a run.
 #[derive(Debug, Clone)]

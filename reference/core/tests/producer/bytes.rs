@@ -3,7 +3,7 @@
 use highwater_core::batch::crc32c;
 use highwater_core::producer::{Snapshot, SnapshotError};
 
-use crate::world::{Batch, World};
+use crate::producer::world::{Batch, World};
 
 /// Two producers, one of them in a transaction.
 fn world() -> World {

@@ -8,7 +8,7 @@ use highwater_core::Offset;
 use highwater_core::producer::Verdict;
 use proptest::prelude::*;
 
-use crate::world::{Batch, World, header};
+use crate::producer::world::{Batch, World, header};
 
 #[derive(Debug, Clone)]
 enum Event {

@@ -6,7 +6,7 @@ use highwater_core::Offset;
 use highwater_core::producer::{BATCHES_MAX, ProducerError, Producers, Snapshot, Verdict};
 use proptest::prelude::*;
 
-use crate::world::{Batch, World, header};
+use crate::producer::world::{Batch, World, header};
 
 /// All that a producer had accepted in its newest epoch.
 #[derive(Debug, Clone, Default)]

@@ -7,7 +7,7 @@ use highwater_core::partition::PartitionError;
 use highwater_core::producer::{Appended, Producer, Verdict};
 use highwater_lab::transcript::{Args, Outcome, Script, check_folder};
 
-use crate::world::{Batch, World, marker};
+use crate::producer::world::{Batch, World, marker};
 
 impl World {
     /// `7@0 3 [count=1] [time=0]`: producer, epoch and first sequence.

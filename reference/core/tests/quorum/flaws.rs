@@ -4,9 +4,9 @@ use highwater_core::NodeId;
 use highwater_core::quorum::{FLAWS, FetchCorrelation, LeaderFlush, RoleName, Rules};
 
 use crate::harness::Flaws;
-use crate::random;
-use crate::script::play;
-use crate::single;
+use crate::quorum::random;
+use crate::quorum::script::play;
+use crate::quorum::single;
 
 const FOUND: Flaws<Rules> = Flaws {
     all: FLAWS,

@@ -6,7 +6,7 @@ use highwater_core::quorum::{Config, Quorum, Rules};
 use highwater_core::{Dice, NodeId};
 use highwater_lab::Driver;
 
-use crate::world::{World, cluster};
+use crate::quorum::world::{World, cluster};
 
 /// Three voters. Messages take 1 to 30 ms, and one in a hundred is silently lost.
 fn lossy(seed: u64, pre_vote: bool) -> World {

@@ -2,9 +2,6 @@
 
 #[cfg(feature = "flaws")]
 mod flaws;
-#[cfg(feature = "flaws")]
-#[path = "../harness/mod.rs"]
-mod harness;
 mod high_watermark;
 mod hostile;
 mod lossy;

@@ -7,7 +7,7 @@ use highwater_core::NodeId;
 use highwater_core::quorum::{Config, Input, Quorum, Rules, Timer};
 use highwater_lab::Driver;
 
-use crate::world::{Violation, World, cluster};
+use crate::quorum::world::{Violation, World, cluster};
 
 /// Takes random steps, then runs on a stable network with `stopped` voters down. The others must soon follow one leader and
 /// replicate its records.

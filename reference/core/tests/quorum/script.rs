@@ -24,7 +24,7 @@ use highwater_core::quorum::{Config, Input, Request, Rules, Timer, VoteRequest};
 use highwater_lab::Driver;
 use highwater_lab::transcript::{Args, Outcome, Script, check_folder, for_each_selected, network_verb};
 
-use crate::world::{Body, Envelope, World, cluster};
+use crate::quorum::world::{Body, Envelope, World, cluster};
 
 #[test]
 fn transcripts() {

@@ -6,7 +6,7 @@ use highwater_core::quorum::{Effect, ElectionState, EpochResponse, Quorum, Reque
 use highwater_core::{NodeId, Offset};
 use highwater_lab::transcript;
 
-use crate::world::{Body, Record};
+use crate::quorum::world::{Body, Record};
 
 /// `follower of n1, epoch 2`
 pub(crate) fn role(quorum: &Quorum) -> String {

@@ -10,7 +10,7 @@ use highwater_core::{Dice, Epoch, Extent, Instant, LogView, NO_EPOCH, NodeId, Of
 use highwater_lab::invariant::{commits_agree, logs_match, on_majority, rival_leader};
 use highwater_lab::{Driver, Lab, Log, log_view};
 
-use crate::show;
+use crate::quorum::show;
 
 /// A record. Values are unique.
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -11,7 +11,7 @@ use highwater_core::ServerId;
 use highwater_core::zab::{RoleName, Rules, Timer};
 use highwater_lab::Driver;
 
-use crate::world::{Body, Violation, World, ensemble};
+use crate::zab::world::{Body, Violation, World, ensemble};
 
 /// How often each fault may happen.
 #[derive(Debug, Clone, Copy, Hash)]

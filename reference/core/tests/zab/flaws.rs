@@ -6,8 +6,8 @@ use highwater_core::zab::{
 use highwater_core::{Instant, ServerId, Zxid};
 
 use crate::harness::Flaws;
-use crate::random;
-use crate::script::play;
+use crate::zab::random;
+use crate::zab::script::play;
 
 /// What goes wrong where something committed is lost: whichever shows first. A server that is told to cut off what it has delivered
 /// refuses, which ends the stream.

@@ -5,7 +5,7 @@ use highwater_core::zab::{
 };
 use highwater_core::{Dice, Instant, ServerId, Zxid};
 
-use crate::random::TIMERS;
+use crate::zab::random::TIMERS;
 
 /// What the core has said so far.
 struct Seen {

@@ -3,9 +3,6 @@
 mod exhaustive;
 #[cfg(feature = "flaws")]
 mod flaws;
-#[cfg(feature = "flaws")]
-#[path = "../harness/mod.rs"]
-mod harness;
 mod history;
 mod hostile;
 mod open;

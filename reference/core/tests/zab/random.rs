@@ -6,7 +6,7 @@ use highwater_core::zab::{Input, Rules, Timer, Zab};
 use highwater_core::{Dice, ServerId};
 use highwater_lab::Driver;
 
-use crate::world::{Violation, World, ensemble, leader};
+use crate::zab::world::{Violation, World, ensemble, leader};
 
 pub(crate) const TIMERS: [Timer; 6] =
     [Timer::Notify, Timer::Conclude, Timer::Connect, Timer::Silence, Timer::Establish, Timer::Beat];

@@ -20,8 +20,8 @@
 use highwater_core::zab::{Input, Rules};
 use highwater_lab::transcript::{Args, Name, Outcome, Script, check_folder, for_each_selected, network_verb};
 
-use crate::random::TIMERS;
-use crate::world::{World, ensemble};
+use crate::zab::random::TIMERS;
+use crate::zab::world::{World, ensemble};
 
 #[test]
 fn transcripts() {

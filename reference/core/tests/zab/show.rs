@@ -5,7 +5,7 @@ use std::fmt;
 use highwater_core::zab::{Effect, Notification, Packet, RoleName, Run, Zab};
 use highwater_lab::transcript;
 
-use crate::world::{Body, Txn};
+use crate::zab::world::{Body, Txn};
 
 /// `following s3, epoch 2`
 pub(crate) fn state(zab: &Zab) -> String {

@@ -11,7 +11,7 @@ use highwater_core::{Instant, ServerId, Zxid};
 use highwater_lab::invariant::{commits_agree, on_majority};
 use highwater_lab::{Driver, Lab, Log};
 
-use crate::show;
+use crate::zab::show;
 
 /// A transaction. Values are unique.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
