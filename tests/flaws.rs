@@ -1,5 +1,8 @@
 //! Candidates with a bug: each falls in a case of the suite, played on the model, or on three processes of `highwater coordination`. `.ci/wire-cases` runs
-//! the latter beside what computes, since it mostly waits for sessions to end.
+//! the latter beside what computes, since it mostly waits for sessions to end. The module `compaction` has the flaws of the log cleaner.
+
+#[path = "flaws/compaction.rs"]
+mod compaction;
 
 use highwater_conformance::case::cases;
 use highwater_conformance::play::{Verdict, play};

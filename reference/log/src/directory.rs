@@ -5,7 +5,7 @@ use highwater_core::{NodeId, Offset, Uuid};
 use crate::disk::{Disk, with_suffix};
 use crate::files::clean_shutdown::{self, CleanShutdown};
 use crate::files::meta_properties::{self, MetaProperties};
-use crate::files::offsets::{self, HIGH_WATERMARKS, LOG_STARTS, OffsetMap, RECOVERY_POINTS};
+use crate::files::offsets::{self, CLEANER_OFFSETS, HIGH_WATERMARKS, LOG_STARTS, OffsetMap, RECOVERY_POINTS};
 use crate::files::partition_metadata;
 use crate::{Damage, Log, LogError, Recorded};
 
@@ -43,6 +43,7 @@ pub struct DataDirectory<D: Disk> {
     recovery_points: OffsetMap,
     log_starts: OffsetMap,
     high_watermarks: OffsetMap,
+    cleaner_offsets: OffsetMap,
 }
 
 /// The directory of a partition's log.
@@ -100,6 +101,7 @@ impl<D: Disk> DataDirectory<D> {
             recovery_points,
             log_starts,
             high_watermarks,
+            cleaner_offsets: offsets::load(disk, CLEANER_OFFSETS)?,
         };
         directory.partitions()?;
         let clean = clean_shutdown::take(disk)?;
@@ -141,6 +143,11 @@ impl<D: Disk> DataDirectory<D> {
     /// The high watermark that was recorded of the log in the directory `name`; 0 if none was.
     pub fn high_watermark(&self, name: &str) -> Offset {
         self.high_watermarks.get(name).copied().unwrap_or(0)
+    }
+
+    /// How far the log in the directory `name` was recorded to be compacted, for [`Log::resume_compaction`].
+    pub fn cleaned_to(&self, name: &str) -> Offset {
+        self.cleaner_offsets.get(name).copied().unwrap_or(0)
     }
 
     /// The logs of partitions that it holds, by name. The metadata log is not among them.
@@ -224,6 +231,7 @@ impl<D: Disk> DataDirectory<D> {
             (RECOVERY_POINTS, &mut self.recovery_points),
             (LOG_STARTS, &mut self.log_starts),
             (HIGH_WATERMARKS, &mut self.high_watermarks),
+            (CLEANER_OFFSETS, &mut self.cleaner_offsets),
         ] {
             if names.iter().any(|name| offsets.contains_key(*name)) {
                 *offsets = offsets::load(&self.disk, file)?;
@@ -236,17 +244,21 @@ impl<D: Disk> DataDirectory<D> {
         Ok(())
     }
 
-    /// Records how far these logs are flushed, where they start, and their high watermarks. Others stay as they were.
+    /// Records how far these logs are flushed and compacted, where they start, and their high watermarks. Others stay as they were.
     pub fn checkpoint<'l>(
         &mut self,
         logs: impl IntoIterator<Item = (&'l Log<D>, Offset)>,
     ) -> Result<(), LogError> {
-        let logs: Vec<_> = logs.into_iter().collect();
+        let mut logs: Vec<_> = logs.into_iter().collect();
         // Starts first: a log that starts behind its recovery point is fine, the other way round it is not.
         self.log_starts = record(&self.disk, LOG_STARTS, &logs, |log, _| log.view().start())?;
         self.high_watermarks =
             record(&self.disk, HIGH_WATERMARKS, &logs, |_, high_watermark| high_watermark)?;
         self.recovery_points = record(&self.disk, RECOVERY_POINTS, &logs, |log, _| log.view().flushed())?;
+        logs.retain(|(log, _)| log.cleaned_to() > 0);
+        if !logs.is_empty() {
+            self.cleaner_offsets = record(&self.disk, CLEANER_OFFSETS, &logs, |log, _| log.cleaned_to())?;
+        }
         Ok(())
     }
 

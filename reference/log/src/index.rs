@@ -156,6 +156,11 @@ impl<E: Entry, D: Disk> Index<E, D> {
         self.disk.open(&self.path).map_err(LogError::io(&self.path, "open it"))
     }
 
+    /// Its file has this path now.
+    pub(crate) fn renamed(&mut self, path: String) {
+        self.path = path;
+    }
+
     /// How many entries it has.
     pub(crate) fn count(&self) -> usize {
         self.count

@@ -3,7 +3,7 @@
 //! ```text
 //! data directory                      one [`DataDirectory`]
 //!   meta.properties                   whose it is
-//!   recovery-point-offset-checkpoint  and two more: offsets by log
+//!   recovery-point-offset-checkpoint  and three more: offsets by log
 //!   .kafka_cleanshutdown              the last stop was in good order
 //!   topic-0/                          one [`Log`]
 //!     00000000000000000000.log        batches, as they came
@@ -24,6 +24,7 @@
 //! | [`Log::append`] | perhaps what was appended since the last flush: the end of it, or all, or any sectors of it |
 //! | [`Log::flush`], [`Log::truncate`], [`Log::restart`], [`Log::forget_before`] | nothing of what they say |
 //! | a segment's end | nothing of that segment, its indexes and its leader epochs |
+//! | a step of [`Log::compact`] | perhaps the work of its pass; no record that the pass would keep |
 //! | any of [`files`] | nothing: they are replaced as a whole |
 //!
 //! So only the last segment can be torn, and opening a log looks through that one alone. It cuts the tail at the first batch
@@ -42,8 +43,7 @@
 //! Kafka 4.3.1.
 //!
 //! # Not implemented
-//! - Compaction, and transactions' indexes (`.txnindex`): Kafka's are left alone, and not written. Logs that compaction thinned out have
-//!   gaps in their offsets; they are opened, read and replicated.
+//! - Transactions' indexes (`.txnindex`): Kafka's are left alone, and not written.
 //! - The base offset of a batch is outside of its checksum. In the very last batch, a flipped bit that makes it a little larger looks like a gap.
 //! - The leader epoch of a batch is outside of its checksum. Below the recovery point it is held against the checkpoint; above it a
 //!   flipped bit that makes it larger is not seen.
@@ -52,6 +52,7 @@
 //! - More than one data directory, remote storage, memory maps, preallocation.
 //! - A segment is flushed in the append that ends it: who appends waits for that, as long as the disk takes.
 
+mod cleaner;
 mod config;
 mod directory;
 pub mod disk;
@@ -67,9 +68,10 @@ mod segment;
 pub mod shared;
 mod sync;
 
+pub use cleaner::{Compaction, Compression};
 pub use config::{FlushPolicy, LogConfig, Recorded, Retention};
 pub use directory::{DataDirectory, METADATA, PartitionDirectory, directory_name};
 pub use error::{Damage, LogError, cure};
 pub use join::join_directories;
-pub use log::{Cut, Flushed, Flusher, Log, Recovery, TimestampOffset};
+pub use log::{CompactionStep, Cut, Flushed, Flusher, Log, Recovery, TimestampOffset};
 pub use producers::LogProducers;

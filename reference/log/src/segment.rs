@@ -87,6 +87,11 @@ pub(crate) fn stem(base: Offset) -> String {
     format!("{base:020}")
 }
 
+/// The path of a segment's file of this kind. `stage` is empty, or the suffix that compaction gives it for a while.
+pub(crate) fn file_path(directory: &str, base: Offset, kind: &str, stage: &str) -> String {
+    join(directory, &format!("{}{kind}{stage}", stem(base)))
+}
+
 /// The base offset and the suffix of a file of a segment, if it is named as one.
 pub(crate) fn parse_name(name: &str) -> Option<(Offset, &str)> {
     let (digits, suffix) = name.split_at_checked(20)?;
@@ -99,7 +104,12 @@ pub(crate) fn parse_name(name: &str) -> Option<(Offset, &str)> {
 impl<D: Disk> Segment<D> {
     /// A new, empty one. Its names are not durable yet.
     pub(crate) fn create(disk: &D, directory: &str, base: Offset) -> Result<Self, LogError> {
-        let path = |suffix: &str| join(directory, &format!("{}{suffix}", stem(base)));
+        Self::create_as(disk, directory, base, "")
+    }
+
+    /// The same, with `stage` after the names of its files.
+    pub(crate) fn create_as(disk: &D, directory: &str, base: Offset, stage: &str) -> Result<Self, LogError> {
+        let path = |kind: &str| file_path(directory, base, kind, stage);
         let log_path = path(LOG);
         let offsets = Index::create(disk, path(OFFSET_INDEX))?;
         let times = Index::create(disk, path(TIME_INDEX))?;
@@ -197,8 +207,9 @@ impl<D: Disk> Segment<D> {
         self.log.locate(position, self.size, offset)
     }
 
-    /// Forgets what is at and behind `position`, where `offset` is now the end; the indexes grow again.
-    pub(crate) fn truncate(&mut self, position: u64, offset: Offset) -> Result<(), LogError> {
+    /// Forgets what is at and behind `position`, where `offset` is now the end; the indexes grow again. Returns where its last
+    /// batch ends, which is before `offset` if that is in a gap.
+    pub(crate) fn truncate(&mut self, position: u64, offset: Offset) -> Result<Offset, LogError> {
         let file = &self.log.file;
         file.truncate(position).map_err(LogError::io(&self.log.path, "truncate it"))?;
         file.sync().map_err(LogError::io(&self.log.path, "sync it"))?;
@@ -218,12 +229,14 @@ impl<D: Disk> Segment<D> {
             notes.first_timestamp = Some(first.max_timestamp);
         }
         let mut scan = Scan::new(&self.log.file, near, position, LOCATE_CHUNK);
+        let mut last_end = self.base();
         while let Some(batch) = scan.header().map_err(|error| self.log.fault(error, near))? {
             notes.note(self.log.base, &batch, scan.position(), u32::MAX);
+            last_end = batch.end_offset();
             scan.pass(batch.size);
         }
         self.notes = notes;
-        Ok(())
+        Ok(last_end)
     }
 }
 

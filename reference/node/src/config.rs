@@ -141,7 +141,7 @@ pub struct NodeConfig {
     pub producer_id_expiration: Duration,
     /// What the node's file says of keys that topics fall back to, by the names that they have there (`log.segment.bytes`, `log.retention.hours`), and
     /// as it stands there. For a key that is not here, the field above of the same name counts, if there is one; so whoever reads a file can do
-    /// with this alone.
+    /// with this alone. The cleaner's settings (`log.cleaner.*`) are here too.
     pub topic_defaults: BTreeMap<String, String>,
     /// How many requests may wait for something to happen on this node (fetches, produces, forwarded requests), of all clients and
     /// peers together; 10,000. What comes beyond is answered at once.

@@ -123,7 +123,8 @@ impl<D: Disk> Broker<D> {
             fetched.leader_epoch = fetch.leader_epoch;
         }
         // A topic that was compacted once has gaps only among committed records. Any other gap is damage.
-        let gaps_to = if replica.settings.compacts { Offset::MAX } else { fetched.high_watermark };
+        let gaps_to =
+            if replica.settings.compaction.is_some() { Offset::MAX } else { fetched.high_watermark };
         let is_empty = replica.core.log().start() == fetch.offset;
         match records::check_replicated(&bytes, fetch.offset, fetched.leader_epoch, is_empty, gaps_to) {
             Ok(extents) => fetched.records = extents,

@@ -20,6 +20,7 @@
 //! | follow, fetcher | what each leader was told | fetches of leaders, one at a time of each; names what changed |
 //! | offsets | | ListOffsets, OffsetsForLeaderEpoch |
 //! | deletes | deletions that wait for followers | DeleteRecords (KIP-107) |
+//! | cleaner | whose turn it is | compacts logs, a small step at a time |
 //! | settings | | what topics are configured to, by whom, and what that means |
 //! | voters | | changes of the quorum's voters (KIP-853), and registrations of controllers |
 //! | zookeeper_metadata | | ZooKeeper mode: turns the requests of the controller into metadata records |
@@ -33,7 +34,8 @@
 //!
 //! # Invariants
 //! - What must be durable before a message is on the disk before the message comes out: the election state, and truncations.
-//! - A disk error stops the node: [`message::Output::Stopped`] is its last word, and what it had not said yet is not said.
+//! - A disk error stops the node: [`message::Output::Stopped`] is its last word, and what it had not said yet is not said. Only the
+//!   cleaner gives up its copy of a segment and reports the error.
 //! - No core hears of bytes that were not checked: checksum, offsets, epochs. What is not sound is dropped and reported, and counts as no
 //!   answer.
 //! - No replica has a role before its broker has applied its own registration (isr/broker/1): what it was in an earlier start is no
@@ -58,13 +60,14 @@
 //!
 //! # What is not implemented
 //! - Authentication, quotas, fetch sessions of clients (KIP-227): they come with the server. Transactions: their batches are refused.
-//! - Moving replicas between log directories, and surviving the failure of one (KIP-113, 858); tiered storage (KIP-405); compaction (a compacted log keeps everything).
+//! - Moving replicas between log directories, and surviving the failure of one (KIP-113, 858); tiered storage (KIP-405).
 //! - What of a topic's configuration has no effect is said in `settings`.
 //! - A bound on producers that wait for the ISR of one partition; each waits for its own time at most.
 //! - Reads beside the step: [`Node::reader`] gives what it takes; fetches themselves read in the step, which is what the figures in
 //!   `benches/node.rs` say is fast enough. A fetch of what is not in the page cache holds the node up.
 
 mod broker;
+mod cleaner;
 mod config;
 mod control;
 mod deletes;

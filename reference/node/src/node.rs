@@ -13,6 +13,7 @@ use highwater_log::{DataDirectory, Flusher};
 use highwater_quorum::log::QuorumReplica;
 
 use crate::broker::Broker;
+use crate::cleaner::Cleaner;
 use crate::config::NodeConfig;
 use crate::control::Control;
 use crate::fetching;
@@ -82,6 +83,7 @@ pub struct Node<D: Disk> {
     pub(crate) phase: Phase,
     pub(crate) checkpoint_armed: Option<Instant>,
     pub(crate) retention_armed: Option<Instant>,
+    pub(crate) cleaner: Cleaner,
 }
 
 impl<D: Disk> Node<D> {
@@ -329,11 +331,12 @@ impl<D: Disk> Node<D> {
                 self.retention_armed = None;
                 return self.retain();
             }
+            Timer::Clean => return self.clean(),
             _ => {}
         }
         let Some(broker) = &mut self.broker else { return Ok(()) };
         match timer {
-            Timer::Request(_) | Timer::Checkpoint | Timer::Retention => {}
+            Timer::Request(_) | Timer::Checkpoint | Timer::Retention | Timer::Clean => {}
             Timer::Partition(id) => broker.elapse(&mut self.ports, id)?,
             Timer::Flush(id) => {
                 if let Some(replica) = broker.replicas.get_mut(&id) {
@@ -383,6 +386,9 @@ impl<D: Disk> Node<D> {
                 settings: BTreeMap::new(),
             };
             let published = broker.publish(&mut self.ports, &mut with)?;
+            if with.settings.values().any(|settings| settings.compaction.is_some()) {
+                self.cleaner.wake(&self.config, &self.metadata.image, &mut self.ports);
+            }
             if broker.deletes.any() {
                 broker.look_at_all_deletes(&mut self.ports, &self.metadata.image);
             }

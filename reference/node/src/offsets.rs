@@ -80,11 +80,8 @@ fn list<D: Disk>(replica: &Replica<D>, reader: OffsetReader, query: &OffsetQuery
     let end = if is_client { core.high_watermark() } else { core.log().end() };
     // A new leader does not know how far records of earlier epochs are committed before its own are: what it would say might go back.
     let lags = is_client && core.epoch_start().is_some_and(|start| start > core.high_watermark());
-    let by_time = |timestamp| {
-        first_since(&replica.log, replica.core.log().start(), timestamp).map_err(|error| {
-            Fatal::new(format!("searching {}-{}", replica.topic, query.partition.partition), error)
-        })
-    };
+    let failed =
+        |error| Fatal::new(format!("searching {}-{}", replica.topic, query.partition.partition), error);
     let found = match query.at {
         OffsetAt::Latest if lags => return Ok(Err(PartitionError::OffsetNotAvailable)),
         OffsetAt::Latest => {
@@ -101,16 +98,10 @@ fn list<D: Disk>(replica: &Replica<D>, reader: OffsetReader, query: &OffsetQuery
             };
             return Ok(Ok(Some(ListedOffset { timestamp: -1, offset, leader_epoch })));
         }
-        OffsetAt::Timestamp(timestamp) => by_time(timestamp)?,
-        OffsetAt::MaxTimestamp => {
-            let latest = replica.log.latest_timestamp().map_err(|error| {
-                Fatal::new(format!("searching {}-{}", replica.topic, query.partition.partition), error)
-            })?;
-            match latest {
-                Some(latest) => by_time(latest)?,
-                None => None,
-            }
+        OffsetAt::Timestamp(timestamp) => {
+            first_since(&replica.log, core.log().start(), timestamp).map_err(failed)?
         }
+        OffsetAt::MaxTimestamp => newest(&replica.log, core.log().start()).map_err(failed)?,
     };
     Ok(match found {
         Some(found) if found.offset < end => {
@@ -120,6 +111,21 @@ fn list<D: Disk>(replica: &Replica<D>, reader: OffsetReader, query: &OffsetQuery
         _ if lags => Err(PartitionError::OffsetNotAvailable),
         _ => Ok(None),
     })
+}
+
+/// The first record with the largest timestamp.
+fn newest<D: Disk>(log: &Log<D>, start: Offset) -> Result<Option<TimestampOffset>, LogError> {
+    let Some(latest) = log.latest_timestamp()? else { return Ok(None) };
+    let found = first_since(log, start, latest)?;
+    if found.is_some() || log.cleaned_to() == 0 {
+        return Ok(found);
+    }
+    // The indexes have the timestamp of a batch that compaction emptied.
+    let mut latest = -1;
+    log.replay(start, |header, _| {
+        latest = latest.max(if header.count > 0 { header.max_timestamp } else { -1 })
+    })?;
+    if latest < 0 { Ok(None) } else { first_since(log, start, latest) }
 }
 
 /// Looks up a time. The log judges a compressed batch by its header, which misleads if the log starts inside it and the newer records are deleted.

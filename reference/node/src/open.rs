@@ -11,6 +11,7 @@ use highwater_log::{DataDirectory, METADATA, PartitionDirectory};
 use highwater_quorum::log::{LogSettings, QuorumLog, voter_history};
 
 use crate::broker::{Broker, ELR_FEATURE};
+use crate::cleaner::Cleaner;
 use crate::config::NodeConfig;
 use crate::control::Control;
 use crate::lifecycle::Lifecycle;
@@ -80,6 +81,7 @@ pub(crate) fn open<D: Disk>(
         phase: Phase::Running,
         checkpoint_armed: None,
         retention_armed: None,
+        cleaner: Cleaner::default(),
     };
     node.drain_quorum()?;
     node.checkpoint()?;

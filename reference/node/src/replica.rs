@@ -34,6 +34,8 @@ pub(crate) struct Replica<D: Disk> {
     /// It is not asked for before then: the last answer was an error.
     pub(crate) paused: Option<Instant>,
     pub(crate) armed: Option<Instant>,
+    /// It is not compacted before then: the last pass failed.
+    pub(crate) cleaner_paused: Option<Instant>,
     /// As it was when it was last drained.
     moved: Moved,
     /// The followers in whose sessions it stands, and who have all of it as it was then.
@@ -93,6 +95,7 @@ impl<D: Disk> Replica<D> {
             turn: None,
             paused: None,
             armed: None,
+            cleaner_paused: None,
             flush_armed: None,
             flush_asked: false,
         }

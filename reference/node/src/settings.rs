@@ -6,7 +6,6 @@
 //!
 //! # Without effect
 //! Kept, described, and nothing done about them:
-//! - `cleanup.policy=compact` and what belongs to it: a compacted log demands keys, but keeps everything (retention leaves it alone, too).
 //! - `file.delete.delay.ms`: files are removed at once; who reads one still can.
 //! - `preallocate`, `segment.jitter.ms`, and the throttling of replicas.
 //! - The levels of lz4 and zstd, and the keys of tiered storage.
@@ -17,9 +16,9 @@ use std::time::Duration;
 use highwater_core::batch::{Codec, TimestampType};
 use highwater_core::controller::{
     ConfigKey, ConfigKind, ConfigResource, INTERNAL_SEGMENT_BYTES, INTERNAL_TOPICS, Image, MIN_ISR,
-    TOPIC_CONFIG, TopicConfigKey, UNCLEAN_ELECTION, topic_config_key, topic_config_of_broker,
+    OFFSETS_TOPIC, TOPIC_CONFIG, TopicConfigKey, UNCLEAN_ELECTION, topic_config_key, topic_config_of_broker,
 };
-use highwater_log::{FlushPolicy, LogConfig, Retention};
+use highwater_log::{Compaction, FlushPolicy, LogConfig, Retention};
 
 use crate::config::NodeConfig;
 
@@ -141,6 +140,14 @@ fn resolve(
     TopicConfigEntry { key, value: key.canonical(&holds.unwrap_or_default()), said }
 }
 
+/// The value of a broker's own setting: this broker's dynamic one, that of all brokers, or the file's. A value that does not parse is passed over.
+pub(crate) fn of_broker(config: &NodeConfig, image: &Image, name: &str) -> Option<f64> {
+    let mine = ConfigKey::from(&ConfigResource::Broker(Some(config.node_id)));
+    let in_file = config.topic_defaults.get(name).map(String::as_str);
+    let values = [image.config(&mine, name), image.config(&ConfigKey::brokers(), name), in_file];
+    values.into_iter().find_map(|value| value?.trim().parse().ok())
+}
+
 /// What a field of the node's own configuration says.
 fn of_file(config: &NodeConfig, key: &str) -> Option<String> {
     Some(match key {
@@ -159,7 +166,7 @@ fn of_file(config: &NodeConfig, key: &str) -> Option<String> {
 }
 
 /// What a topic's configuration means for its replicas here.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq)]
 pub(crate) struct TopicSettings {
     /// `min.insync.replicas`.
     pub(crate) min_isr: usize,
@@ -173,8 +180,8 @@ pub(crate) struct TopicSettings {
     pub(crate) timestamp_after_max_ms: i64,
     /// Whether `cleanup.policy` allows DeleteRecords.
     pub(crate) deletes: bool,
-    /// Whether `cleanup.policy` includes `compact`, so that records need keys.
-    pub(crate) compacts: bool,
+    /// How the topic is compacted, if it is. Its records then need keys.
+    pub(crate) compaction: Option<Compaction>,
     /// `compression.type`; `None` keeps the producer's.
     pub(crate) compression: Option<Codec>,
     /// `compression.gzip.level`; `None` for the default.
@@ -206,6 +213,16 @@ impl TopicSettings {
         // An internal topic that a client created without settings must not lose committed offsets to the brokers' default.
         let is_exempt =
             INTERNAL_TOPICS.contains(&topic) && image.config(&resource, "cleanup.policy").is_none();
+        let compaction = (compacts || is_exempt && topic == OFFSETS_TOPIC).then(|| {
+            let mut compaction = Compaction::default();
+            let ratio = text("min.cleanable.dirty.ratio").trim().parse();
+            compaction.min_dirty_ratio = ratio.unwrap_or(compaction.min_dirty_ratio);
+            compaction.delete_retention_ms = number("delete.retention.ms");
+            compaction.min_lag_ms = number("min.compaction.lag.ms");
+            compaction.max_lag_ms = bound("max.compaction.lag.ms").map(u64::cast_signed);
+            compaction
+        });
+        let max_lag_ms = compaction.and_then(|compaction| compaction.max_lag_ms).map(i64::cast_unsigned);
         let segment_key = match image.config(&resource, INTERNAL_SEGMENT_BYTES.name) {
             Some(_) => INTERNAL_SEGMENT_BYTES.name,
             None => "segment.bytes",
@@ -223,7 +240,7 @@ impl TopicSettings {
             timestamp_before_max_ms: number("message.timestamp.before.max.ms"),
             timestamp_after_max_ms: number("message.timestamp.after.max.ms"),
             deletes: deletes || !compacts,
-            compacts,
+            compaction,
             compression: match text("compression.type").as_str() {
                 "uncompressed" => Some(Codec::None),
                 name => highwater_codec::named(name),
@@ -232,7 +249,7 @@ impl TopicSettings {
             flush_after: bound("flush.ms").map(Duration::from_millis),
             log: LogConfig {
                 segment_bytes: size(segment_key),
-                segment_ms: bound("segment.ms"),
+                segment_ms: bound("segment.ms").into_iter().chain(max_lag_ms).min(),
                 index_interval_bytes: size("index.interval.bytes"),
                 index_bytes_max: size("segment.index.bytes"),
                 // When a flush is due by time, the node's own timer knows.

@@ -156,7 +156,8 @@ pub(crate) fn open_replicas<D: Disk>(
             || Arc::new(TopicSettings::of(config, image, &partition.topic)),
             |last| last.settings.clone(),
         );
-        let (log, recovery) = Log::open(directory.disk(), &name, settings.log.clone(), recorded)?;
+        let (mut log, recovery) = Log::open(directory.disk(), &name, settings.log.clone(), recorded)?;
+        log.resume_compaction(directory.cleaned_to(&name))?;
         report(&name, &recovery, ports);
         found.push(FoundReplica {
             id: TopicPartition { topic: topic_id, partition: partition.partition },
@@ -191,7 +192,8 @@ pub(crate) fn create_replica<D: Disk>(
     if is_new {
         return Ok(Log::create(directory.disk(), &name, settings)?);
     }
-    let (log, _) = Log::open(directory.disk(), &name, settings, directory.recorded(&name))?;
+    let (mut log, _) = Log::open(directory.disk(), &name, settings, directory.recorded(&name))?;
+    log.resume_compaction(directory.cleaned_to(&name))?;
     Ok(log)
 }
 
@@ -206,7 +208,8 @@ pub(crate) fn adopt_replica<D: Disk>(
     partition_metadata::save(directory.disk(), name, topic)?;
     // The last clean stop may not have closed this log.
     let recorded = Recorded { clean: false, ..directory.recorded(name) };
-    let (log, recovery) = Log::open(directory.disk(), name, settings, recorded)?;
+    let (mut log, recovery) = Log::open(directory.disk(), name, settings, recorded)?;
+    log.resume_compaction(directory.cleaned_to(name))?;
     report(name, &recovery, ports);
     Ok(log)
 }

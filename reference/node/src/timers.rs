@@ -31,6 +31,8 @@ pub(crate) enum Timer {
     Checkpoint,
     /// The next deletion of what is too old, or too much.
     Retention,
+    /// The next step of the log cleaner.
+    Clean,
 }
 
 /// The armed timers, each at most once.

@@ -146,7 +146,7 @@ fn check_records(records: Records<'_>, settings: &TopicSettings, now_ms: i64) ->
     for (index, record) in (0..).zip(records) {
         let record = record.map_err(|error| unsound(BatchError::Record { index, error }))?;
         let timestamp = record.timestamp;
-        if settings.compacts && record.key.is_none() {
+        if settings.compaction.is_some() && record.key.is_none() {
             keyless.get_or_insert(index);
         } else if checks_time && timestamp != NO_TIMESTAMP && !allowed.contains(&timestamp) {
             let (from, to) = allowed.into_inner();

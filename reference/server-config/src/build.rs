@@ -342,7 +342,7 @@ fn node(values: &mut Values, id: NodeId, roles: Roles, voters: &[VoterAddress]) 
     node
 }
 
-/// What the file says of keys that topics fall back to, each checked.
+/// What the file says of the log cleaner and of keys that topics fall back to, each checked.
 fn topic_defaults(values: &mut Values) -> BTreeMap<String, String> {
     // Below 0 these are without end in Kafka's documentation of topics, but not in that of brokers.
     for key in ["log.flush.interval.ms", "log.roll.ms"] {
@@ -351,12 +351,8 @@ fn topic_defaults(values: &mut Values) -> BTreeMap<String, String> {
             values.refuse(key, found.to_string(), format!("{least} ms or more"), "Correct it, or remove it.");
         }
     }
-    let policy = values.list("log.cleanup.policy");
-    if policy.iter().any(|policy| policy == "compact") {
-        let message = "compaction is not supported: compacted logs keep every record";
-        values.warn(values.place("log.cleanup.policy"), "log.cleanup.policy", message);
-    }
-    let set = values.set().filter(|(key, _)| topic_config_of_broker(key).is_some());
+    let set = values.set();
+    let set = set.filter(|(key, _)| topic_config_of_broker(key).is_some() || key.starts_with("log.cleaner."));
     set.map(|(key, value)| (key.to_owned(), value.to_owned())).collect()
 }
 

@@ -417,12 +417,9 @@ fn keys_that_do_nothing_are_warned_of_by_line() {
 }
 
 #[test]
-fn compaction_is_warned_of() {
-    let told = warnings(&with(BROKER, "log.cleanup.policy=compact,delete"));
-    assert_eq!(
-        told,
-        ["s.properties:6: log.cleanup.policy: compaction is not supported: compacted logs keep every record"]
-    );
+fn compaction_is_not_warned_of() {
+    let lines = "log.cleanup.policy=compact,delete\nlog.cleaner.backoff.ms=100\nlog.cleaner.enable=false\n";
+    assert_eq!(warnings(&format!("{COMBINED}{lines}")), [""; 0]);
 }
 
 #[test]

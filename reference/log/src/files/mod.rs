@@ -5,7 +5,7 @@
 //! | `meta.properties` | whose data directory this is | refused |
 //! | `quorum-state` | epoch, leader and vote of the quorum | refused |
 //! | `leader-epoch-checkpoint` | where leader epochs begin in a log | made anew from the batches |
-//! | `recovery-point-offset-checkpoint`, `log-start-offset-checkpoint`, `replication-offset-checkpoint` | an offset for each log | refused |
+//! | `recovery-point-offset-checkpoint`, `log-start-offset-checkpoint`, `replication-offset-checkpoint`, `cleaner-offset-checkpoint` | an offset for each log | refused |
 //! | `partition.metadata` | the topic's id | refused |
 //! | `.kafka_cleanshutdown` | that the last stop was in good order | taken for such without a broker epoch |
 //! | `OFFSET-EPOCH.checkpoint` | a snapshot | refused |

@@ -14,6 +14,8 @@ pub const RECOVERY_POINTS: &str = "recovery-point-offset-checkpoint";
 pub const LOG_STARTS: &str = "log-start-offset-checkpoint";
 /// The high watermark of each log.
 pub const HIGH_WATERMARKS: &str = "replication-offset-checkpoint";
+/// The first offset of each compacted log that the cleaner has not seen.
+pub const CLEANER_OFFSETS: &str = "cleaner-offset-checkpoint";
 
 /// Offsets by the log's directory, such as `topic-0`.
 pub type OffsetMap = BTreeMap<String, Offset>;
@@ -51,7 +53,10 @@ pub fn encode(offsets: &OffsetMap) -> Vec<u8> {
 pub fn load<D: Disk>(disk: &D, name: &str) -> Result<OffsetMap, LogError> {
     let bytes = read_whole(disk, name, checkpoint::SIZE_MAX).map_err(LogError::io(name, "read it"))?;
     decode(&bytes.unwrap_or_default()).map_err(|found| {
-        let cure = "Remove it: recovery then scans each log from its last segment, and high watermarks are recomputed.";
+        let cure = match name {
+            CLEANER_OFFSETS => "Remove it: compaction then begins at the start of each log.",
+            _ => "Remove it: recovery then scans each log from its last segment, and high watermarks are recomputed.",
+        };
         Damage::new(name, found, checkpoint::EXPECTED, cure).into()
     })
 }

@@ -1,8 +1,10 @@
 //! The log of one replica.
 
+mod compact;
 mod flush;
 mod recovery;
 mod replay;
+mod swap;
 
 use std::sync::Arc;
 
@@ -10,23 +12,26 @@ use bytes::Bytes;
 use highwater_core::batch::{BatchHeader, Codec, RecordBatch, batches};
 use highwater_core::{Epoch, Extent, LogView, NO_EPOCH, Offset, OutOfOrder};
 
+pub use compact::CompactionStep;
 pub use flush::{Flushed, Flusher};
 pub use recovery::{Cut, Recovery};
 
 use crate::LogError;
+use crate::cleaner::{delete_horizon, placeholder};
 use crate::config::{LogConfig, Recorded};
-use crate::disk::{Disk, File, join, parent};
+use crate::disk::{Disk, File, parent};
 use crate::files::epochs;
 use crate::files::offsets::{self, HIGH_WATERMARKS, LOG_STARTS, RECOVERY_POINTS};
 use crate::files::{partition_metadata, restart};
 use crate::scan::Scan;
-use crate::segment::{LOG, OFFSET_INDEX, SCAN_CHUNK, Segment, TIME_INDEX, stem};
+use crate::segment::{LOG, OFFSET_INDEX, SCAN_CHUNK, Segment, SegmentFile, TIME_INDEX, file_path};
 use crate::shared::{LogReader, Shared};
+use compact::Cleaning;
 
 /// The log of one replica, in a directory of its own: segments, oldest first, the last of which grows.
 ///
 /// # Invariants
-/// - What it holds is whole, sound batches, whose offsets grow (with gaps only where Kafka compacted it) and whose leader epochs never fall.
+/// - What it holds is whole, sound batches, whose offsets grow (with gaps only where it was compacted) and whose leader epochs never fall.
 /// - All segments but the last are flushed, indexes and leader epochs too: after a crash only the last needs to be looked through.
 /// - After a write or a sync failed nothing is read or written any more ([`LogError::Poisoned`]).
 /// - What the data directory records of it is lowered, durably, before bytes are changed that it speaks of: recovery point and high watermark
@@ -50,6 +55,7 @@ pub struct Log<D: Disk> {
     truncations: u64,
     /// What readers see, if there ever was one.
     shared: Option<Arc<Shared<D>>>,
+    cleaning: Cleaning<D>,
 }
 
 /// The record that a timestamp leads to.
@@ -91,6 +97,7 @@ impl<D: Disk> Log<D> {
             is_settled: false,
             truncations: 0,
             shared: None,
+            cleaning: Cleaning::default(),
         })
     }
 
@@ -311,6 +318,7 @@ impl<D: Disk> Log<D> {
             return Ok(start);
         }
         self.settle()?;
+        self.reopening(self.segments[kept - 1].base())?;
         self.lower_recorded(end)?;
         while self.segments.len() > kept {
             if let Some(last) = self.segments.pop() {
@@ -319,8 +327,15 @@ impl<D: Disk> Log<D> {
         }
         let active = self.active_mut();
         let position = found.map_or(active.size, |(position, _)| position);
-        active.truncate(position, end)?;
+        let ends_in_gap = active.truncate(position, end)? < end;
         self.view.truncate_to(end);
+        if ends_in_gap {
+            // `compaction/replica/2`: only a batch tells recovery, followers and consumers where the log ends.
+            let batch = placeholder(end - 1, self.view.last_epoch());
+            self.view.truncate_to(end - 1);
+            self.write(&batch)?;
+            self.active().sync()?;
+        }
         // The segment may never have been flushed as far as this; now it is.
         self.view.flush_to(end);
         self.epochs_changed = true;
@@ -380,6 +395,7 @@ impl<D: Disk> Log<D> {
 
     fn drop_all(&mut self, start: Offset, base_epoch: Epoch) -> Result<(), LogError> {
         self.settle()?;
+        self.reopening(0)?;
         self.lower_recorded(start.min(self.view.start()))?;
         // Else the next to open it would look for a log that starts later, and drop this one.
         offsets::lower(&self.disk, LOG_STARTS, &self.directory, start)?;
@@ -437,18 +453,20 @@ impl<D: Disk> Log<D> {
         Ok(true)
     }
 
-    /// A segment is as old as its newest record; without timestamps, as its file.
+    /// A segment that compaction emptied does not hold up those behind it.
     fn is_too_old(&self, segment: &Segment<D>, now_ms: i64) -> Result<bool, LogError> {
         let Some(ms) = self.config.retention.ms else { return Ok(false) };
-        let latest = match self.latest_of(segment)?.filter(|latest| *latest >= 0) {
-            Some(latest) => Some(latest),
-            None => segment
-                .log
-                .file
-                .modified_ms()
-                .map_err(LogError::io(&segment.log.path, "read its modification time"))?,
-        };
-        Ok(latest.is_some_and(|latest| i128::from(now_ms) - i128::from(latest) > i128::from(ms)))
+        let is_old = |latest| i128::from(now_ms) - i128::from(latest) > i128::from(ms);
+        Ok(segment.size == 0 || self.written_at(segment)?.is_some_and(is_old))
+    }
+
+    /// A segment is as old as its newest record; without timestamps, as its file.
+    fn written_at(&self, segment: &Segment<D>) -> Result<Option<i64>, LogError> {
+        let SegmentFile { file, path, .. } = &*segment.log;
+        match self.latest_of(segment)?.filter(|latest| *latest >= 0) {
+            Some(latest) => Ok(Some(latest)),
+            None => file.modified_ms().map_err(LogError::io(path, "read its modification time")),
+        }
     }
 
     fn latest_of(&self, segment: &Segment<D>) -> Result<Option<i64>, LogError> {
@@ -543,6 +561,7 @@ impl<D: Disk> Log<D> {
     /// As [`Log::close`], for who still wants to read. Nothing may be appended any more. All is durable soon: after
     /// [`Disk::end_deferral`], if there is a deferral.
     pub fn close_files(&mut self) -> Result<(), LogError> {
+        self.stop_cleaning()?;
         self.flush()?;
         self.poisoning(|log| {
             let active = log.active_mut();
@@ -581,8 +600,13 @@ impl<D: Disk> Log<D> {
 
     /// Removes the files of a segment, durably: so no crash leaves a hole among segments.
     fn remove_files(&self, base: Offset) -> Result<(), LogError> {
-        for suffix in [LOG, OFFSET_INDEX, TIME_INDEX] {
-            let path = join(&self.directory, &format!("{}{suffix}", stem(base)));
+        self.remove_segment_files(base, "")?;
+        self.sync_directory()
+    }
+
+    fn remove_segment_files(&self, base: Offset, stage: &str) -> Result<(), LogError> {
+        for kind in [LOG, OFFSET_INDEX, TIME_INDEX] {
+            let path = file_path(&self.directory, base, kind, stage);
             match self.disk.remove(&path) {
                 Err(error) if error.kind() != std::io::ErrorKind::NotFound => {
                     return Err(LogError::io(&path, "remove it")(error));
@@ -590,7 +614,7 @@ impl<D: Disk> Log<D> {
                 _ => {}
             }
         }
-        self.sync_directory()
+        Ok(())
     }
 
     fn save_epochs(&mut self) -> Result<(), LogError> {
@@ -643,5 +667,5 @@ fn extent(header: &BatchHeader) -> Extent {
 
 /// Whether the records have timestamps but the header has no maximum. Sarama sends such batches, and earlier versions stored them so.
 fn lacks_max_timestamp(header: &BatchHeader) -> bool {
-    header.max_timestamp < 0 && header.base_timestamp >= 0
+    header.max_timestamp < 0 && header.base_timestamp >= 0 && delete_horizon(header).is_none()
 }

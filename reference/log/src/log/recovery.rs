@@ -1,6 +1,7 @@
 //! Opens a log: finds its segments, looks through those that a crash may have torn, and mends what may be mended.
 //!
-//! Everything is looked at before anything is changed, so that who is refused finds all as it was.
+//! Everything is looked at before anything is changed, so that who is refused finds all as it was. Only an interrupted
+//! compaction is finished first.
 //!
 //! | found | what is done |
 //! |---|---|
@@ -10,7 +11,7 @@
 //! | intact records in a format that is not read here | refused, never cut |
 //! | an index that is missing or cannot be one | made anew |
 //! | an index without a log; `.deleted`, `.tmp`, `.cleaned` | removed |
-//! | `.swap`: a compaction that was cut off | refused |
+//! | `.swap`: a compaction that was cut off | [completed or discarded](super::swap) |
 //! | leader epochs missing, or not those of the batches | made anew |
 //! | an end below the recovery point: a segment was removed by hand | both recorded offsets that are above are lowered |
 //!
@@ -22,7 +23,8 @@ use std::sync::Arc;
 use highwater_core::batch::{BatchError, BatchHeader, RecordBatch};
 use highwater_core::{Epoch, EpochCache, EpochStart, LogView, NO_EPOCH, Offset};
 
-use super::Log;
+use super::swap::{self, CLEANED, SWAP};
+use super::{Cleaning, Log};
 use crate::config::{LogConfig, Recorded};
 use crate::disk::{Disk, File, TEMPORARY, join};
 use crate::files::{epochs, restart};
@@ -112,7 +114,7 @@ pub(super) fn open<D: Disk>(
     recorded: Recorded,
 ) -> Result<(Log<D>, Recovery), LogError> {
     let mut recovery = Recovery::default();
-    let mut names = Names::of(disk, directory)?;
+    let mut names = Names::of(disk, directory, &mut recovery)?;
     let restart = restart::begun(disk, directory)?;
     if restart.is_some() {
         names.drop_segments();
@@ -159,6 +161,7 @@ pub(super) fn open<D: Disk>(
         is_settled,
         truncations: 0,
         shared: None,
+        cleaning: Cleaning::default(),
     };
     let starts_behind = recorded.start > log.view.end();
     if starts_behind {
@@ -185,23 +188,22 @@ pub(super) fn open<D: Disk>(
 }
 
 impl Names {
-    fn of<D: Disk>(disk: &D, directory: &str) -> Result<Self, LogError> {
-        let names = match disk.list(directory) {
+    fn of<D: Disk>(disk: &D, directory: &str, recovery: &mut Recovery) -> Result<Self, LogError> {
+        let mut names = match disk.list(directory) {
             Ok(names) => names,
             Err(error) if error.kind() == std::io::ErrorKind::NotFound => return Ok(Self::default()),
             Err(error) => return Err(LogError::io(directory, "list it")(error)),
         };
+        if names.iter().any(|name| name.ends_with(SWAP)) {
+            recovery.removed = swap::recover(disk, directory, &names)?;
+            names = disk.list(directory).map_err(LogError::io(directory, "list it"))?;
+        }
         let mut found = Self::default();
         let mut indexes = Vec::new();
         for name in names {
             let path = join(directory, &name);
             match parse_name(&name) {
-                _ if name.ends_with(".swap") => {
-                    let cure = "Only Kafka can finish this interrupted compaction: start Kafka once on this directory, or remove \
-                        the directory so that the replica is copied from the leader again.";
-                    return Err(Damage::new(&path, "a compaction file", "segments only", cure).into());
-                }
-                _ if [TEMPORARY, ".deleted", ".cleaned"].iter().any(|suffix| name.ends_with(suffix)) => {
+                _ if [TEMPORARY, ".deleted", CLEANED].iter().any(|suffix| name.ends_with(suffix)) => {
                     found.leftovers.push(path)
                 }
                 Some((base, LOG)) => {
@@ -396,6 +398,8 @@ impl<D: Disk> Looker<'_, D> {
         match Scan::new(&log.file, after, bounds.file_size, 0).header() {
             // The next batch fits what came before this one, and not this one.
             Ok(Some(next)) => Ok(!(end + 1..header.end_offset()).contains(&next.base_offset)),
+            // Compaction may have removed the batch that ended at the recovery point.
+            Ok(None) if bounds.next_base.is_some() => Ok(true),
             // With one bit of its base offset cleared, it would follow without a gap and end where the log was flushed.
             Ok(None) | Err(ScanError::Batch(_)) => Ok((header.base_offset ^ end).count_ones() != 1
                 || header.end_offset() - header.base_offset + end != self.recorded.recovery_point),
@@ -440,6 +444,10 @@ impl<D: Disk> Looker<'_, D> {
             // Before the first segment there is the epoch of the record before it.
             let known_to = if found.is_scanned() { found.log.base } else { *end };
             if believed {
+                // An epoch may begin in a scanned segment that compaction left none of its batches in.
+                if let Some(epoch) = saved.epoch_at(from).filter(|_| from < known_to) {
+                    push_epoch(&mut starts, EpochStart { epoch, start: from });
+                }
                 let known = saved.starts().iter().filter(|entry| (from..known_to).contains(&entry.start));
                 known.for_each(|entry| push_epoch(&mut starts, *entry));
             } else if !found.is_scanned() {

@@ -193,15 +193,6 @@ fn message_sets_of_old_kafka_are_refused_by_name() {
     assert_eq!(damage.found, "message format 1 (Kafka before 0.11), expected record batch format 2");
 }
 
-#[test]
-fn files_of_a_compaction_are_refused() {
-    let disk = SimulatedDisk::new(1);
-    many_segments(&disk);
-    disk.create(&path(0, ".log.swap")).expect("made");
-    let damage = damage(Log::open(&disk, "topic-0", small(), Recorded::default()));
-    assert_eq!((damage.file, damage.found.as_str()), (path(0, ".log.swap"), "a compaction file"));
-}
-
 on_both_disks! {
     fn indexes_that_are_gone_are_made_anew(disk) {
         let (bytes, bases) = many_segments(disk);

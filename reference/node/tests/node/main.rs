@@ -1,6 +1,7 @@
 //! Nodes over simulated disks, wired by a network that loses nothing unless a test does: what each does for the others.
 
 mod cluster;
+mod compaction;
 mod controllers;
 mod disks;
 mod fetching;

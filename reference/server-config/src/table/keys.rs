@@ -11,7 +11,7 @@ const CONSUMER_GROUPS: &str = "only classic groups are supported, and one thread
 const SHARE_GROUPS: &str = "share groups are not supported";
 const STREAMS_GROUPS: &str = "streams groups are not supported";
 const TIERED: &str = "tiered storage is not supported";
-const COMPACTION: &str = "log compaction is not supported";
+const CLEANER: &str = "the cleaner runs in the node's task, with buffers of a fixed size";
 const QUOTAS: &str = "quotas are not supported";
 const THREADS: &str = "the node runs as one task on the num.network.threads pool";
 const PURGATORY: &str = "completed requests are purged immediately";
@@ -173,17 +173,17 @@ pub(super) const KEYS: &[Key] = &[
     long("leader.imbalance.check.interval.seconds").or("300").from(1),
     text("listener.security.protocol.map").or("SASL_SSL:SASL_SSL,PLAINTEXT:PLAINTEXT,SSL:SSL,SASL_PLAINTEXT:SASL_PLAINTEXT").dynamic_per_broker(),
     list("listeners").or("PLAINTEXT://:9092").dynamic_per_broker(),
-    long("log.cleaner.backoff.ms").or("15000").from(0).ignored(COMPACTION).dynamic(),
-    long("log.cleaner.dedupe.buffer.size").or("134217728").ignored(COMPACTION).dynamic(),
-    long("log.cleaner.delete.retention.ms").or("86400000").from(0).ignored(COMPACTION).dynamic(),
-    boolean("log.cleaner.enable").or("true").ignored(COMPACTION),
-    double("log.cleaner.io.buffer.load.factor").or("0.9").ignored(COMPACTION).dynamic(),
-    int("log.cleaner.io.buffer.size").or("524288").from(0).ignored(COMPACTION).dynamic(),
-    double("log.cleaner.io.max.bytes.per.second").or("1.7976931348623157E308").ignored(COMPACTION).dynamic(),
-    long("log.cleaner.max.compaction.lag.ms").or("9223372036854775807").from(1).ignored(COMPACTION).dynamic(),
-    double("log.cleaner.min.cleanable.ratio").or("0.5").ignored(COMPACTION).dynamic(),
-    long("log.cleaner.min.compaction.lag.ms").or("0").from(0).ignored(COMPACTION).dynamic(),
-    int("log.cleaner.threads").or("1").from(0).ignored(COMPACTION).dynamic(),
+    long("log.cleaner.backoff.ms").or("15000").from(0).dynamic(),
+    long("log.cleaner.dedupe.buffer.size").or("134217728").dynamic(),
+    long("log.cleaner.delete.retention.ms").or("86400000").from(0).dynamic(),
+    boolean("log.cleaner.enable").or("true"),
+    double("log.cleaner.io.buffer.load.factor").or("0.9").ignored(CLEANER).dynamic(),
+    int("log.cleaner.io.buffer.size").or("524288").from(0).ignored(CLEANER).dynamic(),
+    double("log.cleaner.io.max.bytes.per.second").or("1.7976931348623157E308").dynamic(),
+    long("log.cleaner.max.compaction.lag.ms").or("9223372036854775807").from(1).dynamic(),
+    double("log.cleaner.min.cleanable.ratio").or("0.5").dynamic(),
+    long("log.cleaner.min.compaction.lag.ms").or("0").from(0).dynamic(),
+    int("log.cleaner.threads").or("1").from(0).ignored(CLEANER).dynamic(),
     list("log.cleanup.policy").or("delete").one_of(&["compact", "delete"]).dynamic(),
     list("log.dir").or("/tmp/kafka-logs"),
     long("log.dir.failure.timeout.ms").or("30000").from(1).ignored(DISK_STOPS),

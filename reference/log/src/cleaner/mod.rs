@@ -1,0 +1,267 @@
+//! The log cleaner: what a compaction pass keeps. `specs/compaction.md` has the rules.
+//!
+//! A pass first maps each key of the dirty records to its latest offset, and then copies the log without the records that the map
+//! supersedes. It does no I/O and is not generic: [`Log::compact`](crate::Log::compact) feeds it batches and writes what it keeps.
+
+mod offset_map;
+mod rewrite;
+mod transactions;
+
+use std::borrow::Cow;
+
+use highwater_core::Offset;
+use highwater_core::batch::{BatchHeader, Codec, Record, RecordBatch, Records, batches};
+use highwater_core::producer::Producers;
+
+use crate::{Damage, LogError};
+use offset_map::OffsetMap;
+use rewrite::Rewriter;
+pub(crate) use rewrite::{delete_horizon, placeholder};
+use transactions::Transactions;
+
+/// How many bytes a step reads, and about how many it handles once they are decompressed. A larger batch gets a step of its own.
+pub(crate) const STEP_BYTES: usize = 256 << 10;
+
+/// How a log is compacted. The default is Kafka's.
+#[derive(Debug, Clone, Copy, PartialEq)]
+#[non_exhaustive]
+pub struct Compaction {
+    /// A pass is due when more than this share of the cleanable bytes is dirty (`min.cleanable.dirty.ratio`).
+    pub min_dirty_ratio: f64,
+    /// How long a tombstone stays after its first pass, in milliseconds (`delete.retention.ms`).
+    pub delete_retention_ms: i64,
+    /// Younger records are not compacted, in milliseconds (`min.compaction.lag.ms`).
+    pub min_lag_ms: i64,
+    /// An older dirty record makes a pass due, in milliseconds (`max.compaction.lag.ms`).
+    pub max_lag_ms: Option<i64>,
+    /// The most memory that the offset map takes (`log.cleaner.dedupe.buffer.size`).
+    pub map_bytes: u64,
+}
+
+impl Default for Compaction {
+    fn default() -> Self {
+        Self {
+            min_dirty_ratio: 0.5,
+            delete_retention_ms: 24 * 3600 * 1000,
+            min_lag_ms: 0,
+            max_lag_ms: None,
+            map_bytes: 128 << 20,
+        }
+    }
+}
+
+/// The codecs of compressed batches, which this crate does not depend on.
+pub trait Compression {
+    /// The records of a batch; `None` if they do not decompress.
+    fn decompress(&self, codec: Codec, payload: &[u8]) -> Option<Vec<u8>>;
+
+    /// The payload of a batch with these records, or why there is none.
+    fn compress(&self, codec: Codec, records: &[u8]) -> Result<Vec<u8>, String>;
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Phase {
+    /// Maps the keys of the dirty records.
+    Map,
+    /// Looks ahead for the markers of transactions, and then maps on from `resume`.
+    Markers { resume: Offset },
+    /// Copies what is kept.
+    Copy,
+}
+
+/// One pass over a log.
+#[derive(Debug)]
+pub(crate) struct Pass {
+    directory: String,
+    phase: Phase,
+    /// The next offset to read.
+    pub(crate) next: Offset,
+    /// Only records below are removed. It is lowered if the map fills.
+    pub(crate) end: Offset,
+    high_watermark: Offset,
+    now_ms: i64,
+    /// The delete horizon that this pass gives to tombstones.
+    horizon_ms: i64,
+    map: OffsetMap,
+    transactions: Option<Transactions>,
+    /// Whether an unreadable batch was copied. It may hold any key, so no later tombstone may go.
+    copied_unreadable: bool,
+}
+
+impl Pass {
+    /// A pass over the log in `directory`, whose records from `dirty` to `end` were not compacted yet.
+    pub(crate) fn new(
+        directory: &str,
+        settings: &Compaction,
+        (dirty, end): (Offset, Offset),
+        high_watermark: Offset,
+        now_ms: i64,
+    ) -> Self {
+        Self {
+            directory: directory.to_owned(),
+            phase: Phase::Map,
+            next: dirty,
+            end,
+            high_watermark,
+            now_ms,
+            horizon_ms: now_ms.saturating_add(settings.delete_retention_ms),
+            map: OffsetMap::new(settings.map_bytes),
+            transactions: None,
+            copied_unreadable: false,
+        }
+    }
+
+    /// Up to where [`Pass::map`] wants batches; `None` once the map is complete.
+    pub(crate) fn maps_to(&self) -> Option<Offset> {
+        match self.phase {
+            Phase::Map => Some(self.end),
+            Phase::Markers { .. } => Some(self.high_watermark),
+            Phase::Copy => None,
+        }
+    }
+
+    /// Takes the batches from [`Pass::next`] on; none if there are no more before [`Pass::maps_to`].
+    pub(crate) fn map(&mut self, bytes: &[u8], codecs: &dyn Compression) -> Result<(), LogError> {
+        if bytes.is_empty() {
+            match self.phase {
+                Phase::Markers { resume } => (self.phase, self.next) = (Phase::Map, resume),
+                _ => (self.phase, self.next) = (Phase::Copy, 0),
+            }
+        }
+        let (phase, mut work) = (self.phase, 0);
+        for batch in batches(bytes) {
+            let batch = batch.map_err(|error| self.damage(&error))?;
+            match &mut self.transactions {
+                Some(transactions) if phase != Phase::Map => {
+                    transactions.look_ahead(&batch);
+                    self.next = batch.header().end_offset();
+                }
+                _ => work += self.map_batch(&batch, codecs),
+            }
+            if self.phase != phase || work >= STEP_BYTES {
+                break;
+            }
+        }
+        Ok(())
+    }
+
+    /// Maps the keys of one batch (`compaction/keep/1`, `compaction/when/5`), and returns its decompressed size.
+    fn map_batch(&mut self, batch: &RecordBatch<'_>, codecs: &dyn Compression) -> usize {
+        let header = batch.header();
+        let supersedes = match &mut self.transactions {
+            _ if !header.is_transactional() => !header.is_control(),
+            Some(transactions) => transactions.is_committed_data(header),
+            None => {
+                self.transactions = Some(Transactions::new());
+                self.phase = Phase::Markers { resume: self.next };
+                return 0;
+            }
+        };
+        let from = std::mem::replace(&mut self.next, header.end_offset());
+        if !supersedes {
+            return 0;
+        }
+        let Some(payload) = readable(batch, codecs) else { return STEP_BYTES };
+        for record in Records::new(header, &payload).flatten().filter(|record| record.offset >= from) {
+            if record.key.is_some_and(|key| !self.map.put(key, record.offset)) {
+                (self.phase, self.next, self.end) = (Phase::Copy, 0, record.offset);
+                break;
+            }
+        }
+        payload.len()
+    }
+
+    /// Takes the batches from [`Pass::next`] on, and appends what stays of them to `kept`. Returns whether anything changed.
+    pub(crate) fn copy(
+        &mut self,
+        bytes: &[u8],
+        producers: &Producers,
+        codecs: &dyn Compression,
+        kept: &mut Vec<u8>,
+    ) -> Result<bool, LogError> {
+        let (mut changed, mut work) = (false, 0);
+        for batch in batches(bytes) {
+            let batch = batch.map_err(|error| self.damage(&error))?;
+            let (header, before) = (batch.header(), kept.len());
+            // `compaction/keep/6`: markers stay.
+            if header.is_control() || header.base_offset >= self.end {
+                kept.extend_from_slice(batch.bytes());
+            } else if let Some(payload) = readable(&batch, codecs) {
+                work += payload.len();
+                self.copy_batch(&batch, &payload, self.must_stay(header, producers), codecs, kept)?;
+            } else {
+                work += STEP_BYTES;
+                self.copied_unreadable = true;
+                kept.extend_from_slice(batch.bytes());
+            }
+            changed |= kept[before..] != *batch.bytes();
+            self.next = header.end_offset();
+            if work >= STEP_BYTES {
+                break;
+            }
+        }
+        Ok(changed)
+    }
+
+    /// Copies the records that are not superseded (`compaction/keep/1`, `compaction/keep/3`) or expired (`compaction/keep/4`).
+    fn copy_batch(
+        &self,
+        batch: &RecordBatch<'_>,
+        payload: &[u8],
+        must_stay: bool,
+        codecs: &dyn Compression,
+        kept: &mut Vec<u8>,
+    ) -> Result<(), LogError> {
+        let header = batch.header();
+        // Older values of a tombstone's key are gone only if the tombstone was mapped. The horizon is that of the whole batch.
+        let is_mapped = header.end_offset() <= self.end;
+        let horizon = delete_horizon(header);
+        let has_expired = is_mapped && !self.copied_unreadable && horizon.is_some_and(|at| at <= self.now_ms);
+        let (mut stays, mut has_tombstone) = (Vec::new(), false);
+        for Record { offset, key, value, .. } in Records::new(header, payload).flatten() {
+            let latest = key.and_then(|key| self.map.get(key));
+            let is_tombstone = key.is_some() && value.is_none();
+            let goes = latest.is_some_and(|latest| latest > offset) || is_tombstone && has_expired;
+            // A transaction's record is in the map only if it was committed.
+            has_tombstone |= is_tombstone && !goes && (!header.is_transactional() || latest.is_some());
+            stays.push(!goes);
+        }
+        let new_horizon = horizon.or((has_tombstone && is_mapped).then_some(self.horizon_ms));
+        if !stays.contains(&true) && !must_stay {
+            return Ok(());
+        }
+        if !stays.contains(&false) && new_horizon == horizon {
+            kept.extend_from_slice(batch.bytes());
+            return Ok(());
+        }
+        let rewriter = Rewriter { batch, payload, stays: &stays, horizon: new_horizon };
+        rewriter.write(codecs, kept).map_err(|why| self.damage(&why))
+    }
+
+    /// Whether a batch stays even without records (`compaction/keep/5`).
+    fn must_stay(&self, header: &BatchHeader, producers: &Producers) -> bool {
+        // A producer's batches above the high watermark may still be truncated.
+        let last_committed = producers.get(header.producer_id).and_then(|producer| {
+            producer.batches().iter().rev().find(|batch| batch.last_offset < self.high_watermark)
+        });
+        header.end_offset() >= self.end
+            || last_committed.is_some_and(|last| last.last_offset == header.last_offset())
+    }
+
+    fn damage(&self, found: &dyn std::fmt::Display) -> LogError {
+        let found = format!("{found} in the batch at or after offset {}", self.next);
+        let cure = "Restore the segment, or remove this replica's directory so that it is copied from the leader again.";
+        Damage::new(&self.directory, found, "a valid batch", cure).into()
+    }
+}
+
+/// The records of a batch, decompressed, if all of them can be read. Earlier versions stored compressed batches unchecked.
+fn readable<'a>(batch: &RecordBatch<'a>, codecs: &dyn Compression) -> Option<Cow<'a, [u8]>> {
+    let payload = match batch.header().codec() {
+        _ if batch.header().count == 0 => Cow::Borrowed(&[][..]),
+        Codec::None => Cow::Borrowed(batch.payload()),
+        codec => Cow::Owned(codecs.decompress(codec, batch.payload())?),
+    };
+    let is_sound = Records::new(batch.header(), &payload).all(|record| record.is_ok());
+    is_sound.then_some(payload)
+}

@@ -1,0 +1,294 @@
+//! Compacts a log in small steps: decides when a pass is due, and feeds [the cleaner](crate::cleaner) one group of segments at a time.
+
+use std::io;
+
+use highwater_core::Offset;
+use highwater_core::batch::BatchHeader;
+use highwater_core::producer::Producers;
+
+use super::Log;
+use super::swap::{CLEANED, TRANSACTION_INDEX};
+use crate::LogError;
+use crate::cleaner::{Compaction, Compression, Pass, STEP_BYTES};
+use crate::disk::{Disk, File, join};
+use crate::files::offsets::{self, CLEANER_OFFSETS, RECOVERY_POINTS};
+use crate::index::{Entry, OffsetEntry, TimeEntry};
+use crate::segment::{SIZE_MAX, Segment, parse_name};
+
+/// At most so many segments are merged at once: one step removes them all.
+const GROUP_MAX: usize = 32;
+
+/// A new segment is synced whenever it has grown by this much, so that no step waits long for the disk.
+const SYNC_BYTES: u64 = 4 << 20;
+
+/// What a step of [`Log::compact`] did.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+#[non_exhaustive]
+pub struct CompactionStep {
+    /// How many bytes it read and wrote.
+    pub bytes: u64,
+    /// Whether the pass is over.
+    pub is_done: bool,
+}
+
+/// How far a log is compacted.
+#[derive(Debug)]
+pub(super) struct Cleaning<D: Disk> {
+    /// The first dirty offset. `cleaner-offset-checkpoint` never has a higher one.
+    cleaned_to: Offset,
+    /// Where the last pass would have ended if its map had not filled.
+    goal: Offset,
+    /// Whether a segment was replaced since the log was opened.
+    has_swapped: bool,
+    running: Option<Box<Running<D>>>,
+}
+
+#[derive(Debug)]
+struct Running<D: Disk> {
+    pass: Pass,
+    /// Bases of the segments that have Kafka's index of aborted transactions. They keep their names, so that it stays valid.
+    pinned: Vec<Offset>,
+    group: Option<Group<D>>,
+}
+
+/// The segments from `output`'s base to `end`, and the one that will replace them.
+#[derive(Debug)]
+struct Group<D: Disk> {
+    output: Segment<D>,
+    end: Offset,
+    /// Whether `output` differs from what it replaces.
+    differs: bool,
+}
+
+impl<D: Disk> Default for Cleaning<D> {
+    fn default() -> Self {
+        Self { cleaned_to: 0, goal: 0, has_swapped: false, running: None }
+    }
+}
+
+impl<D: Disk> Log<D> {
+    /// The first offset that compaction has not seen.
+    pub fn cleaned_to(&self) -> Offset {
+        self.cleaning.cleaned_to
+    }
+
+    /// Tells a log that was just opened what [`DataDirectory::cleaned_to`](crate::DataDirectory::cleaned_to) recorded.
+    pub fn resume_compaction(&mut self, cleaned_to: Offset) -> Result<(), LogError> {
+        if cleaned_to > self.active().base() {
+            // It is about other records than these.
+            return offsets::lower(&self.disk, CLEANER_OFFSETS, &self.directory, 0);
+        }
+        self.cleaning.cleaned_to = cleaned_to;
+        Ok(())
+    }
+
+    /// Ends the active segment if its first batch is older than the maximum lag (`compaction/when/4`). Returns whether it did.
+    pub fn roll_for_compaction(&mut self, settings: &Compaction, now_ms: i64) -> Result<bool, LogError> {
+        self.sound()?;
+        let is_due =
+            self.active().notes.first_timestamp.is_some_and(|first| is_overdue(settings, first, now_ms));
+        if is_due {
+            self.changing_bytes(|log| log.roll(log.view.end()))?;
+            self.dirty_since_ms = None;
+        }
+        Ok(is_due)
+    }
+
+    /// Begins a pass if one is due (`compaction/when/1`, `compaction/when/2`, `compaction/when/3`), and returns whether one is running.
+    /// `now_ms` is in milliseconds since 1970.
+    pub fn begin_compaction(
+        &mut self,
+        settings: &Compaction,
+        now_ms: i64,
+        high_watermark: Offset,
+    ) -> Result<bool, LogError> {
+        self.sound()?;
+        if self.cleaning.running.is_some() {
+            return Ok(true);
+        }
+        let dirty = self.cleaning.cleaned_to.max(self.view.start());
+        let (mut end, mut clean_bytes, mut dirty_bytes) = (dirty, 0, 0);
+        for (segment, next) in self.segments.iter().zip(&self.segments[1..]) {
+            if next.base() <= dirty {
+                clean_bytes += segment.size;
+                continue;
+            }
+            let is_young = settings.min_lag_ms > 0
+                && self
+                    .written_at(segment)?
+                    .is_some_and(|at| at > now_ms.saturating_sub(settings.min_lag_ms));
+            if next.base() > high_watermark || is_young {
+                break;
+            }
+            (end, dirty_bytes) = (next.base(), dirty_bytes + segment.size);
+        }
+        if dirty_bytes == 0 {
+            return Ok(false);
+        }
+        let is_due = dirty < self.cleaning.goal
+            || dirty_bytes as f64 > settings.min_dirty_ratio * (clean_bytes + dirty_bytes) as f64
+            || settings.max_lag_ms.is_some()
+                && BatchHeader::parse(&self.read(dirty, end, 1)?)
+                    .is_ok_and(|first| is_overdue(settings, first.max_timestamp, now_ms));
+        if is_due {
+            let pinned = self.sweep()?;
+            let pass = Pass::new(&self.directory, settings, (dirty, end), high_watermark, now_ms);
+            self.cleaning.goal = end;
+            self.cleaning.running = Some(Box::new(Running { pass, pinned, group: None }));
+        }
+        Ok(is_due)
+    }
+
+    /// Does a bounded part of the running pass. The log may be used in any way between two steps; a truncation ends the pass.
+    ///
+    /// # Errors
+    /// The pass is over, and nothing is lost. Call [`Log::cancel_compaction`] to free its disk space and to learn whether the log
+    /// is still usable: it is, unless the error came while segments were being replaced.
+    pub fn compact(
+        &mut self,
+        producers: &Producers,
+        codecs: &dyn Compression,
+    ) -> Result<CompactionStep, LogError> {
+        self.sound()?;
+        let Some(mut running) = self.cleaning.running.take() else {
+            return Ok(CompactionStep { bytes: 0, is_done: true });
+        };
+        let step = match running.pass.maps_to() {
+            Some(limit) => {
+                running.pass.next = running.pass.next.max(self.view.start());
+                let bytes = self.read(running.pass.next, limit, STEP_BYTES)?;
+                running.pass.map(&bytes, codecs)?;
+                CompactionStep { bytes: bytes.len() as u64, is_done: false }
+            }
+            None => self.copy(&mut running, producers, codecs)?,
+        };
+        if step.is_done {
+            self.cleaning.cleaned_to = running.pass.end;
+        } else {
+            self.cleaning.running = Some(running);
+        }
+        Ok(step)
+    }
+
+    /// Ends the running pass, if any, and removes its unfinished files.
+    pub fn cancel_compaction(&mut self) -> Result<(), LogError> {
+        self.sound()?;
+        self.cleaning.running = None;
+        self.sweep().map(drop)
+    }
+
+    /// Cancels the running pass, and does not touch the disk if there is none.
+    pub(super) fn stop_cleaning(&mut self) -> Result<(), LogError> {
+        if self.cleaning.running.is_some() { self.cancel_compaction() } else { Ok(()) }
+    }
+
+    /// The segment at `base` is about to become the active one (`compaction/replica/3`).
+    pub(super) fn reopening(&mut self, base: Offset) -> Result<(), LogError> {
+        self.stop_cleaning()?;
+        self.cleaning.goal = self.cleaning.goal.min(base);
+        if self.cleaning.cleaned_to > base {
+            offsets::lower(&self.disk, CLEANER_OFFSETS, &self.directory, base)?;
+            self.cleaning.cleaned_to = base;
+        }
+        if self.cleaning.has_swapped && base < self.active().base() {
+            // Recovery would take a recovery point inside a new gap of the last segment for a damaged offset.
+            offsets::lower(&self.disk, RECOVERY_POINTS, &self.directory, base)?;
+        }
+        Ok(())
+    }
+
+    /// Removes unfinished files, which would make recovery discard a later swap. Returns [`Running::pinned`].
+    fn sweep(&self) -> Result<Vec<Offset>, LogError> {
+        let mut pinned = Vec::new();
+        for name in self.disk.list(&self.directory).map_err(LogError::io(&self.directory, "list it"))? {
+            if name.ends_with(CLEANED) {
+                let path = join(&self.directory, &name);
+                self.disk.remove(&path).map_err(LogError::io(&path, "remove it"))?;
+            } else if let Some((base, TRANSACTION_INDEX)) = parse_name(&name) {
+                pinned.push(base);
+            }
+        }
+        Ok(pinned)
+    }
+
+    fn copy(
+        &mut self,
+        Running { pass, pinned, group: slot }: &mut Running<D>,
+        producers: &Producers,
+        codecs: &dyn Compression,
+    ) -> Result<CompactionStep, LogError> {
+        let mut group = match slot.take() {
+            Some(group) if group.output.base() >= self.segments[0].base() => group,
+            Some(_) => {
+                // Retention or DeleteRecords took the front of the group.
+                pass.next = 0;
+                return self.sweep().map(|_| CompactionStep::default());
+            }
+            None => {
+                let first = self.segments.partition_point(|segment| segment.base() < pass.next);
+                if self.segments[first].base() >= pass.end {
+                    return Ok(CompactionStep { bytes: 0, is_done: true });
+                }
+                pass.next = self.segments[first].base();
+                self.group(first, pass.end, pinned)?
+            }
+        };
+        let bytes = self.read(pass.next.max(self.view.start()), group.end, STEP_BYTES)?;
+        let mut kept = Vec::new();
+        if !bytes.is_empty() {
+            group.differs |= pass.copy(&bytes, producers, codecs, &mut kept)?;
+            write(&mut group.output, &kept, self.config.index_interval_bytes)?;
+            *slot = Some(group);
+        } else if group.differs {
+            pass.next = group.end;
+            group.output.seal()?;
+            self.cleaning.has_swapped = true;
+            self.changing_bytes(|log| log.swap(group.output, group.end))?;
+        } else {
+            pass.next = group.end;
+            self.remove_segment_files(group.output.base(), CLEANED)?;
+        }
+        Ok(CompactionStep { bytes: (bytes.len() + kept.len()) as u64, is_done: false })
+    }
+
+    /// The segment at index `first`, and as many of those that begin before `end` as fit into one with it (`compaction/keep/7`).
+    fn group(&self, first: usize, end: Offset, pinned: &[Offset]) -> Result<Group<D>, LogError> {
+        let base = self.segments[first].base();
+        let (mut count, mut bytes, mut offsets, mut times) = (0, 0, 0, 0);
+        for (segment, next) in self.segments[first..].iter().zip(&self.segments[first + 1..]).take(GROUP_MAX)
+        {
+            bytes += segment.size;
+            offsets += segment.offsets.count() * OffsetEntry::SIZE;
+            times += segment.times.count() * TimeEntry::SIZE;
+            let fits = bytes <= u64::from(self.config.segment_bytes).min(SIZE_MAX)
+                && offsets.max(times) <= self.config.index_bytes_max as usize
+                && next.base() - base <= i64::from(i32::MAX);
+            if count > 0 && (!fits || segment.base() >= end || pinned.contains(&segment.base())) {
+                break;
+            }
+            count += 1;
+        }
+        let output = Segment::create_as(&self.disk, &self.directory, base, CLEANED)?;
+        Ok(Group { output, end: self.segments[first + count].base(), differs: count > 1 })
+    }
+}
+
+fn is_overdue(settings: &Compaction, timestamp: i64, now_ms: i64) -> bool {
+    settings.max_lag_ms.is_some_and(|lag| timestamp < now_ms.saturating_sub(lag))
+}
+
+/// Appends whole batches to a new segment.
+fn write<D: Disk>(output: &mut Segment<D>, bytes: &[u8], index_interval: u32) -> Result<(), LogError> {
+    let (before, after) = (output.size, output.size + bytes.len() as u64);
+    let written = match after > SIZE_MAX {
+        true => Err(io::ErrorKind::FileTooLarge.into()),
+        false => output.log.file.write_at(before, bytes),
+    };
+    written.map_err(LogError::io(&output.log.path, "write it"))?;
+    while output.size < after {
+        let header = BatchHeader::parse(&bytes[(output.size - before) as usize..])?;
+        output.note(&header, output.size, index_interval);
+        output.size += header.size as u64;
+    }
+    if before / SYNC_BYTES < after / SYNC_BYTES { output.sync() } else { Ok(()) }
+}

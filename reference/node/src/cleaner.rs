@@ -1,0 +1,166 @@
+//! Runs the log cleaner: one pass at a time, one small step on each timer, so that requests are served in between.
+//!
+//! The compacted replicas take turns. After a round in which no pass was due, the cleaner waits for `log.cleaner.backoff.ms`.
+//! A node without compacted topics has no timer.
+
+use std::borrow::Cow;
+use std::time::Duration;
+
+use highwater_codec::DECOMPRESSED_MAX;
+use highwater_core::batch::Codec;
+use highwater_core::controller::Image;
+use highwater_core::partition::Role;
+use highwater_core::{Instant, Uuid};
+use highwater_log::disk::Disk;
+use highwater_log::{Compaction, Compression, LogError};
+
+use crate::config::NodeConfig;
+use crate::message::TopicPartition;
+use crate::node::Node;
+use crate::ports::{Fatal, Ports};
+use crate::replica::Replica;
+use crate::settings;
+use crate::timers::Timer;
+
+/// The time between two steps.
+const PAUSE: Duration = Duration::from_millis(1);
+
+/// How long a log is left alone after a pass failed.
+const RETRY: Duration = Duration::from_secs(60);
+
+/// How many replicas one step looks at.
+const LOOKS_MAX: usize = 256;
+
+const FIRST: TopicPartition = TopicPartition { topic: Uuid::ZERO, partition: i32::MIN };
+const LAST: TopicPartition = TopicPartition { topic: Uuid(u128::MAX), partition: i32::MAX };
+
+/// The state of the cleaner. That of a pass is in its log.
+#[derive(Debug, Default)]
+pub(crate) struct Cleaner {
+    armed: Option<Instant>,
+    /// The replica whose pass is running.
+    running: Option<TopicPartition>,
+    round: Round,
+}
+
+/// One look at each replica.
+#[derive(Debug, Default)]
+struct Round {
+    /// The replica that was looked at last.
+    last: Option<TopicPartition>,
+    saw_compacted: bool,
+    began_pass: bool,
+}
+
+impl Cleaner {
+    /// A topic is compacted: starts the timer unless it runs already or `log.cleaner.enable` is false.
+    pub(crate) fn wake(&mut self, config: &NodeConfig, image: &Image, ports: &mut Ports) {
+        let enable = config.topic_defaults.get("log.cleaner.enable");
+        self.round.saw_compacted = true;
+        if self.armed.is_none() && !enable.is_some_and(|enable| enable.trim().eq_ignore_ascii_case("false")) {
+            self.sleep(backoff(config, image), ports);
+        }
+    }
+
+    fn sleep(&mut self, time: Duration, ports: &mut Ports) {
+        ports.timers.arm(Timer::Clean, &mut self.armed, Some(ports.now + time.max(PAUSE)));
+    }
+}
+
+impl<D: Disk> Node<D> {
+    /// One step of the cleaner.
+    pub(crate) fn clean(&mut self) -> Result<(), Fatal> {
+        let Self { cleaner, config, ports, metadata, broker: Some(broker), .. } = self else { return Ok(()) };
+        let image = &metadata.image;
+        cleaner.armed = None;
+        if let Some(id) = cleaner.running.take() {
+            let mut bytes = 0;
+            if let Some(replica) = broker.replicas.get_mut(&id) {
+                match replica.compaction().map(|_| replica.log.compact(replica.producers.state(), &Codecs)) {
+                    Some(Ok(step)) => (bytes, cleaner.running) = (step.bytes, (!step.is_done).then_some(id)),
+                    Some(Err(error)) => replica.give_up_compaction(&error, ports)?,
+                    None => replica.log.cancel_compaction()?,
+                }
+            }
+            let rate = settings::of_broker(config, image, "log.cleaner.io.max.bytes.per.second");
+            let seconds = rate.filter(|rate| *rate >= 1.0).map_or(0.0, |rate| bytes as f64 / rate);
+            cleaner.sleep(Duration::from_micros((seconds * 1e6) as u64), ports);
+            return Ok(());
+        }
+        let now_ms = config.timestamp_ms(ports.now);
+        let map_bytes = settings::of_broker(config, image, "log.cleaner.dedupe.buffer.size");
+        let (round, mut looks) = (&mut cleaner.round, 0);
+        for (id, replica) in broker.replicas.range_mut(round.last.unwrap_or(FIRST)..=LAST) {
+            if round.last.replace(*id) == Some(*id) {
+                continue;
+            }
+            looks += 1;
+            round.saw_compacted |= replica.settings.compaction.is_some();
+            if let Some(mut compaction) = replica.compaction()
+                && replica.cleaner_paused.is_none_or(|until| until <= ports.now)
+            {
+                compaction.map_bytes = map_bytes.map_or(compaction.map_bytes, |bytes| bytes as u64);
+                if replica.log.roll_for_compaction(&compaction, now_ms)? {
+                    replica.producers.append(&replica.log, &[])?;
+                    // That waited for the disk.
+                    looks = LOOKS_MAX;
+                }
+                match replica.log.begin_compaction(&compaction, now_ms, replica.core.high_watermark()) {
+                    Ok(true) => (round.began_pass, cleaner.running) = (true, Some(*id)),
+                    Ok(false) => {}
+                    Err(error) => replica.give_up_compaction(&error, ports)?,
+                }
+            }
+            if looks == LOOKS_MAX || cleaner.running.is_some() {
+                cleaner.sleep(PAUSE, ports);
+                return Ok(());
+            }
+        }
+        match std::mem::take(round) {
+            Round { began_pass: true, .. } => cleaner.sleep(PAUSE, ports),
+            Round { saw_compacted: true, .. } => cleaner.sleep(backoff(config, image), ports),
+            _ => {}
+        }
+        Ok(())
+    }
+}
+
+impl<D: Disk> Replica<D> {
+    /// How it is compacted now. A replica without a role has not caught up with the metadata, and its settings may be out of date.
+    fn compaction(&self) -> Option<Compaction> {
+        self.settings.compaction.filter(|_| self.core.role() != Role::Unassigned)
+    }
+
+    /// Reports a failed pass (`compaction/crash/3`). It is fatal only if the log cannot be used any more.
+    fn give_up_compaction(&mut self, error: &LogError, ports: &mut Ports) -> Result<(), Fatal> {
+        let name = self.log.directory().to_owned();
+        self.log.cancel_compaction().map_err(|_| Fatal::new(format!("compacting {name}"), error))?;
+        self.cleaner_paused = Some(ports.now + RETRY);
+        let cause = match error {
+            // Without the advice to restart.
+            LogError::Io { file, doing, error } => format!("{file}: could not {doing}: {error}"),
+            error => error.to_string(),
+        };
+        ports.report(format!(
+            "{name}: compaction failed, lost nothing, and is tried again in a minute: {cause}"
+        ));
+        Ok(())
+    }
+}
+
+fn backoff(config: &NodeConfig, image: &Image) -> Duration {
+    let ms = settings::of_broker(config, image, "log.cleaner.backoff.ms").unwrap_or(15_000.0);
+    Duration::from_millis((ms as u32).into())
+}
+
+struct Codecs;
+
+impl Compression for Codecs {
+    fn decompress(&self, codec: Codec, payload: &[u8]) -> Option<Vec<u8>> {
+        highwater_codec::decompress(codec, payload, DECOMPRESSED_MAX).ok().map(Cow::into_owned)
+    }
+
+    fn compress(&self, codec: Codec, records: &[u8]) -> Result<Vec<u8>, String> {
+        highwater_codec::compress(codec, records).map(Cow::into_owned).map_err(|error| error.to_string())
+    }
+}
