@@ -95,6 +95,21 @@ fn node_with_several_directories_opens() {
 }
 
 #[test]
+fn node_with_a_compacted_topic_opens() {
+    let sample = Sample::of_version(6, "compacted");
+    let dump = sample.run(0, &format!("dump-log --files data/table-0/{:020}.log", 0));
+    assert!(dump.contains("count: 0") && dump.contains("deleteHorizonMs: OptionalLong["), "{dump}");
+    let broker = sample.serve("broker server.properties");
+    let consume = "consume --topic table --from-beginning --timeout-ms 120000 --max-messages 5";
+    let fields = "--property print.offset=true --property print.key=true";
+    let records = sample.run(0, &format!("{consume} {fields} --bootstrap-server {}", broker.address));
+    assert_eq!(
+        records,
+        "Offset:2\tc\t1\nOffset:5\ta\t3\nOffset:6\tb\tnull\nOffset:7\td\t1\nOffset:8\tz\t1\n"
+    );
+}
+
+#[test]
 fn controller_finds_the_voters_in_its_snapshot_and_its_log() {
     let sample = Sample::of_version(4, "voters");
     let controller = sample.serve("broker two.properties --override listeners=CONTROLLER://127.0.0.1:0");

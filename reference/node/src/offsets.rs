@@ -101,7 +101,7 @@ fn list<D: Disk>(replica: &Replica<D>, reader: OffsetReader, query: &OffsetQuery
         OffsetAt::Timestamp(timestamp) => {
             first_since(&replica.log, core.log().start(), timestamp).map_err(failed)?
         }
-        OffsetAt::MaxTimestamp => newest(&replica.log, core.log().start()).map_err(failed)?,
+        OffsetAt::MaxTimestamp => newest(replica).map_err(failed)?,
     };
     Ok(match found {
         Some(found) if found.offset < end => {
@@ -114,10 +114,11 @@ fn list<D: Disk>(replica: &Replica<D>, reader: OffsetReader, query: &OffsetQuery
 }
 
 /// The first record with the largest timestamp.
-fn newest<D: Disk>(log: &Log<D>, start: Offset) -> Result<Option<TimestampOffset>, LogError> {
+fn newest<D: Disk>(replica: &Replica<D>) -> Result<Option<TimestampOffset>, LogError> {
+    let (log, start) = (&replica.log, replica.core.log().start());
     let Some(latest) = log.latest_timestamp()? else { return Ok(None) };
     let found = first_since(log, start, latest)?;
-    if found.is_some() || log.cleaned_to() == 0 {
+    if found.is_some() || replica.settings.compaction.is_none() {
         return Ok(found);
     }
     // The indexes have the timestamp of a batch that compaction emptied.

@@ -223,7 +223,7 @@ impl Pass {
             let is_tombstone = key.is_some() && value.is_none();
             let goes = latest.is_some_and(|latest| latest > offset) || is_tombstone && has_expired;
             // A transaction's record is in the map only if it was committed.
-            has_tombstone |= is_tombstone && !goes && (!header.is_transactional() || latest.is_some());
+            has_tombstone |= is_tombstone && !goes && (!header.is_transactional() || latest == Some(offset));
             stays.push(!goes);
         }
         let new_horizon = horizon.or((has_tombstone && is_mapped).then_some(self.horizon_ms));

@@ -174,7 +174,8 @@ impl<D: Disk> Log<D> {
     pub fn cancel_compaction(&mut self) -> Result<(), LogError> {
         self.sound()?;
         self.cleaning.running = None;
-        self.sweep().map(drop)
+        self.sweep()?;
+        self.sync_directory()
     }
 
     /// Cancels the running pass, and does not touch the disk if there is none.
