@@ -123,7 +123,7 @@ fn replicated_log_may_start_inside_a_batch_and_skip_any_distance() {
     assert_eq!((log.view().start(), all(&log)), (1, bytes));
     assert_eq!(log.truncate(7).expect("cut in a gap"), 7);
     // An empty batch marks the end.
-    assert_eq!(shape(&log.read(1, 7, 1 << 20).expect("read")), [(0, 0, 2), (6, 1, 0)]);
+    assert_eq!(shape(&log.read(1, 7, 1 << 20).expect("read")), [(0, 0, 2), (6, 0, 0)]);
     disk.crash(Loss::Everything);
     assert_eq!(Log::open(&disk, "topic-0", small(), recorded).expect("opened").0.view().end(), 7);
 }

@@ -1,9 +1,10 @@
 //! Crashes, a full disk and damage during a pass.
 
+use highwater_core::batch::BatchBuilder;
 use highwater_log::LogError;
 use highwater_log::disk::{Disk, Failure, File, Loss, Operation, SimulatedDisk};
 
-use super::{RETENTION_MS, Replica, Written, table};
+use super::{RETENTION_MS, Replica, Written, batch, table};
 
 const SEGMENT_BYTES: u32 = 250;
 
@@ -123,4 +124,33 @@ fn swap_that_kafka_left_is_completed_unless_it_is_uncommitted_or_damaged() {
     assert!(
         open(&new[..new.len() - 1], ".index.swap").0.is_err_and(|error| error.contains(".log.swap, byte 0"))
     );
+}
+
+#[test]
+fn recovery_point_inside_a_new_gap_is_not_taken_for_damage() {
+    for (end, shown) in [(3, "1:a=2 2:z=1"), (2, "1:a=2")] {
+        let mut replica = Replica::new(1, 1000);
+        replica.append("a=1");
+        replica.log.flush().and_then(|_| replica.checkpoint()).expect("written");
+        replica.append("a=2");
+        replica.set_segment_bytes(1);
+        replica.append("z=1");
+        replica.clean(0);
+        replica.log.truncate(end).expect("cut");
+        replica.disk.crash(Loss::Nothing);
+        assert_eq!(Replica::open(&replica.disk, 1).expect("opened").shown(), shown);
+    }
+}
+
+#[test]
+fn epoch_that_began_with_a_removed_batch_survives_a_rebuilt_index() {
+    let mut replica = Replica::new(1, 1000);
+    for (base, records) in (0..).zip(["b=1", "a=1", "a=2", "z=1"]) {
+        replica.set_segment_bytes(if base < 2 { 1000 } else { 1 });
+        replica.append_batch(&batch(BatchBuilder::new(base, base.min(1) as i32), base, records));
+    }
+    pass(&mut replica).expect("compacted");
+    replica.disk.remove("t-0/00000000000000000000.index").expect("removed");
+    let replica = Replica::open(&replica.disk, 1).expect("opened");
+    assert_eq!(replica.log.view().epochs().epoch_at(2), Some(1));
 }
