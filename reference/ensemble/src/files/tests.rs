@@ -182,7 +182,7 @@ fn log_before_the_snapshot_is_known_as_far_as_it_would_be_sent() {
     disk.flip_bit(&path("log", zxid(1, 5)), 16 + 20, 3);
     let (from, reports) = known_from(&disk, zxid(2, 3), 10_000);
     assert_eq!(from, zxid(2, 0), "what is damaged, and before, is of no use");
-    assert!(reports[0].starts_with("passed over version-2/log.100000005"), "{reports:?}");
+    assert!(reports[0].starts_with("skipped version-2/log.100000005"), "{reports:?}");
 }
 
 #[test]
