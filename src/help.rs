@@ -33,7 +33,7 @@ const GROUPS: [(&str, Option<Feature>, &[&str]); 5] = [
 /// Commands for a first visit, and what each does.
 const TO_TRY: [(&str, &str); 6] = [
     ("check kraft --flaw A01", "watch Raft's Figure 8 lose a record"),
-    ("check", "check all six models exhaustively"),
+    ("check", "check all eight models exhaustively"),
     ("flaws", "list the historic bugs you can switch on"),
     ("conformance --target reference", "run the conformance suite"),
     ("simulate", "run simulated clusters under faults"),

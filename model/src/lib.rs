@@ -5,9 +5,10 @@
 //!
 //! 1. [`check`]: what a model owes the checker ([`check::Spec`], [`check::Claim`]) and the search itself.
 //! 2. [`family`]: a model as its users meet it: bounds, rules, flaws, grains, by name.
-//! 3. The models: [`kraft`], [`raft`], [`isr`], [`zab`], [`zk_election`], [`zk_controller`]; [`kip320`] is a benchmark.
+//! 3. The models: [`kraft`], [`kraft_voters`], [`raft`], [`raft_members`], [`isr`], [`zab`], [`zk_election`], [`zk_controller`]; [`kip320`] is a benchmark.
 //!    The two ZooKeeper models share [`coordination`].
-//!    [`kraft`] and [`raft`] share [`voting`]; [`slots`] hold what is in flight,
+//!    [`kraft`] and [`raft`] share [`voting`], and their variants with changing voters share [`reconfig`];
+//!    [`slots`] hold what is in flight,
 //!    [`orders`] are for symmetry.
 //! 4. [`trace`]: a counterexample as a story, and its renderings as text, JSON, SVG and HTML.
 //!
@@ -20,8 +21,8 @@ pub mod family;
 pub use family::catalogue;
 #[doc(inline)]
 pub use highwater_protocols::{
-    coordination, isr, kip320, kraft, orders, raft, slots, voting, whole_words, zab, zk_controller,
-    zk_election,
+    coordination, isr, kip320, kraft, kraft_voters, orders, raft, raft_members, reconfig, slots, voting,
+    whole_words, zab, zk_controller, zk_election,
 };
 #[doc(inline)]
 pub use highwater_search as check;

@@ -217,7 +217,10 @@ fn lists_help_completions_and_man_pages_come() {
     contains(&ends(0, &["--help"]), &["Exit codes", "check", "flaws", "explore"]);
     contains(&ends(0, &["check", "--help"]), &["--epochs", "--without", "--memory", "Examples"]);
     contains(&ends(0, &["flaws"]), &["A01", "B01", "D01"]);
-    contains(&ends(0, &["models"]), &["zk-election", "zk-controller", "isr", "kraft", "raft"]);
+    contains(
+        &ends(0, &["models"]),
+        &["zk-election", "zk-controller", "isr", "kraft", "raft", "kraft-voters", "raft-members"],
+    );
     contains(&ends(0, &["models", "kraft"]), &["commit-gate", "leader-completeness", "A01"]);
     contains(&ends(0, &["completions", "bash"]), &["highwater"]);
     let directory = scratch("man");

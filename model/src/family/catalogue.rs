@@ -4,18 +4,22 @@ use super::entry::{Entry, Of};
 use super::request::{Usage, unknown};
 use crate::isr::Isr;
 use crate::kraft::Kraft;
+use crate::kraft_voters::KraftVoters;
 use crate::raft::Raft;
+use crate::raft_members::RaftMembers;
 use crate::zab::Zab;
 use crate::zk_controller::ZkController;
 use crate::zk_election::ZkElection;
 
-static CATALOGUE: [&dyn Entry; 6] = [
+static CATALOGUE: [&dyn Entry; 8] = [
     &Of::<Zab>::NEW,
     &Of::<ZkElection>::NEW,
     &Of::<ZkController>::NEW,
     &Of::<Isr>::NEW,
     &Of::<Kraft>::NEW,
     &Of::<Raft>::NEW,
+    &Of::<KraftVoters>::NEW,
+    &Of::<RaftMembers>::NEW,
 ];
 
 /// Every model, in the order of Kafka's history.
