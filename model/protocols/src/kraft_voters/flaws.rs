@@ -346,7 +346,7 @@ pub(super) const FLAWS: &[Flaw<Bounds, Rules>] = &[
         rule: "follower-rejects-pre-vote",
         change: |rules| rules.follower_rejects_pre_vote = false,
         bounds: |bounds| bounds.timers = 1,
-        breaks: &[Break { claim: "stable-leader", steps: 3 }],
+        breaks: &[Break { claim: "stable-leader", steps: 5 }],
         keeps: &["election-safety", "leader-completeness", "state-machine-safety"],
         source: "KIP-996; Ongaro's dissertation, 9.6",
         ..FLAW
@@ -401,12 +401,8 @@ pub(super) const FLAWS: &[Flaw<Bounds, Rules>] = &[
         rule: "pre-vote-keeps-vote",
         change: |rules| rules.pre_vote_keeps_vote = false,
         bounds: |bounds| bounds.timers = 1,
-        breaks: &[
-            Break { claim: "election-safety", steps: 4 },
-            Break { claim: "log-matching", steps: 7 },
-            Break { claim: "leader-completeness", steps: 7 },
-            Break { claim: "state-machine-safety", steps: 8 },
-        ],
+        breaks: &[Break { claim: "election-safety", steps: 7 }],
+        keeps: &["leader-completeness", "state-machine-safety"],
         source: "canonical/raft#196",
         ..FLAW
     },

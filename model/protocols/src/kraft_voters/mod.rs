@@ -48,7 +48,7 @@ impl Protocol for Kip853 {
         match scale {
             Scale::Test => Bounds { nodes: 2, voters: 2, changes: 1, ..all },
             Scale::Default => all,
-            Scale::Deep => Bounds { epochs: 4, changes: 1, timers: 0, ..all },
+            Scale::Deep => Bounds { epochs: 4, changes: 1, ..all },
             // There is no liveness search, but the catalogue lists the properties at these bounds, which have every witness.
             Scale::Liveness => Bounds { nodes: 4, epochs: 4, ..all },
             Scale::Flaw => Bounds::PLAIN,

@@ -42,7 +42,7 @@ fn search_in(
 
 fn recast<P: Protocol>(outcome: Outcome<Searched>) -> Outcome<Reconfig<P>> {
     let claim = |ClaimOutcome { name, clause, kind, verdict, walk }: ClaimOutcome<Searched>| {
-        let walk = walk.map(|Walk { start, steps, loop_to }| Walk { start, steps, loop_to });
+        let walk = walk.map(|walk| Walk { start: walk.start, steps: walk.steps, loop_to: walk.loop_to });
         ClaimOutcome { name, clause, kind, verdict, walk }
     };
     Outcome {

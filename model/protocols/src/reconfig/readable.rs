@@ -149,11 +149,18 @@ impl Machine {
         for (slot, &end) in node.matched.iter_mut().zip(&readable.matched) {
             *slot = at_most("matched", end, log.len(), "the log's length")?;
         }
-        // These limits keep room in the log for all that the bounds still allow.
-        let last_epoch =
-            at_most("the last record's epoch", log.last_epoch(), node.epoch, "the node's epoch")?;
-        let longest = last_epoch + used.records + used.changes * (1 + bounds.joint);
-        at_most("the log's length", log.len(), longest, "what its epochs and `used` account for")?;
+        // These limits keep room in every log for all that the bounds still allow. A joint configuration has C-new to come.
+        let extra = used.records + used.changes * (1 + bounds.joint);
+        for end in 0..=log.len() {
+            let epoch = at_most("a record's epoch", log.epoch_before(end), node.epoch, "the node's epoch")?;
+            let voters = if end == log.len() {
+                node.voters
+            } else {
+                log.last_voters(end).map_or(Voters::NONE, |last| last.1)
+            };
+            let length = end + u8::from(voters.outgoing() != 0);
+            at_most("the log's length", length, epoch + extra, "what its epochs and `used` account for")?;
+        }
         if node.leads() && node.epoch == 0 || node.forgot_vote > node.epoch {
             return Err("nobody leads or votes in epoch 0".to_owned());
         }

@@ -43,7 +43,7 @@ fn counts_are_those_of_stateright() {
         theirs.assert_properties();
         (ours.unique, ours.depth)
     }
-    assert_eq!(for_both!(counts), [(0, 0), (0, 0)]);
+    assert_eq!(for_both!(counts), [(5_434, 15), (2_059, 16)]);
 }
 
 #[test]
@@ -100,7 +100,7 @@ fn correct_protocols_hold_at_the_bounds_of_every_flaw() {
         };
         all.into_iter().map(states).sum()
     }
-    assert_eq!(for_both!(check), [1_517_547, 762_415]);
+    assert_eq!(for_both!(check), [1_515_511, 762_415]);
 }
 
 #[test]
