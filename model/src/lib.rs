@@ -6,9 +6,10 @@
 //! 1. [`check`]: what a model must provide ([`check::Spec`], and its properties as [`check::Claim`]), and the
 //!    search itself.
 //! 2. [`family`]: a model as users see it, with named bounds, rules, flaws and granularities.
-//! 3. The models: [`kraft`], [`raft`], [`isr`], [`zab`], [`zk_election`], [`zk_controller`]; [`kip320`] is a
-//!    benchmark. The two ZooKeeper models share [`coordination`], and [`kraft`] and [`raft`] share
-//!    [`voting`]. [`slots`] holds messages in flight, and [`orders`] supports symmetry reduction.
+//! 3. The models: [`kraft`], [`kraft_voters`], [`raft`], [`raft_members`], [`isr`], [`zab`], [`zk_election`],
+//!    [`zk_controller`]; [`kip320`] is a benchmark. The two ZooKeeper models share [`coordination`], [`kraft`] and
+//!    [`raft`] share [`voting`], and their variants with changing voters share [`reconfig`]. [`slots`] holds
+//!    messages in flight, and [`orders`] supports symmetry reduction.
 //! 4. [`trace`]: a counterexample as a story, rendered as text, JSON, SVG or HTML.
 //!
 //! **Invariants.** The models do not use tokio, files, sockets or clocks. A model reads only rules, never
@@ -19,8 +20,8 @@ pub mod family;
 pub use family::catalogue;
 #[doc(inline)]
 pub use highwater_protocols::{
-    coordination, isr, kip320, kraft, orders, raft, slots, voting, whole_words, zab, zk_controller,
-    zk_election,
+    coordination, isr, kip320, kraft, kraft_voters, orders, raft, raft_members, reconfig, slots, voting,
+    whole_words, zab, zk_controller, zk_election,
 };
 #[doc(inline)]
 pub use highwater_search as check;
