@@ -126,6 +126,69 @@ fn reads_that_never_succeed_fail_an_adapter_with_both_levels() {
 }
 
 #[test]
+#[ignore = "needs the adapters, which have to be built: .ci/adapters"]
+fn steady_group_is_held_to_its_options_and_timers() {
+    let claims = |option: &str| format!(r#"{} | sed -u 's/"{option}":false/"{option}":true/'"#, etcd());
+    let misdirects = r#"sed -u -E '/"do":"transfer"/s/"from":("n.").*"to":"n."/"from":\1,"to":\1/'"#;
+    for (command, clause) in [
+        (claims("check-quorum"), "kraft/check-quorum/1"),
+        (claims("pre-vote"), "kraft/prevote/1"),
+        (claims("sticky"), "live/leader/3"),
+        (format!("{misdirects} | {}", etcd()), "live/transfer/1"),
+        (format!(r#"{} | sed -u 's/{{"check-quorum[^}}]*}}/null/'"#, etcd()), "live/members/1"),
+    ] {
+        let mut adapter =
+            Adapter::start(&command, Limits::default()).unwrap_or_else(|error| panic!("{error}"));
+        let scenario =
+            highwater_conformance::scenario::parse("title: t\nneeds: live\nquorum: n1 n2 n3\nsettle\n");
+        let scenario = scenario.expect("a scenario");
+        // The seed decides which options are on.
+        let failure = (1..=20).find_map(|seed| match play(&scenario, &mut adapter, seed).verdict {
+            Verdict::Fail(failure) => Some(failure),
+            _ => None,
+        });
+        assert_eq!(failure.as_ref().and_then(|one| one.invariant.as_deref()), Some(clause), "{failure:?}");
+    }
+}
+
+#[test]
+#[ignore = "needs Python: .ci/adapters"]
+fn declared_design_is_held_against_the_detected_one() {
+    let declaring =
+        |switches, word| format!(r#"{} | sed -u 's/"votes"/"votes", "{word}"/'"#, variant(switches));
+    holds(&declaring("sticky", "design:sticky"), "KE-01", 1);
+    for (command, case, found) in [
+        (declaring("sticky", "design:textbook"), "KE-01", r#""design:sticky" shown but not declared"#),
+        (declaring("", "design:sticky"), "KE-01", r#""design:sticky" declared but not shown"#),
+        (declaring("sticky", "check-quorum"), "KE-20", "n1"),
+    ] {
+        let report = run(&command, case);
+        let failure = report.cases[0].failure.as_ref();
+        assert!(
+            failure.is_some_and(|failure| failure.found.contains(found)),
+            "{}",
+            terminal::render(&report)
+        );
+    }
+}
+
+#[test]
+fn library_that_does_not_start_is_a_violation_unless_its_environment_may_be_at_fault() {
+    let stepped = r#""quorum","timers","messages","processes","no-pre-vote""#;
+    for (capabilities, kind, case, outcome) in [
+        (stepped, "broken", "KE-01", Outcome::Violated),
+        (stepped, "refused", "KE-01", Outcome::Violated),
+        (r#""live","processes","links""#, "broken", "LV-01", Outcome::Incomplete),
+    ] {
+        let hello = format!(r#"{{"id":1,"ok":{{"version":1,"name":"a","capabilities":[{capabilities}]}}}}"#);
+        let error = format!(r#""error":{{"kind":"{kind}","message":"no voters"}}"#);
+        let report = run(&format!(r#"sed -u -e '1c{hello}' -e 's/"do".*/{error}}}/'"#), case);
+        let text = terminal::render(&report);
+        assert!(report.outcome == outcome && text.contains("no voters"), "{text}");
+    }
+}
+
+#[test]
 #[ignore = "needs Python: .ci/adapters"]
 fn bugs_are_found_whatever_the_design() {
     for (switches, case, clause) in [
@@ -135,6 +198,7 @@ fn bugs_are_found_whatever_the_design() {
         ("chatty old-commit", "KH-01", "kraft/commit/1"),
         ("batches half", "KH-04", "kraft/"),
         ("sticky never-backs-up", "KE-09", "kraft/liveness/2"),
+        ("sticky deaf-in-lease", "KE-09", "kraft/epoch/1"),
         ("live any-log", "LV-04", "live/"),
         ("live commits-alone", "LV-03", "live/"),
         ("live half", "LV-10", "live/"),

@@ -44,7 +44,9 @@ type Group struct {
 	arrivals map[link]int
 	lastRead uint64
 	// lastFault is when the last fault began or ended.
-	lastFault     int
+	lastFault int
+	// steadyFrom is when the last straggler and stall are over, once `steady` has been asked.
+	steadyFrom    int
 	sent, reboots int
 	// burstBudget is how many more entries bursts may add. Without a limit, a slow follower could not catch up in time.
 	burstBudget int
@@ -87,6 +89,20 @@ func (g *Group) act(request Request) (any, *Failure) {
 			g.cuts[link{ends[0], ends[1]}] = request.Do == "cut"
 		}
 		return nil, failure
+	case "steady":
+		return g.steady(), nil
+	case "transfer":
+		ends, failure := idsOf([]string{request.From, request.To})
+		if failure != nil {
+			return nil, failure
+		}
+		r := g.up[ends[0]]
+		if r == nil {
+			return nil, refused("%s is not up", request.From)
+		}
+		r.node.TransferLeader(ends[1])
+		r.run()
+		return nil, nil
 	case "start", "status", "kill", "crash", "pause", "resume", "propose", "read":
 		id, failure := idOf(request.Node)
 		if failure != nil {
@@ -95,6 +111,22 @@ func (g *Group) act(request Request) (any, *Failure) {
 		return g.actOn(id, request)
 	default:
 		return nil, unsupported("no " + request.Do + " in a live group")
+	}
+}
+
+// steady ends all faults, delays and membership changes. It answers nil until the last one is over.
+func (g *Group) steady() any {
+	s := &g.settings
+	if g.steadyFrom == 0 {
+		g.steadyFrom = g.now + 2*stragglerMs
+		*s = Settings{config: s.config, latency: 1, flushTime: 1, applyTime: 1, snapshotInterval: s.snapshotInterval, trailing: s.trailing}
+	}
+	if g.now < g.steadyFrom {
+		return nil
+	}
+	return map[string]any{
+		"heartbeat-ms": s.config.HeartbeatTick * tickMs, "election-timeout-ms": 2 * s.config.ElectionTick * tickMs,
+		"pre-vote": s.config.PreVote, "check-quorum": s.config.CheckQuorum, "sticky": s.config.CheckQuorum,
 	}
 }
 

@@ -15,8 +15,8 @@ import (
 )
 
 var capabilities = []string{
-	"processes", "lost-tails", "timers", "messages", "quorum", "votes", "pre-vote", "no-pre-vote", "push", "opening-record",
-	"eager-appends", "live", "links", "pauses", "linearizable-reads",
+	"processes", "lost-tails", "timers", "messages", "quorum", "votes", "pre-vote", "push", "opening-record",
+	"eager-appends", "live", "links", "pauses", "linearizable-reads", "steady", "leader-transfer",
 }
 
 // electionTicks is the election timeout with CheckQuorum.
@@ -43,11 +43,11 @@ type Node struct {
 func (w *World) act(request Request) (any, *Failure) {
 	switch request.Do {
 	case "hello":
-		declared := capabilities
+		design := []string{"no-pre-vote", "design:textbook"}
 		if w.production {
-			declared = slices.Clone(capabilities)
-			declared[slices.Index(declared, "no-pre-vote")] = "check-quorum"
+			design = []string{"check-quorum", "design:bootstrap", "design:pre-vote-always", "design:sticky", "design:slow-quorum-check", "design:beats-age", "design:batches"}
 		}
+		declared := slices.Concat(capabilities, design)
 		return map[string]any{"version": 1, "name": "etcd-raft", "capabilities": declared}, nil
 	case "build":
 		return nil, w.build(request.Quorum, request.PreVote)

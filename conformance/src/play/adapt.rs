@@ -250,7 +250,7 @@ impl Player {
             self.silence_starters()?;
         }
         let step = match step {
-            Step::Expect(_) if self.is_off_course => return Ok(()),
+            Step::Expect(_) if self.off_course.is_some() => return Ok(()),
             Step::Expect(expectation) => match self.renumbered(expectation)? {
                 Some(expectation) => &Step::Expect(expectation),
                 None => {
@@ -260,13 +260,15 @@ impl Player {
             },
             step => step,
         };
-        if self.is_off_course {
+        if self.off_course.is_some() {
             if let Went::Not(because) = self.take_and_look(step)? {
                 self.acts.push(Act::PassedOver(because));
             }
             return Ok(());
         }
         let because = match self.perform_and_look(step) {
+            // The case may rely on what the adapter promised, so no design excuses it.
+            Err(end) if self.design.lacks_capability => return Err(end),
             Err(End::Wrong { found, expected }) => format!("found {found}, expected {expected}"),
             Err(End::Fault(fault @ Fault::Refused(_))) => fault.to_string(),
             Err(end) => return Err(end),
@@ -276,18 +278,18 @@ impl Player {
                     .lose_where(|envelope| envelope.kind == Kind::Vote && Who::Node(envelope.from) == *node);
             }
         };
-        self.is_off_course = true;
+        self.off_course = Some(format!("at `{step}`, {because}"));
         self.acts.push(Act::PassedOver(because));
         Ok(())
     }
 
     /// The verdict of a case that went off its course. It fails if the quorum is stuck, and never passes.
-    pub(super) fn conclude_off_course(&mut self) -> Verdict {
+    pub(super) fn conclude_off_course(&mut self, deviation: &str) -> Verdict {
         match caught(|| self.recover()).and_then(|recovered| recovered) {
             Err(end) => at_the_end(end),
             Ok(()) => Verdict::Skip {
                 because: format!(
-                    "the invariants held, but the case cannot be staged on this design ({})",
+                    "the invariants held, but the case cannot be staged on this design ({}): {deviation}",
                     self.design
                 ),
             },

@@ -71,6 +71,7 @@ impl Player {
             (true, false) => format!("remove \"{capability}\" from"),
             _ => return,
         };
+        self.design.lacks_capability |= !is_shown;
         self.design.advice.push(format!("{seen}: {cure} the capabilities in the answer to hello"));
     }
 

@@ -370,8 +370,8 @@ struct Player {
     skips_pre_vote: bool,
     /// Whether extra elections were needed, so that the case's epoch numbers are off.
     has_drifted: bool,
-    /// Whether a step of the case did not go as written.
-    is_off_course: bool,
+    /// The first step of the case that did not go as written, and how.
+    off_course: Option<String>,
 }
 
 impl Player {
@@ -404,7 +404,7 @@ impl Player {
             adapts_case: false,
             skips_pre_vote: false,
             has_drifted: false,
-            is_off_course: false,
+            off_course: None,
         }
     }
 
@@ -429,8 +429,8 @@ impl Player {
                 break;
             }
         }
-        if self.is_off_course && came_to == Verdict::Pass {
-            came_to = self.conclude_off_course();
+        if let Some(deviation) = self.off_course.clone().filter(|_| came_to == Verdict::Pass) {
+            came_to = self.conclude_off_course(&deviation);
             let (acts, views) = (std::mem::take(&mut self.acts), (*self.checked).clone());
             scenes.push(Scene { step: improvise::AT_THE_END.to_owned(), acts, views, ..Scene::default() });
         }

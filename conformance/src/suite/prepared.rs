@@ -58,8 +58,11 @@ impl Builder for Prepared {
         if is_library && !setup.quorum.is_empty() {
             let mut design = self.knowledge.design.lock().unwrap_or_else(PoisonError::into_inner);
             if design.is_none() {
-                calibrate(self.builder.as_mut(), design.insert(Design::default()), setup.seed)?;
+                let design = design.insert(Design::default());
+                calibrate(self.builder.as_mut(), design, setup.seed)?;
+                design.declared = self.builder.design().declared;
             }
+            design.iter().try_for_each(Design::check_declared)?;
         }
         self.builder.build(setup)
     }
@@ -77,7 +80,8 @@ impl Builder for Prepared {
     }
 
     fn unusable(&self) -> Option<String> {
-        self.builder.unusable()
+        let differs = || self.design().check_declared().is_err();
+        self.builder.unusable().or_else(|| differs().then(|| "the design is not the declared one".to_owned()))
     }
 }
 

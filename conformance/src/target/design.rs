@@ -3,28 +3,52 @@
 use std::collections::BTreeSet;
 use std::fmt;
 
-/// One such difference.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+
+use super::Fault;
+
+/// A safe difference from textbook Raft.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema)]
 pub(crate) enum Quirk {
+    #[serde(rename = "design:bootstrap")]
     Bootstrap,
+    #[serde(rename = "design:campaigns-at-start")]
     CampaignsAtStart,
+    #[serde(rename = "design:pre-vote-always")]
     PreVoteAlways,
+    #[serde(rename = "design:uneven-epochs")]
     UnevenEpochs,
+    #[serde(rename = "design:ranked-votes")]
     RankedVotes,
+    #[serde(rename = "design:repeats-votes")]
     RepeatsVotes,
+    #[serde(rename = "design:sticky")]
     Sticky,
+    #[serde(rename = "design:leads-on")]
     LeadsOn,
+    #[serde(rename = "design:slow-quorum-check")]
     SlowQuorumCheck,
+    #[serde(rename = "design:beats-age")]
     BeatsAge,
+    #[serde(rename = "design:never-rests")]
     NeverRests,
+    #[serde(rename = "design:batches")]
     Batches,
+    #[serde(rename = "design:slow-catch-up")]
     SlowCatchUp,
+    #[serde(rename = "design:lazy-commit")]
     LazyCommit,
+    #[serde(rename = "design:other-opening")]
     OtherOpening,
+    #[serde(rename = "design:flexible-quorums")]
     FlexibleQuorums,
 }
 
 impl Quirk {
+    /// The capability that declares a design without any difference.
+    pub(crate) const NONE: &str = "design:textbook";
+
     fn words(self) -> &'static str {
         match self {
             Self::Bootstrap => "the bootstrap writes a term or entries",
@@ -55,6 +79,10 @@ pub struct Design {
     pub(crate) first_epoch: u64,
     /// Where the declared capabilities do not fit what was seen, each with the cure.
     pub(crate) advice: Vec<String>,
+    /// Whether a capability is declared that the target did not show.
+    pub(crate) lacks_capability: bool,
+    /// All differences, if the adapter declares them.
+    pub(crate) declared: Option<BTreeSet<Quirk>>,
 }
 
 impl Design {
@@ -65,6 +93,22 @@ impl Design {
     /// Whether this many copies commit an entry. Half of the voters meet every majority that elects.
     pub(crate) fn commits(&self, copies: usize, voters: usize) -> bool {
         2 * copies + usize::from(voters > 2 && self.has(Quirk::FlexibleQuorums)) > voters
+    }
+
+    /// Fails if the differences that were found are not the declared ones.
+    pub(crate) fn check_declared(&self) -> Result<(), Fault> {
+        let Some(declared) = self.declared.as_ref().filter(|declared| **declared != self.quirks) else {
+            return Ok(());
+        };
+        let told = |quirk: &Quirk| {
+            let how = if self.has(*quirk) { "shown but not declared" } else { "declared but not shown" };
+            format!("{} {how} ({})", serde_json::json!(quirk), quirk.words())
+        };
+        Err(Fault::Misbehaved {
+            found: declared.symmetric_difference(&self.quirks).map(told).collect::<Vec<_>>().join("; "),
+            expected: "the design that the answer to hello declares: fix the library, or the declaration"
+                .to_owned(),
+        })
     }
 
     /// Whether no difference was found.

@@ -16,11 +16,16 @@ pub enum Extension {
     LinearizableReads,
     /// With the capability `cluster`: the brokers speak Kafka's protocol, so the suite's own clients use them, and the adapter only injects faults.
     KafkaProtocol,
+    /// [`Live::steady`](super::live::Live::steady), in simulated time.
+    Steady,
+    /// [`Live::transfer`](super::live::Live::transfer). It is used only together with `Steady`.
+    LeaderTransfer,
 }
 
 impl Extension {
     /// All.
-    pub const ALL: &[Self] = &[Self::Live, Self::LinearizableReads, Self::KafkaProtocol];
+    pub const ALL: &[Self] =
+        &[Self::Live, Self::LinearizableReads, Self::KafkaProtocol, Self::Steady, Self::LeaderTransfer];
 
     /// The one with this name.
     pub fn named(word: &str) -> Option<Self> {
@@ -33,6 +38,8 @@ impl Extension {
             Self::Live => "live",
             Self::LinearizableReads => "linearizable-reads",
             Self::KafkaProtocol => "kafka-protocol",
+            Self::Steady => "steady",
+            Self::LeaderTransfer => "leader-transfer",
         }
     }
 }

@@ -1,5 +1,6 @@
 //! A Raft library that runs its own timers and threads. The suite sees no messages, only nodes and client calls.
 
+use std::num::NonZeroU16;
 use std::time::Duration;
 
 use schemars::JsonSchema;
@@ -28,6 +29,57 @@ pub trait Live {
     /// As [`propose`](Self::propose).
     fn read(&mut self, node: Member, _within: Duration) -> Result<Vec<Value>, Fault> {
         Err(Fault::Unsupported(format!("a linearizable read at {node}")))
+    }
+
+    /// Ends the faults and membership changes that the target makes up by itself. Returns nothing until the last one is over.
+    ///
+    /// # Errors
+    /// See [`Fault`].
+    fn steady(&mut self) -> Result<Option<Timing>, Fault> {
+        Err(Fault::Unsupported("a steady group".to_owned()))
+    }
+
+    /// Asks the leader `from` to hand over to `to`, and does not wait.
+    ///
+    /// # Errors
+    /// [`Fault::Refused`] if the library declines.
+    fn transfer(&mut self, from: Member, to: Member) -> Result<(), Fault> {
+        Err(Fault::Unsupported(format!("a leadership transfer from {from} to {to}")))
+    }
+}
+
+/// The timers of a steady group, and the options that it runs with.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "kebab-case", deny_unknown_fields)]
+#[non_exhaustive]
+pub struct Timing {
+    /// The time between two heartbeats.
+    pub heartbeat_ms: NonZeroU16,
+    /// The longest election timeout.
+    pub election_timeout_ms: NonZeroU16,
+    /// A node raises its term only after a majority has granted a pre-vote.
+    #[serde(default)]
+    pub pre_vote: bool,
+    /// A leader that hears no majority steps down.
+    #[serde(default)]
+    pub check_quorum: bool,
+    /// Voters ignore or refuse candidates while they hear a leader.
+    #[serde(default)]
+    pub sticky: bool,
+}
+
+impl Timing {
+    /// With all options off.
+    pub fn new(heartbeat_ms: NonZeroU16, election_timeout_ms: NonZeroU16) -> Self {
+        Self { heartbeat_ms, election_timeout_ms, pre_vote: false, check_quorum: false, sticky: false }
+    }
+
+    pub(crate) fn heartbeat(&self) -> Duration {
+        Duration::from_millis(self.heartbeat_ms.get().into())
+    }
+
+    pub(crate) fn election_timeout(&self) -> Duration {
+        Duration::from_millis(self.election_timeout_ms.get().into())
     }
 }
 

@@ -33,6 +33,7 @@ BUGS = {
     "old-commit": "entries of earlier terms are committed by counting",
     "keeps-tail": "a follower keeps entries that conflict with its leader's",
     "never-backs-up": "a leader does not look for where a follower's log matches",
+    "deaf-in-lease": "a node that has a leader ignores later leaders too",
     "stale-read": "a leader reads without asking a majority",
 }
 
@@ -153,6 +154,8 @@ class Node:
 
     def take(self, sender: str, kind: str, body: Body) -> None:
         if kind == "vote" and self.leader and "sticky" in self.on:
+            return
+        if body["term"] > self.term and self.leader and "deaf-in-lease" in self.on:
             return
         if body["term"] > self.term and not (kind == "vote" and body["pre"]):
             self.follow(body["term"], None)

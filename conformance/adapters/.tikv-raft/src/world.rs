@@ -11,7 +11,7 @@ use crate::disk::{Disk, Write};
 use crate::live::Group;
 use crate::protocol::{Failure, Request, broken, id_of, refused, unsupported};
 
-const CAPABILITIES: [&str; 15] = [
+const CAPABILITIES: [&str; 16] = [
     "processes",
     "lost-tails",
     "timers",
@@ -19,7 +19,6 @@ const CAPABILITIES: [&str; 15] = [
     "quorum",
     "votes",
     "pre-vote",
-    "no-pre-vote",
     "push",
     "opening-record",
     "eager-appends",
@@ -27,7 +26,12 @@ const CAPABILITIES: [&str; 15] = [
     "links",
     "pauses",
     "linearizable-reads",
+    "steady",
+    "leader-transfer",
 ];
+const PLAIN: [&str; 2] = ["no-pre-vote", "design:textbook"];
+const PRODUCTION: [&str; 5] =
+    ["check-quorum", "design:pre-vote-always", "design:sticky", "design:slow-quorum-check", "design:batches"];
 
 /// The quorum.
 #[derive(Default)]
@@ -57,8 +61,8 @@ impl World {
     pub fn act(&mut self, request: &Request) -> Result<Json, Failure> {
         match request.act.as_str() {
             "hello" => {
-                let declared = CAPABILITIES
-                    .map(|word| if self.production && word == "no-pre-vote" { "check-quorum" } else { word });
+                let declared =
+                    [&CAPABILITIES[..], if self.production { &PRODUCTION[..] } else { &PLAIN }].concat();
                 return Ok(json!({ "version": 1, "name": "tikv-raft", "capabilities": declared }));
             }
             "build" => self.build(&request.quorum, request.pre_vote)?,

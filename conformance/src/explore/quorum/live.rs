@@ -119,6 +119,24 @@ impl Mover {
         [vec![fault], self.load(), vec![records, repair, Step::Settle]].concat()
     }
 
+    /// A paused follower gets records that only it and the leader have, then the next leader's. It handles both before it writes again.
+    fn backlog(&mut self, leader: Member) -> Vec<Step> {
+        let others: Vec<Who> =
+            self.nodes.iter().copied().filter(|node| *node != leader).map(Who::Node).collect();
+        let (leader, node) = (Who::Node(leader), others[0]);
+        let cuts = others[1..].iter().map(|to| Step::Cut { from: leader, to: *to }).collect();
+        let mut phases = vec![vec![propose(self.rng.usize(1..=3), None, Fate::Acknowledged)], cuts];
+        phases.extend([(); 2].map(|()| vec![propose(self.rng.usize(1..=2), Some(leader), Fate::Anyhow)]));
+        phases.insert([0, 0, 3][self.rng.usize(..3)], vec![Step::Pause { node }]);
+        phases.push(vec![
+            Step::Isolate { node: leader },
+            propose(1, None, Fate::Acknowledged),
+            Step::Resume { node },
+            Step::Settle,
+        ]);
+        phases.concat()
+    }
+
     /// A fault, or the end of one. Without a majority, most moves repair.
     fn fault(&mut self, at: &Player) -> Vec<Step> {
         use Capability as C;
@@ -131,6 +149,13 @@ impl Mover {
             let resumes = at.paused().iter().map(|node| Step::Resume { node: Who::Node(*node) });
             let heal = cuts.then_some(Step::Heal { node: None });
             return starts.chain(resumes).chain(heal).filter(|_| self.rng.u8(..5) > 0).collect();
+        }
+        // The others can elect a leader without two nodes only if they are five.
+        if let Some(leader) =
+            at.leader().filter(|_| cuts && pauses && nodes.len() >= 5 && at.majority().is_some())
+            && self.rng.u8(..4) == 0
+        {
+            return self.backlog(leader);
         }
         let (victim, again) = if self.rng.bool() { (Who::Leader, Who::Former) } else { (nodes[0], nodes[0]) };
         let stranded = propose(self.rng.usize(1..=3), Some(Who::Former), Fate::Anyhow);

@@ -2,13 +2,14 @@
 
 use std::rc::Rc;
 
-use super::{Broken, Seen, StepJudge, Transition, Trigger, broken};
+use super::{Broken, Seen, Stamp, StepJudge, Transition, Trigger, broken};
 use crate::play::steps::told;
 use crate::scenario::{Kind, Member, Role};
 use crate::target::Capability;
 
 impl StepJudge {
     pub(super) fn safety(&self, step: &Transition) -> Result<(), Broken> {
+        self.later_epoch(step)?;
         if Rc::ptr_eq(&step.before, &step.after) {
             return Ok(());
         }
@@ -17,6 +18,21 @@ impl StepJudge {
         self.commit(step)?;
         self.log(step)?;
         self.restart(step)
+    }
+
+    /// A lease lets a node ignore candidates, but never a leader. Where flushes lag, a message may be older than its stamp.
+    fn later_epoch(&self, Transition { node, trigger, after, .. }: &Transition) -> Result<(), Broken> {
+        let Trigger::Message(Stamp { post, sender, .. }) = trigger else { return Ok(()) };
+        let applies = self.can(Capability::Push) && !self.can(Capability::Flushes) && !self.is_wiped(*node);
+        if applies && post.kind == Kind::Records && sender.role == Role::Leader && after.epoch < sender.epoch
+        {
+            let found = format!(
+                "{node} in epoch {} after records from {}, the leader of epoch {}",
+                after.epoch, post.from, sender.epoch
+            );
+            return broken("kraft/epoch/1", found, "it to adopt the later epoch");
+        }
+        Ok(())
     }
 
     /// `node`, and the others that were in a state that `counts` before they sent it something that has arrived.

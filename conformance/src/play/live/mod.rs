@@ -5,6 +5,7 @@
 
 mod history;
 mod reads;
+mod steady;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
@@ -49,6 +50,7 @@ pub(crate) struct Player {
     ground: Ground,
     judge: Judge,
     reads: bool,
+    extensions: BTreeSet<Extension>,
     /// Whether the target also has the message level, and so runs in simulated time.
     is_simulated: bool,
     history: History,
@@ -73,6 +75,7 @@ impl Player {
             ground,
             judge: head.judge,
             reads: builder.extensions().contains(&Extension::LinearizableReads),
+            extensions: builder.extensions(),
             is_simulated: builder.capabilities().contains(&Capability::Quorum),
             history: History::default(),
             statuses: BTreeMap::new(),
@@ -105,7 +108,8 @@ impl Player {
 
     /// Ends all faults. Every node has to catch up then.
     pub(crate) fn finish(&mut self) -> Result<(), Verdict> {
-        caught(|| self.mend().and_then(|()| self.settle()).and_then(|()| self.demand_reads()))
+        let checks = [Self::mend, Self::settle, Self::demand_reads, Self::check_steady];
+        caught(|| checks.iter().try_for_each(|check| check(self)))
             .and_then(|result| result)
             .map_err(at_the_end)
     }
@@ -116,6 +120,11 @@ impl Player {
 
     pub(crate) fn paused(&self) -> &BTreeSet<Member> {
         &self.ground.paused
+    }
+
+    /// The node that claimed the latest term at the last look.
+    pub(crate) fn leader(&self) -> Option<Member> {
+        self.leader_among(&self.ground.members, 0)
     }
 
     /// The state without names, for the search: faults, leaders, lagging nodes and elections so far.
@@ -207,7 +216,8 @@ impl Player {
         Some(best[turn % best.len()])
     }
 
-    fn stuck(&self, expected: &str) -> End {
+    /// All nodes at the last look, for a failure.
+    fn states(&self) -> String {
         let state = |node: &Member| match self.statuses.get(node) {
             Some(Status { leads, term, applied }) => format!(
                 "{node} {}{} with {}",
@@ -218,7 +228,11 @@ impl Player {
             None if self.ground.down.contains(node) => format!("{node} down"),
             None => format!("{node} without a status"),
         };
-        let mut found: Vec<String> = self.ground.members.iter().map(state).collect();
+        self.ground.members.iter().map(state).collect::<Vec<_>>().join("; ")
+    }
+
+    fn stuck(&self, expected: &str) -> End {
+        let mut found = vec![self.states()];
         found.extend(self.last_error.iter().map(|error| format!("the last proposal: {error}")));
         let expected = format!("{expected} within {} s", self.ground.within.as_secs());
         Broken { invariant: "live/progress/1", found: found.join("; "), expected }.into()

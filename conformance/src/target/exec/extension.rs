@@ -9,7 +9,8 @@ use serde_json::Value as Json;
 
 use super::LiveAct;
 use super::protocol::{Act, Outcome};
-use crate::target::live::Status;
+use crate::target::design::Quirk;
+use crate::target::live::{Status, Timing};
 use crate::target::{Capability, Extension, Setup};
 
 /// Any request, with its id.
@@ -95,6 +96,16 @@ pub(super) fn take_extensions(hello: &mut Json) -> BTreeSet<Extension> {
     extensions
 }
 
+/// Removes the `design:` words from the capabilities in the answer to `hello`. Returns the design that they declare, if there are any.
+pub(super) fn take_design(hello: &mut Json) -> Option<BTreeSet<Quirk>> {
+    let declared = hello.get_mut("capabilities")?.as_array_mut()?;
+    let (count, mut quirks) = (declared.len(), BTreeSet::new());
+    declared.retain(|word| {
+        *word != Quirk::NONE && Quirk::deserialize(word).map(|one| quirks.insert(one)).is_err()
+    });
+    (declared.len() < count).then_some(quirks)
+}
+
 /// Any capability.
 #[derive(JsonSchema)]
 #[serde(untagged)]
@@ -102,6 +113,8 @@ pub(super) fn take_extensions(hello: &mut Json) -> BTreeSet<Extension> {
 pub(super) enum Declared {
     Capability(Capability),
     Extension(Extension),
+    Quirk(Quirk),
+    Textbook(#[schemars(extend("const" = Quirk::NONE))] String),
 }
 
 /// The result of any request.
@@ -111,6 +124,8 @@ pub(super) enum Declared {
 pub(super) enum AnyOutcome {
     /// Of `status`, for a node that is up.
     Status(Status),
+    /// Of `steady`.
+    Timing(Timing),
     /// Of `read` and `brokers`.
     List(Vec<String>),
     /// Of every other request.

@@ -10,7 +10,7 @@ use super::Remote;
 use super::extension::Call;
 use super::protocol::{Act, missing, told};
 use crate::scenario::{Member, Value};
-use crate::target::live::{Live, Status};
+use crate::target::live::{Live, Status, Timing};
 use crate::target::{Extension, Fault, Setup, System};
 
 /// The request for a live group. An adapter that also has the message level has to be told which of the two is meant.
@@ -44,6 +44,15 @@ pub enum LiveAct {
         /// How long to wait.
         within_ms: u64,
     },
+    /// Ends the adapter's own faults. The answer is a [`Timing`], or `null` until the last one is over.
+    Steady,
+    /// Starts a leadership transfer.
+    Transfer {
+        /// The leader.
+        from: Member,
+        /// The node that is to lead.
+        to: Member,
+    },
 }
 
 impl LiveAct {
@@ -53,6 +62,8 @@ impl LiveAct {
             Self::Propose { .. } => ("propose", Extension::Live),
             Self::Status { .. } => ("status", Extension::Live),
             Self::Read { .. } => ("read", Extension::LinearizableReads),
+            Self::Steady => ("steady", Extension::Steady),
+            Self::Transfer { .. } => ("transfer", Extension::LeaderTransfer),
         }
     }
 
@@ -62,7 +73,7 @@ impl LiveAct {
             Self::Propose { within_ms, .. } | Self::Read { within_ms, .. } => {
                 Duration::from_millis(*within_ms)
             }
-            Self::Status { .. } => Duration::ZERO,
+            Self::Status { .. } | Self::Steady | Self::Transfer { .. } => Duration::ZERO,
         }
     }
 
@@ -73,6 +84,8 @@ impl LiveAct {
             Self::Propose { node, value, .. } => told(live.propose(node, &value, within)),
             Self::Status { node } => told(live.status(node)),
             Self::Read { node, .. } => told(live.read(node, within)),
+            Self::Steady => told(live.steady()),
+            Self::Transfer { from, to } => told(live.transfer(from, to)),
         }
     }
 }
@@ -89,5 +102,13 @@ impl Live for Remote {
     fn read(&mut self, node: Member, within: Duration) -> Result<Vec<Value>, Fault> {
         let list: Option<_> = self.ask(LiveAct::Read { node, within_ms: within.as_millis() as u64 })?;
         Ok(list.unwrap_or_default())
+    }
+
+    fn steady(&mut self) -> Result<Option<Timing>, Fault> {
+        self.ask(LiveAct::Steady)
+    }
+
+    fn transfer(&mut self, from: Member, to: Member) -> Result<(), Fault> {
+        self.ask(LiveAct::Transfer { from, to })
     }
 }

@@ -42,7 +42,7 @@ use serde::de::DeserializeOwned;
 pub use check::{Finding, Judgement, Report, check};
 pub use cluster::ClusterAct;
 pub use ensemble::{EnsembleAct, Reign};
-use extension::{Call, take_extensions};
+use extension::{Call, take_design, take_extensions};
 pub use ground::GroundAct;
 pub use live::LiveAct;
 use process::{Exchange, Offence, Process, lock, shown};
@@ -53,6 +53,7 @@ pub use serve::serve;
 use crate::admission::Event;
 use crate::scenario::{Member, Value};
 use crate::target::cluster::{Clients, Clock, Letters, Links, Partitions, Pauses};
+use crate::target::design::{Design, Quirk};
 use crate::target::ensemble::{Candidates, Lines, Servers, Sessions};
 use crate::target::live::Live;
 use crate::target::probe::{Forgeries, Probes};
@@ -85,6 +86,7 @@ pub struct Adapter {
     limits: Limits,
     hello: Hello,
     extensions: BTreeSet<Extension>,
+    declared: Option<BTreeSet<Quirk>>,
     session: Arc<Mutex<Session>>,
 }
 
@@ -111,13 +113,14 @@ impl Adapter {
     /// # Errors
     /// If it does not say so in the protocol's form.
     pub fn start(command: &str, limits: Limits) -> Result<Self, Misbehaviour> {
-        let (process, (hello, extensions)) = greet(command, limits)?;
+        let (process, (hello, extensions, declared)) = greet(command, limits)?;
         let session = Session { process: Some(process), systems: 0, earlier: None };
         Ok(Self {
             command: command.to_owned(),
             limits,
             hello,
             extensions,
+            declared,
             session: Arc::new(Mutex::new(session)),
         })
     }
@@ -143,6 +146,7 @@ impl Adapter {
             worked: BTreeSet::new(),
             is_on_wall_time: false,
             sleeps: false,
+            is_simulated: !setup.quorum.is_empty() && self.hello.capabilities.contains(&Capability::Messages),
         };
         drop(session);
         remote.ask::<()>(call)?;
@@ -154,8 +158,8 @@ impl Adapter {
         if session.process.as_ref().is_some_and(|process| !process.has_ended()) {
             return Ok(());
         }
-        let (mut process, (hello, extensions)) = greet(&self.command, self.limits)?;
-        if hello != self.hello || extensions != self.extensions {
+        let (mut process, (hello, extensions, declared)) = greet(&self.command, self.limits)?;
+        if hello != self.hello || extensions != self.extensions || declared != self.declared {
             let came = format!("another hello after a new start, {hello:?}");
             return Err(process.misbehaves("", came, &format!("the first one, {:?}", self.hello)));
         }
@@ -165,7 +169,7 @@ impl Adapter {
 }
 
 /// What an adapter says of itself.
-type Greeting = (Hello, BTreeSet<Extension>);
+type Greeting = (Hello, BTreeSet<Extension>, Option<BTreeSet<Quirk>>);
 
 /// Starts an adapter and says hello.
 fn greet(command: &str, limits: Limits) -> Result<(Process, Greeting), Misbehaviour> {
@@ -186,7 +190,7 @@ fn hello_of(exchange: &Exchange) -> Result<Greeting, String> {
     let answer = exchange.answer.as_ref();
     let ok = answer.map_err(|error| format!("version {VERSION} to be spoken ({})", shown(&error.message)))?;
     let mut ok = ok.clone();
-    let extensions = take_extensions(&mut ok);
+    let (extensions, declared) = (take_extensions(&mut ok), take_design(&mut ok));
     let hello: Hello = typed(&ok)?;
     if hello.version != VERSION {
         return Err(format!("version {VERSION}, which it was offered"));
@@ -197,7 +201,7 @@ fn hello_of(exchange: &Exchange) -> Result<Greeting, String> {
     {
         return Err(format!("a name of 1 to {NAME_MAX} printable characters"));
     }
-    Ok((hello, extensions))
+    Ok((hello, extensions, declared))
 }
 
 /// Reads what came of an act, or says what was expected instead.
@@ -228,6 +232,10 @@ impl Builder for Adapter {
         self.build_by(setup, live::build(setup, self.hello.capabilities.contains(&Capability::Quorum)))
     }
 
+    fn design(&self) -> Design {
+        Design { declared: self.declared.clone(), ..Design::default() }
+    }
+
     fn unusable(&self) -> Option<String> {
         let session = lock(&self.session);
         let (offence, act) = session.process.as_ref()?.offence()?;
@@ -256,6 +264,8 @@ struct Remote {
     is_on_wall_time: bool,
     /// Whether it leaves `pass` to the suite, as a live library may.
     sleeps: bool,
+    /// Whether it is a Raft core that the suite drives. No port, disk or clock can be to blame if that fails.
+    is_simulated: bool,
 }
 
 impl Remote {
@@ -285,6 +295,13 @@ impl Remote {
                     }),
                     None => Err(error.clone().into()),
                 }
+            }
+            Err(Error { kind, message })
+                if self.is_simulated
+                    && (*kind == ErrorKind::Broken
+                        || *kind == ErrorKind::Refused && word.starts_with("build")) =>
+            {
+                Err(Fault::Violated(format!("the library failing at {}: {}", exchange.sent, shown(message))))
             }
             Err(error) => Err(error.clone().into()),
         }

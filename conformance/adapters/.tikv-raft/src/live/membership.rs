@@ -1,17 +1,24 @@
 //! Membership changes of a group of four, which always keeps three voters.
 
-use raft::RawNode;
+use std::collections::BTreeSet;
+
+use protobuf::Message as _;
 use raft::eraftpb::ConfChangeType::{AddLearnerNode, AddNode, RemoveNode};
-use raft::eraftpb::{ConfChange, ConfChangeSingle, ConfChangeTransition, ConfChangeV2, ConfState};
+use raft::eraftpb::{
+    ConfChange, ConfChangeSingle, ConfChangeTransition, ConfChangeV2, ConfState, Entry, EntryType,
+};
+use raft::{GetEntriesContext, RawNode};
 
 use super::settings::Dice;
 use crate::disk::Disk;
 
 /// Proposes a change to the `members` that the leader has applied. The library has to drop it if another is pending.
+/// With `restores`, the changes only lead back to all nodes as voters.
 pub fn propose(
     leader: &mut RawNode<Disk>,
     members: &ConfState,
     all: &[u64],
+    restores: bool,
     dice: &mut Dice,
 ) -> raft::Result<()> {
     if !members.voters_outgoing.is_empty() {
@@ -23,8 +30,10 @@ pub fn propose(
     }
     let voter = dice.pick(&members.voters);
     let changes = match all.iter().copied().find(|id| !members.voters.contains(id)) {
+        None if restores => return Ok(()),
         None => vec![(AddLearnerNode, voter)],
         Some(other) if !members.learners.contains(&other) => vec![(AddLearnerNode, other)],
+        Some(learner) if restores => vec![(AddNode, learner)],
         Some(learner) => match dice.below(5) {
             0 if learner != leader.raft.id => vec![(RemoveNode, learner)],
             0..=2 => vec![(AddNode, learner)],
@@ -48,4 +57,47 @@ pub fn propose(
         ..Default::default()
     };
     leader.propose_conf_change(Vec::new(), change)
+}
+
+/// Applies an entry with a change, and returns the new members. Panics if they are not the ones that it asks for.
+pub fn apply(node: &mut RawNode<Disk>, before: &ConfState, entry: &Entry) -> ConfState {
+    let (after, changes, is_joint) = if entry.entry_type == EntryType::EntryConfChange {
+        let change = ConfChange::parse_from_bytes(&entry.data).expect("a change");
+        (node.apply_conf_change(&change), vec![(change.change_type, change.node_id)], false)
+    } else {
+        let change = ConfChangeV2::parse_from_bytes(&entry.data).expect("a change");
+        let changes = change.changes.iter().map(|one| (one.change_type, one.node_id)).collect();
+        (node.apply_conf_change(&change), changes, change.enter_joint().is_some())
+    };
+    let after = after.expect("a membership change that was valid when it was proposed");
+    let sets = |members: &ConfState| -> [BTreeSet<u64>; 3] {
+        let learners = [&members.learners[..], &members.learners_next].concat();
+        [&members.voters, &learners, &members.voters_outgoing].map(|ids| ids.iter().copied().collect())
+    };
+    let [mut voters, mut learners, _] = sets(before);
+    let outgoing = if is_joint { voters.clone() } else { BTreeSet::new() };
+    for (kind, id) in changes {
+        voters.remove(&id);
+        learners.remove(&id);
+        voters.extend((kind == AddNode).then_some(id));
+        learners.extend((kind == AddLearnerNode).then_some(id));
+    }
+    assert_eq!(
+        sets(&after),
+        [voters, learners, outgoing],
+        "voters, learners and outgoing voters after a change"
+    );
+    after
+}
+
+/// How many changes the node's log has after the index `applied`, up to `last`.
+pub fn count(node: &RawNode<Disk>, applied: u64, last: u64) -> usize {
+    let log = &node.raft.raft_log;
+    let first = log.first_index().max(applied + 1);
+    let entries = log.slice(first, first.max(last + 1), None, GetEntriesContext::empty(false));
+    entries
+        .expect("entries of the log")
+        .iter()
+        .filter(|entry| entry.entry_type != EntryType::EntryNormal)
+        .count()
 }

@@ -12,7 +12,7 @@ use serde_json::{Value as Json, json};
 
 use crate::disk::Disk;
 use crate::protocol::{Failure, Request, broken, id_of, in_doubt, refused, unsupported};
-use replica::{RECORD, Replica};
+use replica::{RECORD, Replica, TICK_MS};
 use settings::{Dice, Settings};
 
 const STRAGGLER_MS: u64 = 500;
@@ -42,6 +42,8 @@ pub struct Group {
     reboots_left: u64,
     /// When the last fault began or ended.
     last_fault: u64,
+    /// When the last straggler and stall are over, once `steady` has been asked.
+    steady_from: Option<u64>,
 }
 
 impl Group {
@@ -62,6 +64,7 @@ impl Group {
             arrivals: BTreeMap::new(),
             count: 0,
             last_fault: 0,
+            steady_from: None,
             reboots_left: REBOOTS_MAX,
         };
         ids.into_iter().try_for_each(|id| group.start(id))?;
@@ -84,6 +87,12 @@ impl Group {
             "elapsed" => return Ok(json!(self.now)),
             "propose" => self.propose(node()?, &request.value, request.within_ms)?,
             "read" => return self.read(node()?, request.within_ms),
+            "steady" => return Ok(self.steady()),
+            "transfer" => {
+                let (from, to) = link()?;
+                self.replica(from)?.node.transfer_leader(to);
+                self.run(from);
+            }
             "status" => {
                 let status =
                     |one: &Replica| json!({ "leads": one.leads, "term": one.term, "applied": one.records });
@@ -92,6 +101,22 @@ impl Group {
             other => return Err(unsupported(format!("no {other} in a live group"))),
         }
         Ok(Json::Null)
+    }
+
+    fn steady(&mut self) -> Json {
+        self.settings.make_steady();
+        let is_calm = self.now >= *self.steady_from.get_or_insert(self.now + 2 * STRAGGLER_MS);
+        if !(is_calm && self.up.values().all(|replica| replica.has_only_voters(&self.ids))) {
+            return Json::Null;
+        }
+        let config = &self.settings.config;
+        json!({
+            "heartbeat-ms": config.heartbeat_tick as u64 * TICK_MS,
+            "election-timeout-ms": config.max_election_tick() as u64 * TICK_MS,
+            "pre-vote": config.pre_vote,
+            "check-quorum": config.check_quorum,
+            "sticky": config.check_quorum,
+        })
     }
 
     fn start(&mut self, id: u64) -> Result<(), Failure> {

@@ -4,8 +4,7 @@
 
 use std::collections::VecDeque;
 
-use protobuf::Message as _;
-use raft::eraftpb::{ConfChange, ConfChangeV2, ConfState, Entry, EntryType, Message, Snapshot};
+use raft::eraftpb::{ConfState, Entry, EntryType, Message, Snapshot};
 use raft::{Config, RawNode, ReadState, StateRole};
 use slog::{Discard, Logger, o};
 
@@ -15,7 +14,7 @@ use crate::disk::{Disk, Write};
 
 /// The first byte of an entry with one of the suite's records. The state machine ignores other entries.
 pub const RECORD: u8 = b'r';
-const TICK_MS: u64 = 10;
+pub const TICK_MS: u64 = 10;
 
 /// A `Ready` that is being persisted.
 struct Flush {
@@ -123,15 +122,37 @@ impl Replica {
             || self.committed.front().is_some_and(|(due, _)| *due <= now)
     }
 
+    /// Whether all nodes are voters here, and no change is pending.
+    pub fn has_only_voters(&self, all: &[u64]) -> bool {
+        self.members.voters.len() == all.len()
+            && self.members.voters_outgoing.is_empty()
+            && self.pending_changes() == 0
+    }
+
+    fn pending_changes(&self) -> usize {
+        membership::count(&self.node, self.applied, self.node.raft.raft_log.last_index())
+    }
+
     fn draw_timeout(&mut self, dice: &mut Dice) {
         let least = self.node.raft.election_timeout();
         self.timeout = least + dice.below(least as u64) as usize;
     }
 
     fn tick(&mut self, all: &[u64], settings: &Settings, dice: &mut Dice) {
+        let allowed = settings.config.min_election_tick()..settings.config.max_election_tick();
+        let drawn = self.node.raft.randomized_election_timeout();
+        assert!(allowed.contains(&drawn), "an election timeout of {drawn} ticks, outside {allowed:?}");
         self.node.raft.set_randomized_election_timeout(self.timeout);
+        let was_follower = self.node.raft.state == StateRole::Follower;
         if self.node.tick() {
             self.draw_timeout(dice);
+        }
+        if was_follower && self.node.raft.state != StateRole::Follower {
+            let unapplied = membership::count(&self.node, self.applied, self.node.raft.raft_log.committed);
+            assert_eq!(
+                unapplied, 0,
+                "a node campaigns only once it has applied all committed membership changes"
+            );
         }
         if self.leads && dice.one_in(settings.resize_rate) {
             let window = settings.config.max_inflight_msgs;
@@ -142,8 +163,13 @@ impl Replica {
             }
         }
         if self.node.raft.state == StateRole::Leader && dice.one_in(settings.change_rate) {
+            let pending = self.pending_changes();
             // A leader may drop a proposal. Another follows.
-            membership::propose(&mut self.node, &self.members, all, dice).ok();
+            membership::propose(&mut self.node, &self.members, all, settings.is_steady, dice).ok();
+            assert!(
+                self.pending_changes() <= pending.max(1),
+                "a leader accepts one membership change at a time"
+            );
         }
     }
 
@@ -220,22 +246,13 @@ impl Replica {
         for (_, entry) in self.committed.drain(..count) {
             assert_eq!(entry.index, self.applied + 1, "committed entries come in order, each once");
             (self.applied, term) = (entry.index, entry.term);
-            let members = match entry.entry_type {
-                EntryType::EntryNormal => {
-                    let record = entry.data.strip_prefix(&[RECORD]);
-                    let text = record.map(String::from_utf8_lossy);
-                    self.records.extend(text.map(|text| text.trim_end_matches('\0').to_owned()));
-                    continue;
-                }
-                EntryType::EntryConfChange => {
-                    self.node.apply_conf_change(&ConfChange::parse_from_bytes(&entry.data).expect("a change"))
-                }
-                EntryType::EntryConfChangeV2 => self
-                    .node
-                    .apply_conf_change(&ConfChangeV2::parse_from_bytes(&entry.data).expect("a change")),
-            };
-            self.members = members.expect("a membership change that was valid when it was proposed");
-            has_changed = true;
+            if entry.entry_type == EntryType::EntryNormal {
+                let text = entry.data.strip_prefix(&[RECORD]).map(String::from_utf8_lossy);
+                self.records.extend(text.map(|text| text.trim_end_matches('\0').to_owned()));
+            } else {
+                self.members = membership::apply(&mut self.node, &self.members, &entry);
+                has_changed = true;
+            }
         }
         self.node.advance_apply_to(self.applied);
         // A new member ignores a snapshot that does not list it.

@@ -63,6 +63,7 @@ pub struct Settings {
     pub resize_rate: u64,
     /// Of a leader's ticks with a membership change.
     pub change_rate: u64,
+    pub is_steady: bool,
 }
 
 impl Settings {
@@ -70,6 +71,15 @@ impl Settings {
     pub fn duration(&self, usual: u64, dice: &mut Dice) -> u64 {
         let most = if dice.one_in(self.stall_rate) { STALL_MS } else { usual };
         dice.below(most + 1)
+    }
+
+    /// No more faults or delays. Membership changes go on, so that all nodes become voters again.
+    pub fn make_steady(&mut self) {
+        self.is_steady = true;
+        self.latency = 1;
+        (self.loss_rate, self.duplicate_rate, self.straggler_rate, self.reboot_rate) = (0, 0, 0, 0);
+        (self.flush_time, self.ready_time, self.apply_time, self.stall_rate) = (0, 0, 0, 0);
+        (self.forward_rate, self.burst_rate, self.transfer_rate) = (0, 0, 0);
     }
 
     pub fn padded(&self, data: &[u8], dice: &mut Dice) -> Vec<u8> {
@@ -123,6 +133,7 @@ impl Settings {
             transfer_rate: dice.pick(&[0, 0, 50, 300]),
             resize_rate: dice.pick(&[0, 0, 1, 3]),
             change_rate,
+            is_steady: false,
         }
     }
 }

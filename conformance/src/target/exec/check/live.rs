@@ -7,7 +7,7 @@ use super::super::protocol::{Act, ErrorKind};
 use super::super::{GroundAct, LiveAct, live, typed};
 use super::{ALL, Inspector, Tried};
 use crate::scenario::{Member, Value};
-use crate::target::live::Status;
+use crate::target::live::{Status, Timing};
 use crate::target::{Capability, Extension, Setup};
 
 /// How often a leader is looked for, a tenth of a second apart.
@@ -58,6 +58,9 @@ impl Inspector {
                 self.misses(node, vec![act], vec![Act::Start { node }], name)?;
             }
         }
+        if self.extensions.contains(&Extension::Steady) {
+            self.try_steady()?;
+        }
         self.part = "build again";
         if self.build_live(promised)? {
             for node in ALL {
@@ -67,6 +70,23 @@ impl Inspector {
                     "an empty list on empty storage",
                 );
             }
+        }
+        Ok(())
+    }
+
+    fn try_steady(&mut self) -> Tried<()> {
+        self.part = "steady: the adapter's own faults end";
+        let timing = self.wait(LiveAct::Steady, "the group's timers", |_: &Timing| true)?;
+        if timing.is_none() || !self.extensions.contains(&Extension::LeaderTransfer) {
+            return Ok(());
+        }
+        self.part = "leader-transfer: transfer";
+        let Some((from, value)) = self.commit(&ALL, "steady")? else { return Ok(()) };
+        let to = ALL[usize::from(from == ALL[0])];
+        if self.applies(to, &value)? {
+            let has_begun = self.get::<()>(LiveAct::Transfer { from, to })?.is_some();
+            self.judge(has_begun, "null for a transfer to a follower that is up to date");
+            self.wait(LiveAct::Status { node: to }, "that it leads", |status: &Status| status.leads)?;
         }
         Ok(())
     }

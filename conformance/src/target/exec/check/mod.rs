@@ -194,7 +194,7 @@ impl Inspector {
     fn greet(&mut self, report: &mut Report) -> Tried<()> {
         let exchange = self.ask(Act::Hello { versions: vec![VERSION] })?;
         match hello_of(&exchange) {
-            Ok((Hello { name, capabilities, .. }, extensions)) => {
+            Ok((Hello { name, capabilities, .. }, extensions, _)) => {
                 self.extensions = extensions;
                 report.name = Some(name);
                 report.capabilities = capabilities;
