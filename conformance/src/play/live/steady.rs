@@ -153,13 +153,14 @@ impl Player {
         Ok(())
     }
 
-    /// The leader keeps one follower too few.
+    /// The leader keeps one follower too few. If it need not step down, it is asked for a read once the others have moved on.
     fn steps_down(&mut self, reign: &Reign, timing: &Timing) -> Result<(), End> {
-        let (Some(kept), true) = ((self.ground.members.len() / 2).checked_sub(1), timing.check_quorum) else {
-            return Ok(());
-        };
+        let Some(kept) = (self.ground.members.len() / 2).checked_sub(1) else { return Ok(()) };
         let (near, far) = reign.followers.split_at(kept);
         self.separate(far, &[near, &[reign.leader]].concat())?;
+        if !timing.check_quorum {
+            return self.settle();
+        }
         let limit = 3 * timing.election_timeout();
         if self.comes_true(timing.election_timeout(), limit, |player| !player.leads(reign.leader))? {
             return Ok(());

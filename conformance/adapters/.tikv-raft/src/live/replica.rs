@@ -95,6 +95,10 @@ impl Replica {
             self.next_tick = now + TICK_MS;
             self.tick(all, settings, dice);
         }
+        if matches!(self.node.raft.state, StateRole::PreCandidate | StateRole::Candidate) {
+            let unapplied = membership::count(&self.node, self.applied, self.node.raft.raft_log.committed);
+            assert_eq!(unapplied, 0, "a candidate has applied all committed membership changes");
+        }
         self.finish_flushes(now, &mut sent);
         if now < self.next_ready {
             return sent;
@@ -143,16 +147,8 @@ impl Replica {
         let drawn = self.node.raft.randomized_election_timeout();
         assert!(allowed.contains(&drawn), "an election timeout of {drawn} ticks, outside {allowed:?}");
         self.node.raft.set_randomized_election_timeout(self.timeout);
-        let was_follower = self.node.raft.state == StateRole::Follower;
         if self.node.tick() {
             self.draw_timeout(dice);
-        }
-        if was_follower && self.node.raft.state != StateRole::Follower {
-            let unapplied = membership::count(&self.node, self.applied, self.node.raft.raft_log.committed);
-            assert_eq!(
-                unapplied, 0,
-                "a node campaigns only once it has applied all committed membership changes"
-            );
         }
         if self.leads && dice.one_in(settings.resize_rate) {
             let window = settings.config.max_inflight_msgs;
@@ -180,6 +176,15 @@ impl Replica {
         self.reads.extend(ready.take_read_states());
         sent.extend(ready.take_messages());
         let has_snapshot = !ready.snapshot().is_empty();
+        let first_unwritten = match has_snapshot {
+            true => Some(ready.snapshot().get_metadata().index + 1),
+            false => ready.entries().first().map(|entry| entry.index),
+        };
+        let persisted = self.node.raft.raft_log.persisted;
+        assert!(
+            first_unwritten.is_none_or(|first| persisted < first),
+            "entry {persisted} counts as persisted before it is written"
+        );
         if has_snapshot {
             self.restore(ready.snapshot());
         }
