@@ -198,7 +198,7 @@ fn bugs_are_found_whatever_the_design() {
         ("chatty old-commit", "KH-01", "kraft/commit/1"),
         ("batches half", "KH-04", "kraft/"),
         ("sticky never-backs-up", "KE-09", "kraft/liveness/2"),
-        ("sticky deaf-in-lease", "KE-09", "kraft/epoch/1"),
+        ("sticky deaf-in-lease", "DT-05", "kraft/epoch/1"),
         ("live any-log", "LV-04", "live/"),
         ("live commits-alone", "LV-03", "live/"),
         ("live half", "LV-10", "live/"),
