@@ -13,24 +13,21 @@ use super::settings::Dice;
 use crate::disk::Disk;
 
 /// Proposes a change to the `members` that the leader has applied. The library has to drop it if another is pending.
-/// With `restores`, the changes only lead back to all nodes as voters.
+/// With `restores`, the changes only lead back to all nodes as voters. Returns nothing if there is none to propose.
 pub fn propose(
     leader: &mut RawNode<Disk>,
     members: &ConfState,
     all: &[u64],
     restores: bool,
     dice: &mut Dice,
-) -> raft::Result<()> {
+) -> Option<raft::Result<()>> {
     if !members.voters_outgoing.is_empty() {
-        return if members.auto_leave {
-            Ok(())
-        } else {
-            leader.propose_conf_change(Vec::new(), ConfChangeV2::default())
-        };
+        return (!members.auto_leave)
+            .then(|| leader.propose_conf_change(Vec::new(), ConfChangeV2::default()));
     }
     let voter = dice.pick(&members.voters);
     let changes = match all.iter().copied().find(|id| !members.voters.contains(id)) {
-        None if restores => return Ok(()),
+        None if restores => return None,
         None => vec![(AddLearnerNode, voter)],
         Some(other) if !members.learners.contains(&other) => vec![(AddLearnerNode, other)],
         Some(learner) if restores => vec![(AddNode, learner)],
@@ -43,8 +40,8 @@ pub fn propose(
     if let [(change_type, node_id)] = changes[..]
         && dice.one_in(2)
     {
-        return leader
-            .propose_conf_change(Vec::new(), ConfChange { change_type, node_id, ..Default::default() });
+        let change = ConfChange { change_type, node_id, ..Default::default() };
+        return Some(leader.propose_conf_change(Vec::new(), change));
     }
     let single = |(change_type, node_id)| ConfChangeSingle { change_type, node_id, ..Default::default() };
     let change = ConfChangeV2 {
@@ -56,7 +53,7 @@ pub fn propose(
         changes: changes.into_iter().map(single).collect(),
         ..Default::default()
     };
-    leader.propose_conf_change(Vec::new(), change)
+    Some(leader.propose_conf_change(Vec::new(), change))
 }
 
 /// Applies an entry with a change, and returns the new members. Panics if they are not the ones that it asks for.

@@ -158,7 +158,15 @@ impl Group {
             .map_err(|error| refused(error.to_string()))?;
         // They would use up the limit on uncommitted bytes before a forwarded record arrives.
         let burst = if entrance == id { burst } else { 0 };
-        self.burst_budget -= (0..burst).take_while(|_| submit(id, b"-").is_ok()).count() as u64;
+        self.burst_budget -= if burst % 4 == 3 {
+            // A client's batch is one proposal with several entries.
+            let entries = vec![Entry { data: b"-"[..].into(), ..Entry::default() }; burst as usize].into();
+            let batch =
+                Message { msg_type: MessageType::MsgPropose, from: id, entries, ..Message::default() };
+            self.replica(id)?.node.step(batch).map_or(0, |()| burst)
+        } else {
+            (0..burst).take_while(|_| submit(id, b"-").is_ok()).count() as u64
+        };
         self.run(entrance);
         for _ in 0..within_ms {
             self.step();

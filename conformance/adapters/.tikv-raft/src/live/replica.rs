@@ -160,8 +160,16 @@ impl Replica {
         }
         if self.node.raft.state == StateRole::Leader && dice.one_in(settings.change_rate) {
             let pending = self.pending_changes();
+            let is_idle = self.applied == self.node.raft.raft_log.last_index();
             // A leader may drop a proposal. Another follows.
-            membership::propose(&mut self.node, &self.members, all, settings.is_steady, dice).ok();
+            let proposed = membership::propose(&mut self.node, &self.members, all, settings.is_steady, dice);
+            if is_idle && proposed == Some(Ok(())) {
+                assert_eq!(
+                    self.pending_changes(),
+                    1,
+                    "a leader that has applied its log accepts a membership change"
+                );
+            }
             assert!(
                 self.pending_changes() <= pending.max(1),
                 "a leader accepts one membership change at a time"
