@@ -1,14 +1,14 @@
 //! The properties of `kraft-voters`, and the witnesses that its bounds reach the hard cases.
 
 use crate::check::Claim;
-use crate::reconfig::state::{State, stain};
+use crate::reconfig::state::{State, ghost};
 use crate::reconfig::{Bounds, Protocol, Reconfig};
 
 /// A witness is claimed only at bounds that have its feature.
 pub(crate) fn claims<P: Protocol>(bounds: &Bounds) -> Vec<Claim<Reconfig<P>>> {
     let mut claims: Vec<Claim<Reconfig<P>>> = vec![
         Claim::always("election-safety", "kraft/safety/1", "no epoch is won twice", |_, state: &State| {
-            state.stains & stain::EPOCH_WON_TWICE == 0
+            state.ghosts & ghost::EPOCH_WON_TWICE == 0
         }),
         Claim::always(
             "log-matching",
@@ -44,7 +44,7 @@ pub(crate) fn claims<P: Protocol>(bounds: &Bounds) -> Vec<Claim<Reconfig<P>>> {
             "quorum-caught-up",
             "kraft/voters/5",
             "adding a voter leaves the committed records on a majority",
-            |_, state: &State| state.stains & stain::QUORUM_BEHIND == 0,
+            |_, state: &State| state.ghosts & ghost::QUORUM_BEHIND == 0,
         ),
         Claim::always(
             "electable",
@@ -56,13 +56,13 @@ pub(crate) fn claims<P: Protocol>(bounds: &Bounds) -> Vec<Claim<Reconfig<P>>> {
             "stable-leader",
             "kraft/prevote/5",
             "no pre-vote deposes a leader that a majority hears from",
-            |_, state: &State| state.stains & stain::DISRUPTED == 0,
+            |_, state: &State| state.ghosts & ghost::DISRUPTED == 0,
         ),
         Claim::always(
             "no-outside-disruption",
             "kraft/prevote/5",
             "no removed voter deposes a leader that a majority hears from",
-            |_, state: &State| state.stains & stain::DISRUPTED_BY_NON_VOTER == 0,
+            |_, state: &State| state.ghosts & ghost::DISRUPTED_BY_NON_VOTER == 0,
         ),
     ];
     let mut witness = |is_in_bounds: bool, name, clause, summary, seen| {

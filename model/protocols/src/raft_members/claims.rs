@@ -1,14 +1,14 @@
 //! The properties of `raft-members`, and the witnesses that its bounds reach the hard cases.
 
 use crate::check::Claim;
-use crate::reconfig::state::{State, role, stain};
+use crate::reconfig::state::{State, ghost, role};
 use crate::reconfig::{Bounds, Protocol, Reconfig};
 
 /// A witness is claimed only at bounds that have its feature.
 pub(crate) fn claims<P: Protocol>(bounds: &Bounds) -> Vec<Claim<Reconfig<P>>> {
     let mut claims: Vec<Claim<Reconfig<P>>> = vec![
         Claim::always("election-safety", "raft/safety/1", "no term is won twice", |_, state: &State| {
-            state.stains & stain::EPOCH_WON_TWICE == 0
+            state.ghosts & ghost::EPOCH_WON_TWICE == 0
         }),
         Claim::always(
             "leader-completeness",
@@ -32,13 +32,13 @@ pub(crate) fn claims<P: Protocol>(bounds: &Bounds) -> Vec<Claim<Reconfig<P>>> {
             "stable-leader",
             "raft/prevote/1",
             "no pre-vote deposes a leader that a quorum hears from",
-            |_, state: &State| state.stains & stain::DISRUPTED == 0,
+            |_, state: &State| state.ghosts & ghost::DISRUPTED == 0,
         ),
         Claim::always(
             "fresh-reads",
             "raft/lease/5",
             "a read under a lease sees every committed entry",
-            |_, state: &State| state.stains & stain::STALE_READ == 0,
+            |_, state: &State| state.ghosts & ghost::STALE_READ == 0,
         ),
     ];
     let mut witness = |is_in_bounds: bool, name, clause, summary, seen| {

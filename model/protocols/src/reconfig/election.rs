@@ -1,7 +1,7 @@
 //! Who may campaign, who votes, and what timers, pre-votes and leases forbid.
 
 use super::Machine;
-use super::state::{Node, Nodes, Record, State, Voters, each, has, is_majority, only, role, size, stain};
+use super::state::{Node, Nodes, Record, State, Voters, each, ghost, has, is_majority, only, role, size};
 
 impl Machine {
     /// Whether `nodes` decide in `voters`. `both_halves` is the rule for joint configurations that applies.
@@ -100,7 +100,7 @@ impl Machine {
             state.nodes[peer].heard = 0;
         }
         if has(state.won, epoch.into()) {
-            state.stains |= stain::EPOCH_WON_TWICE;
+            state.ghosts |= ghost::EPOCH_WON_TWICE;
         }
         state.won |= 1 << epoch;
         state.nodes[node].role = role::LEADER;
@@ -138,9 +138,9 @@ impl Machine {
         let voters = sitting.voters.replicas(state.new_disks);
         if sitting.voters.is_quorum(followers & voters) && state.such(|peer| peer.epoch > sitting.epoch) == 0
         {
-            state.stains |= stain::DISRUPTED;
+            state.ghosts |= ghost::DISRUPTED;
             if !has(voters, node) {
-                state.stains |= stain::DISRUPTED_BY_NON_VOTER;
+                state.ghosts |= ghost::DISRUPTED_BY_NON_VOTER;
             }
         }
         let epoch = state.nodes[node].epoch + 1;

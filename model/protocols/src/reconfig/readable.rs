@@ -7,8 +7,8 @@ use bytemuck::Zeroable;
 use serde::{Deserialize, Serialize};
 
 use super::Machine;
-use super::state::{LOG_MAX, Log, Node, Nodes, Record, State, Used, Voters, each, has, only, role, stain};
-use crate::family::stains;
+use super::state::{LOG_MAX, Log, Node, Nodes, Record, State, Used, Voters, each, ghost, has, only, role};
+use crate::family::ghost_flags;
 
 /// A state, for reading and for `--from`.
 #[derive(Debug, Clone, Serialize, Deserialize)]
@@ -87,7 +87,7 @@ impl Machine {
             committed_in: state.committed_in,
             epochs_won: (1..8).filter(|&epoch| has(state.won, epoch.into())).collect(),
             used: state.used,
-            stains: stains::names(stain::NAMES, state.stains),
+            stains: ghost_flags::names(ghost::NAMES, state.ghosts),
         }
     }
 
@@ -113,8 +113,8 @@ impl Machine {
             state.won |= 1 << self.epoch_of(epoch)?;
         }
         for name in &readable.stains {
-            state.stains |=
-                stains::bit(stain::NAMES, name).ok_or_else(|| format!("there is no stain {name:?}"))?;
+            state.ghosts |= ghost_flags::bit(ghost::NAMES, name)
+                .ok_or_else(|| format!("there is no ghost flag {name:?}"))?;
         }
         for (index, node) in readable.nodes.iter().enumerate() {
             state.nodes[index] =

@@ -1,7 +1,7 @@
 //! How records, voter sets and snapshots travel, and when they are committed.
 
 use super::Machine;
-use super::state::{LOG_MAX, NODES_MAX, Node, Nodes, Record, State, Voters, each, has, only, size, stain};
+use super::state::{LOG_MAX, NODES_MAX, Node, Nodes, Record, State, Voters, each, ghost, has, only, size};
 
 /// How a KRaft leader responds to a fetch.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -52,7 +52,7 @@ impl Machine {
             let committed = leader.log.prefix(leader.commit);
             let holders = state.such(|peer| peer.log.starts_with(committed));
             if leader.voters.is_quorum(holders) && !voters.is_quorum(holders) {
-                state.stains |= stain::QUORUM_BEHIND;
+                state.ghosts |= ghost::QUORUM_BEHIND;
             }
         }
         self.append(state, node, Record::new(leader.epoch, voters));

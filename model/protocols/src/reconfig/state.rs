@@ -280,16 +280,16 @@ impl Node {
     }
 }
 
-/// The bits of [`State::stains`]: what a step did wrong.
-pub(crate) mod stain {
-    use crate::family::stains::Stain;
+/// The bits of [`State::ghosts`]: what a step did wrong.
+pub(crate) mod ghost {
+    use crate::family::ghost_flags::GhostFlag;
 
     pub(crate) const EPOCH_WON_TWICE: u8 = 1;
     pub(crate) const STALE_READ: u8 = 2;
     pub(crate) const DISRUPTED: u8 = 4;
     pub(crate) const DISRUPTED_BY_NON_VOTER: u8 = 8;
     pub(crate) const QUORUM_BEHIND: u8 = 16;
-    pub(crate) const NAMES: &[Stain] = &[
+    pub(crate) const NAMES: &[GhostFlag] = &[
         (EPOCH_WON_TWICE, "epoch-won-twice"),
         (STALE_READ, "stale-read"),
         (DISRUPTED, "disrupted"),
@@ -323,7 +323,7 @@ pub struct State {
     pub(crate) committed_in: u8,
     /// Ghost: a bit for each epoch that was won.
     pub(crate) won: u8,
-    pub(crate) stains: u8,
+    pub(crate) ghosts: u8,
     pub(crate) used: Used,
     pub(crate) padding: [u8; 6],
 }

@@ -1,6 +1,6 @@
 //! Which steps are enabled, and the state after each.
 
-use super::state::{LOG_MAX, Node, Record, State, Voters, each, has, only, role, size, stain};
+use super::state::{LOG_MAX, Node, Record, State, Voters, each, ghost, has, only, role, size};
 use super::{Action, Machine};
 
 impl Machine {
@@ -114,7 +114,7 @@ impl Machine {
             Action::AbortTransfer(node) => next.nodes[usize::from(node)].role = role::LEADER,
             Action::Read(node) => {
                 if state.nodes[usize::from(node)].commit < state.committed.len() {
-                    next.stains |= stain::STALE_READ;
+                    next.ghosts |= ghost::STALE_READ;
                 }
             }
         }
