@@ -160,7 +160,9 @@ impl Replica {
         }
         if self.node.raft.state == StateRole::Leader && dice.one_in(settings.change_rate) {
             let pending = self.pending_changes();
-            let is_idle = self.applied == self.node.raft.raft_log.last_index();
+            // A change that the limit on uncommitted bytes has refused counts as pending until the next entry is applied.
+            let is_idle =
+                self.applied == self.node.raft.raft_log.last_index() && !self.node.raft.has_pending_conf();
             // A leader may drop a proposal. Another follows.
             let proposed = membership::propose(&mut self.node, &self.members, all, settings.is_steady, dice);
             if is_idle && proposed == Some(Ok(())) {
