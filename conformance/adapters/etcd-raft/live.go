@@ -14,6 +14,8 @@ import (
 const (
 	stragglerMs = 500
 	stallMs     = 400
+	// For how long after a fault there are stalls. Without an end, a slow group might never commit.
+	hardshipMs = 10_000
 	// The reboots of a group end, so that it can make progress.
 	rebootsMax = 15
 	// For how long after a fault leadership may be transferred.
@@ -241,7 +243,7 @@ func (g *Group) step() {
 
 // due is when a flush or an application ends that usually takes at most `usual`.
 func (g *Group) due(usual int) int {
-	if g.dice.oneIn(g.settings.stallRate) {
+	if g.dice.oneIn(g.settings.stallRate) && g.now < g.lastFault+hardshipMs {
 		usual = stallMs
 	}
 	return g.now + g.dice.IntN(usual)

@@ -18,6 +18,8 @@ use settings::{Dice, Settings};
 const STRAGGLER_MS: u64 = 500;
 /// For how long after a fault leadership may be transferred.
 const TRANSFERS_MS: u64 = 300;
+/// For how long after a fault there are stalls and new membership changes. Without an end, a slow group might never commit.
+const HARDSHIP_MS: u64 = 10_000;
 /// The reboots of a group end, so that it can make progress.
 const REBOOTS_MAX: u64 = 15;
 /// A read that has no answer is sent again after this long, and at once to a new leader.
@@ -219,6 +221,7 @@ impl Group {
     /// A millisecond passes.
     fn step(&mut self) {
         self.now += 1;
+        self.settings.relents = self.now >= self.last_fault + HARDSHIP_MS;
         while let Some(next) = self.network.first_entry().filter(|next| next.key().0 <= self.now) {
             let (from, message) = next.remove();
             let (to, is_snapshot) = (message.to, message.msg_type == MessageType::MsgSnapshot);

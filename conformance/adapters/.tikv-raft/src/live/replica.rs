@@ -163,8 +163,9 @@ impl Replica {
             // A change that the limit on uncommitted bytes has refused counts as pending until the next entry is applied.
             let is_idle =
                 self.applied == self.node.raft.raft_log.last_index() && !self.node.raft.has_pending_conf();
+            let restores = settings.is_steady || settings.relents;
             // A leader may drop a proposal. Another follows.
-            let proposed = membership::propose(&mut self.node, &self.members, all, settings.is_steady, dice);
+            let proposed = membership::propose(&mut self.node, &self.members, all, restores, dice);
             if is_idle && proposed == Some(Ok(())) {
                 assert_eq!(
                     self.pending_changes(),

@@ -64,12 +64,14 @@ pub struct Settings {
     /// Of a leader's ticks with a membership change.
     pub change_rate: u64,
     pub is_steady: bool,
+    /// Whether stalls and new membership changes pause, since the last fault is long ago.
+    pub relents: bool,
 }
 
 impl Settings {
     /// How long a flush or an application takes that usually takes at most `usual`.
     pub fn duration(&self, usual: u64, dice: &mut Dice) -> u64 {
-        let most = if dice.one_in(self.stall_rate) { STALL_MS } else { usual };
+        let most = if dice.one_in(self.stall_rate) && !self.relents { STALL_MS } else { usual };
         dice.below(most + 1)
     }
 
@@ -134,6 +136,7 @@ impl Settings {
             resize_rate: dice.pick(&[0, 0, 1, 3]),
             change_rate,
             is_steady: false,
+            relents: false,
         }
     }
 }
