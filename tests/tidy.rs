@@ -86,17 +86,17 @@ fn home(core: &str) -> (String, String, String) {
             let home = format!("reference/{core}");
             (
                 format!("{home}/src"),
-                format!("highwater-{core} --features flaws --test agent"),
+                format!("highwater-{core} --features flaws --test agent "),
                 format!("{home}/tests/agent"),
             )
         }
         // Candidates are tried by the suite's cases.
         "election" => {
-            ("reference/election/src".to_owned(), "highwater --test flaws".to_owned(), "tests".to_owned())
+            ("reference/election/src".to_owned(), "highwater --test flaws ".to_owned(), "tests".to_owned())
         }
         _ => {
             let home = "reference/core";
-            let package = "highwater-core --features flaws --test cores".to_owned();
+            let package = format!("highwater-core --features flaws --test cores {core}::flaws::");
             (format!("{home}/src/{core}"), package, format!("{home}/tests/{core}"))
         }
     }
@@ -302,7 +302,7 @@ fn flaws_of_cores_have_pages_that_name_rules_clause_and_command() {
             let command = format!("simulate --flaw {id} --profile {profile} --seeds {seeds}`");
             assert!(page.contains(&command), "{page_of}: does not say {command:?}");
         } else {
-            let command = format!("cargo test -p {} ", home(flaw.core).1);
+            let command = format!("cargo test -p {}", home(flaw.core).1);
             let test = page.split(&command).nth(1).and_then(|rest| rest.split(['`', ' ', '\n']).next());
             let test = test.unwrap_or_else(|| panic!("{page_of}: does not say {command:?} and a test"));
             let tests = read(&root().join(format!("{}/flaws.rs", home(flaw.core).2)));

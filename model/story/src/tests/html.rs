@@ -50,7 +50,7 @@ fn landmarks_and_loops_are_marked() {
         assert!(page.contains(&format!("<a href=\"#step-{state}\">Figure 8 ({name})</a>")));
     }
     let page = render(&samples::lasso());
-    assert!(page.contains("The loop begins here"));
+    assert!(page.contains("The loop starts here"));
     assert!(page.contains("<a href=\"#step-2\">Repeats from step 2 for ever.</a>"));
 }
 
