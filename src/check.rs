@@ -5,6 +5,9 @@ mod junit;
 mod shared;
 mod terminal;
 
+use std::fs;
+use std::path::Path;
+
 #[cfg(feature = "suite")]
 use highwater_conformance::counterexample;
 use highwater_model::catalogue;
@@ -32,12 +35,14 @@ pub(crate) fn run(arguments: &CheckArguments) -> Result<Exit, Failure> {
     }
     let sinks = Sinks::open(arguments)?;
     let options = Options { symmetry: !arguments.no_symmetry, ..searching::options(&arguments.resources)? };
-    let checkpoints = checkpoints(&arguments.saving)?;
+    let (checkpoints, spill) = (checkpoints(&arguments.saving)?, spill(&arguments.saving)?);
     let mut report = Report { runs: Vec::new() };
     for search in &planned {
-        let run = match checkpoints.filter(|_| search.search() == SAFETY) {
-            Some(checkpoints) => run_in(search.as_ref(), &options, None, Some(checkpoints))?,
-            None => run_one(search.as_ref(), &options),
+        let shown = Shown::new(format!("{} {}", search.model(), search.search())).spilling(spill);
+        let run = if search.search() == SAFETY && (checkpoints.is_some() || spill.is_some()) {
+            run_in(search.as_ref(), &options, &shown, None, checkpoints)?
+        } else {
+            run_one(search.as_ref(), &options, &shown)
         };
         if !sinks.takes_stdout() {
             output::print(&told(&run))?;
@@ -72,10 +77,25 @@ pub(crate) fn run(arguments: &CheckArguments) -> Result<Exit, Failure> {
 /// Where checkpoints go; the directory is made if it is not there.
 fn checkpoints(saving: &Saving) -> Result<Option<Checkpoints<'_>>, Failure> {
     let Some(directory) = &saving.checkpoint else { return Ok(None) };
-    std::fs::create_dir_all(directory).map_err(|error| {
+    fs::create_dir_all(directory).map_err(|error| {
         Failure::usage(format!("--checkpoint {}: cannot be created: {error}", directory.display()))
     })?;
     Ok(Some(Checkpoints { directory, every: saving.checkpoint_every, resume: saving.resume }))
+}
+
+/// Where to spill. A directory that cannot be written is refused now, and not when memory ends.
+fn spill(saving: &Saving) -> Result<Option<&Path>, Failure> {
+    let Some(directory) = &saving.spill else { return Ok(None) };
+    let probe = directory.join(format!("spill-{}", std::process::id()));
+    let tried = fs::create_dir_all(directory)
+        .and_then(|()| fs::write(&probe, [0]))
+        .and_then(|()| fs::remove_file(&probe));
+    tried.map(|()| Some(directory.as_path())).map_err(|error| {
+        Failure::usage(format!(
+            "--spill {}: cannot be written: {error}; give a directory with free space",
+            directory.display()
+        ))
+    })
 }
 
 fn request(arguments: &CheckArguments) -> Result<Request, Failure> {
@@ -122,9 +142,8 @@ fn plan(arguments: &CheckArguments) -> Result<Vec<Box<dyn Planned>>, Failure> {
     }
 }
 
-fn run_one(search: &dyn Planned, options: &Options<'_>) -> RunReport {
-    let shown = Shown::new(format!("{} {}", search.model(), search.search()));
-    let run = search.run(&Options { observer: Some(&shown), ..*options });
+fn run_one(search: &dyn Planned, options: &Options<'_>, shown: &Shown) -> RunReport {
+    let run = search.run(&Options { observer: Some(shown), ..*options });
     shown.finish();
     run
 }
@@ -132,16 +151,11 @@ fn run_one(search: &dyn Planned, options: &Options<'_>) -> RunReport {
 fn run_in(
     search: &dyn Planned,
     options: &Options<'_>,
+    shown: &Shown,
     peers: Option<&mut dyn Peers>,
     checkpoints: Option<Checkpoints<'_>>,
 ) -> Result<RunReport, Failure> {
-    // Only one kind of search is shared out, so its name says nothing.
-    let label = match &peers {
-        Some(_) => search.model().to_owned(),
-        None => format!("{} {}", search.model(), search.search()),
-    };
-    let shown = Shown::new(label);
-    let run = search.run_in(&Options { observer: Some(&shown), ..*options }, peers, checkpoints);
+    let run = search.run_in(&Options { observer: Some(shown), ..*options }, peers, checkpoints);
     shown.finish();
     Ok(run?)
 }

@@ -2,7 +2,9 @@
 
 use std::cell::Cell;
 use std::io::IsTerminal;
+use std::path::{Path, PathBuf};
 use std::sync::Mutex;
+use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::time::Duration;
 
 use bytesize::ByteSize;
@@ -19,6 +21,11 @@ pub(crate) struct Shown {
     label: String,
     bar: Option<ProgressBar>,
     said: Mutex<Cell<Duration>>,
+    /// Where the search goes on when memory ends.
+    spill: Option<PathBuf>,
+    disk_bytes: AtomicU64,
+    /// Whether another process shows the progress.
+    is_silent: bool,
 }
 
 impl Shown {
@@ -29,7 +36,24 @@ impl Shown {
                 ProgressStyle::with_template("{spinner} {wide_msg}").expect("the template is constant");
             ProgressBar::new_spinner().with_style(style)
         });
-        Self { label, bar, said: Mutex::new(Cell::new(Duration::ZERO)) }
+        Self { bar, is_silent: false, ..Self::silent(label) }
+    }
+
+    /// Shows only errors.
+    pub(crate) fn silent(label: String) -> Self {
+        Self {
+            label,
+            bar: None,
+            said: Mutex::default(),
+            spill: None,
+            disk_bytes: AtomicU64::new(0),
+            is_silent: true,
+        }
+    }
+
+    /// Lets the search spill to this directory.
+    pub(crate) fn spilling(self, directory: Option<&Path>) -> Self {
+        Self { spill: directory.map(Path::to_owned), ..self }
     }
 
     /// Takes the moving line away.
@@ -45,8 +69,12 @@ impl Shown {
         if progress.processes > 1 {
             return self.shared(progress, rate);
         }
+        let disk = match self.disk_bytes.load(Relaxed) {
+            0 => String::new(),
+            bytes => format!(", {} on disk", ByteSize(bytes)),
+        };
         format!(
-            "{}  {} states  {}/s  depth {}  queue {}  {}  {seconds:.0}s{}",
+            "{}  {} states  {}/s  depth {}  queue {}  {}{disk}  {seconds:.0}s{}",
             self.label,
             HumanCount(progress.unique),
             HumanCount(rate as u64),
@@ -105,6 +133,7 @@ impl Shown {
 impl Observer for Shown {
     fn checkpoint(&self, saved: Result<Saved, &str>) {
         match saved {
+            _ if self.is_silent => {}
             Ok(Saved { level, bytes, took }) => self.say(&format!(
                 "{}  checkpoint after level {level}: {} in {:.1}s",
                 self.label,
@@ -115,8 +144,23 @@ impl Observer for Shown {
         }
     }
 
+    fn spill_directory(&self) -> Option<&Path> {
+        self.spill.as_deref()
+    }
+
+    fn spill(&self, bytes: Result<u64, &str>) {
+        match bytes {
+            Ok(bytes) => self.disk_bytes.store(bytes, Relaxed),
+            Err(reason) => self.say(&format!(
+                "{}  cannot spill to {reason}; free some space there, or give --spill another disk",
+                self.label
+            )),
+        }
+    }
+
     fn progress(&self, progress: &Progress) {
         match &self.bar {
+            _ if self.is_silent => {}
             Some(bar) => {
                 bar.set_message(self.line(progress));
                 bar.tick();

@@ -174,10 +174,13 @@ pub(crate) struct Sharing {
     pub(crate) member: Option<String>,
 }
 
-/// Checkpoints of the safety search.
+/// What the safety search keeps on disk.
 #[derive(Debug, Args)]
-#[command(next_help_heading = "Checkpoints")]
+#[command(next_help_heading = "Disk")]
 pub(crate) struct Saving {
+    /// When memory ends, continue the safety search with temporary files in this directory
+    #[arg(long, value_name = "DIR")]
+    pub(crate) spill: Option<PathBuf>,
     /// Write checkpoints of the safety search to this directory. They are deleted when the search completes
     #[arg(long, value_name = "DIR", requires = "model")]
     pub(crate) checkpoint: Option<PathBuf>,

@@ -5,10 +5,11 @@ use highwater_model::check::{Options, Peers};
 use highwater_model::family::{Planned, Report};
 
 use super::terminal::{summary, told};
-use super::{SAFETY, Sinks, checkpoints, run_in};
+use super::{SAFETY, Sinks, checkpoints, run_in, spill};
 use crate::arguments::CheckArguments;
 use crate::output::{self, Exit, Failure};
 use crate::processes::Company;
+use crate::progress::Shown;
 use crate::searching;
 
 /// The search for safety alone, by several processes. All of them come to the same report.
@@ -35,17 +36,15 @@ pub(super) fn run(
         },
         ..options
     };
-    let checkpoints = checkpoints(&arguments.saving)?;
+    let (checkpoints, spill) = (checkpoints(&arguments.saving)?, spill(&arguments.saving)?);
     let mut charter = search.charter(&options);
     charter.add("--checkpoint", if checkpoints.is_some() { "given" } else { "not given" });
     charter.add("--resume", if arguments.saving.resume { "given" } else { "not given" });
     // The processes that were started here end once this one has left the flow, which is dropped first.
     let (_started, mut flow) = company.meet(&arguments.sharing, &charter)?;
-    let run = if is_member {
-        search.run_in(&options, Some(&mut flow), checkpoints).map_err(Failure::from)
-    } else {
-        run_in(search.as_ref(), &options, Some(&mut flow), checkpoints)
-    };
+    // Only one kind of search is shared out, so its name says nothing.
+    let shown = if is_member { Shown::silent } else { Shown::new }(search.model().to_owned()).spilling(spill);
+    let run = run_in(search.as_ref(), &options, &shown, Some(&mut flow), checkpoints);
     if is_member {
         // The process that started this one says all that there is to say.
         return Ok(run.map_or_else(|failure| failure.exit, |run| run.verdict.into()));

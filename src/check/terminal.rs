@@ -97,7 +97,7 @@ fn witnesses_left_out(run: &RunReport) -> Vec<&'static str> {
 pub(super) fn cut_reason(cut: Cut) -> &'static str {
     match cut {
         Cut::Memory => {
-            "out of memory: an incomplete search proves nothing; use smaller bounds or raise --memory"
+            "out of memory: an incomplete search proves nothing; use smaller bounds, raise --memory, or for safety add --spill DIR"
         }
         Cut::Time => "out of time: an incomplete search proves nothing; use smaller bounds or raise --time",
         Cut::Interrupted => "interrupted: an incomplete search proves nothing",

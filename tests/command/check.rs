@@ -108,6 +108,22 @@ fn search_out_of_memory_is_incomplete_and_never_a_pass() {
     assert!(!text.contains("✓ holds"), "{text}");
 }
 
+#[test]
+fn search_that_spills_finishes_in_memory_that_is_too_small() {
+    let directory = scratch("spill");
+    let search = ["check", "kraft-voters", "--search", "safety", "--memory", "16MiB"];
+    contains(&ends(3, &search), &["out of memory", "--spill"]);
+    contains(
+        &ends(0, &[&search[..], &["--spill", directory.to_str().expect("UTF-8")]].concat()),
+        &["1,334,713"],
+    );
+    assert_eq!(std::fs::read_dir(&directory).expect("the directory").count(), 0);
+    contains(
+        &ends(2, &["check", "kraft", "--spill", "/proc/none"]),
+        &["--spill /proc/none", "cannot be written"],
+    );
+}
+
 #[cfg(unix)]
 #[test]
 fn search_interrupted_is_incomplete_and_never_a_pass() {

@@ -72,6 +72,25 @@ impl<S> Frontier<S> {
         exclusive(&mut self.waiting)
     }
 
+    /// Adds states to this level.
+    pub(crate) fn add_waiting(&mut self, chunk: Chunk<S>) {
+        exclusive(&mut self.waiting).push(chunk);
+    }
+
+    /// The chunks of the next level so far.
+    pub(crate) fn next_chunks(&mut self) -> &[Chunk<S>] {
+        exclusive(&mut self.next)
+    }
+
+    /// Lets go of the next level, and with `all` of every other chunk too.
+    pub(crate) fn release(&mut self, all: bool) {
+        for list in
+            [&mut self.next, &mut self.empty, &mut self.waiting].into_iter().take(if all { 3 } else { 1 })
+        {
+            *self.chunks.get_mut() -= std::mem::take(exclusive(list)).len() as u64;
+        }
+    }
+
     /// Turns to the next level, and lets go of all but `spare` empty chunks.
     pub(crate) fn advance(&mut self, spare: usize) {
         let next = std::mem::take(exclusive(&mut self.next));

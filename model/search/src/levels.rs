@@ -42,7 +42,7 @@ pub(crate) trait Levels {
     /// Adds the states in `bytes` to those that are still to be expanded.
     fn restore_frontier(&mut self, bytes: &[u8]) -> Result<(), Cut>;
     /// See [`Sweep::restore`].
-    fn restore(&mut self, level: u32, waiting: u64, totals: Totals, share: Share);
+    fn restore(&mut self, level: u32, waiting: u64, totals: Totals, share: Share) -> Result<(), Cut>;
 }
 
 pub(crate) type Writer<'w> = &'w mut dyn FnMut(&[u8]) -> Result<(), String>;
@@ -99,19 +99,20 @@ impl<M: Spec> Levels for Tested<'_, M> {
     }
 
     fn write_fingerprints(&mut self, write: Writer<'_>) -> Result<(), String> {
-        let mut bytes = Vec::new();
-        self.sweep.waiting().iter().try_for_each(|chunk| {
-            bytes.clear();
-            for state in chunk {
-                bytes.extend_from_slice(&fingerprint(state).to_le_bytes());
+        let (codec, mut states, mut words) = (self.sweep.codec(), Vec::new(), Vec::new());
+        self.sweep.copy_waiting(&mut |bytes| {
+            states.clear();
+            words.clear();
+            (codec.append)(bytes, &mut states);
+            for state in &states {
+                words.extend_from_slice(&fingerprint(state).to_le_bytes());
             }
-            write(&bytes)
+            write(&words)
         })
     }
 
     fn write_states(&mut self, write: Writer<'_>) -> Result<(), String> {
-        let codec = self.sweep.codec();
-        self.sweep.waiting().iter().try_for_each(|chunk| write((codec.bytes)(chunk)))
+        self.sweep.copy_waiting(write)
     }
 
     fn fingerprints(&self, bytes: &[u8]) -> Vec<u64> {
@@ -127,7 +128,7 @@ impl<M: Spec> Levels for Tested<'_, M> {
         self.sweep.restore_frontier(&states)
     }
 
-    fn restore(&mut self, level: u32, waiting: u64, totals: Totals, share: Share) {
-        self.sweep.restore(level, waiting, totals, share);
+    fn restore(&mut self, level: u32, waiting: u64, totals: Totals, share: Share) -> Result<(), Cut> {
+        self.sweep.restore(level, waiting, totals, share)
     }
 }

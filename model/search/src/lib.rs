@@ -16,8 +16,8 @@
 //! - States are identified by 64-bit fingerprints, and the probability of a collision is reported
 //!   (`check/collision/1`). The liveness search compares whole states.
 //! - Memory and time limits hold with any number of threads (`check/limit/1`, `check/limit/2`).
-//! - A search gives the same result when it is split over processes or resumed from a checkpoint
-//!   (`check/share/1`, `check/checkpoint/1`).
+//! - A search gives the same result when it is split over processes, resumed from a checkpoint or spilled to disk
+//!   (`check/share/1`, `check/checkpoint/1`, `check/spill/1`).
 //! - A `LeadsTo` property fails if and only if some fair behaviour meets its premise and then never reaches
 //!   its goal (`check/liveness/1` to `check/liveness/4`).
 //!
@@ -37,6 +37,9 @@
 //!
 //! Properties are tested when a state is found, not when it is expanded. The violating level is therefore
 //! never expanded, which at typical branching factors saves most of the work.
+//!
+//! When memory ends, the visited set and the frontier can *spill* to files that are only read and written in order
+//! ([`Observer::spill_directory`], `spill.rs`).
 //!
 //! *Several processes* partition the states by fingerprint. Each inserts, tests and expands the states that
 //! it owns, and sends the rest to their owners ([`Peers`], `exchange.rs`). Within a process the search is
@@ -68,7 +71,7 @@
 //!
 //! - No liveness under symmetry (a cycle of representatives need not be a cycle of states), no strong
 //!   fairness, and no liveness for a graph that does not fit in memory.
-//! - No partial-order reduction, and no visited set on disk.
+//! - No partial-order reduction beyond what each model builds in.
 //! - No liveness in several processes, or from a checkpoint.
 //! - The counts of a search that was cut short depend on timing.
 //! - If two states share a fingerprint, a complete search may miss states; the probability is reported. A
@@ -94,8 +97,10 @@ mod peers;
 mod rebuild;
 mod search;
 mod spec;
+mod spill;
 mod sweep;
 mod table;
+mod tape;
 mod worker;
 
 #[cfg(test)]

@@ -1,5 +1,6 @@
 //! The limits that end a search early, and progress reporting.
 
+use std::path::Path;
 use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
@@ -15,12 +16,14 @@ const REPORT_INTERVAL: Duration = Duration::from_millis(200);
 pub struct Limits<'a> {
     options: &'a Options<'a>,
     began: Instant,
+    /// The part of the memory that the table and the frontier leave free.
+    reserved: u64,
 }
 
 impl<'a> Limits<'a> {
     /// Starts the clock.
     pub fn start(options: &'a Options<'a>) -> Self {
-        Self { options, began: Instant::now() }
+        Self { options, began: Instant::now(), reserved: 0 }
     }
 
     /// The time since the start.
@@ -42,7 +45,23 @@ impl<'a> Limits<'a> {
 
     /// Whether `bytes` exceeds the memory limit.
     pub fn out_of_memory(&self, bytes: u64) -> Option<Cut> {
-        self.options.memory_bytes_max.is_some_and(|max| bytes > max).then_some(Cut::Memory)
+        self.options.memory_bytes_max.is_some_and(|max| bytes > max - self.reserved).then_some(Cut::Memory)
+    }
+
+    /// The same limits for a search that can spill. Finding duplicates on disk takes two bits for each slot of the table.
+    pub(crate) fn spilling(self) -> Self {
+        Self { reserved: self.spill().and(self.options.memory_bytes_max).map_or(0, |max| max / 32), ..self }
+    }
+
+    /// Whom to tell of spills, and where they go.
+    pub(crate) fn spill(&self) -> Option<(&'a dyn Observer, &'a Path)> {
+        let observer = self.options.observer?;
+        Some((observer, observer.spill_directory()?))
+    }
+
+    /// How many bytes of a level are read back from disk at a time.
+    pub(crate) fn refill_bytes(&self) -> u64 {
+        self.options.memory_bytes_max.unwrap_or(0) / 16
     }
 
     /// What the calling thread reports with.

@@ -1,5 +1,6 @@
 //! Search options and progress observers.
 
+use std::path::Path;
 use std::sync::atomic::AtomicBool;
 use std::time::Duration;
 
@@ -65,7 +66,7 @@ impl Stop<'_> {
     }
 }
 
-/// Receives the progress of a search.
+/// Receives the progress of a search, and decides whether it may go on on disk.
 pub trait Observer: Sync {
     /// Called at least once per level and, on long levels, at most a few times per second.
     fn progress(&self, progress: &Progress);
@@ -73,6 +74,14 @@ pub trait Observer: Sync {
     /// Called when a checkpoint was written, or with the reason if it could not be. After a failure the last
     /// checkpoint is kept, and no more are written.
     fn checkpoint(&self, _saved: Result<Saved, &str>) {}
+
+    /// Where [`search_in`](super::search_in) keeps states once [`Options::memory_bytes_max`] is reached. By default the search ends there.
+    fn spill_directory(&self) -> Option<&Path> {
+        None
+    }
+
+    /// Called after each spill with the bytes on disk, or with the error that ends the search as out of memory.
+    fn spill(&self, _bytes: Result<u64, &str>) {}
 }
 
 /// The progress of a search, summed over all its processes.

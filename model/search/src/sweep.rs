@@ -8,17 +8,20 @@
 //! level is over when all processes are done with it and nothing is on its way any more. Then they add up what they found,
 //! so that each knows of the whole search what a search by one process would.
 
+mod disk;
+
 use std::sync::OnceLock;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::time::Duration;
 
 use super::exchange::{Codec, Exchange, Post};
-use super::frontier::{Chunk, Frontier};
+use super::frontier::Frontier;
 use super::limits::{Limits, Reporter};
 use super::options::Options;
 use super::outcome::Cut;
 use super::peers::Share;
 use super::spec::Spec;
+use super::spill::Spill;
 use super::table::{Insertion, Table};
 use super::worker::{Attendant, Counts, NONE, Quest, Round, Worker};
 
@@ -44,6 +47,10 @@ pub(crate) struct Sweep<'a, M: Spec> {
     all_before: u64,
     memory_bytes_peak: u64,
     totals: Totals,
+    /// What is on disk, once memory has run out.
+    spill: Option<Spill<'a>>,
+    /// [`Counts::unique`] when it last held no duplicates of what is on disk.
+    settled: u64,
 }
 
 /// Of all processes, as of the last level that they finished.
@@ -86,7 +93,7 @@ impl<'a, M: Spec> Sweep<'a, M> {
         Self {
             model,
             symmetry: options.symmetry,
-            limits,
+            limits: if codec.is_some() { limits.spilling() } else { limits },
             reporter,
             table: Table::new(links),
             frontier: Frontier::new(),
@@ -98,6 +105,8 @@ impl<'a, M: Spec> Sweep<'a, M> {
             all_before: 0,
             memory_bytes_peak: 0,
             totals: Totals { fired: vec![0; kinds], ..Totals::default() },
+            spill: None,
+            settled: 0,
         }
     }
 
@@ -141,12 +150,18 @@ impl<'a, M: Spec> Sweep<'a, M> {
 
     /// The level of a fingerprint and the least of those that led to it from the level before, as far as this process knows.
     pub(crate) fn link(&self, fingerprint: u64) -> Option<(u32, u64)> {
-        self.table.link(fingerprint)
+        let link = self.table.link(fingerprint);
+        self.spill.as_ref().map_or(link, |spill| spill.link(fingerprint, link))
     }
 
-    /// The states of this process that were found last.
-    pub(crate) fn waiting(&mut self) -> &[Chunk<M::State>] {
-        self.frontier.waiting_chunks()
+    /// Passes the states of this process that were found last to `write`.
+    pub(crate) fn copy_waiting(
+        &mut self,
+        write: &mut dyn FnMut(&[u8]) -> Result<(), String>,
+    ) -> Result<(), String> {
+        let codec = self.codec();
+        self.frontier.waiting_chunks().iter().try_for_each(|chunk| write((codec.bytes)(chunk)))?;
+        self.spill.as_ref().map_or(Ok(()), |spill| spill.copy_waiting(write))
     }
 
     /// Takes fingerprints that were visited before this search began.
@@ -180,15 +195,24 @@ impl<'a, M: Spec> Sweep<'a, M> {
             out.push(*state);
         }
         let bytes = self.note_memory();
-        self.limits.out_of_memory(bytes).map_or(Ok(()), Err)
+        self.limits.out_of_memory(bytes).map_or(Ok(()), |_| self.spill(false))
     }
 
     /// Goes on after `level`, with what was restored. Of the states that all processes visited, `waiting` are still to be
     /// expanded.
-    pub(crate) fn restore(&mut self, level: u32, waiting: u64, totals: Totals, share: Share) {
-        self.frontier.add(std::mem::take(&mut self.workers[0].out));
+    pub(crate) fn restore(
+        &mut self,
+        level: u32,
+        waiting: u64,
+        totals: Totals,
+        share: Share,
+    ) -> Result<(), Cut> {
+        self.collect_found();
         self.frontier.advance(2 * self.workers.len());
-        let own_waiting: u64 = self.frontier.waiting_chunks().iter().map(|chunk| chunk.len() as u64).sum();
+        self.spill.iter_mut().try_for_each(Spill::advance)?;
+        self.settled = self.unique();
+        let in_memory: u64 = self.frontier.waiting_chunks().iter().map(|chunk| chunk.len() as u64).sum();
+        let own_waiting = in_memory + self.spill.as_ref().map_or(0, Spill::waiting);
         *self.counts.expanded.get_mut() = self.unique().saturating_sub(own_waiting);
         self.level = level;
         self.all_before = totals.unique.saturating_sub(waiting);
@@ -199,6 +223,14 @@ impl<'a, M: Spec> Sweep<'a, M> {
             self.workers[0].fired.clone_from(&totals.fired);
         }
         self.totals = totals;
+        Ok(())
+    }
+
+    /// Adds the chunks that the workers have begun to the next level.
+    fn collect_found(&mut self) {
+        for worker in &mut self.workers {
+            self.frontier.add(std::mem::take(&mut worker.out));
+        }
     }
 
     fn unique(&self) -> u64 {
@@ -223,13 +255,14 @@ impl<'a, M: Spec> Sweep<'a, M> {
             cut = self.work_with_others(quest, exchange, cut);
         }
         let memory_bytes = self.note_memory();
+        if self.spill.is_some() {
+            cut = self.finish_on_disk(cut);
+        }
         let least = |index| self.workers.iter().map(|worker| worker.found[index]).min().expect("a worker");
         let found = (0..found).map(least).collect();
         let found = self.add_up(Found { fingerprints: found, cut }, exchange);
         if found.cut.is_none() {
-            for worker in &mut self.workers {
-                self.frontier.add(std::mem::take(&mut worker.out));
-            }
+            self.collect_found();
             self.frontier.advance(2 * self.workers.len());
         }
         let (level, unique_before) = (self.level, self.unique_before);
@@ -244,11 +277,15 @@ impl<'a, M: Spec> Sweep<'a, M> {
         let mut cut = None;
         while cut.is_none() {
             let expands = !exchange.is_congested();
-            let waits = expands && self.frontier.waiting() > 0;
+            let waits = expands && self.is_waiting();
             if !waits && self.post.arrived() == 0 && !self.workers.iter().any(Worker::is_busy) {
                 break;
             }
-            cut = self.make_room().err().or_else(|| self.round(quest, exchange, expands));
+            cut = self
+                .make_room()
+                .and_then(|()| self.refill())
+                .err()
+                .or_else(|| self.round(quest, exchange, expands));
         }
         cut
     }
@@ -265,7 +302,7 @@ impl<'a, M: Spec> Sweep<'a, M> {
             if let Some(cut) = cut {
                 exchange.announce(cut);
             }
-            if !closed && (cut.is_some() || self.frontier.waiting() == 0) {
+            if !closed && (cut.is_some() || !self.is_waiting()) {
                 // What the last round left for others goes first.
                 exchange.tend(&self.post, Duration::ZERO);
                 exchange.close();
@@ -344,6 +381,7 @@ impl<'a, M: Spec> Sweep<'a, M> {
             level: self.level,
             unique_before: self.unique_before,
             table_bytes: self.table.bytes(),
+            spills: self.can_spill(),
             stop: AtomicBool::new(false),
             cut: OnceLock::new(),
         };
@@ -366,6 +404,10 @@ impl<'a, M: Spec> Sweep<'a, M> {
     }
 
     fn make_room(&mut self) -> Result<(), Cut> {
+        self.grow_table().or_else(|_| self.spill(true))
+    }
+
+    fn grow_table(&mut self) -> Result<(), Cut> {
         let frontier_bytes = self.frontier.bytes();
         let mut peak = self.note_memory();
         if let Some(cut) = self.limits.out_of_memory(peak) {

@@ -131,15 +131,41 @@ impl Table {
 
     /// The level at which a fingerprint was found, and its parent.
     pub(crate) fn link(&self, fingerprint: u64) -> Option<(u32, u64)> {
+        let (segment, slot) = self.find(fingerprint)?;
+        let links = self.links.get(segment)?;
+        Some((links.levels[slot].load(Relaxed), links.parents[slot].load(Relaxed)))
+    }
+
+    /// The segment and the slot of a fingerprint.
+    fn find(&self, fingerprint: u64) -> Option<(usize, usize)> {
         let (segment, home) = self.home(fingerprint);
         let keys = &self.keys[segment];
         let slot = (home..keys.len()).chain(0..home).find(|slot| {
             let key = keys[*slot].load(Relaxed);
             key == fingerprint || key == 0
         })?;
-        let links = self.links.get(segment)?;
-        let found = keys[slot].load(Relaxed) == fingerprint;
-        found.then(|| (links.levels[slot].load(Relaxed), links.parents[slot].load(Relaxed)))
+        (keys[slot].load(Relaxed) == fingerprint).then_some((segment, slot))
+    }
+
+    /// All fingerprints, nearly sorted, each with its parent and level if there are links.
+    pub(crate) fn entries(&self) -> impl Iterator<Item = (u64, u64, u32)> {
+        let of_segment = move |segment: usize| {
+            self.keys[segment].iter().enumerate().map(move |(slot, key)| match self.links.get(segment) {
+                Some(links) => {
+                    (key.load(Relaxed), links.parents[slot].load(Relaxed), links.levels[slot].load(Relaxed))
+                }
+                None => (key.load(Relaxed), NO_PARENT, 0),
+            })
+        };
+        (0..SEGMENTS).flat_map(of_segment).filter(|(key, ..)| *key != 0)
+    }
+
+    pub(crate) fn slots(&self) -> usize {
+        self.slots
+    }
+
+    pub(crate) fn is_linked(&self) -> bool {
+        !self.links.is_empty()
     }
 
     /// How many fingerprints each of `workers` may insert in each segment before the table must grow.
@@ -246,6 +272,28 @@ impl Table {
         if let Some(links) = links {
             self.links[segment] = links;
         }
+    }
+}
+
+/// Some of the fingerprints of a table that does not change meanwhile, as one bit for each slot.
+pub(crate) struct Slots(Vec<Vec<u64>>);
+
+impl Slots {
+    pub(crate) fn of(table: &Table) -> Self {
+        Self(table.keys.iter().map(|keys| vec![0; keys.len().div_ceil(64)]).collect())
+    }
+
+    /// Does nothing if the table lacks the fingerprint.
+    pub(crate) fn insert(&mut self, table: &Table, fingerprint: u64) {
+        if let Some((segment, slot)) = table.find(fingerprint) {
+            self.0[segment][slot / 64] |= 1 << (slot % 64);
+        }
+    }
+
+    pub(crate) fn contains(&self, table: &Table, fingerprint: u64) -> bool {
+        table
+            .find(fingerprint)
+            .is_some_and(|(segment, slot)| self.0[segment][slot / 64] >> (slot % 64) & 1 == 1)
     }
 }
 

@@ -102,6 +102,8 @@ pub(crate) struct Round<'r, M: Spec> {
     pub(crate) level: u32,
     pub(crate) unique_before: u64,
     pub(crate) table_bytes: u64,
+    /// Whether the search goes on on disk when memory ends.
+    pub(crate) spills: bool,
     /// Set when the round is to end.
     pub(crate) stop: AtomicBool,
     pub(crate) cut: OnceLock<Cut>,
@@ -418,7 +420,7 @@ impl<M: Spec> Worker<M> {
             let full = std::mem::replace(&mut self.out, round.frontier.blank());
             round.frontier.add(full);
             if let Some(cut) = round.limits.out_of_memory(round.memory_bytes()) {
-                round.end(Some(cut));
+                round.end((!round.spills).then_some(cut));
             }
         }
         debug_assert!(self.out.len() < CHUNK_STATES);

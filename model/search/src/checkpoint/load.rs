@@ -98,16 +98,14 @@ pub(crate) fn load(
         let mut dealer = Dealer { directory, sweep, exchange, waiting: 0, cut: None };
         let read = own.into_iter().try_for_each(|file| dealer.read(file));
         dealer.finish();
-        let cut = dealer.cut.map_or(0, Cut::code);
+        let cut = dealer.cut;
         waiting += dealer.waiting;
         agree(exchange, read.err())?;
-        let cuts = exchange.ask(&[cut]).ok_or(LOST)?;
-        if let Some(cut) = cuts.iter().find_map(|said| Cut::from_code(said[0])) {
-            return Err(Unloaded::Cut(cut));
-        }
+        agree_on_cut(exchange, cut)?;
     }
     let waiting = exchange.ask(&[waiting]).ok_or(LOST)?.iter().map(|said| said[0]).sum();
-    sweep.restore(manifest.level, waiting, manifest.totals.clone(), exchange.share());
+    let restored = sweep.restore(manifest.level, waiting, manifest.totals.clone(), exchange.share());
+    agree_on_cut(exchange, restored.err())?;
     Ok(Some(manifest.found))
 }
 
@@ -154,6 +152,12 @@ fn readers(
         readers.push(holders[position % holders.len()]);
     }
     Ok(readers)
+}
+
+/// Fails in all processes if any has hit a limit.
+fn agree_on_cut(exchange: &mut Exchange<'_>, own: Option<Cut>) -> Result<(), Unloaded> {
+    let cuts = exchange.ask(&[own.map_or(0, Cut::code)]).ok_or(LOST)?;
+    cuts.iter().find_map(|said| Cut::from_code(said[0])).map_or(Ok(()), |cut| Err(Unloaded::Cut(cut)))
 }
 
 /// Reads files, and gives each process what it owns.

@@ -7,6 +7,7 @@ mod models;
 mod random;
 mod safety;
 mod shared;
+mod spill;
 mod table;
 
 use std::fmt::Write;

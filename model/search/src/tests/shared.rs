@@ -108,7 +108,7 @@ impl Peers for Seat {
 }
 
 /// Runs the search in so many processes, and returns what each says of it.
-fn shared<M: Spec<State: Pod>>(
+pub(super) fn shared<M: Spec<State: Pod>>(
     model: &M,
     count: usize,
     options: &Options<'_>,
@@ -131,18 +131,18 @@ where
 }
 
 /// A directory of a test's own.
-fn scratch(name: &str) -> PathBuf {
+pub(super) fn scratch(name: &str) -> PathBuf {
     let directory = std::env::temp_dir().join(format!("highwater-{}-{name}", std::process::id()));
     let _ = fs::remove_dir_all(&directory);
     fs::create_dir_all(&directory).expect("a directory");
     directory
 }
 
-fn every_level(directory: &Path) -> Checkpoints<'_> {
+pub(super) fn every_level(directory: &Path) -> Checkpoints<'_> {
     Checkpoints { directory, every: Duration::ZERO, resume: false }
 }
 
-const EXHAUSTED: Options<'_> = Options {
+pub(super) const EXHAUSTED: Options<'_> = Options {
     threads: 1,
     symmetry: false,
     stop: Stop::Exhausted,
