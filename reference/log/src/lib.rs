@@ -52,6 +52,7 @@
 //! - More than one data directory, remote storage, memory maps, preallocation.
 //! - A segment is flushed in the append that ends it: who appends waits for that, as long as the disk takes.
 
+mod buffer;
 mod cleaner;
 mod config;
 mod directory;

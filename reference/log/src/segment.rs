@@ -2,9 +2,11 @@
 
 use std::sync::Arc;
 
+use bytes::Bytes;
 use highwater_core::Offset;
 use highwater_core::batch::BatchHeader;
 
+use crate::buffer;
 use crate::disk::{Disk, File, join};
 use crate::index::{Entry, Index, OffsetEntry, TimeEntry};
 use crate::scan::{Scan, ScanError};
@@ -282,11 +284,16 @@ impl<D: Disk> SegmentFile<D> {
         size: u64,
         limit: Offset,
         bytes_max: usize,
-    ) -> Result<Vec<u8>, LogError> {
+    ) -> Result<Bytes, LogError> {
         let left = usize::try_from(size - position).unwrap_or(usize::MAX);
-        let mut bytes = vec![0; bytes_max.max(first.size).min(left)];
-        let read = self.file.read_at(position, &mut bytes).map_err(LogError::io(&self.path, "read it"))?;
-        bytes.truncate(read);
+        buffer::filled(bytes_max.max(first.size).min(left), &|bytes| {
+            let read = self.file.read_at(position, bytes).map_err(LogError::io(&self.path, "read it"))?;
+            self.whole_batches(&bytes[..read], position, limit)
+        })
+    }
+
+    /// How many of the bytes read at `position` are whole batches that end at or before `limit`.
+    fn whole_batches(&self, bytes: &[u8], position: u64, limit: Offset) -> Result<usize, LogError> {
         let mut whole = 0;
         while whole < bytes.len() {
             match BatchHeader::parse(&bytes[whole..]) {
@@ -297,8 +304,7 @@ impl<D: Disk> SegmentFile<D> {
                 Err(error) => return Err(self.fault(ScanError::Batch(error), position + whole as u64)),
             }
         }
-        bytes.truncate(whole);
-        Ok(bytes)
+        Ok(whole)
     }
 
     /// What a scan found, as an error about this file.

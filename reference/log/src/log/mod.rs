@@ -269,7 +269,7 @@ impl<D: Disk> Log<D> {
             if header.end_offset() > limit {
                 return Ok(Bytes::new());
             }
-            return Ok(segment.log.read(position, &header, segment.size, limit, bytes_max)?.into());
+            return segment.log.read(position, &header, segment.size, limit, bytes_max);
         }
         Ok(Bytes::new())
     }

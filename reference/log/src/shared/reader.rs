@@ -113,7 +113,7 @@ impl<D: Disk> Found<D> {
         moment();
         match located {
             Some((position, header)) if header.end_offset() <= limit => {
-                Ok(self.log.read(position, &header, self.size, limit, bytes_max)?.into())
+                self.log.read(position, &header, self.size, limit, bytes_max)
             }
             _ => Ok(Bytes::new()),
         }
