@@ -383,6 +383,33 @@ fn directory_of_another_server_is_refused() {
     assert!(error.to_string().contains("myid: found 2, expected 1"), "{error}");
 }
 
+/// `coordination/snapshot/3`
+#[test]
+fn large_tree_is_saved_again_only_once_the_log_has_grown() {
+    let (disk, mut config) = (SimulatedDisk::new(1), config());
+    config.snapshot_every = 22;
+    let mut server = Server::start(config, &disk);
+    let (client, _) = server.connect(1);
+    let mut write = |count: usize, request: &dyn Fn(usize) -> Request| {
+        for number in 0..count {
+            server.ask(client, &request(number)).unwrap();
+            server.pass(Duration::from_millis(100));
+        }
+        let files = highwater_log::disk::Disk::list(&disk, "version-2").unwrap();
+        files.iter().filter(|file| file.starts_with("snapshot.")).count()
+    };
+    let large = |number: usize| {
+        let (path, data) = (format!("/{number}"), Some(vec![0; 1_000_000]));
+        Request::SetData(SetDataRequest { path, data, version: -1 })
+    };
+    let small = write(40, &|number| create(&format!("/{number}"), CreateMode::Persistent));
+    assert!(write(40, &|_| set("/")) > small, "a small tree is saved by the count");
+    write(40, &large);
+    let settled = write(40, &|_| set("/"));
+    assert_eq!(write(80, &|_| set("/")), settled);
+    assert!(write(15, &large) > settled);
+}
+
 #[test]
 fn log_without_a_snapshot_is_refused() {
     let disk = SimulatedDisk::new(1);

@@ -13,6 +13,9 @@ use crate::files::snapshot::{self, Finished, Writer};
 /// What follows a snapshot on a link: a string.
 const SIGNATURE: &[u8; 14] = b"\0\0\0\x0aBenWasHere";
 
+/// Up to this size a snapshot is cheap, and `snapCount` alone says when the next is due.
+const SMALL_SNAPSHOT: u64 = 16 << 20;
+
 /// A snapshot that is being taken.
 #[derive(Debug)]
 pub(super) struct Taking<D: Disk> {
@@ -94,8 +97,10 @@ impl<D: Disk> Replica<D> {
 
     /// Begins a snapshot if there is enough that is not in the last.
     pub(super) fn begin_snapshot_if_due(&mut self) -> Result<(), LogError> {
-        let is_due =
-            self.since_snapshot >= self.snapshot_after || self.log.grown() >= self.config.snapshot_log_bytes;
+        // Otherwise each transaction would cost time and disk in proportion to the tree (`coordination/snapshot/3`).
+        let is_worth_it = self.log.grown() >= self.snapshot_bytes.saturating_sub(SMALL_SNAPSHOT) / 2;
+        let is_due = self.since_snapshot >= self.snapshot_after && is_worth_it
+            || self.log.grown() >= self.config.snapshot_log_bytes;
         if !is_due || self.taking.is_some() || self.flushes.has_snapshot() || self.since_snapshot == 0 {
             return Ok(());
         }
