@@ -265,7 +265,7 @@ fn list(items: &[Item], parts: &[Part]) -> String {
         .set_content_arrangement(ContentArrangement::Dynamic)
         .set_header(["id", "demand", "title", "needs", "kills"]);
     for Item { id, scenario, .. } in items {
-        let extensions = scenario.extensions().into_iter().map(Extension::word);
+        let extensions = scenario.needed_extensions().into_iter().map(Extension::word);
         let needs: Vec<&str> =
             extensions.chain(play::needs(scenario).iter().map(|need| need.word())).collect();
         let demand = match scenario.demand {

@@ -36,6 +36,7 @@ pub(crate) fn run(arguments: &ReplayArguments) -> Result<Exit, Failure> {
         push: can.contains(&Capability::Push),
         ..Trace::default()
     };
+    let is_dynamic = scenario.is_dynamic();
     prepare()?;
     let item = Item { id: name(path), scenario, text };
     let options = Options {
@@ -70,6 +71,9 @@ pub(crate) fn run(arguments: &ReplayArguments) -> Result<Exit, Failure> {
     match &events {
         Some(sink) if seen.quorum.is_empty() => {
             sink.leave("the scenario is for a cluster of brokers, and only quorums have traces")?;
+        }
+        Some(sink) if is_dynamic => {
+            sink.leave("the scenario's voters change, and traces have fixed voters")?
         }
         Some(sink) => {
             let trace = Trace { events: case.events.clone(), ..seen };

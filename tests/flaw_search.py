@@ -12,8 +12,15 @@ import sys
 from pathlib import Path
 
 ROOT = Path(__file__).resolve().parent.parent
-KINDS = {"quorum": "quorums", "partition": "clusters", "controller": "clusters", "zab": "ensembles", "coordination": "ensembles"}
-MODELS = {"quorums": ["kraft", "raft"], "clusters": ["isr"], "ensembles": ["zab", "zk-controller"]}
+KINDS = {
+    "quorum": "quorums",
+    "quorum/reconfig": "voters",
+    "partition": "clusters",
+    "controller": "clusters",
+    "zab": "ensembles",
+    "coordination": "ensembles",
+}
+MODELS = {"quorums": ["kraft", "raft"], "voters": ["kraft-voters"], "clusters": ["isr"], "ensembles": ["zab", "zk-controller"]}
 # They count against the score. A sample only guards against regressions, so it leaves them out.
 KNOWN_SURVIVORS = {"B15", "C30", "E06"}
 KILLED_GOAL = 0.95
@@ -71,7 +78,7 @@ def race(binary: str, old: str, flaws: dict[str, str], seed: str, limit: int) ->
     """A random run that finds nothing counts with its limit, and a search that finds nothing as 0, so the median is a lower bound."""
     ratios = []
     for flaw, kind in flaws.items():
-        if kind == "ensembles":  # --random has none.
+        if kind in ("ensembles", "voters"):  # --random has neither.
             continue
         found, slow = hunt(old, flaw, ["--seed", seed, "--random", "1000000000", "--of", kind], limit)
         if slow <= 1:

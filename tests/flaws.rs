@@ -7,6 +7,7 @@ mod compaction;
 use highwater_conformance::case::cases;
 use highwater_conformance::play::{Verdict, play};
 use highwater_conformance::target::model::ElectionModel;
+use highwater_conformance::target::reference::ReferenceQuorum;
 use highwater_conformance_wire::{Product, StartedEnsemble};
 
 /// For what is expected. A session ends after 4 s.
@@ -39,6 +40,31 @@ fn flaws_of_the_model_fall_in_the_cases_that_name_them() {
         }
     }
     assert_eq!(fallen, ["ZE-02", "ZE-03", "ZE-03b", "ZE-04", "ZE-04b", "ZE-05", "ZE-10", "ZE-15"]);
+}
+
+/// The flaws of voter changes, snapshots and pre-vote. The kill matrix plays every case with each.
+#[test]
+fn reconfig_flaws_fail_a_case() {
+    let cases = cases().expect("cases that can be read");
+    for flaw in highwater_core::quorum::reconfig::FLAWS.iter().filter(|flaw| flaw.id != "F29") {
+        let mut flawed = ReferenceQuorum::with_flaw(flaw.id).expect("the reference has it");
+        let mut named = cases.iter().filter(|case| case.scenario.kills.iter().any(|id| id == flaw.id));
+        let fails =
+            named.any(|case| matches!(play(&case.scenario, &mut flawed, 1).verdict, Verdict::Fail(_)));
+        assert!(fails, "{} {}", flaw.id, flaw.name);
+    }
+}
+
+/// No case is written for F29, so that it goes on showing what the generated tests find by themselves.
+#[test]
+fn forgotten_vote_is_found_without_a_case() {
+    let run = std::process::Command::new(env!("CARGO_BIN_EXE_highwater"))
+        .args(["conformance", "--target", "reference", "--flaw", "F29", "generated-kraft"])
+        .output()
+        .expect("the command runs");
+    let report = String::from_utf8_lossy(&run.stdout);
+    assert!(run.status.code() == Some(1) && report.contains("breaks kraft/vote/1"), "{report}");
+    assert!(report.contains("are left after shrinking"), "the failure replays: {report}");
 }
 
 #[track_caller]

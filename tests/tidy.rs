@@ -30,7 +30,7 @@ fn files(directory: &Path, suffix: &str) -> Vec<PathBuf> {
         let path = entry.expect("a directory entry").path();
         let name = path.file_name().unwrap_or_default().to_string_lossy().into_owned();
         if path.is_dir() {
-            if name != "target" && name != ".git" {
+            if name != ".git" && !path.join("CACHEDIR.TAG").exists() && path != root().join("target") {
                 found.extend(files(&path, suffix));
             }
         } else if name.ends_with(suffix) {
@@ -76,8 +76,8 @@ fn defined() -> BTreeMap<String, String> {
 }
 
 /// The cores of the reference that have rules and flaws.
-const CORES: [&str; 7] =
-    ["quorum", "partition", "controller", "coordination", "zab", "zookeeper-mode", "election"];
+const CORES: [&str; 8] =
+    ["quorum", "reconfig", "partition", "controller", "coordination", "zab", "zookeeper-mode", "election"];
 
 /// Where the sources of a core are, its package, and the test of its flaws.
 fn home(core: &str) -> (String, String, String) {
@@ -90,7 +90,12 @@ fn home(core: &str) -> (String, String, String) {
                 format!("{home}/tests/agent"),
             )
         }
-        // Candidates are tried by the suite's cases.
+        // Voter changes and candidates are tried by the suite.
+        "reconfig" => (
+            "reference/core/src/quorum/reconfig".to_owned(),
+            "highwater --test flaws ".to_owned(),
+            "tests".to_owned(),
+        ),
         "election" => {
             ("reference/election/src".to_owned(), "highwater --test flaws ".to_owned(), "tests".to_owned())
         }
@@ -479,13 +484,15 @@ fn scenarios_shown_in_specs_play_on_the_model() {
     use highwater_conformance::suite::{Item, Options, Registry, Silent, run};
 
     let page = read(&root().join("specs/scenarios.md"));
-    let target = Registry::default().open("model", None).expect("the target");
     let mut shown = 0;
     for language in ["scenario", "json"] {
         for text in page.split(&format!("```{language}\n")).skip(1) {
             let text = text.split("```").next().unwrap_or_default().to_owned();
             let scenario = highwater_conformance::scenario::read(&text)
                 .unwrap_or_else(|error| panic!("specs/scenarios.md: {error} in\n{text}"));
+            // The target `model` has fixed voters.
+            let name = if text.contains("voter-changes") { "reference" } else { "model" };
+            let target = Registry::default().open(name, None).expect("the target");
             let item = Item { id: "example".to_owned(), scenario, text };
             // The model has no brokers.
             let is_of_cluster = item.scenario.is_of_cluster();

@@ -23,6 +23,7 @@ FUZZ = "fuzz"
 PARTS = {
     "live": ["search-live"],
     "quorums": ["generated-kraft", "generated-raft", "search-quorums"],
+    "voters": ["generated-kraft-voters", "search-voters"],
     "clusters": ["generated-isr", "search-clusters"],
     "ensembles": ["generated-zab", "generated-zk-election", "generated-zk-controller", "search-ensembles"],
 }

@@ -31,12 +31,13 @@ REFERENCE = Subject(
     name="reference",
     package="highwater-core",
     kinds={
+        "reference/core/src/quorum/membership.rs": "voters",
         "reference/core/src/quorum/": "quorums",
         "reference/core/src/partition/": "clusters",
         "reference/core/src/controller/": "clusters",
         "reference/core/src/zab/": "ensembles",
     },
-    stages=("quorums", "clusters", "ensembles"),
+    stages=("quorums", "voters", "clusters", "ensembles"),
     excluded_files=r"/(flaws|rules|error|config|configs|topic_config)\.rs$|/record/",
     variable="HIGHWATER_MUTANT",
 )

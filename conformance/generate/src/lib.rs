@@ -5,6 +5,8 @@
 mod ensemble;
 mod isr;
 mod quorum;
+mod voters;
+mod walk;
 
 use highwater_conformance::explore::set::Set;
 
@@ -15,6 +17,7 @@ pub type Generator = fn() -> Result<Set, String>;
 pub const GENERATORS: &[(&str, Generator)] = &[
     ("isr", isr::generate),
     ("kraft", quorum::kraft),
+    ("kraft-voters", voters::generate),
     ("raft", quorum::raft),
     ("zab", ensemble::zab),
     ("zk-election", ensemble::zk_election),

@@ -1,6 +1,7 @@
 //! The cases: scenarios under ids that stay.
 //!
-//! Each is a file `cases/ID.scenario`. An id is that of the catalogue of requirements: KE elections, KH commits and high watermarks, DT divergence and
+//! Each is a file `cases/ID.scenario`. An id is that of the catalogue of requirements: KE elections, KH commits and high watermarks, KP pre-vote, KS snapshots,
+//! KV voter changes, DT divergence and
 //! truncation, FE fencing, IC and IU elections from the in-sync replicas, LV libraries that run their own timers, PA acknowledgements, CF controllers,
 //! CL what clients rely on, ZE
 //! elections through a coordination service, ZB the ensemble of its servers, RQ and ZR requests of Kafka's and ZooKeeper's clients.
@@ -36,14 +37,17 @@ pub static SOURCES: &[Source] = sources![
     "KE-11", "KE-12", "KE-14", "KE-15", "KE-15b", "KE-16", "KE-16b", "KE-18", "KE-20", "KE-21", "KE-24",
     "KE-25", "KE-26", "KE-27", "KE-28", "KH-01", "KH-02", "KH-03", "KH-04", "KH-05", "KH-06", "KH-08",
     "KH-11", "KH-11b", "KH-11c", "KH-11d", "KH-11e", "KH-12", "KH-13", "KH-14", "KH-15", "KH-17", "KH-17b",
-    "KH-18", "KH-18b", "LV-01", "LV-02", "LV-03", "LV-04", "LV-05", "LV-06", "LV-07", "LV-08", "LV-09",
-    "LV-10", "LV-11", "LV-12", "LV-13", "LV-14", "LV-15", "PA-01", "PA-02", "PA-03", "PA-04", "PA-05",
-    "PA-06", "PA-07", "PA-08", "PA-09", "PA-12", "PA-13", "PA-16", "PA-18", "PA-19", "RQ-01", "RQ-02",
-    "RQ-03", "RQ-04", "RQ-05", "RQ-06", "RQ-07", "RQ-08", "ZB-01", "ZB-01b", "ZB-02", "ZB-04", "ZB-05",
-    "ZB-06", "ZB-07", "ZB-09", "ZB-10", "ZB-11", "ZB-11b", "ZB-12", "ZB-13", "ZB-16", "ZB-17", "ZB-20",
-    "ZB-21", "ZB-23", "ZB-24", "ZB-25", "ZB-26", "ZB-31", "ZB-32", "ZB-33", "ZB-34", "ZB-35", "ZB-36",
-    "ZE-01", "ZE-02", "ZE-03", "ZE-03b", "ZE-04", "ZE-04b", "ZE-05", "ZE-06", "ZE-07", "ZE-08", "ZE-09",
-    "ZE-10", "ZE-11", "ZE-12", "ZE-13", "ZE-14", "ZE-15", "ZR-01", "ZR-02", "ZR-03", "ZR-04",
+    "KH-18", "KH-18b", "KP-01", "KP-02", "KP-03", "KP-04", "KP-05", "KS-01", "KS-02", "KS-03", "KS-04",
+    "KS-05", "KS-06", "KS-07", "KV-01", "KV-02", "KV-03", "KV-04", "KV-05", "KV-06", "KV-07", "KV-08",
+    "KV-09", "KV-10", "KV-11", "KV-12", "KV-13", "KV-14", "KV-15", "KV-16", "KV-20", "KV-21", "KV-22",
+    "LV-01", "LV-02", "LV-03", "LV-04", "LV-05", "LV-06", "LV-07", "LV-08", "LV-09", "LV-10", "LV-11",
+    "LV-12", "LV-13", "LV-14", "LV-15", "PA-01", "PA-02", "PA-03", "PA-04", "PA-05", "PA-06", "PA-07",
+    "PA-08", "PA-09", "PA-12", "PA-13", "PA-16", "PA-18", "PA-19", "RQ-01", "RQ-02", "RQ-03", "RQ-04",
+    "RQ-05", "RQ-06", "RQ-07", "RQ-08", "ZB-01", "ZB-01b", "ZB-02", "ZB-04", "ZB-05", "ZB-06", "ZB-07",
+    "ZB-09", "ZB-10", "ZB-11", "ZB-11b", "ZB-12", "ZB-13", "ZB-16", "ZB-17", "ZB-20", "ZB-21", "ZB-23",
+    "ZB-24", "ZB-25", "ZB-26", "ZB-31", "ZB-32", "ZB-33", "ZB-34", "ZB-35", "ZB-36", "ZE-01", "ZE-02",
+    "ZE-03", "ZE-03b", "ZE-04", "ZE-04b", "ZE-05", "ZE-06", "ZE-07", "ZE-08", "ZE-09", "ZE-10", "ZE-11",
+    "ZE-12", "ZE-13", "ZE-14", "ZE-15", "ZR-01", "ZR-02", "ZR-03", "ZR-04",
 ];
 
 /// A case.

@@ -19,6 +19,7 @@ pub mod set;
 mod shrink;
 #[cfg(test)]
 mod tests;
+pub mod voters;
 
 use std::collections::BTreeSet;
 use std::time::Duration;

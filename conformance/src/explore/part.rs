@@ -2,7 +2,7 @@
 
 use super::domain::Domain;
 use super::set::Set;
-use super::{cluster, ensemble, quorum};
+use super::{cluster, ensemble, quorum, voters};
 use crate::scenario::About;
 
 /// The tests generated from one model, the search of one kind of system, or the fuzzing of one core. A report shows each part as one case.
@@ -47,12 +47,14 @@ pub(super) const SEARCH_LIVE: &str = "search-live";
 pub static PARTS: &[Part] = &[
     generated!("kraft", Quorum),
     generated!("raft", Quorum),
+    generated!("kraft-voters", Quorum),
     generated!("isr", Cluster),
     generated!("zab", Ensemble),
     generated!("zk-election", Ensemble),
     generated!("zk-controller", Ensemble),
     Part { id: "search-quorums", about: About::Quorum, generated: None, fuzzed: None },
     Part { id: SEARCH_LIVE, about: About::Quorum, generated: None, fuzzed: None },
+    Part { id: "search-voters", about: About::Quorum, generated: None, fuzzed: None },
     Part { id: "search-clusters", about: About::Cluster, generated: None, fuzzed: None },
     Part { id: "search-ensembles", about: About::Ensemble, generated: None, fuzzed: None },
     fuzz!("quorum", Quorum, 3000),
@@ -70,6 +72,16 @@ impl Part {
     /// Whether it searches schedules.
     pub fn is_search(&self) -> bool {
         self.generated.is_none() && self.fuzzed.is_none()
+    }
+
+    /// Whether it is for quorums whose voters change.
+    pub fn is_dynamic(&self) -> bool {
+        self.id.ends_with("-voters")
+    }
+
+    /// Parts of one kind share a domain, and what they have reached.
+    pub(super) fn kind(&self) -> Kind {
+        Kind { about: self.about, is_dynamic: self.is_dynamic() }
     }
 
     /// The model that its tests come from, if they are generated.
@@ -93,5 +105,18 @@ pub fn domain_of(about: About) -> &'static dyn Domain {
         About::Quorum => &quorum::Quorums,
         About::Cluster => &cluster::Clusters,
         About::Ensemble => &ensemble::Ensembles,
+    }
+}
+
+/// A kind of system under search.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct Kind {
+    pub(super) about: About,
+    pub(super) is_dynamic: bool,
+}
+
+impl Kind {
+    pub(super) fn domain(self) -> &'static dyn Domain {
+        if self.is_dynamic { &voters::DynamicQuorums } else { domain_of(self.about) }
     }
 }

@@ -72,7 +72,7 @@ fn repeat(target: &Target, plan: &Plan, options: &Options, part: &Part) -> Strin
         other.id == part.id
             || part.is_search()
                 && part.id != SEARCH_LIVE
-                && other.about == part.about
+                && other.kind() == part.kind()
                 && other.model().is_some()
     };
     words.extend(plan.parts.iter().filter(needed).map(|part| part.id.to_owned()));

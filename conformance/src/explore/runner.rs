@@ -7,12 +7,12 @@ use fastrand::Rng;
 
 use super::archive::Archive;
 use super::domain::{Job, scenario};
-use super::part::SEARCH_LIVE;
+use super::part::{Kind, SEARCH_LIVE};
 use super::pool::{self, Pool};
 use super::report::{self, Done};
 use super::search::{BATCH, Search, Tally};
 use super::shrink::shrink;
-use super::{Coverage, Explored, PARTS, Part, Plan, domain_of};
+use super::{Coverage, Explored, PARTS, Part, Plan};
 use crate::play::needs;
 use crate::report::Verdict;
 use crate::scenario::{About, Scenario};
@@ -50,12 +50,12 @@ pub fn run(
     if plan.parts.is_empty() {
         return Ok(explored);
     }
-    let (can, is_live) = target
-        .builder()
-        .map(|builder| (builder.capabilities(), builder.extensions().contains(&Extension::Live)))?;
+    let (can, extensions) = target.builder().map(|builder| (builder.capabilities(), builder.extensions()))?;
+    let (is_live, is_dynamic) =
+        (extensions.contains(&Extension::Live), extensions.contains(&Extension::VoterChanges));
     let has_both_levels = is_live && can.contains(&Capability::Quorum);
     let is_live = is_live && !has_both_levels;
-    let runner = Runner { target, plan, options, observer, can, is_live, has_both_levels };
+    let runner = Runner { target, plan, options, observer, can, is_live, has_both_levels, is_dynamic };
     for (part, (core, runs)) in plan.parts.iter().filter_map(|part| Some((part, part.fuzzed?))) {
         if !(options.fail_fast && explored.cases.iter().any(|case| case.violates)) {
             let case = runner.fuzz(part, core, runs)?;
@@ -68,18 +68,18 @@ pub fn run(
     }
     // The verdict of a default run must not depend on how busy the machine is.
     let end = Instant::now() + plan.time.unwrap_or(CENTURY).min(CENTURY);
-    let kinds: BTreeSet<About> =
-        plan.parts.iter().filter(|part| part.fuzzed.is_none()).map(|part| part.about).collect();
-    let is_searchable = |kind: About| runner.heads(kind).is_ok();
-    for about in &kinds {
-        let later = kinds.iter().filter(|kind| *kind > about && is_searchable(**kind));
+    let kinds: BTreeSet<Kind> =
+        plan.parts.iter().filter(|part| part.fuzzed.is_none()).map(Part::kind).collect();
+    let is_searchable = |kind: Kind| runner.heads(kind).is_ok();
+    for kind in &kinds {
+        let later = kinds.iter().filter(|other| *other > kind && is_searchable(**other));
         // A kind that the target lacks gets no share. Its tests must be reported as skipped, not as out of time.
-        let deadline = if is_searchable(*about) {
+        let deadline = if is_searchable(*kind) {
             share(end, 1, 1 + later.count() as u32)
         } else {
             Instant::now() + CENTURY
         };
-        runner.explore(*about, deadline, &mut explored)?;
+        runner.explore(*kind, deadline, &mut explored)?;
     }
     explored.cases.sort_by_key(|case| PARTS.iter().position(|part| part.id == case.id));
     Ok(explored)
@@ -100,16 +100,18 @@ pub(super) struct Runner<'a> {
     /// Whether the target has only the live level.
     is_live: bool,
     has_both_levels: bool,
+    /// Whether the target's voters can change.
+    is_dynamic: bool,
 }
 
 impl Runner<'_> {
     /// Plays the parts for one kind of system. The search starts from what the generated tests reached.
-    fn explore(&self, about: About, end: Instant, explored: &mut Explored) -> Result<(), String> {
+    fn explore(&self, kind: Kind, end: Instant, explored: &mut Explored) -> Result<(), String> {
         let parts: Vec<Part> = self
             .plan
             .parts
             .iter()
-            .filter(|part| part.about == about && part.fuzzed.is_none())
+            .filter(|part| part.kind() == kind && part.fuzzed.is_none())
             // Few targets have both levels, so only a run of this part alone reports the skip.
             .filter(|part| part.id != SEARCH_LIVE || self.has_both_levels || self.plan.parts.len() == 1)
             .copied()
@@ -125,7 +127,7 @@ impl Runner<'_> {
             let (began, set) = (Instant::now(), part.set()?);
             let deadline = if place + 1 == parts.len() { end } else { share(end, 1, 2) };
             let mut done = pool::with(
-                domain_of(about),
+                kind.domain(),
                 self.target,
                 self.options,
                 &self.plan.known,
@@ -135,9 +137,9 @@ impl Runner<'_> {
                     let mut search =
                         Search { id, pool, observer, archive, deadline, tally: Tally::default() };
                     let title = match part.model() {
-                        Some(_) => self.generated(&mut search, about, &set.scenarios),
+                        Some(_) => self.generated(&mut search, kind.about, &set.scenarios),
                         None if id == SEARCH_LIVE => self.search_live(&mut search, &explored.corpus),
-                        None => self.search(&mut search, about, &mut explored.corpus),
+                        None => self.search(&mut search, kind, &mut explored.corpus),
                     };
                     self.conclude(pool, part, title, search.tally)
                 },
@@ -165,11 +167,13 @@ impl Runner<'_> {
     }
 
     /// Where the search of a kind of system starts, or what the target lacks for it.
-    fn heads(&self, about: About) -> Result<Vec<Scenario>, Capability> {
-        if about == About::Quorum && self.is_live {
+    fn heads(&self, kind: Kind) -> Result<Vec<Scenario>, &'static str> {
+        if kind.is_dynamic && !self.is_dynamic {
+            Err(Extension::VoterChanges.word())
+        } else if kind.about == About::Quorum && !kind.is_dynamic && self.is_live {
             Ok(super::quorum::live::heads())
         } else {
-            domain_of(about).heads(&self.can)
+            kind.domain().heads(&self.can).map_err(Capability::word)
         }
     }
 
@@ -205,9 +209,9 @@ impl Runner<'_> {
         format!("{} of {} scenarios played", search.tally.played, scenarios.len())
     }
 
-    fn search(&self, search: &mut Search<'_>, about: About, corpus: &mut Vec<Scenario>) -> String {
-        let domain = domain_of(about);
-        let starts: Vec<Job> = match self.heads(about) {
+    fn search(&self, search: &mut Search<'_>, kind: Kind, corpus: &mut Vec<Scenario>) -> String {
+        let (domain, about) = (kind.domain(), kind.about);
+        let starts: Vec<Job> = match self.heads(kind) {
             Ok(heads) => heads.iter().map(Job::of).collect(),
             Err(lacks) => {
                 search.tally.lacks = Some(format!("{} has no {lacks}", self.target.name));
@@ -215,7 +219,9 @@ impl Runner<'_> {
             }
         };
         let fits = |one: &Scenario| {
-            one.about() == about && (self.is_live || !one.is_live()) && needs(one).is_subset(&self.can)
+            (one.about(), one.is_dynamic()) == (about, kind.is_dynamic)
+                && (self.is_live || !one.is_live())
+                && needs(one).is_subset(&self.can)
         };
         let earlier: Vec<Job> = corpus.iter().filter(|one| fits(one)).map(Job::of).collect();
         let (end, mut replayed) = (search.deadline, 0);
@@ -237,7 +243,10 @@ impl Runner<'_> {
         let depths = search.exhaustive(&starts, runs / EXHAUSTIVE_SHARE as usize);
         search.deadline = end;
         // It takes as long as hundreds of others, so only the full search of an adapter plays it.
-        let is_library = about == About::Quorum && !self.is_live && !self.can.contains(&Capability::Probes);
+        let is_library = about == About::Quorum
+            && !kind.is_dynamic
+            && !self.is_live
+            && !self.can.contains(&Capability::Probes);
         let is_full =
             runs >= domain.default_runs() && self.plan.time.is_none_or(|time| time >= LONG_SCHEDULE_FROM);
         if is_library && is_full && self.target.at_once != usize::MAX {

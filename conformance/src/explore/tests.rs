@@ -75,7 +75,12 @@ fn generated_sets_parse_and_have_quorums_of_every_size() {
         let set = part.set().expect("a set");
         assert!(!set.classes.is_empty() && !set.scenarios.is_empty(), "{}", part.id);
         assert!(set.scenarios.iter().all(|scenario| scenario.about() == part.about), "{}", part.id);
-        if part.about == crate::scenario::About::Quorum {
+        assert!(
+            set.scenarios.iter().all(|scenario| scenario.is_dynamic() == part.is_dynamic()),
+            "{}",
+            part.id
+        );
+        if part.about == crate::scenario::About::Quorum && !part.is_dynamic() {
             let sizes: BTreeSet<usize> = set.scenarios.iter().map(|scenario| scenario.quorum.len()).collect();
             assert_eq!(sizes, (1..=5).collect(), "{}", part.id);
         }

@@ -8,7 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 
 use super::{Act, End, Failure, Played, Player, Scene, Verdict, caught, open, verdict};
-use crate::scenario::{Line, Member, Post, Role, Scenario, Step};
+use crate::scenario::{Line, Member, Post, Role, Scenario, Step, VoterStep};
 use crate::target::{Builder, Fault, NodeView};
 
 /// What there is between two steps.
@@ -138,7 +138,7 @@ impl Player {
                     }
                     Err(end) => at_the_end(end),
                 };
-                let (acts, views) = (std::mem::take(&mut self.acts), (*self.checked).clone());
+                let (acts, views) = (std::mem::take(&mut self.acts), self.labelled(&self.checked));
                 scenes.push(Scene { step: AT_THE_END.to_owned(), acts, views, ..Scene::default() });
                 break verdict;
             };
@@ -149,11 +149,7 @@ impl Player {
                 self.acts.push(Act::PassedOver(because.clone()));
             }
             // Nothing of a system that panicked is used any more.
-            let views = if panicked {
-                BTreeMap::new()
-            } else {
-                Rc::unwrap_or_clone(self.views().unwrap_or_default())
-            };
+            let views = if panicked { BTreeMap::new() } else { self.scene_views() };
             let acts = std::mem::take(&mut self.acts);
             scenes.push(Scene { step: step.to_string(), acts, views, ..Scene::default() });
             match went {
@@ -225,7 +221,7 @@ impl Player {
         let must_be_up = match step {
             Step::Start { .. } | Step::Wipe { .. } | Step::Cut { .. } | Step::Isolate { .. } => Vec::new(),
             Step::Heal { .. } | Step::Hold(_) | Step::Copy(_) | Step::Expect(_) => Vec::new(),
-            other => other.members(),
+            other => other.voter_step().map_or_else(|| other.members(), |step| Vec::from_iter(step.at())),
         };
         if let Some(down) = must_be_up.into_iter().find(|node| self.down.contains(node)) {
             return Ok(Went::Not(format!("{down} is down")));
@@ -240,6 +236,9 @@ impl Player {
                 Ok(Went::As(Step::Campaign { node: *node, loses: false }))
             }
             (end @ End::Wrong { .. }, Step::Expect(_)) => Err(end),
+            (end @ End::Wrong { .. }, _) if matches!(step.voter_step(), Some(VoterStep::Expect { .. })) => {
+                Err(end)
+            }
             (End::Wrong { found, expected }, _) => {
                 Ok(Went::Not(format!("found {found}, expected {expected}")))
             }

@@ -9,7 +9,7 @@
 //! | state machine safety | what was committed at an offset is never another | `kraft/safety/6` |
 //! | follower's high watermark | is not beyond the end of its own log | `kraft/commit/5` |
 //! | high watermark | that of a node that is up does not go back | `kraft/safety/7` |
-//! | committed on a majority | what any node knew to be committed is in the logs of a majority, from then on | `kraft/safety/8` |
+//! | committed on a majority | what any node knew to be committed is in the logs of a majority of the voters that committed it, from then on | `kraft/safety/8` |
 //! | high watermark of leaders | what a leader moves it to is no less than what leaders before it moved theirs to | `kraft/safety/9` |
 //! | epoch | a node's does not go back, restarts included | `kraft/epoch/7` |
 //! | order of offsets | log start <= snapshot <= applied <= high watermark <= log end | `kraft/snapshot/2` |
@@ -52,6 +52,10 @@ pub struct History {
     /// The latest epoch whose leader moved its high watermark, and to where.
     moved: (u64, u64),
     pub(super) design: Design,
+    /// The voters that each node acts on, where voters change.
+    pub(super) voters: BTreeMap<Member, Vec<Member>>,
+    /// Those of the node that committed last.
+    committed_by: Option<Vec<Member>>,
 }
 
 type Views = BTreeMap<Member, Option<NodeView>>;
@@ -158,7 +162,9 @@ impl History {
                 offset.checked_sub(view.log_start).map(|place| usize::try_from(place).unwrap_or(usize::MAX));
             place.is_some_and(|place| view.log.get(place) != Some(entry))
         };
-        let known = self.disks.iter().filter(|(node, _)| !self.wiped.contains(node));
+        let voters = self.committed_by.as_ref().map_or(voters, Vec::len);
+        let votes = |node: &Member| self.committed_by.as_ref().is_none_or(|voters| voters.contains(node));
+        let known = self.disks.iter().filter(|(node, _)| votes(node) && !self.wiped.contains(node));
         let lacking: Vec<Member> = known.filter(|(_, view)| lacks(view)).map(|(node, _)| *node).collect();
         if self.design.commits(voters - lacking.len(), voters) {
             return Ok(());
@@ -173,7 +179,10 @@ impl History {
 
     fn commit(&mut self, node: Member, view: &NodeView) -> Result<(), Broken> {
         for (offset, entry) in (view.log_start..view.committed).zip(&view.log) {
-            let (first, _) = self.committed.entry(offset).or_insert_with(|| (entry.clone(), view.epoch));
+            let (first, _) = self.committed.entry(offset).or_insert_with(|| {
+                self.committed_by = self.voters.get(&node).cloned();
+                (entry.clone(), view.epoch)
+            });
             if first != entry {
                 return broken(
                     "kraft/safety/6",

@@ -33,6 +33,7 @@ mod steps;
 mod tests;
 #[cfg(test)]
 pub(crate) mod unjudged;
+mod voters;
 
 use std::any::Any;
 use std::collections::{BTreeMap, BTreeSet};
@@ -51,7 +52,7 @@ use crate::target::{Builder, Capability, Envelope, Extension, Fault, NodeView, S
 pub(crate) use calibrate::calibrate;
 pub use improvise::{Improvised, Situation, improvise};
 use invariant::{Broken, History};
-use judge::{Input, StepJudge};
+use judge::{Input, Ledger, StepJudge};
 pub use needs::needs;
 pub(crate) use recovery::RECOVERY;
 pub(crate) use session::Session;
@@ -237,7 +238,7 @@ fn open(scenario: &Scenario, builder: &mut dyn Builder, seed: u64) -> Result<Box
     let capabilities = builder.capabilities();
     let mut missing: Vec<String> =
         needs(scenario).difference(&capabilities).map(Capability::to_string).collect();
-    missing.extend(scenario.extensions().difference(&builder.extensions()).map(Extension::to_string));
+    missing.extend(scenario.needed_extensions().difference(&builder.extensions()).map(Extension::to_string));
     if !missing.is_empty() {
         return Err(Verdict::Skip { because: format!("{} has no {}", builder.name(), missing.join(", ")) });
     }
@@ -257,6 +258,8 @@ fn open(scenario: &Scenario, builder: &mut dyn Builder, seed: u64) -> Result<Box
         let offset = setup.config.remove(Scenario::SEED_OFFSET).and_then(|text| text.parse().ok());
         setup.seed = seed.wrapping_add(offset.unwrap_or(0));
         builder.build_live(&setup)
+    } else if scenario.is_dynamic() {
+        builder.build_dynamic(&setup)
     } else {
         builder.build(&setup)
     };
@@ -381,6 +384,7 @@ impl Player {
         let design = builder.design();
         let (mut history, mut judge) = (History::default(), StepJudge::new(capabilities, pre_vote));
         (history.design, judge.design) = (design.clone(), design.clone());
+        judge.ledger = scenario.is_dynamic().then(|| Ledger::new(scenario));
         Self {
             system,
             members: scenario.quorum.clone(),
@@ -417,11 +421,7 @@ impl Player {
             let panicked = performed.is_err();
             let end = performed.and_then(|result| result).err().map(|end| verdict(line, end));
             // Nothing of a system that panicked is used any more.
-            let views = if panicked {
-                BTreeMap::new()
-            } else {
-                Rc::unwrap_or_clone(self.views().unwrap_or_default())
-            };
+            let views = if panicked { BTreeMap::new() } else { self.scene_views() };
             let (step, acts) = (line.step.to_string(), std::mem::take(&mut self.acts));
             scenes.push(Scene { step, acts, views, ..Scene::default() });
             if let Some(end) = end {
@@ -431,7 +431,7 @@ impl Player {
         }
         if let Some(deviation) = self.off_course.clone().filter(|_| came_to == Verdict::Pass) {
             came_to = self.conclude_off_course(&deviation);
-            let (acts, views) = (std::mem::take(&mut self.acts), (*self.checked).clone());
+            let (acts, views) = (std::mem::take(&mut self.acts), self.labelled(&self.checked));
             scenes.push(Scene { step: improvise::AT_THE_END.to_owned(), acts, views, ..Scene::default() });
         }
         Played { verdict: came_to, scenes, events: self.recorder.events() }
@@ -471,6 +471,7 @@ impl Player {
             }
         }
         if !Rc::ptr_eq(&views, &self.checked) {
+            self.read_voters(&views)?;
             self.history.look(&views)?;
             self.checked = Rc::clone(&views);
         }

@@ -16,7 +16,7 @@ pub fn needs(scenario: &Scenario) -> BTreeSet<Capability> {
     if !scenario.controllers.is_empty() {
         needs.insert(Capability::BrokersAlone);
     }
-    if !scenario.observers.is_empty() {
+    if !scenario.observers.is_empty() && !scenario.is_dynamic() {
         needs.insert(Capability::Observers);
     }
     match scenario.about() {

@@ -3,6 +3,7 @@
 use std::cmp::Reverse;
 
 use super::invariant::Broken;
+use super::judge::{Membership, Seen};
 use super::steps::told;
 use super::{End, Player};
 use crate::scenario::{Member, Role, Step, Who};
@@ -31,12 +32,7 @@ const DELIVERIES_MAX: usize = 64;
 impl Player {
     pub(super) fn recover(&mut self) -> Result<(), End> {
         let all = self.members.clone();
-        let mut majority: Vec<Member> =
-            all.iter().copied().filter(|node| !self.judge.is_wiped(*node)).collect();
-        if 2 * majority.len() <= all.len() {
-            return Ok(());
-        }
-        majority.truncate(all.len() / 2 + 1);
+        let Some(majority) = self.first_to_recover() else { return Ok(()) };
         self.holding.clear();
         self.copying.clear();
         self.held.clear();
@@ -52,10 +48,26 @@ impl Player {
         self.commit_on(&all)
     }
 
+    /// The fewest nodes that have to be able to commit; nothing if lost disks may have taken the majority.
+    fn first_to_recover(&self) -> Option<Vec<Member>> {
+        let intact: Vec<Member> =
+            self.members.iter().copied().filter(|node| !self.judge.is_wiped(*node)).collect();
+        let (mut voters, count) = match self.judge.survivors() {
+            None => (intact, self.members.len()),
+            // An uncommitted voter set may need any node.
+            Some((_, _, true)) => return (intact == self.members).then_some(intact),
+            Some((voters, count, false)) => (voters, count),
+        };
+        voters.truncate(count / 2 + 1);
+        (2 * voters.len() > count).then_some(voters)
+    }
+
     fn commit_on(&mut self, nodes: &[Member]) -> Result<(), End> {
+        let is_dynamic = self.judge.ledger.is_some();
         let mut voters: Vec<Member> =
-            nodes.iter().copied().filter(|node| !self.judge.is_wiped(*node)).collect();
+            nodes.iter().copied().filter(|node| is_dynamic || !self.judge.is_wiped(*node)).collect();
         for attempt in 0..=2 * TIMEOUTS * voters.len() {
+            let nodes = &self.able_to_follow(nodes);
             if self.replicate_to(nodes)? {
                 return Ok(());
             }
@@ -68,9 +80,16 @@ impl Player {
                 }) {
                     break;
                 }
+                // Observers have to ask for the leader.
+                if is_dynamic && attempt % 2 == 0 {
+                    nodes.iter().try_for_each(|node| self.seek(leader, *node))?;
+                    continue;
+                }
             }
             // The best log goes first. The others take turns, since a voter may shield its leader until its own timer has run out.
-            voters.sort_by_key(|node| Reverse(self.judge.state(*node).map(|state| state.tail())));
+            let rank =
+                |state: &Seen| (state.membership.as_ref().is_none_or(Membership::may_lead), state.tail());
+            voters.sort_by_key(|node| Reverse(self.judge.state(*node).map(|state| rank(state))));
             let node = if attempt % 2 == 0 { voters[0] } else { nodes[attempt / 2 % nodes.len()] };
             if self.up(node)?.role != Role::Leader || self.judge.can(Capability::CheckQuorum) {
                 self.expire(node)?;
@@ -87,6 +106,18 @@ impl Player {
         let expected =
             "a leader, and a new record committed on all of them, once the faults have ended".to_owned();
         Err(Broken { invariant: RECOVERY, found: found.join("; "), expected }.into())
+    }
+
+    /// Leaves out a node that is no voter and whose epoch has passed the leader's: it has to wait for the next election (`kraft/voters/10`).
+    fn able_to_follow(&self, nodes: &[Member]) -> Vec<Member> {
+        let states = nodes.iter().filter_map(|node| self.judge.state(*node));
+        let leader = states.filter(|state| state.role == Role::Leader).max_by_key(|state| state.epoch);
+        let is_stranded = |node: Member| {
+            let (leader, state) = (leader?, self.judge.state(node)?);
+            let is_listed = leader.membership.as_ref()?.voters().contains(&state.membership.as_ref()?.me);
+            Some(!is_listed && state.epoch > leader.epoch)
+        };
+        nodes.iter().copied().filter(|node| is_stranded(*node) != Some(true)).collect()
     }
 
     /// The one of `nodes` that leads the latest epoch that any of them is in.

@@ -25,6 +25,9 @@ impl Player {
     pub(super) fn perform(&mut self, step: &Step) -> Result<(), End> {
         // The judge needs the state before the first step.
         self.look()?;
+        if let Some(step) = step.voter_step() {
+            return self.perform_on_voters(&step);
+        }
         match step {
             Step::Kill { node } => self.end(named(*node)?, |nodes, node| nodes.kill(node)),
             Step::Crash { node } => {
@@ -386,6 +389,7 @@ impl Player {
             }
             idle += 1;
             rested = now;
+            self.seek(leader, follower)?;
             self.beat(follower)?;
             self.beat(leader)?;
         }

@@ -8,10 +8,11 @@ use crate::case::{Case, cases};
 use crate::target::model::{ElectionModel, KraftModel, Models};
 use crate::target::reference::Reference;
 
-/// All cases but those that need clients on a socket or consumer groups, which `.ci/wire-cases` plays.
+/// All cases but those that need clients on a socket, consumer groups or a cluster whose voters change, which `.ci/wire-cases` plays.
 fn simulated_cases() -> Vec<Case> {
     let mut cases = cases().expect("cases that can be read");
     cases.retain(|case| !matches!(crate::suite::group(case.id), "RQ" | "ZR"));
+    cases.retain(|case| !(case.scenario.is_of_cluster() && case.scenario.is_dynamic()));
     let has_group = |step: &Step| step.usage().is_some_and(|usage| usage.group().is_some());
     cases.retain(|case| !case.scenario.steps.iter().any(|line| has_group(&line.step)));
     cases

@@ -63,6 +63,7 @@ mod member;
 mod post;
 mod probe;
 mod text;
+mod voters;
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -76,6 +77,7 @@ pub use member::Member;
 pub use post::{Kind, Post};
 pub use probe::{Ask, Base, Reckon, Sort, Term};
 pub use text::{HEAD, ParseError, VERBS, parse, verbs};
+pub use voters::{VoterRequest, VoterStep};
 
 use crate::target::Extension;
 use crate::target::cluster::{Election, Topic};
@@ -166,7 +168,7 @@ pub struct Scenario {
     /// Or the servers of a coordination service, all up and blank at the beginning. The last one that votes leads.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub ensemble: Vec<Member>,
-    /// Those of them that only observe: they have no vote, and do not count.
+    /// Those of them that only observe: they have no vote, and do not count. With `needs: voter-changes`, the nodes that are not voters at first.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub observers: Vec<Member>,
     /// The only ones of the brokers that are controllers, where not all are.
@@ -219,6 +221,19 @@ impl Scenario {
     /// Whether it is for a Raft library that runs its own timers: a quorum with `needs: live`.
     pub fn is_live(&self) -> bool {
         self.about() == About::Quorum && self.extensions().contains(&Extension::Live)
+    }
+
+    /// Whether its voters can change: it has `needs: voter-changes`.
+    pub fn is_dynamic(&self) -> bool {
+        self.extensions().contains(&Extension::VoterChanges)
+    }
+
+    /// The extensions that a target needs for it: those that it names, and those of its steps.
+    pub fn needed_extensions(&self) -> BTreeSet<Extension> {
+        let mut all = self.extensions();
+        let is_snapshot = |line: &Line| matches!(line.step.voter_step(), Some(VoterStep::Snapshot(_)));
+        all.extend(self.steps.iter().any(is_snapshot).then_some(Extension::Snapshots));
+        all
     }
 
     /// What it needs of a target beyond [`needs`](Self::needs).

@@ -37,13 +37,17 @@ pub fn flaws() -> Vec<Flaw> {
 #[cfg(feature = "flaws")]
 pub fn flaws() -> Vec<Flaw> {
     let quorum = highwater_core::quorum::FLAWS.iter().map(|flaw| (flaw.id, flaw.name, "quorum"));
+    let reconfig =
+        highwater_core::quorum::reconfig::FLAWS.iter().map(|flaw| (flaw.id, flaw.name, "reconfig"));
     let partition = highwater_core::partition::FLAWS.iter().map(|flaw| (flaw.id, flaw.name, "partition"));
     let controller = highwater_core::controller::FLAWS.iter().map(|flaw| (flaw.id, flaw.name, "controller"));
     let zab = highwater_core::zab::FLAWS.iter().map(|flaw| (flaw.id, flaw.name, "zab"));
     let coordination = highwater_core::coordination::FLAWS.iter();
     let coordination = coordination.map(|flaw| (flaw.id, flaw.name, "coordination"));
     let mut flaws: BTreeMap<&str, Flaw> = BTreeMap::new();
-    for (id, name, core) in quorum.chain(partition).chain(controller).chain(zab).chain(coordination) {
+    for (id, name, core) in
+        quorum.chain(reconfig).chain(partition).chain(controller).chain(zab).chain(coordination)
+    {
         flaws.entry(id).or_insert_with(|| Flaw { id, name, cores: Vec::new() }).cores.push(core);
     }
     flaws.into_values().collect()

@@ -36,20 +36,8 @@ pub(super) struct Prepared {
     pub(super) knowledge: Arc<Knowledge>,
 }
 
-impl Builder for Prepared {
-    fn name(&self) -> String {
-        self.builder.name()
-    }
-
-    fn capabilities(&self) -> BTreeSet<Capability> {
-        self.builder.capabilities()
-    }
-
-    fn extensions(&self) -> BTreeSet<Extension> {
-        self.builder.extensions()
-    }
-
-    fn build(&mut self, setup: &Setup) -> Result<Box<dyn System>, Fault> {
+impl Prepared {
+    fn prepare(&mut self, setup: &Setup) -> Result<(), Fault> {
         use Capability as C;
         let can = self.capabilities();
         // A target that answers KIP-595's requests is held to KRaft's design.
@@ -64,7 +52,31 @@ impl Builder for Prepared {
             }
             design.iter().try_for_each(Design::check_declared)?;
         }
+        Ok(())
+    }
+}
+
+impl Builder for Prepared {
+    fn name(&self) -> String {
+        self.builder.name()
+    }
+
+    fn capabilities(&self) -> BTreeSet<Capability> {
+        self.builder.capabilities()
+    }
+
+    fn extensions(&self) -> BTreeSet<Extension> {
+        self.builder.extensions()
+    }
+
+    fn build(&mut self, setup: &Setup) -> Result<Box<dyn System>, Fault> {
+        self.prepare(setup)?;
         self.builder.build(setup)
+    }
+
+    fn build_dynamic(&mut self, setup: &Setup) -> Result<Box<dyn System>, Fault> {
+        self.prepare(setup)?;
+        self.builder.build_dynamic(setup)
     }
 
     fn build_live(&mut self, setup: &Setup) -> Result<Box<dyn System>, Fault> {
@@ -108,5 +120,9 @@ impl Builder for Halted {
 
     fn build(&mut self, _setup: &Setup) -> Result<Box<dyn System>, Fault> {
         Err(Fault::Unsupported(self.because.clone()))
+    }
+
+    fn build_dynamic(&mut self, setup: &Setup) -> Result<Box<dyn System>, Fault> {
+        self.build(setup)
     }
 }

@@ -21,6 +21,9 @@ pub struct Item {
 const GROUPS: &[(&str, &str)] = &[
     ("KE", "elections of the quorum"),
     ("KH", "commits and high watermarks of the quorum"),
+    ("KP", "pre-vote"),
+    ("KS", "snapshots"),
+    ("KV", "voter changes"),
     ("LV", "Raft libraries that run their own timers"),
     ("DT", "divergence and truncation"),
     ("FE", "fencing"),

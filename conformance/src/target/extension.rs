@@ -20,12 +20,23 @@ pub enum Extension {
     Steady,
     /// [`Live::transfer`](super::live::Live::transfer). It is used only together with `Steady`.
     LeaderTransfer,
+    /// [`Voters`](super::voters::Voters): voters are added and removed one at a time, and a voter set counts as soon as it is in the log.
+    VoterChanges,
+    /// [`Quorum::snapshot`](super::Quorum::snapshot).
+    Snapshots,
 }
 
 impl Extension {
     /// All.
-    pub const ALL: &[Self] =
-        &[Self::Live, Self::LinearizableReads, Self::KafkaProtocol, Self::Steady, Self::LeaderTransfer];
+    pub const ALL: &[Self] = &[
+        Self::Live,
+        Self::LinearizableReads,
+        Self::KafkaProtocol,
+        Self::Steady,
+        Self::LeaderTransfer,
+        Self::VoterChanges,
+        Self::Snapshots,
+    ];
 
     /// The one with this name.
     pub fn named(word: &str) -> Option<Self> {
@@ -40,6 +51,8 @@ impl Extension {
             Self::KafkaProtocol => "kafka-protocol",
             Self::Steady => "steady",
             Self::LeaderTransfer => "leader-transfer",
+            Self::VoterChanges => "voter-changes",
+            Self::Snapshots => "snapshots",
         }
     }
 }

@@ -11,6 +11,7 @@
 //! | [`Messages`] | what is under way; one arrives, is lost, arrives twice |
 //! | [`Quorum`] | a record is given to a node, a leader gives up; what a node is, and what is in its log |
 //! | [`Live`](live::Live) | a library that runs its own timers: proposals, and what each node has applied |
+//! | [`Voters`](voters::Voters) | a voter is added or removed; the voter sets of a node |
 //! | [`Events`] | what nodes write down of their own steps |
 //! | [`Probes`](probe::Probes) | a crafted request goes to a node, and is answered |
 //! | [`Servers`](ensemble::Servers), [`Sessions`](ensemble::Sessions), [`Candidates`](ensemble::Candidates), [`Lines`](ensemble::Lines) | of a coordination service |
@@ -32,6 +33,7 @@ pub mod live;
 pub mod model;
 pub mod probe;
 pub mod reference;
+pub mod voters;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -96,7 +98,7 @@ pub struct Setup {
     /// The servers of a coordination service, all of them to be up, without nodes that clients have made. The last of them that votes leads.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub ensemble: Vec<Member>,
-    /// Those of them that have no vote ([`Capability::Observers`]).
+    /// Those of them that have no vote ([`Capability::Observers`]). In a quorum or cluster whose voters change, the nodes that are not voters at first.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub observers: Vec<Member>,
     /// The only ones of them that are controllers; none if all are ([`Capability::BrokersAlone`]).
@@ -148,6 +150,14 @@ pub trait Builder {
     /// As [`build`](Self::build).
     fn build_live(&mut self, setup: &Setup) -> Result<Box<dyn System>, Fault> {
         self.build(setup)
+    }
+
+    /// A fresh quorum or cluster whose voters can change ([`Extension::VoterChanges`]). All nodes but [`Setup::observers`] are its first voters.
+    ///
+    /// # Errors
+    /// As [`build`](Self::build).
+    fn build_dynamic(&mut self, _setup: &Setup) -> Result<Box<dyn System>, Fault> {
+        Err(Fault::Unsupported("voters that change".to_owned()))
     }
 
     /// What its systems can do beyond [`capabilities`](Self::capabilities).
@@ -206,6 +216,11 @@ pub trait System {
 
     /// See [`live::Live`].
     fn live(&mut self) -> Option<&mut dyn live::Live> {
+        None
+    }
+
+    /// See [`voters::Voters`].
+    fn voters(&mut self) -> Option<&mut dyn voters::Voters> {
         None
     }
 
@@ -389,6 +404,14 @@ pub trait Quorum {
     /// # Errors
     /// See [`Fault`].
     fn view(&mut self, node: Member) -> Result<Option<NodeView>, Fault>;
+
+    /// The node takes a snapshot of what it has applied, and discards its log before that ([`Extension::Snapshots`]).
+    ///
+    /// # Errors
+    /// See [`Fault`].
+    fn snapshot(&mut self, _node: Member) -> Result<(), Fault> {
+        Err(Fault::Unsupported("snapshots on request".to_owned()))
+    }
 
     /// How far a node has got with its records, where that is told; nothing of one that is down.
     ///

@@ -328,6 +328,9 @@ impl Planner<'_> {
                 self.leaderless = false;
                 self.push(step, line, Leave { elects: true, ..Leave::default() }, moment);
             }
+            Step::Configure { .. } if step.voter_step().is_some() => {
+                return Err(format!("line {line}: {step}: the model has no voters"));
+            }
             Step::Configure { .. } if step.usage().is_some() => {
                 return Err(format!("line {line}: {step}: the model has no retries, groups or lookups"));
             }

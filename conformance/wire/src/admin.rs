@@ -35,7 +35,7 @@ use crate::wire::{Silence, Wire};
 const CHANGE: Duration = Duration::from_secs(20);
 
 /// How long brokers may take over one attempt at it.
-const ATTEMPT: Duration = Duration::from_secs(8);
+pub(crate) const ATTEMPT: Duration = Duration::from_secs(8);
 
 /// A topic's configuration, and that a value is set.
 const TOPIC_RESOURCE: i8 = 2;
@@ -54,7 +54,7 @@ const NOT_OFFERED: [ErrorCode; 8] = [
 ];
 
 /// Nothing, or the refusal that this code is.
-fn check(code: i16, message: Option<Str>) -> Result<(), Refusal> {
+pub(crate) fn check(code: i16, message: Option<Str>) -> Result<(), Refusal> {
     match ErrorCode(code) {
         ErrorCode::NONE => Ok(()),
         code => Err(Refusal { code, message: message.map(|text| text.to_string()).unwrap_or_default() }),
@@ -62,7 +62,7 @@ fn check(code: i16, message: Option<Str>) -> Result<(), Refusal> {
 }
 
 /// An error of the protocol.
-struct Refusal {
+pub(crate) struct Refusal {
     code: ErrorCode,
     message: String,
 }
@@ -73,7 +73,7 @@ impl Refusal {
         matches!(self.code, ErrorCode::NOT_CONTROLLER | ErrorCode::BROKER_NOT_AVAILABLE)
     }
 
-    fn fault(self) -> Fault {
+    pub(crate) fn fault(self) -> Fault {
         let Self { code, message } = self;
         let text = if message.is_empty() { name(code) } else { format!("{}: {message}", name(code)) };
         match code {

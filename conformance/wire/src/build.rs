@@ -6,12 +6,13 @@ use std::sync::Arc;
 use highwater_client::{ClientError, ClusterConfig, Connection};
 use highwater_conformance::scenario::Member;
 use highwater_conformance::target::cluster::{Acks, Clients, Partitions, Topic};
-use highwater_conformance::target::{Builder, Capability, Fault, Lifecycle, Setup, System};
+use highwater_conformance::target::{Builder, Capability, Extension, Fault, Lifecycle, Setup, System};
 use highwater_wire::Str;
 use highwater_wire::messages::describe_quorum::response::Node;
 use highwater_wire::messages::{ApiVersionsRequest, MetadataRequest};
 
-use crate::nodes::Nodes;
+use crate::launch::file::Feature;
+use crate::nodes::{Nodes, Plan};
 use crate::settings::ClientSettings;
 use crate::starter::Starter;
 use crate::system::{Cluster, Kept};
@@ -102,6 +103,16 @@ impl Started {
     }
 }
 
+fn ids_of(setup: &Setup) -> Result<Vec<i32>, Fault> {
+    is_cluster(setup)?;
+    let mut ids: Vec<i32> = setup.cluster.iter().map(|member| i32::from(member.0)).collect();
+    ids.sort_unstable();
+    if !(1..).zip(&ids).all(|(number, id)| number == *id) {
+        return Err(Fault::Unsupported(format!("nodes {ids:?}: they must be named n1, n2, … with no gaps")));
+    }
+    Ok(ids)
+}
+
 fn serving(nodes: Nodes, kept: Kept) -> Result<Cluster, Fault> {
     let mut cluster = Cluster::new(Wire::new(&nodes.places()), Some(nodes), kept)?;
     cluster.serve()?;
@@ -119,15 +130,31 @@ impl Builder for Started {
         all
     }
 
+    fn extensions(&self) -> BTreeSet<Extension> {
+        self.starter
+            .launch
+            .has(Feature::VoterChanges)
+            .then_some(Extension::VoterChanges)
+            .into_iter()
+            .collect()
+    }
+
+    /// Its nodes serve one scenario only.
+    fn build_dynamic(&mut self, setup: &Setup) -> Result<Box<dyn System>, Fault> {
+        let ids = ids_of(setup)?;
+        let (clients, config) = ClientSettings::split(setup)?;
+        let config = self.starter.launch.admit(ids.len(), config)?;
+        // Two clusters at once would need the same addresses.
+        self.kept.borrow_mut().take();
+        let plan = Plan { is_dynamic: true, ..self.starter.plan(&ids, &config) };
+        let mut cluster = self.starter.start_as(&plan, |nodes| serving(nodes, Kept::default()))?;
+        let voters = setup.cluster.iter().filter(|node| !setup.observers.contains(node));
+        cluster.establish(&voters.copied().collect::<Vec<_>>())?;
+        Ok(Box::new(cluster.with_clients(clients)))
+    }
+
     fn build(&mut self, setup: &Setup) -> Result<Box<dyn System>, Fault> {
-        is_cluster(setup)?;
-        let mut ids: Vec<i32> = setup.cluster.iter().map(|member| i32::from(member.0)).collect();
-        ids.sort_unstable();
-        if !(1..).zip(&ids).all(|(number, id)| number == *id) {
-            return Err(Fault::Unsupported(format!(
-                "nodes {ids:?}: they must be named n1, n2, … with no gaps"
-            )));
-        }
+        let ids = ids_of(setup)?;
         let (clients, config) = ClientSettings::split(setup)?;
         let config = self.starter.launch.admit(ids.len(), config)?;
         let cluster = match self.again(&ids, &config) {

@@ -58,6 +58,7 @@ mod settings;
 mod starter;
 mod system;
 mod trailing;
+mod voters;
 mod wire;
 
 pub use adapted::Adapted;

@@ -26,6 +26,9 @@ impl Wire {
         topics: &BTreeMap<String, String>,
         step: &Step,
     ) -> Result<(), Fault> {
+        if step.voter_step().is_some() {
+            return self.needs(Api::DescribeQuorum, 2);
+        }
         self.offers_placement(step)?;
         if let Some(usage) = step.usage() {
             let apis: &[Api] = match usage.action {

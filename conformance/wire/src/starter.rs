@@ -37,13 +37,13 @@ impl Starter {
         all
     }
 
-    fn plan<'a>(&self, ids: &'a [i32], settings: &'a BTreeMap<String, String>) -> Plan<'a> {
+    pub(crate) fn plan<'a>(&self, ids: &'a [i32], settings: &'a BTreeMap<String, String>) -> Plan<'a> {
         let java_class_option = match self.launch.class_archive.as_ref().filter(|archive| archive.is_file()) {
             // Java ignores an archive of other jars, or of another Java.
             Some(archive) => format!("-XX:SharedArchiveFile={}", archive.display()),
             None => "-Xshare:auto".to_owned(),
         };
-        Plan { ids, settings, method: self.method.clone().ok(), java_class_option }
+        Plan { ids, settings, method: self.method.clone().ok(), java_class_option, is_dynamic: false }
     }
 
     /// Sets nodes up, and leaves them down.
@@ -58,8 +58,16 @@ impl Starter {
         settings: &BTreeMap<String, String>,
         serve: impl Fn(Nodes) -> Result<T, Fault>,
     ) -> Result<T, Fault> {
-        let plan = self.plan(ids, settings);
-        let attempt = || Nodes::launch(&self.launch, &self.cache, &plan).and_then(&serve);
+        self.start_as(&self.plan(ids, settings), serve)
+    }
+
+    /// Starts the nodes of this plan, and lets `serve` wait for them.
+    pub(crate) fn start_as<T>(
+        &self,
+        plan: &Plan<'_>,
+        serve: impl Fn(Nodes) -> Result<T, Fault>,
+    ) -> Result<T, Fault> {
+        let attempt = || Nodes::launch(&self.launch, &self.cache, plan).and_then(&serve);
         match attempt() {
             // Another program can take a port after it was picked.
             Err(Fault::Broken(why)) if tells_of_taken_port(&why) => attempt(),
@@ -84,6 +92,7 @@ impl Starter {
             ids: &self.launch.fewest_ids(),
             settings: &BTreeMap::new(),
             method: None,
+            is_dynamic: false,
             java_class_option: format!("-XX:ArchiveClassesAtExit={}", recorded.display()),
         };
         exercise(Nodes::launch(&self.launch, &self.cache, &plan)?)?;

@@ -11,6 +11,7 @@ use highwater_conformance::target::cluster::{
     Acks, Clients, Clock, Election, Links, PartitionView, Partitions, Pauses, ReplicaView, Topic,
 };
 use highwater_conformance::target::probe::{Answer, Landmark, Probes, Question};
+use highwater_conformance::target::voters::Voters;
 use highwater_conformance::target::{Fault, Lifecycle, System};
 use tokio::runtime::Runtime;
 
@@ -127,6 +128,12 @@ impl Cluster {
         Ok(awake?.into_iter().filter(|(_, awake)| *awake).map(|(node, _)| node).collect())
     }
 
+    /// Where the other nodes reach a node's controller.
+    pub(crate) fn advertised_controller(&self, node: Member) -> Result<(String, u16), Fault> {
+        let place = self.nodes.as_ref().and_then(|nodes| nodes.advertised(node.0.into(), "controller"));
+        place.ok_or_else(|| Fault::Unsupported(format!("{node} has no controller address")))
+    }
+
     /// What a topic is really called. One that the scenario did not make has its own name.
     pub(crate) fn real(&self, topic: &str) -> String {
         self.topics.get(topic).cloned().unwrap_or_else(|| topic.to_owned())
@@ -209,6 +216,10 @@ impl System for Cluster {
 
     fn pauses(&mut self) -> Option<&mut dyn Pauses> {
         if self.has_faults() { Some(self) } else { None }
+    }
+
+    fn voters(&mut self) -> Option<&mut dyn Voters> {
+        Some(self)
     }
 
     fn probes(&mut self) -> Option<&mut dyn Probes> {

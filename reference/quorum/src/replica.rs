@@ -6,7 +6,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use highwater_core::batch::{self, BatchBuilder};
 use highwater_core::quorum::{
-    self, ChangeError, Membership, Quorum, ReplicaKey, Request, Rules, SnapshotId, VoterChange,
+    self, ChangeError, Membership, Quorum, ReplicaKey, Request, Rules, SnapshotId, VoterChange, reconfig,
 };
 use highwater_core::{Dice, Epoch, Instant, NO_EPOCH, NodeId, Offset, Token, Uuid};
 use highwater_log::disk::Disk;
@@ -114,7 +114,7 @@ impl<D: Disk, S: StateMachine> Replica<D, S> {
     /// If the disk is unformatted, belongs to another member, is damaged, or does not match the settings. The
     /// message says how to fix it.
     pub fn open(config: Config, disk: D, blank: S, seed: u64, now: Instant) -> Result<Self, OpenError> {
-        Self::open_under(Rules::default(), config, disk, blank, seed, now)
+        Self::open_under(Default::default(), config, disk, blank, seed, now)
     }
 
     /// The same with modified protocol rules, for the suite's own tests.
@@ -130,11 +130,27 @@ impl<D: Disk, S: StateMachine> Replica<D, S> {
         seed: u64,
         now: Instant,
     ) -> Result<Self, OpenError> {
+        Self::open_under((rules, reconfig::Rules::default()), config, disk, blank, seed, now)
+    }
+
+    /// As [`Replica::open_flawed`], with the rules of voter changes too.
+    ///
+    /// # Errors
+    /// As [`Replica::open`].
+    #[cfg(feature = "flaws")]
+    pub fn open_with_rules(
+        rules: (Rules, reconfig::Rules),
+        config: Config,
+        disk: D,
+        blank: S,
+        seed: u64,
+        now: Instant,
+    ) -> Result<Self, OpenError> {
         Self::open_under(rules, config, disk, blank, seed, now)
     }
 
     fn open_under(
-        rules: Rules,
+        (rules, reconfig_rules): (Rules, reconfig::Rules),
         config: Config,
         disk: D,
         blank: S,
@@ -163,6 +179,7 @@ impl<D: Disk, S: StateMachine> Replica<D, S> {
         let view = log.view().clone();
         let core = config.of_core(directory_id);
         let mut membership = Membership::default();
+        membership.rules = reconfig_rules;
         membership.history = voter_history(&disk, &log, latest)?;
         membership.contacts =
             config.voters.iter().map(|voter| voter.id).filter(|id| *id != config.id).collect();
@@ -220,6 +237,11 @@ impl<D: Disk, S: StateMachine> Replica<D, S> {
             Ok(())
         });
         result
+    }
+
+    /// Takes a snapshot of what is applied, and discards the log before it. Does nothing if the latest snapshot is up to date.
+    pub fn snapshot(&mut self, now: Instant) {
+        self.step(now, |replica| replica.take_snapshot().map(drop));
     }
 
     /// Advances time, and fires the timers that are due.
@@ -443,7 +465,7 @@ impl<D: Disk, S: StateMachine> Replica<D, S> {
                 self.carry_out(left)?;
             }
             self.apply_committed()?;
-            if !self.take_snapshot_if_due()? {
+            if !self.log.snapshot_is_due() || !self.take_snapshot()? {
                 return Ok(());
             }
         }
@@ -566,9 +588,10 @@ impl<D: Disk, S: StateMachine> Replica<D, S> {
         Ok(())
     }
 
-    fn take_snapshot_if_due(&mut self) -> Result<bool, Fatal> {
+    /// Whether one was taken.
+    fn take_snapshot(&mut self) -> Result<bool, Fatal> {
         let known = self.log.core().snapshot().map_or(0, |snapshot| snapshot.end);
-        if !self.log.snapshot_is_due() || self.applied <= known {
+        if self.applied <= known {
             return Ok(false);
         }
         let mut state = Vec::new();

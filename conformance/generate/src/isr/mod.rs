@@ -14,19 +14,15 @@ use highwater_model::isr::{Action, Bounds, Election, Isr, Rules, State};
 use rustc_hash::FxHashSet;
 use stateright::Model;
 
+use crate::walk::shortest_walks;
+
 /// Replicas, `min.insync.replicas`, and whether elections may be unclean. The model has room for three replicas.
 const SHAPES: [(u8, u8, bool); 7] =
     [(3, 2, false), (2, 2, false), (2, 1, false), (2, 1, true), (3, 3, false), (3, 1, false), (1, 1, false)];
 /// The search of one shape stops at this many states.
 const STATES_MAX: usize = 300_000;
 
-/// One step of the model.
-#[derive(Clone, Copy)]
-struct Transition {
-    before: State,
-    action: Action,
-    after: State,
-}
+type Transition = crate::walk::Transition<State, Action>;
 
 /// Generates the set.
 pub(crate) fn generate() -> Result<Set, String> {
@@ -88,31 +84,21 @@ fn can_be_caused(state: &State, action: Action, enabled: &[Action]) -> bool {
 
 /// A shortest walk to each class, breadth first.
 fn walks(model: &Isr) -> Vec<Vec<Transition>> {
-    let mut states: Vec<(State, Option<(usize, Action)>)> =
-        model.init_states().into_iter().map(|state| (state, None)).collect();
-    let mut seen: FxHashSet<State> = states.iter().map(|(state, _)| *state).collect();
-    let (mut classes, mut walks, mut enabled) = (FxHashSet::default(), Vec::new(), Vec::new());
-    for place in 0..STATES_MAX {
-        let Some(&(before, _)) = states.get(place) else { break };
-        enabled.clear();
-        model.actions(&before, &mut enabled);
-        for &action in enabled.iter().filter(|action| can_be_caused(&before, **action, &enabled)) {
-            let Some(after) = model.next_state(&before, action) else { continue };
-            let (step, known) = (Transition { before, action, after }, classes.len());
-            classes.extend(label::classes(&model.bounds(), &step));
-            if classes.len() > known {
-                let (mut walk, mut at) = (vec![step], place);
-                while let (after, Some((parent, action))) = states[at] {
-                    walk.push(Transition { before: states[parent].0, action, after });
-                    at = parent;
-                }
-                walk.reverse();
-                walks.push(walk);
-            }
-            if states.len() < STATES_MAX && seen.insert(after) {
-                states.push((after, Some((place, action))));
-            }
-        }
-    }
-    walks
+    let enabled = |state: &State, actions: &mut Vec<Action>| {
+        let mut all = Vec::new();
+        model.actions(state, &mut all);
+        actions.extend(all.iter().filter(|action| can_be_caused(state, **action, &all)));
+    };
+    let mut classes = FxHashSet::default();
+    shortest_walks(
+        model,
+        STATES_MAX,
+        enabled,
+        |state| *state,
+        |step| {
+            let known = classes.len();
+            classes.extend(label::classes(&model.bounds(), step));
+            classes.len() > known
+        },
+    )
 }

@@ -17,7 +17,8 @@ use crate::target::{Builder, Capability};
 fn trace(scenario: &Scenario, builder: &mut dyn Builder) -> Option<Trace> {
     let played = unjudged::play(scenario, builder, 1);
     let was_played = matches!(played.verdict, Verdict::Pass | Verdict::Fail(_));
-    (was_played && !scenario.quorum.is_empty()).then(|| Trace {
+    // The model `kraft` has fixed voters and no snapshots.
+    (was_played && !scenario.quorum.is_empty() && scenario.needed_extensions().is_empty()).then(|| Trace {
         quorum: scenario.quorum.clone(),
         pre_vote: scenario.pre_vote == Some(true),
         push: builder.capabilities().contains(&Capability::Push),

@@ -3,6 +3,7 @@
 use std::cmp::Ordering;
 use std::collections::BTreeMap;
 
+use crate::explore::voters;
 use crate::play::Session;
 use crate::play::judge::{Seen, Stamp, Transition, Trigger};
 use crate::scenario::{Kind, Member, Role};
@@ -94,6 +95,13 @@ impl Coverage {
 
     fn transition(&mut self, step: &Transition, voters: usize, steps: usize) {
         let Transition { node, trigger, before, after, answers } = step;
+        for class in voters::classes_of(step) {
+            self.classes.entry(class).or_insert(steps);
+        }
+        // Where voters change, the search goes by those classes alone.
+        if after.membership.is_some() {
+            return;
+        }
         let mut reach = |class: String| {
             self.classes.entry(class).or_insert(steps);
         };
@@ -146,7 +154,8 @@ impl Coverage {
         let mut parts = vec![u64::MAX - nodes.len() as u64];
         for (node, state) in &nodes {
             let (epochs, log) = (state.epoch.cmp(&best.epoch) as i64 + 1, logs(state, best));
-            parts.push(u64::from(state.role == Role::Leader) << 8 | (epochs as u64) << 4 | log as u64);
+            let part = u64::from(state.role == Role::Leader) << 8 | (epochs as u64) << 4 | log as u64;
+            parts.push(part ^ voters::shape(state));
             // A former leader whose entries were overwritten may still remember who held them.
             if let Some(former) = judge.terms_led(*node).find(|former| !former.is_prefix_of(state)) {
                 let holders = nodes.iter().filter(|(_, other)| former.is_prefix_of(other)).count();

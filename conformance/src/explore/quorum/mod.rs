@@ -6,7 +6,10 @@ mod moves;
 
 use std::collections::BTreeSet;
 
+use fastrand::Rng;
+
 use super::domain::{Domain, Extend, Job, Run, UNCHECKED, scenario};
+use super::voters;
 use crate::play::{RECOVERY, Session, Verdict};
 use crate::scenario::{Judge, Kind, Member, Post, Scenario, Step, Who};
 use crate::target::{Builder, Capability};
@@ -90,7 +93,8 @@ impl Domain for Quorums {
         let given = scenario(&job.head, &[&job.before[..], &job.after[..]].concat());
         let session = match Session::open(&given, builder, seed) {
             Ok(session) => session,
-            Err(verdict) => return Run::empty(verdict),
+            // A replay judges the first state only after a step.
+            Err(verdict) => return Run { steps: vec![Step::Heal { node: None }], ..Run::empty(verdict) },
         };
         let mut play = Play { session, coverage: Coverage::default(), steps: Vec::new(), won: Vec::new() };
         let played = play.all(job);
@@ -127,11 +131,39 @@ struct Play {
 impl Play {
     fn all(&mut self, job: &Job) -> Result<(), Verdict> {
         job.before.iter().try_for_each(|step| self.take(step.clone()))?;
-        let mut mover = Mover::new(job.dice, job.extend);
+        if job.head.is_dynamic() {
+            self.move_voters(job)?;
+        } else {
+            self.follow(Mover::new(job.dice, job.extend))?;
+        }
+        job.after.iter().try_for_each(|step| self.take(step.clone()))
+    }
+
+    fn follow(&mut self, mut mover: Mover) -> Result<(), Verdict> {
         while let Some(step) = mover.next(&self.session) {
             self.take(step)?;
         }
-        job.after.iter().try_for_each(|step| self.take(step.clone()))
+        Ok(())
+    }
+
+    /// The moves of voter changes, with the faults of single messages in between.
+    fn move_voters(&mut self, job: &Job) -> Result<(), Verdict> {
+        let mut rng = Rng::with_seed(job.dice);
+        let moves = match job.extend {
+            Extend::No => 0,
+            Extend::Little => rng.u32(1..=3),
+            Extend::Much => rng.u32(3..=14),
+        };
+        for _ in 0..moves {
+            if rng.u8(..6) == 0 {
+                self.follow(Mover::new(rng.u64(..), Extend::Little))?;
+            } else {
+                voters::next_move(&self.session, &mut rng)
+                    .into_iter()
+                    .try_for_each(|step| self.take(step))?;
+            }
+        }
+        Ok(())
     }
 
     fn take(&mut self, mut step: Step) -> Result<(), Verdict> {

@@ -20,6 +20,7 @@ mod settle;
 mod steps;
 #[cfg(test)]
 mod tests;
+mod voters;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;

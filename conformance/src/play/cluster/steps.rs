@@ -21,6 +21,9 @@ impl Player {
             }
             return Ok(());
         }
+        if let Some(step) = step.voter_step() {
+            return self.perform_on_voters(&step);
+        }
         if let Some(usage) = step.usage() {
             return self.apply(&usage);
         }

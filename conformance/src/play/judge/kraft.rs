@@ -17,7 +17,7 @@ impl StepJudge {
                 if leads_on
                     && self.can(Capability::CheckQuorum)
                     && self.nodes[node].checked == Some(after.epoch)
-                    && !self.is_majority(answers + 1) =>
+                    && !self.is_majority_with(after, *answers) =>
             {
                 return broken(
                     "kraft/check-quorum/1",
@@ -28,7 +28,12 @@ impl StepJudge {
             _ => {}
         }
         if self.is_wiped(*node) && self.can(Capability::DirectoryIds) {
-            if after.voted.is_some() || matches!(after.role, Role::Candidate | Role::Leader) {
+            let was_added = self
+                .ledger
+                .as_ref()
+                .zip(after.membership.as_ref())
+                .is_some_and(|(ledger, own)| ledger.ever_lists(own.me));
+            if !was_added && (after.voted.is_some() || matches!(after.role, Role::Candidate | Role::Leader)) {
                 return broken(
                     "kraft/epoch/3",
                     found(),
@@ -58,7 +63,7 @@ impl StepJudge {
         if self.pre_vote
             && after.role == Role::Candidate
             && after.epoch > before.epoch
-            && !self.is_majority(answers + 1)
+            && !self.is_majority_with(after, *answers)
         {
             return broken("kraft/prevote/1", found(), "a new epoch only after pre-votes from a majority");
         }
@@ -103,8 +108,11 @@ impl StepJudge {
             };
         }
         let is_news = epoch > before.epoch;
+        // Where voters change, an observer may be a voter without knowing it (`kraft/voters/6`).
+        let is_idle_observer =
+            before.membership.is_some() && before.role == Role::Observer && before.leader.is_none();
         let is_free = is_news
-            || before.role == Role::Unattached
+            || (before.role == Role::Unattached || is_idle_observer)
                 && before.voted.is_none()
                 && !self.leaders.contains_key(&epoch);
         let deserves = stamp.sender.tail().zip(before.tail()).is_some_and(|(theirs, mine)| theirs >= mine);

@@ -2,12 +2,14 @@
 //!
 //! Messages are opaque. The judge keeps every state that each node was seen in, and stamps each message with its sender's state when it
 //! first appears. A message cannot tell more than its sender has been through by then, which bounds what the receiver can know.
-//! `safety` has the rules for every design, `kraft` those for targets that declare KRaft's. `specs/search/quorums.md` lists them.
+//! `safety` has the rules for every design, `kraft` those for targets that declare KRaft's, `voters` those for voter changes.
+//! `specs/search/quorums.md` lists them.
 
 mod kraft;
 mod safety;
 #[cfg(test)]
 mod tests;
+mod voters;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Deref;
@@ -18,7 +20,9 @@ use super::invariant::{Broken, broken};
 use super::steps::post_of;
 use crate::scenario::{Kind, Member, Post, Role};
 use crate::target::design::Design;
+use crate::target::voters::VoterView;
 use crate::target::{Capability, Entry, Envelope, NodeView};
+pub(crate) use voters::{Ledger, Membership};
 
 /// A state of a node.
 #[derive(Debug)]
@@ -30,6 +34,8 @@ pub(crate) struct Seen {
     pub(crate) prospective: bool,
     /// Whether it is the first state after a restart.
     pub(crate) restarted: bool,
+    /// Where voters change.
+    pub(crate) membership: Option<Membership>,
 }
 
 impl Deref for Seen {
@@ -56,11 +62,12 @@ impl Seen {
             && self.log.last().is_none_or(|last| other.holds(self.log_end() - 1, last))
     }
 
-    /// Last epoch and end offset, as votes compare logs. Unknown if a snapshot has replaced the whole log.
+    /// Last epoch and end offset, as votes compare logs. With fixed voters, unknown if a snapshot has replaced the whole log.
     pub(crate) fn tail(&self) -> Option<(u64, u64)> {
         match self.log.last() {
             Some(last) => Some((last.epoch, self.log_end())),
-            None => (self.log_start == 0).then_some((0, 0)),
+            None if self.log_start == 0 => Some((0, 0)),
+            None => Some((self.membership.as_ref()?.base_epoch?, self.log_start)),
         }
     }
 }
@@ -104,7 +111,7 @@ pub(crate) struct Transition {
     pub(crate) trigger: Trigger,
     pub(crate) before: Rc<Seen>,
     pub(crate) after: Rc<Seen>,
-    /// How many other nodes have answered it since its timer last ran out or its role changed.
+    /// How many other voters have answered it since its timer last ran out or its role changed.
     pub(crate) answers: usize,
 }
 
@@ -115,6 +122,8 @@ struct Node {
     down: bool,
     /// The look at which it first lost its disk.
     wiped: Option<usize>,
+    /// How many disks it has lost.
+    disk: u8,
     /// For each other node, when the latest state of it began from which a message has arrived here.
     heard: BTreeMap<Member, usize>,
     /// See [`Transition::answers`].
@@ -150,6 +159,10 @@ pub(crate) struct StepJudge {
     pub(super) blind: bool,
     /// Whether a node has stopped showing its vote within an epoch. That is safe only if it votes for nobody else.
     pub(super) vote_gone: bool,
+    /// The voter sets so far, where voters change.
+    pub(crate) ledger: Option<Ledger>,
+    /// What each node last reported of them.
+    pub(super) reported: BTreeMap<Member, Rc<VoterView>>,
     /// The steps so far, for coverage.
     pub(crate) transitions: Vec<Transition>,
 }
@@ -161,6 +174,10 @@ impl StepJudge {
 
     pub(crate) fn can(&self, capability: Capability) -> bool {
         self.can.contains(&capability)
+    }
+
+    pub(crate) fn has_pre_vote(&self) -> bool {
+        self.pre_vote
     }
 
     /// Whether the target answers KIP-595's requests, and so is held to KRaft's own rules.
@@ -202,11 +219,19 @@ impl StepJudge {
     pub(super) fn wipe(&mut self, member: Member) {
         let node = self.nodes.entry(member).or_default();
         node.wiped.get_or_insert(self.looks + 1);
+        node.disk = node.disk.saturating_add(1);
         (node.down, node.vote, node.acknowledged) = (true, None, None);
     }
 
-    fn is_majority(&self, count: usize) -> bool {
-        2 * count > self.nodes.len()
+    /// How many voters there are for a node in this state.
+    fn voter_count(&self, state: &Seen) -> usize {
+        state.membership.as_ref().map_or(self.nodes.len(), |membership| membership.voters().len())
+    }
+
+    /// Whether so many other voters and the node itself, if it is a voter, are a majority.
+    fn is_majority_with(&self, state: &Seen, others: usize) -> bool {
+        let own = state.membership.as_ref().is_none_or(Membership::is_voter);
+        2 * (others + usize::from(own)) > self.voter_count(state)
     }
 
     /// Takes in what `input` has led to.
@@ -276,14 +301,27 @@ impl StepJudge {
         let same =
             before.as_ref().is_some_and(|before| before.prospective == prospective && before.view == *view);
         if restarted || !same {
-            node.states.push(Rc::new(Seen { view: view.clone(), since: self.looks, prospective, restarted }));
+            let reported = self.ledger.as_ref().zip(self.reported.get(&member));
+            let membership =
+                reported.map(|(ledger, voters)| ledger.membership(member, node.disk, view, voters));
+            node.states.push(Rc::new(Seen {
+                view: view.clone(),
+                since: self.looks,
+                prospective,
+                restarted,
+                membership,
+            }));
         } else if matches!(trigger, Trigger::Other) {
             return None;
         }
         let after = Rc::clone(node.states.last()?);
         let before = before.unwrap_or_else(|| Rc::clone(&after));
         let trigger = if restarted { Trigger::Restart } else { trigger };
-        Some(Transition { node: member, trigger, before, after, answers: node.answered.len() })
+        let votes = |other: &&Member| {
+            before.membership.as_ref().is_none_or(|membership| membership.lists_node(**other))
+        };
+        let answers = node.answered.iter().filter(votes).count();
+        Some(Transition { node: member, trigger, before, after, answers })
     }
 
     fn remember(&mut self, Transition { node: member, trigger, before, after, .. }: &Transition) {
@@ -304,6 +342,9 @@ impl StepJudge {
         }
         self.vote_gone |= before.epoch == after.epoch && before.voted.is_some() && after.voted.is_none();
         self.committed = self.committed.max(after.committed);
+        if let Some(ledger) = &mut self.ledger {
+            ledger.note(after);
+        }
         if let Some(last) = after.log.last() {
             self.entries.entry((after.log_end() - 1, last.epoch)).or_insert_with(|| last.clone());
         }

@@ -2,7 +2,7 @@
 
 use std::rc::Rc;
 
-use super::{Broken, Seen, Stamp, StepJudge, Transition, Trigger, broken};
+use super::{Broken, Membership, Seen, Stamp, StepJudge, Transition, Trigger, broken};
 use crate::play::steps::told;
 use crate::scenario::{Kind, Member, Role};
 use crate::target::Capability;
@@ -13,6 +13,7 @@ impl StepJudge {
         if Rc::ptr_eq(&step.before, &step.after) {
             return Ok(());
         }
+        self.voter_sets(step)?;
         self.voting(step)?;
         self.election(step)?;
         self.commit(step)?;
@@ -35,18 +36,28 @@ impl StepJudge {
         Ok(())
     }
 
-    /// `node`, and the others that were in a state that `counts` before they sent it something that has arrived.
-    fn witnesses(&self, node: Member, counts: impl Fn(&Seen) -> bool) -> Vec<String> {
-        let heard = self.nodes[&node].heard.iter().filter(|(other, until)| {
-            let Some(known) = self.nodes.get(other).filter(|_| **other != node) else { return false };
-            let left = known.wiped.filter(|_| self.can(Capability::DirectoryIds)).unwrap_or(usize::MAX);
-            known
-                .states
-                .iter()
-                .rev()
-                .any(|state| state.since <= **until && state.since < left && counts(state))
+    /// Whether `other` was in a state that `counts` before it sent `node` something that has arrived.
+    pub(super) fn has_heard(&self, node: Member, other: Member, counts: impl Fn(&Seen) -> bool) -> bool {
+        let Some((until, known)) = self.nodes[&node].heard.get(&other).zip(self.nodes.get(&other)) else {
+            return false;
+        };
+        known.states.iter().rev().any(|state| state.since <= *until && counts(state))
+    }
+
+    /// Those of the voters of `node` in the state `own` that may support it: itself, and the others that it has heard from in a state that `counts`.
+    fn witnesses(&self, node: Member, own: &Seen, counts: impl Fn(&Seen) -> bool) -> Vec<String> {
+        let is_voter =
+            |member: Member, state: &Seen| match own.membership.as_ref().zip(state.membership.as_ref()) {
+                Some((own, theirs)) => own.voters().contains(&theirs.me),
+                None => self.nodes[&member]
+                    .wiped
+                    .is_none_or(|left| state.since < left || !self.can(Capability::DirectoryIds)),
+            };
+        let others = self.nodes.keys().copied().filter(|other| {
+            *other != node && self.has_heard(node, *other, |state| is_voter(*other, state) && counts(state))
         });
-        [node].into_iter().chain(heard.map(|(other, _)| *other)).map(|one| one.to_string()).collect()
+        let itself = own.membership.as_ref().is_none_or(Membership::is_voter).then_some(node);
+        itself.into_iter().chain(others).map(|one| one.to_string()).collect()
     }
 
     /// Whether the entry at `offset` is known not to be on the node's disk yet. Taking a snapshot may flush a log unseen.
@@ -95,16 +106,16 @@ impl StepJudge {
             return Ok(());
         }
         let tells = self.can(Capability::Votes);
-        let votes =
-            self.witnesses(*node, |state| state.epoch == epoch && (!tells || state.voted == Some(*node)));
-        if self.is_majority(votes.len()) {
+        let votes = self
+            .witnesses(*node, after, |state| state.epoch == epoch && (!tells || state.voted == Some(*node)));
+        if 2 * votes.len() > self.voter_count(after) {
             return Ok(());
         }
         let found = format!("{node} leading epoch {epoch} with the votes of {} at most", votes.join(" "));
         broken(
             "kraft/vote/5",
             found,
-            &format!("votes of that epoch from more than half of {}", self.nodes.len()),
+            &format!("votes of that epoch from more than half of {}", self.voters_text(after)),
         )
     }
 
@@ -137,9 +148,10 @@ impl StepJudge {
             };
         }
         let acknowledged =
-            self.witnesses(*node, |state| state.epoch == entry.epoch && state.holds(offset, entry));
-        let unflushed = self.is_unflushed(*node, after, offset);
-        let commits = |copies| self.design.commits(copies, self.nodes.len());
+            self.witnesses(*node, after, |state| state.epoch == entry.epoch && state.holds(offset, entry));
+        let unflushed = after.membership.as_ref().is_none_or(Membership::is_voter)
+            && self.is_unflushed(*node, after, offset);
+        let commits = |copies| self.design.commits(copies, self.voter_count(after));
         if unflushed && commits(acknowledged.len()) && !commits(acknowledged.len() - 1) {
             let found = format!("{node} committing offset {offset} with its own copy, which is not flushed");
             return broken("kraft/flush/2", found, "only flushed copies to count");
@@ -149,7 +161,7 @@ impl StepJudge {
         }
         let found =
             format!("{node} committing offset {offset}, acknowledged by {} at most", acknowledged.join(" "));
-        let expected = format!("acknowledgements from more than half of {}", self.nodes.len());
+        let expected = format!("acknowledgements from more than half of {}", self.voters_text(after));
         broken(if leads { "kraft/commit/3" } else { "kraft/commit/5" }, found, &expected)
     }
 

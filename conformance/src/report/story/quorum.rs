@@ -9,7 +9,7 @@ use highwater_model::trace::{Event, LaneView, LogView, Mark, RecordView};
 
 use super::{Told, lane_of};
 use crate::play::{Act, Played};
-use crate::scenario::{Line, Member, Role, Scenario, Step as Does, Who};
+use crate::scenario::{Line, Member, Role, Scenario, Step as Does, VoterRequest, VoterStep, Who};
 use crate::target::{Entry, Envelope, NodeView};
 
 /// A step with more messages than this is told without those of them that only say that there is nothing new.
@@ -69,7 +69,16 @@ fn deeds(members: &[Member], step: &Does) -> Vec<Event> {
             on(*node, Mark::Plain, format!("is given {value}, and must refuse it"))
         }
         Does::Resign { node } => on(*node, Mark::Plain, "is asked to resign".to_owned()),
-        _ => Vec::new(),
+        _ => match step.voter_step() {
+            Some(VoterStep::Add(VoterRequest { voter, at: Some(at), .. })) => {
+                on(at, Mark::Append, format!("is asked to add {voter}"))
+            }
+            Some(VoterStep::Remove(VoterRequest { voter, at: Some(at), .. })) => {
+                on(at, Mark::Append, format!("is asked to remove {voter}"))
+            }
+            Some(VoterStep::Snapshot(node)) => on(node, Mark::Plain, "takes a snapshot".to_owned()),
+            _ => Vec::new(),
+        },
     }
 }
 

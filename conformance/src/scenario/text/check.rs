@@ -32,9 +32,10 @@ pub(in super::super) fn check(scenario: &Scenario) -> Result<(), Wrong> {
     if let (Some(one), Some(other)) = (named.next(), named.next()) {
         return Err((None, format!("found both {one}: and {other}:, expected only one")));
     }
-    if scenario.about() != About::Ensemble && !scenario.observers.is_empty() {
-        return Err((None, "found observers:, which needs ensemble:".to_owned()));
+    if scenario.about() != About::Ensemble && !scenario.is_dynamic() && !scenario.observers.is_empty() {
+        return Err((None, "found observers:, which needs ensemble: or needs: voter-changes".to_owned()));
     }
+    super::voters::check(scenario)?;
     for line in &scenario.steps {
         if !scenario.is_live() && matches!(&line.step, Step::Produce(produce) if produce.topic.is_empty()) {
             return Err((
@@ -57,7 +58,7 @@ pub(in super::super) fn check(scenario: &Scenario) -> Result<(), Wrong> {
     }
 }
 
-fn known(members: &[Member], member: Member) -> Result<(), String> {
+pub(super) fn known(members: &[Member], member: Member) -> Result<(), String> {
     if members.contains(&member) {
         return Ok(());
     }
@@ -298,7 +299,7 @@ impl Step {
             Self::Produce(produce) => produce.to.iter().copied().collect(),
             Self::Configure { .. } => match self.usage() {
                 Some(Usage { action: Action::Send { to, .. }, .. }) => to.into_iter().collect(),
-                _ => Vec::new(),
+                _ => self.voter_step().map_or_else(Vec::new, |step| step.who()),
             },
             Self::Ask(ask) => vec![ask.node],
             Self::Client(Deed::Connect { to: Some(to), .. }) => vec![*to],
@@ -310,6 +311,7 @@ impl Step {
     /// The topic that it names, which has to be there.
     fn topic(&self) -> Option<&str> {
         match self {
+            _ if self.voter_step().is_some() => None,
             Self::Produce(produce) => Some(&produce.topic),
             Self::Elect { topic, .. } | Self::Configure { topic, .. } | Self::Delete { topic } => Some(topic),
             Self::Ask(ask) => ask.question.topic(),
@@ -370,6 +372,9 @@ impl Step {
     fn is_of_clusters(&self) -> bool {
         if let Some(post) = self.post() {
             return !post.kind.is_of(About::Quorum) || matches!(self, Self::Expect(_));
+        }
+        if self.voter_step().is_some() {
+            return false;
         }
         self.topic().is_some()
             || matches!(

@@ -10,6 +10,7 @@ mod probe;
 mod steps;
 #[cfg(test)]
 mod tests;
+mod voters;
 mod words;
 mod write;
 

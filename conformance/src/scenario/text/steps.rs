@@ -2,7 +2,7 @@
 
 use super::super::{About, Expectation, Forged, Kind, Post, Role, Step, Who};
 use super::words::Words;
-use super::{application, cluster, ensemble, probe};
+use super::{application, cluster, ensemble, probe, voters};
 
 /// The words that most steps begin with, each with how it goes on. Its length is part of its type, so [`verbs`] has the rest.
 pub const VERBS: [(&str, &str); 36] = [
@@ -29,10 +29,10 @@ pub const VERBS: [(&str, &str); 36] = [
     (
         "expect",
         "expect NODE [not] leader|follower|candidate|unattached|observer, NODE follows NODE, NODE epoch N, NODE voted NODE|nobody, \
-         NODE log|committed is|has|lacks VALUE…, NODE log epochs N…, logs agree, or no leader; of a cluster: expect TOPIC SIGHT, which are \
+         NODE log|committed is|has|lacks VALUE…, NODE log epochs N…, NODE voters NODE…, logs agree, or no leader; of a cluster: expect TOPIC SIGHT, which are \
          leader NODE, leader not NODE, no leader, led, isr NODE…, isr lacks NODE, elr [NODE…], reads is|has|lacks VALUE…, \
          high-watermark N, log-end N, [at NODE] [for Ns], served, offsets hold, committed OFFSET by GROUP, assigned in GROUP, \
-         expect controller [[not] NODE], expect held KIND NODE -> NODE, or \
+         expect voters NODE…, expect controller [[not] NODE], expect held KIND NODE -> NODE, or \
          expect not held KIND NODE -> NODE [for Ns]; of an ensemble: expect leader [[not] NODE], CLIENT leads|waits, one leads, \
          nobody leads, held KIND CLIENT, woken [CLIENT…], PATH is DATA, PATH missing, PATH children is|has|lacks NAME…, trees agree, \
          accepted-epoch N, current-epoch N, elected NODE, looking, [at NODE] [for Ns], [not] held KIND NODE -> NODE as of a cluster",
@@ -62,14 +62,23 @@ pub const VERBS: [(&str, &str); 36] = [
     ("wipe", "wipe NODE"),
 ];
 
-/// The words of applications and live libraries.
+/// The words of applications, live libraries and voter changes.
 const MORE_VERBS: &[(&str, &str)] = &[
+    (
+        "add-voter",
+        "add-voter NODE at LEADER [refused|anyhow]; in a cluster: add-voter NODE [refused [NAME]|anyhow]",
+    ),
     ("commit", "commit GROUP TOPIC OFFSET"),
     ("join", "join GROUP TOPIC"),
     ("locate", "locate GROUP TOPIC"),
     ("propose", "propose [to NODE] VALUE… [fails|anyhow]"),
+    (
+        "remove-voter",
+        "remove-voter NODE at LEADER [refused|anyhow]; in a cluster: remove-voter NODE [refused [NAME]|anyhow]",
+    ),
     ("retry", "retry TOPIC VALUE…"),
     ("send", "send TOPIC [to NODE] VALUE… [fails|anyhow]"),
+    ("snapshot", "snapshot NODE"),
 ];
 
 /// All words that steps begin with, each with how it goes on.
@@ -101,7 +110,13 @@ fn steps_of(verb: &str, words: &mut Words<'_>, about: About) -> Result<Vec<Step>
     {
         return Ok(vec![step]);
     }
+    if verb == "expect"
+        && let Some(step) = voters::expectation(words)
+    {
+        return Ok(vec![step]);
+    }
     let one = match verb {
+        "add-voter" | "remove-voter" | "snapshot" => voters::step(verb, words)?,
         "kill" => Step::Kill { node: words.who()? },
         "crash" => Step::Crash { node: words.who()? },
         "start" => Step::Start { node: words.who()? },

@@ -9,8 +9,10 @@ use serde_json::Value as Json;
 
 use super::LiveAct;
 use super::protocol::{Act, Outcome};
+use super::voters::VoterAct;
 use crate::target::design::Quirk;
 use crate::target::live::{Status, Timing};
+use crate::target::voters::VoterView;
 use crate::target::{Capability, Extension, Setup};
 
 /// Any request, with its id.
@@ -29,6 +31,11 @@ pub(super) enum Call {
     Brokers,
     /// Like `build`, for an adapter that declares both `quorum` and `live`: the new group runs by its own timers, in simulated time.
     BuildLive(Setup),
+    /// Like `build`, with voters that can change. The nodes in `observers` are not voters at first.
+    BuildDynamic(Setup),
+    /// For voter changes and snapshots.
+    #[serde(untagged)]
+    Voters(VoterAct),
     /// For a library that runs its own timers.
     #[serde(untagged)]
     Live(LiveAct),
@@ -55,6 +62,8 @@ impl Call {
         match self {
             Self::Brokers => "brokers",
             Self::BuildLive(_) => "build-live",
+            Self::BuildDynamic(_) => "build-dynamic",
+            Self::Voters(act) => act.promise().0,
             Self::Live(act) => act.promise().0,
             Self::Act(act) => act.promise().0,
         }
@@ -70,6 +79,8 @@ impl Call {
         match self {
             Self::Brokers => declared(Extension::KafkaProtocol),
             Self::BuildLive(_) => declared(Extension::Live),
+            Self::BuildDynamic(_) => declared(Extension::VoterChanges),
+            Self::Voters(act) => declared(act.promise().1),
             Self::Live(act) => declared(act.promise().1),
             Self::Act(act) => {
                 act.promise().1.iter().find(|one| capabilities.contains(one)).map(|one| one.word())
@@ -80,7 +91,7 @@ impl Call {
     /// How long it may wait before it is answered.
     pub(super) fn takes(&self) -> Duration {
         match self {
-            Self::Brokers | Self::BuildLive(_) => Duration::ZERO,
+            Self::Brokers | Self::BuildLive(_) | Self::BuildDynamic(_) | Self::Voters(_) => Duration::ZERO,
             Self::Live(act) => act.takes(),
             Self::Act(act) => act.takes(),
         }
@@ -126,6 +137,8 @@ pub(super) enum AnyOutcome {
     Status(Status),
     /// Of `steady`.
     Timing(Timing),
+    /// Of `voters`, for a node that is up.
+    Voters(VoterView),
     /// Of `read` and `brokers`.
     List(Vec<String>),
     /// Of every other request.
@@ -142,6 +155,8 @@ mod tests {
         for call in [
             Call::Brokers,
             Call::BuildLive(Setup::default()),
+            Call::BuildDynamic(Setup::default()),
+            Call::Voters(VoterAct::AddVoter { node: Member(1), voter: Member(2) }),
             LiveAct::Status { node: Member(1) }.into(),
             Act::Pending.into(),
         ] {

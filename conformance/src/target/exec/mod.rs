@@ -3,7 +3,7 @@
 //! | part | is |
 //! |---|---|
 //! | [`protocol`] | the lines, as types: `specs/adapter.md` says what they mean, `specs/adapter.schema.json` how they look |
-//! | `ground`, `live`, `cluster`, `ensemble` | the acts of live libraries, of clusters and of coordination services: each as a type, as it is asked for, and as it is answered |
+//! | `ground`, `live`, `voters`, `cluster`, `ensemble` | the acts of live libraries, of voter changes, of clusters and of coordination services: each as a type, as it is asked for, and as it is answered |
 //! | `process` | the process: asked within time limits, ended with all its descendants |
 //! | [`check`](check()) | helps an adapter's author: tries what the adapter promises, step by step |
 //! | [`serve`](serve()) | the other side: a target of the suite, offered by the protocol |
@@ -33,6 +33,7 @@ pub mod protocol;
 mod serve;
 #[cfg(test)]
 mod tests;
+mod voters;
 
 use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex};
@@ -57,6 +58,7 @@ use crate::target::design::{Design, Quirk};
 use crate::target::ensemble::{Candidates, Lines, Servers, Sessions};
 use crate::target::live::Live;
 use crate::target::probe::{Forgeries, Probes};
+use crate::target::voters::Voters;
 use crate::target::{
     Builder, Capability, Envelope, Events, Extension, Fault, Lifecycle, Messages, NodeView, Quorum, Setup,
     System, Timers,
@@ -232,6 +234,10 @@ impl Builder for Adapter {
         self.build_by(setup, live::build(setup, self.hello.capabilities.contains(&Capability::Quorum)))
     }
 
+    fn build_dynamic(&mut self, setup: &Setup) -> Result<Box<dyn System>, Fault> {
+        self.build_by(setup, Call::BuildDynamic(setup.clone()))
+    }
+
     fn design(&self) -> Design {
         Design { declared: self.declared.clone(), ..Design::default() }
     }
@@ -336,6 +342,10 @@ impl System for Remote {
 
     fn live(&mut self) -> Option<&mut dyn Live> {
         self.is_live().then_some(self)
+    }
+
+    fn voters(&mut self) -> Option<&mut dyn Voters> {
+        self.extensions.contains(&Extension::VoterChanges).then_some(self)
     }
 
     fn events(&mut self) -> Option<&mut dyn Events> {
@@ -449,6 +459,10 @@ impl Quorum for Remote {
 
     fn resign(&mut self, node: Member) -> Result<(), Fault> {
         self.ask(Act::Resign { node })
+    }
+
+    fn snapshot(&mut self, node: Member) -> Result<(), Fault> {
+        self.ask(Call::Voters(voters::VoterAct::Snapshot { node }))
     }
 
     fn view(&mut self, node: Member) -> Result<Option<NodeView>, Fault> {

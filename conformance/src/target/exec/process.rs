@@ -237,7 +237,7 @@ impl Process {
         }
         let within = match &call {
             Call::Act(Act::Bye) => self.limits.bye,
-            Call::BuildLive(_) => self.limits.hello,
+            Call::BuildLive(_) | Call::BuildDynamic(_) => self.limits.hello,
             Call::Act(act) if act.is_slow() => self.limits.hello,
             _ => self.limits.answer + call.takes(),
         };

@@ -73,7 +73,13 @@ impl Server<'_> {
         match (call, &mut self.system) {
             (Call::Act(act), _) => self.answer(act),
             (Call::BuildLive(setup), _) => self.build(&setup, |builder| builder.build_live(&setup)),
+            (Call::BuildDynamic(setup), _) => self.build(&setup, |builder| builder.build_dynamic(&setup)),
             (Call::Live(act), Some(system)) => act.answer(system.as_mut()),
+            (Call::Voters(act), Some(system)) => {
+                let answer = act.answer(system.as_mut())?;
+                self.write_down(&Cause::Other, None)?;
+                Ok(answer)
+            }
             (call, _) => Err(missing(call.word())),
         }
     }

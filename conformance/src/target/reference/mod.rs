@@ -23,7 +23,7 @@ pub use cluster::ReferenceCluster;
 pub use ensemble::ReferenceEnsemble;
 pub use quorum::ReferenceQuorum;
 
-use super::{Builder, Capability, Fault, Setup, System};
+use super::{Builder, Capability, Extension, Fault, Setup, System};
 
 /// The clause, what was found and what was expected, if a rule is broken.
 type Check = Result<(), String>;
@@ -49,6 +49,14 @@ impl Default for Reference {
     }
 }
 
+/// A core's rules with this flaw, if it is one of that core's.
+#[cfg(feature = "flaws")]
+fn flawed<R: Default>(flaws: &[highwater_core::Flaw<R>], id: &str) -> R {
+    let mut rules = R::default();
+    flaws.iter().filter(|flaw| flaw.id == id).for_each(|flaw| (flaw.change)(&mut rules));
+    rules
+}
+
 #[cfg(feature = "flaws")]
 impl Reference {
     /// The reference with a flaw. What has none of this id is not looked for it: the scenario is skipped.
@@ -57,15 +65,11 @@ impl Reference {
     /// If it has no flaw of this id.
     pub fn with_flaw(id: &str) -> Result<Self, String> {
         let (cluster, ensemble) = (ReferenceCluster::with_flaw(id), ReferenceEnsemble::with_flaw(id).ok());
-        if ensemble.is_none() {
+        let quorum = ReferenceQuorum::with_flaw(id).ok();
+        if ensemble.is_none() && quorum.is_none() {
             cluster.as_ref().map_err(Clone::clone)?;
         }
-        Ok(Self {
-            quorum: ReferenceQuorum::with_flaw(id).ok(),
-            cluster: cluster.ok(),
-            ensemble,
-            cores: fuzz::Cores::with_flaw(id),
-        })
+        Ok(Self { quorum, cluster: cluster.ok(), ensemble, cores: fuzz::Cores::with_flaw(id) })
     }
 }
 
@@ -78,6 +82,20 @@ impl Builder for Reference {
         let quorum = self.quorum.iter().flat_map(Builder::capabilities);
         let cluster = self.cluster.iter().flat_map(Builder::capabilities);
         quorum.chain(cluster).chain(self.ensemble.iter().flat_map(Builder::capabilities)).collect()
+    }
+
+    fn extensions(&self) -> BTreeSet<Extension> {
+        self.quorum.iter().flat_map(Builder::extensions).collect()
+    }
+
+    fn build_dynamic(&mut self, setup: &Setup) -> Result<Box<dyn System>, Fault> {
+        let quorum = self.quorum.as_mut().filter(|_| setup.cluster.is_empty());
+        let none = || {
+            Fault::Unsupported(
+                "a simulated cluster has fixed voters; reference-tcp can change them".to_owned(),
+            )
+        };
+        quorum.ok_or_else(none)?.build_dynamic(setup)
     }
 
     fn fuzz(&mut self, core: &str, seed: u64) -> Result<(), Fault> {

@@ -7,27 +7,33 @@
 //! - A leader takes records only once the record that begins its epoch is committed, as Kafka's controllers do.
 //! - A flush is a message of a node to itself. An answer brings one batch, which is one record.
 
+mod names;
+mod voters;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::{self, Read, Write};
 use std::time::Duration;
 
 use bytes::Bytes;
 use highwater_core::batch::batches;
-use highwater_core::quorum::{Rules, Timer};
+use highwater_core::quorum::{self, Timer, reconfig};
 use highwater_log::disk::{Loss, SimulatedDisk};
 use highwater_quorum::{
     Config, Epoch, Input, Instant, NodeId, Offset, Output, Replica, ReplicaKey, Request, Response, RoleName,
     StateMachine, Uuid,
 };
 
+use names::{kind_of, kind_of_answer, told};
+
 use super::Check;
 use super::probes::{forged_answer, quorum_answer, quorum_request};
 use super::trial::Trials;
 use crate::scenario::{Kind, Member, Role, Value};
 use crate::target::probe::{Answer, Forgeries, Landmark, Probes, Question};
+use crate::target::voters::Voters;
 use crate::target::{
-    Builder, Capability, Entry, Envelope, Fault, Lifecycle, Messages, NodeView, Progress, Quorum, Setup,
-    System, Timers,
+    Builder, Capability, Entry, Envelope, Extension, Fault, Lifecycle, Messages, NodeView, Progress, Quorum,
+    Setup, System, Timers,
 };
 
 /// How long a leader may be silent. Far longer than all beats of a scenario together.
@@ -35,6 +41,8 @@ const PATIENCE: Duration = Duration::from_secs(10 * 3_600);
 
 /// After so many bytes of log a snapshot is taken, and the log before it forgotten.
 const SNAPSHOTS: &str = "metadata.log.max.record.bytes.between.snapshots";
+
+type Rules = (quorum::Rules, reconfig::Rules);
 
 /// Builds quorums of the reference.
 #[derive(Debug, Clone, Copy, Default)]
@@ -49,10 +57,10 @@ impl ReferenceQuorum {
     /// If the core has no flaw of this id.
     #[cfg(feature = "flaws")]
     pub fn with_flaw(id: &str) -> Result<Self, String> {
-        let found = highwater_core::quorum::FLAWS.iter().find(|flaw| flaw.id == id);
-        let flaw = found.ok_or_else(|| format!("the reference's quorum has no flaw {id}"))?;
-        let mut rules = Rules::default();
-        (flaw.change)(&mut rules);
+        let rules = (super::flawed(quorum::FLAWS, id), super::flawed(reconfig::FLAWS, id));
+        if rules == Rules::default() {
+            return Err(format!("the reference's quorum has no flaw {id}"));
+        }
         Ok(Self { rules })
     }
 }
@@ -89,7 +97,23 @@ impl Builder for ReferenceQuorum {
         .into()
     }
 
+    fn extensions(&self) -> BTreeSet<Extension> {
+        [Extension::VoterChanges, Extension::Snapshots].into()
+    }
+
     fn build(&mut self, setup: &Setup) -> Result<Box<dyn System>, Fault> {
+        Ok(Box::new(World::new(self.rules, setup, false)?))
+    }
+
+    fn build_dynamic(&mut self, setup: &Setup) -> Result<Box<dyn System>, Fault> {
+        // The judge has to see each voter set before a snapshot replaces it.
+        setup.without_config()?;
+        Ok(Box::new(World::new(self.rules, setup, true)?))
+    }
+}
+
+impl World {
+    fn new(rules: Rules, setup: &Setup, is_dynamic: bool) -> Result<Self, Fault> {
         let mut config = Config::new("conformance", 1, []);
         config.pre_vote = setup.pre_vote;
         (config.fetch_timeout, config.request_timeout) = (PATIENCE, PATIENCE / 600);
@@ -104,7 +128,8 @@ impl Builder for ReferenceQuorum {
             }
         }
         let mut world = World {
-            rules: self.rules,
+            rules,
+            is_dynamic,
             config,
             seed: setup.seed,
             nodes: BTreeMap::new(),
@@ -120,13 +145,18 @@ impl Builder for ReferenceQuorum {
         };
         for member in &setup.quorum {
             let disk = SimulatedDisk::new(setup.seed ^ u64::from(member.0));
-            let node = Node { disk, replica: None, now: Instant(0), disks: 1, starts: 0, view: None };
+            let node =
+                Node { disk, replica: None, now: Instant(0), directories: Vec::new(), starts: 0, view: None };
             world.nodes.insert(*member, node);
             let directory = world.format(*member)?;
             world.config.voters.push(ReplicaKey { id: id_of(*member), directory });
         }
+        if is_dynamic {
+            let voters = setup.quorum.iter().filter(|member| !setup.observers.contains(member));
+            world.write_initial_voters(&voters.copied().collect::<Vec<_>>())?;
+        }
         setup.quorum.iter().try_for_each(|member| world.open(*member))?;
-        Ok(Box::new(world))
+        Ok(world)
     }
 }
 
@@ -155,8 +185,8 @@ struct Node {
     disk: SimulatedDisk,
     replica: Option<Replica<SimulatedDisk, Digest>>,
     now: Instant,
-    /// Counts disks.
-    disks: u64,
+    /// The ids of all disks that it has had.
+    directories: Vec<Uuid>,
     /// Counts starts.
     starts: u64,
     /// What it looked like, until it is touched again.
@@ -172,6 +202,7 @@ enum Mail {
 
 struct World {
     rules: Rules,
+    is_dynamic: bool,
     config: Config,
     seed: u64,
     nodes: BTreeMap<Member, Node>,
@@ -215,7 +246,10 @@ impl World {
                 "the state that was seen there before",
                 "{member} with a different state after applying up to offset {applied}"
             );
-            self.trials.quorum(replica.quorum(), *now)?;
+            // The trials take every node outside the voter set for an intruder.
+            if !self.is_dynamic {
+                self.trials.quorum(replica.quorum(), *now)?;
+            }
         }
         Ok(())
     }
@@ -238,8 +272,12 @@ impl World {
 
     fn format(&mut self, member: Member) -> Result<Uuid, Fault> {
         let config = self.config_of(member);
-        let disk = self.node(member)?.disk.clone();
-        Replica::<_, Digest>::format(&config, &disk).map_err(broken)
+        let format =
+            if self.is_dynamic { Replica::<_, Digest>::format_joining } else { Replica::<_, Digest>::format };
+        let node = self.node(member)?;
+        let directory = format(&config, &node.disk).map_err(broken)?;
+        node.directories.push(directory);
+        Ok(directory)
     }
 
     fn open(&mut self, member: Member) -> Result<(), Fault> {
@@ -351,7 +389,7 @@ fn open(
     seed: u64,
     now: Instant,
 ) -> Result<Replica<SimulatedDisk, Digest>, highwater_quorum::OpenError> {
-    Replica::open_flawed(rules, config, disk, Digest(0), seed, now)
+    Replica::open_with_rules(rules, config, disk, Digest(0), seed, now)
 }
 
 /// Opens a replica. There are no other rules than the protocol's.
@@ -364,26 +402,6 @@ fn open(
     now: Instant,
 ) -> Result<Replica<SimulatedDisk, Digest>, highwater_quorum::OpenError> {
     Replica::open(config, disk, Digest(0), seed, now)
-}
-
-fn kind_of(request: &Request) -> Kind {
-    match request {
-        Request::Vote(_) => Kind::Vote,
-        Request::BeginQuorumEpoch(_) => Kind::Announcement,
-        Request::EndQuorumEpoch(_) => Kind::Resignation,
-        Request::Fetch(_) => Kind::Position,
-        Request::FetchSnapshot(_) => Kind::Other,
-    }
-}
-
-fn kind_of_answer(request: Kind) -> Kind {
-    match request {
-        Kind::Vote => Kind::VoteAnswer,
-        Kind::Announcement => Kind::AnnouncementAnswer,
-        Kind::Resignation => Kind::ResignationAnswer,
-        Kind::Position => Kind::Records,
-        other => other,
-    }
 }
 
 impl System for World {
@@ -405,6 +423,10 @@ impl System for World {
 
     fn quorum(&mut self) -> Option<&mut dyn Quorum> {
         Some(self)
+    }
+
+    fn voters(&mut self) -> Option<&mut dyn Voters> {
+        self.is_dynamic.then_some(self)
     }
 
     fn probes(&mut self) -> Option<&mut dyn Probes> {
@@ -433,8 +455,7 @@ impl Lifecycle for World {
         self.end(node, Loss::Everything)?;
         let seed = self.seed;
         let at = self.node(node)?;
-        at.disks += 1;
-        at.disk = SimulatedDisk::new(seed ^ u64::from(node.0) ^ at.disks << 8);
+        at.disk = SimulatedDisk::new(seed ^ u64::from(node.0) ^ (at.directories.len() as u64 + 1) << 8);
         self.format(node)?;
         self.open(node)
     }
@@ -504,8 +525,7 @@ impl Messages for World {
 
 impl Probes for World {
     fn ask(&mut self, node: Member, question: &Question) -> Result<Answer, Fault> {
-        let known = |member| self.config.voters.iter().find(|voter| voter.id == id_of(member)).copied();
-        let request = quorum_request(node, question, known)?
+        let request = quorum_request(node, question, |member| self.key_of(member))?
             .ok_or_else(|| Fault::Unsupported(format!("{question}: a quorum has no topics")))?;
         let token = self.next();
         self.probe = Some(token);
@@ -555,22 +575,6 @@ impl Forgeries for World {
     }
 }
 
-/// A request in a few words.
-fn told(request: &Request) -> String {
-    match request {
-        Request::Vote(vote) => {
-            let name = if vote.pre_vote { "pre-vote, epoch" } else { "epoch" };
-            format!("{name} {}, log end {}@{}", vote.epoch, vote.last_offset, vote.last_epoch)
-        }
-        Request::BeginQuorumEpoch(begin) => format!("epoch {}", begin.epoch),
-        Request::EndQuorumEpoch(end) => format!("epoch {}", end.epoch),
-        Request::Fetch(fetch) => {
-            format!("epoch {}, from {}@{}", fetch.epoch, fetch.offset, fetch.last_epoch)
-        }
-        Request::FetchSnapshot(fetch) => format!("snapshot {}@{}", fetch.snapshot.end, fetch.snapshot.epoch),
-    }
-}
-
 impl Quorum for World {
     fn append(&mut self, node: Member, value: &Value) -> Result<(), Fault> {
         let (replica, _) = self.replica(node)?;
@@ -590,6 +594,12 @@ impl Quorum for World {
 
     fn resign(&mut self, node: Member) -> Result<(), Fault> {
         self.handle(node, Input::Resign)
+    }
+
+    fn snapshot(&mut self, node: Member) -> Result<(), Fault> {
+        let (replica, now) = self.replica(node)?;
+        replica.snapshot(now);
+        self.carry_out(node)
     }
 
     fn view(&mut self, node: Member) -> Result<Option<NodeView>, Fault> {

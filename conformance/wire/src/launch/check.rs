@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Component, Path};
 
-use super::file::{Injected, Program, Ready, Script, TextOr};
+use super::file::{Feature, Injected, Program, Ready, Script, TextOr};
 use super::scope::{Layout, Scope, Site, Who};
 use super::template::Mistake;
 use super::{CLIENT, Launch, NODES_MAX};
@@ -30,6 +30,11 @@ pub(super) fn check(launch: &Launch, text: &str) -> Result<BTreeSet<String>, Str
         if who == Who::Node(1) {
             used = layout.used.take();
         }
+    }
+    let can_change_voters =
+        used.contains("voters.format") && launch.node.ports.iter().any(|port| port == "controller");
+    if launch.has(Feature::VoterChanges) && !can_change_voters {
+        return Err("capabilities: \"voter-changes\" needs the port \"controller\", and {{voters.format}} in node.setup".to_owned());
     }
     Ok(used)
 }

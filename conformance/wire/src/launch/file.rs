@@ -68,10 +68,11 @@ pub(crate) enum Injected {
     Cut,
 }
 
-#[derive(Debug, Clone, Copy, Deserialize)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub(crate) enum Feature {
     EligibleLeaders,
+    VoterChanges,
 }
 
 /// How links are cut.

@@ -155,9 +155,11 @@ impl Launch {
             (Injected::Pause, Capability::Pauses),
         ];
         let faults = faults.into_iter().filter(|(fault, _)| self.survives(*fault)).map(|(_, can)| can);
-        let features =
-            self.file.capabilities.iter().map(|Feature::EligibleLeaders| Capability::EligibleLeaders);
-        faults.chain(features).collect()
+        faults.chain(self.has(Feature::EligibleLeaders).then_some(Capability::EligibleLeaders)).collect()
+    }
+
+    pub(crate) fn has(&self, feature: Feature) -> bool {
+        self.file.capabilities.contains(&feature)
     }
 
     /// How links are cut here, or why they are not.

@@ -53,6 +53,18 @@ pub(crate) struct Site {
     pub(crate) proxies_for: BTreeMap<(i32, String), u16>,
 }
 
+/// How a node that is set up now is to be formatted: `{{voters.format}}`.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub(crate) enum Format {
+    /// With fixed voters.
+    #[default]
+    Static,
+    /// At the start of a cluster whose voters change: n1 as the only voter, the others as observers.
+    First,
+    /// After a wipe in such a cluster: as an observer.
+    Later,
+}
+
 /// All that differs from one cluster of a product to the next.
 #[derive(Debug, Default)]
 pub(crate) struct Layout {
@@ -62,6 +74,7 @@ pub(crate) struct Layout {
     /// The case's settings, by the product's names.
     pub(crate) settings: BTreeMap<String, String>,
     pub(crate) java_class_option: String,
+    pub(crate) format: Format,
     /// The placeholders that were filled in so far.
     pub(super) used: RefCell<BTreeSet<String>>,
 }
@@ -205,6 +218,12 @@ impl<'a> Scope<'a> {
             "cluster_id" => self.layout.cluster_id.clone(),
             "uuid" => identity(),
             "java_class_option" => self.layout.java_class_option.clone(),
+            "voters.format" => match (self.layout.format, id()?) {
+                (Format::Static, _) => "static",
+                (Format::First, 1) => "standalone",
+                (Format::First | Format::Later, _) => "no-initial-controllers",
+            }
+            .to_owned(),
             "key" => setting?.0.to_owned(),
             "value" => setting?.1.to_owned(),
             _ => match (self.launch.vars.get(name), name.strip_prefix("service.")) {
@@ -247,6 +266,7 @@ impl<'a> Scope<'a> {
     fn unknown(&self) -> String {
         let mut known: BTreeSet<String> = BUILT_IN.map(str::to_owned).into();
         known.retain(|name| name != "key" && name != "value");
+        known.insert("voters.format".to_owned());
         known.extend(self.launch.vars.keys().cloned());
         known.extend(
             self.site().ports.keys().flat_map(|port| [format!("port.{port}"), format!("advertised.{port}")]),

@@ -19,7 +19,7 @@ use highwater_supervisor::{Process, Scratch, Signal};
 
 use crate::launch::CLIENT;
 use crate::launch::file::Method;
-use crate::launch::scope::{Layout, Who, identity};
+use crate::launch::scope::{Format, Layout, Who, identity};
 use crate::{Launch, Place};
 use cuts::Cuts;
 use instance::Instance;
@@ -40,6 +40,8 @@ pub(crate) struct Plan<'a> {
     pub(crate) settings: &'a BTreeMap<String, String>,
     pub(crate) method: Option<Method>,
     pub(crate) java_class_option: String,
+    /// Whether the voters can change.
+    pub(crate) is_dynamic: bool,
 }
 
 /// A fault of a node, or its end. Links lead from that node to the one named here.
@@ -104,6 +106,7 @@ impl Nodes {
         layout.cluster_id = identity();
         layout.cache = cache.path().to_owned();
         layout.settings = plan.settings.clone();
+        layout.format = if plan.is_dynamic { Format::First } else { Format::Static };
         layout.java_class_option = plan.java_class_option.clone();
         Ok(Self {
             launch: launch.clone(),
@@ -189,6 +192,12 @@ impl Nodes {
     pub(crate) fn client_ports(&self, id: i32) -> Vec<u16> {
         let site = &self.layout.sites[&Who::Node(id)];
         site.proxies.get(CLIENT).into_iter().copied().chain([site.ports[CLIENT]]).collect()
+    }
+
+    /// The host and the port at which other nodes reach a port of a node.
+    pub(crate) fn advertised(&self, id: i32, port: &str) -> Option<(String, u16)> {
+        let site = self.layout.sites.get(&Who::Node(id))?;
+        Some((site.host.clone(), *site.proxies.get(port).or(site.ports.get(port))?))
     }
 
     /// Whether they have these numbers, and these settings.
@@ -297,6 +306,9 @@ impl Nodes {
     fn wipe(&mut self, id: i32) -> Result<(), Fault> {
         if self.processes.contains_key(&Who::Node(id)) {
             self.kill(id)?;
+        }
+        if self.layout.format == Format::First {
+            self.layout.format = Format::Later;
         }
         let instance = self.instance(Who::Node(id));
         instance.run("wipe", self.launch.node.wipe.as_ref())?;

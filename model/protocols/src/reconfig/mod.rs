@@ -53,7 +53,7 @@ pub use action::Action;
 pub use readable::ReadableState;
 pub use rules::{Bounds, Rules};
 use state::{Node, Nodes};
-pub use state::{State, Voters};
+pub use state::{Outline, State, Voters};
 
 /// The state machine. It is not generic, so it is compiled once.
 #[derive(Debug, Clone, Copy)]

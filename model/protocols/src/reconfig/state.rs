@@ -37,7 +37,7 @@ pub(crate) fn size(nodes: Nodes) -> u8 {
 }
 
 /// A voter set (Raft: a configuration), as three sets of nodes in four bits each.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Pod, Zeroable)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Pod, Zeroable)]
 #[repr(transparent)]
 pub struct Voters(u16);
 
@@ -47,6 +47,12 @@ impl Voters {
     #[inline]
     pub(crate) fn new(incoming: Nodes, outgoing: Nodes, new_disks: Nodes) -> Self {
         Self(u16::from(incoming) | u16::from(outgoing) << 4 | u16::from(new_disks) << 8)
+    }
+
+    /// Each voter, counted from 0, and whether it is listed with its second directory id.
+    #[inline]
+    pub fn entries(self) -> impl Iterator<Item = (usize, bool)> {
+        each(self.ids()).map(move |node| (node, has(self.new_disks(), node)))
     }
 
     /// The voters; in a joint configuration, C-new.
@@ -330,7 +336,39 @@ pub struct State {
 
 crate::whole_words!(State);
 
+/// What a node is to the voters, for those who turn the model's steps into tests.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
+#[non_exhaustive]
+pub struct Outline {
+    /// Whether it leads.
+    pub leads: bool,
+    /// Its epoch.
+    pub epoch: u8,
+    /// The start and the end of its log.
+    pub log: (u8, u8),
+    /// Whether it has lost its first disk.
+    pub has_new_disk: bool,
+    /// The voters that it acts on.
+    pub voters: Voters,
+    /// The voters before its last change, unless it knows that the change is committed.
+    pub outgoing: Option<Voters>,
+}
+
 impl State {
+    /// The outline of a node, counted from 0.
+    #[inline]
+    pub fn outline(&self, node: u8) -> Outline {
+        let own = &self.nodes[usize::from(node)];
+        Outline {
+            leads: own.leads(),
+            epoch: own.epoch,
+            log: (own.snapshot, own.log.len()),
+            has_new_disk: has(self.new_disks, node.into()),
+            voters: own.voters,
+            outgoing: own.pending_change().map(|offset| own.voters_below(offset)),
+        }
+    }
+
     /// The last voter set in a whole log, whatever a node believes.
     #[inline]
     pub(crate) fn voters_in(&self, log: Log) -> Voters {

@@ -9,7 +9,7 @@ use super::{
     EpochResponse, LogCheck, Quorum, QuorumError, ReplicaKey, Request, Response, VoteMemory, VoteRequest,
     VoteResponse,
 };
-use crate::{Epoch, Extent, Instant, NodeId, Token};
+use crate::{Epoch, Extent, Instant, NodeId, Offset, Token};
 use core::time::Duration;
 
 /// Requests.
@@ -46,11 +46,17 @@ impl Quorum {
         if request.contradicts_itself() {
             return Some(QuorumError::InvalidRequest);
         }
+        let reconfig_rules = self.reconfig_rules();
         let identity = self.rules().identity();
         let anyone = self.rules().candidates() == Candidates::Anyone;
         let may_stand = match self.is_dynamic() {
             // `kraft/voters/6`
-            true => request.candidate.id != self.me().id,
+            true => {
+                request.candidate.id != self.me().id
+                    && (reconfig_rules.votes_for_outsiders()
+                        || self.voters().key(request.candidate.id).is_some())
+                    && (reconfig_rules.observers_vote() || self.is_voter())
+            }
             false => anyone || self.voters().index_of(request.candidate, identity).is_some(),
         };
         if !self.may_be_counted() || !may_stand {
@@ -58,7 +64,9 @@ impl Quorum {
         }
         // A blank disk must not stand in for the lost one of a static voter.
         let is_mistaken = self.voters().count() == 0 && request.voter != self.me();
-        if is_mistaken || !is_same(request.voter, self.me(), identity) {
+        if (is_mistaken || !is_same(request.voter, self.me(), identity))
+            && reconfig_rules.directory_in_votes()
+        {
             return Some(QuorumError::InvalidVoterKey);
         }
         (request.epoch < self.epoch).then_some(QuorumError::FencedLeaderEpoch)
@@ -67,13 +75,22 @@ impl Quorum {
     /// Whether to vote, or promise to, for this candidate of our own epoch.
     fn grants(&self, request: &VoteRequest) -> bool {
         let free = if request.pre_vote { self.would_vote(request) } else { self.may_vote(request.candidate) };
-        let mine = (self.log.last_epoch(), self.log.end());
+        if request.pre_vote && !self.reconfig_rules().pre_vote_log_check() {
+            return free;
+        }
+        let mine = self.log_tail();
         let theirs = (request.last_epoch, request.last_offset);
         free && match self.rules().log_check() {
             LogCheck::EpochThenOffset => theirs >= mine,
             LogCheck::OffsetOnly => theirs.1 >= mine.1,
             LogCheck::Absent => true,
         }
+    }
+
+    /// The last epoch and the end offset, by which votes compare logs.
+    fn log_tail(&self) -> (Epoch, Offset) {
+        let is_known = self.reconfig_rules().snapshot_epoch() || self.log.start() < self.log.end();
+        (if is_known { self.log.last_epoch() } else { self.log.last_epoch().min(0) }, self.log.end())
     }
 
     /// One vote an epoch, and none once its leader is known.
@@ -96,8 +113,13 @@ impl Quorum {
     /// leader and asks is not.
     fn would_vote(&self, request: &VoteRequest) -> bool {
         match &self.role {
-            Role::Follower(follower) => !follower.heard || follower.leader == request.candidate.id,
-            Role::Leader(_) | Role::Observer(_) => false,
+            Role::Follower(follower) => {
+                !follower.heard
+                    || follower.leader == request.candidate.id
+                    || !self.reconfig_rules().follower_rejects_pre_vote()
+            }
+            Role::Leader(_) => !self.reconfig_rules().leader_rejects_pre_vote(),
+            Role::Observer(_) => false,
             Role::Unattached(_)
             | Role::Voted(_)
             | Role::Prospective(_)
@@ -187,7 +209,7 @@ impl Quorum {
         if !self.may_campaign() {
             return self.ask_around(now);
         }
-        if !self.config().pre_vote {
+        if !self.config().pre_vote || !self.reconfig_rules().pre_vote() {
             return self.campaign(now);
         }
         // What is flushed by the time the answers are there need not be waited for.
@@ -195,7 +217,7 @@ impl Quorum {
         let (me, own) = (self.me(), self.own());
         let deadline = now + self.election_timeout();
         let retry = now + self.config().request_timeout;
-        let prospective = match &self.role {
+        let mut prospective = match &self.role {
             Role::Unattached(unattached) => unattached.ask(me, own, deadline, retry),
             Role::Voted(voted) => voted.ask(me, own, deadline, retry),
             Role::Prospective(prospective) => prospective.ask(me, own, deadline, retry),
@@ -208,6 +230,7 @@ impl Quorum {
             Role::Observer(_) => return,
             Role::Leader(_) => return,
         };
+        prospective.voted = prospective.voted.filter(|_| self.reconfig_rules().pre_vote_keeps_vote());
         let ballots = prospective.ballots;
         self.become_role(Role::Prospective(prospective));
         self.request_votes();
@@ -232,7 +255,7 @@ impl Quorum {
         let own = self.own();
         let deadline = now + self.election_timeout();
         let retry = now + self.config().request_timeout;
-        let candidate = match &self.role {
+        let mut candidate = match &self.role {
             Role::Unattached(unattached) => unattached.campaign(own, deadline, retry),
             Role::Voted(voted) => voted.campaign(own, deadline, retry),
             Role::Prospective(prospective) => prospective.campaign(own, deadline, retry),
@@ -245,6 +268,11 @@ impl Quorum {
             Role::Observer(_) => return,
             Role::Leader(_) => return,
         };
+        if let Role::Prospective(prospective) = &self.role
+            && !self.reconfig_rules().pre_vote_is_no_vote()
+        {
+            candidate.ballots = prospective.ballots;
+        }
         let ballots = candidate.ballots;
         self.epoch = epoch;
         self.become_role(Role::Candidate(candidate));
@@ -279,7 +307,7 @@ impl Quorum {
             _ => return,
         };
         let (epoch, candidate) = (self.epoch, self.me());
-        let (last_epoch, last_offset) = (self.log.last_epoch(), self.log.end());
+        let (last_epoch, last_offset) = self.log_tail();
         for index in 0..self.voters().count() {
             if Some(index) == self.own() || ballots.granted.contains(index) || ballots.refused.contains(index)
             {
@@ -320,8 +348,8 @@ impl Quorum {
     /// What follows from the votes that are there. Whether they suffice.
     fn count(&mut self, now: Instant, ballots: Ballots) -> bool {
         let voters = self.voters().count();
-        let needed = if self.rules().election_majority() { self.voters().majority() } else { voters / 2 };
-        if ballots.granted.count() >= needed {
+        let (granted, needed) = self.tally(ballots);
+        if granted >= needed {
             match &self.role {
                 Role::Prospective(_) => self.campaign(now),
                 Role::Candidate(_) => self.win(now),
@@ -340,6 +368,20 @@ impl Quorum {
             }
         }
         false
+    }
+
+    /// How many votes count, and how many it takes.
+    fn tally(&self, ballots: Ballots) -> (usize, usize) {
+        if !self.reconfig_rules().elect_by_latest_set()
+            && let Some(old) = self.last_set_below(self.committed_end())
+        {
+            let granting = self.voter_ids(ballots.granted);
+            return (old.iter().filter(|voter| granting.contains(&voter.key.id)).count(), old.len() / 2 + 1);
+        }
+        let voters = self.voters();
+        let needed = if self.rules().election_majority() { voters.majority() } else { voters.count() / 2 };
+        let own = !self.reconfig_rules().removed_candidate_not_counted() && !self.is_voter();
+        (ballots.granted.count() + usize::from(own), needed)
     }
 
     /// A candidate that has lost waits for the backoff instead of the rest of its election timeout.

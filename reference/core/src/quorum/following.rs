@@ -221,7 +221,9 @@ impl Quorum {
             return false;
         }
         self.log.truncate_to(end);
-        self.forget_voters_from(end);
+        if self.reconfig_rules().truncation_reverts_voters() {
+            self.forget_voters_from(end);
+        }
         self.flushing = None;
         self.effects.push_back(Effect::Truncate { end });
         true
@@ -383,17 +385,21 @@ impl Quorum {
     pub(super) fn handle_snapshot(&mut self, now: Instant, snapshot: SnapshotId) {
         let was_fetched = self.pull_of().is_some_and(|(_, pull)| pull.asked == Asked::Durability(snapshot));
         if was_fetched {
-            self.log = LogView::empty_from(snapshot.end, snapshot.epoch);
-            self.flushing = None;
             self.snapshot = Some(snapshot);
-            self.effects.push_back(Effect::RestartFromSnapshot(snapshot));
+            if self.reconfig_rules().install_discards_log() || self.log.end() <= snapshot.end {
+                self.log = LogView::empty_from(snapshot.end, snapshot.epoch);
+                self.flushing = None;
+                self.effects.push_back(Effect::RestartFromSnapshot(snapshot));
+            }
             self.learn_high_watermark(Some(snapshot.end));
             self.put_off_pull(now);
             return self.pull(now);
         }
         let is_own = snapshot.end <= self.committed_end() && self.log.holds(snapshot.end, snapshot.epoch);
         if is_own && self.snapshot.is_none_or(|known| known.end < snapshot.end) {
-            self.snapshot = Some(snapshot);
+            let whole_log = SnapshotId { end: self.log.end(), epoch: self.log.last_epoch() };
+            self.snapshot =
+                Some(if self.reconfig_rules().snapshot_committed() { snapshot } else { whole_log });
         }
     }
 }

@@ -5,7 +5,7 @@ use alloc::vec::Vec;
 use super::role::{Held, Role};
 use super::{
     CommitGate, Effect, FetchCount, FetchRequest, FetchResponse, FetchSnapshotRequest, FetchSnapshotResponse,
-    LeaderFlush, Quorum, QuorumError, ReplicaKey, Response, SnapshotId,
+    Identity, LeaderFlush, Quorum, QuorumError, ReplicaKey, Response, SnapshotId,
 };
 use crate::{Epoch, EpochEnd, Extent, Instant, Offset, Token};
 use core::time::Duration;
@@ -97,7 +97,7 @@ impl Quorum {
 
     /// Takes note that a replica fetches. Its index, if it is a voter.
     fn note_contact(&mut self, now: Instant, replica: ReplicaKey) -> Option<usize> {
-        let voter = self.voters().index_of(replica, self.rules().identity())?;
+        let voter = self.fetches_as(replica)?;
         let patience = self.config().fetch_timeout * 3 / 2;
         let others = self.voters().majority() - usize::from(self.is_voter());
         if let Role::Leader(leader) = &mut self.role {
@@ -111,8 +111,28 @@ impl Quorum {
         Some(voter)
     }
 
+    /// The voter that a replica's fetch counts for.
+    fn fetches_as(&self, replica: ReplicaKey) -> Option<usize> {
+        let identity = if self.reconfig_rules().directory_in_fetches() {
+            self.rules().identity()
+        } else {
+            Identity::IdOnly
+        };
+        match (self.voters().index_of(replica, identity), &self.role) {
+            // F08: it stands in for the voter that is furthest behind.
+            (None, Role::Leader(leader)) if !self.reconfig_rules().observers_not_counted() => {
+                let others = (0..leader.reached.len()).filter(|&voter| Some(voter) != self.own());
+                others.min_by_key(|&voter| leader.reached[voter])
+            }
+            (voter, _) => voter,
+        }
+    }
+
     fn position(&self, offset: Offset, last_epoch: Epoch) -> Position {
         let log = &self.log;
+        if !self.reconfig_rules().log_start_validated() && offset == log.start() {
+            return Position::Valid;
+        }
         if !self.rules().divergence_check() || log.holds(offset, last_epoch) {
             return Position::Valid;
         }
@@ -239,7 +259,8 @@ impl Quorum {
             if self.rules().leader_flush() == LeaderFlush::Never { end } else { self.log.flushed() };
         let (voters, own) = (self.voters(), self.own());
         let needed = if self.rules().commit_majority() { voters.majority() } else { voters.count() / 2 };
-        let offset = voters.reached_by(needed, |voter| {
+        let counts_itself = !self.reconfig_rules().removed_leader_not_counted() && own.is_none();
+        let offset = voters.reached_by(needed - usize::from(counts_itself), |voter| {
             if Some(voter) == own { counted } else { leader.reached[voter].min(end) }
         });
 

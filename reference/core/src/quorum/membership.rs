@@ -8,7 +8,7 @@ use core::fmt;
 
 use super::role::{Follower, Observer, Patience, Role};
 use super::voters::{VOTERS_MAX, VoterSet, Voters};
-use super::{Candidates, Effect, OpenError, Quorum, ReplicaKey, Request};
+use super::{Candidates, Effect, OpenError, Quorum, ReplicaKey, Request, reconfig};
 use crate::batch::Voter;
 use crate::{Extent, Instant, NodeId, Offset, Uuid};
 
@@ -25,6 +25,8 @@ pub struct Membership {
     pub never_votes: bool,
     /// Whether a static quorum may have been upgraded while this node was away, so that its voters can name a leader that it does not know.
     pub may_be_upgraded: bool,
+    /// The rules of voter changes, snapshots and pre-vote. Without the feature `flaws` there are only the correct ones.
+    pub rules: reconfig::Rules,
 }
 
 /// A change of the voter set.
@@ -117,8 +119,17 @@ impl Quorum {
 
     /// The last VotersRecord below `end`: what a snapshot that ends there must hold (`kraft/voters/7`).
     pub fn voters_below(&self, end: Offset) -> Option<&[Voter]> {
+        let end = if self.reconfig_rules().snapshot_voters_at_end() { end } else { Offset::MAX };
+        self.last_set_below(end).filter(|_| self.reconfig_rules().snapshot_has_voters())
+    }
+
+    pub(super) fn last_set_below(&self, end: Offset) -> Option<&[Voter]> {
         let mut sets = self.membership().history.iter().rev();
         sets.find(|(offset, _)| *offset < end).map(|(_, voters)| &voters[..])
+    }
+
+    pub(super) fn reconfig_rules(&self) -> reconfig::Rules {
+        self.membership().rules
     }
 
     /// Whether the voters come from the log. This node may then be behind on who they are (`kraft/voters/6`).
@@ -133,6 +144,10 @@ impl Quorum {
 
     /// Voters campaign, and so does one whose removal is not known to be committed: it may have the only log that can win (`kraft/voters/4`).
     pub(super) fn may_campaign(&self) -> bool {
+        self.may_lead() && (self.reconfig_rules().leaving_voter_campaigns() || self.is_voter())
+    }
+
+    fn may_lead(&self) -> bool {
         let is_leaving = match &self.membership().history[..] {
             [.., (_, before), (offset, _)] => {
                 *offset >= self.committed_end() && before.iter().any(|voter| voter.key == self.me())
@@ -163,21 +178,28 @@ impl Quorum {
     pub fn voters_after(&self, change: &VoterChange) -> Result<Vec<Voter>, ChangeError> {
         let Role::Leader(leader) = &self.role else { return Err(ChangeError::NotLeader) };
         // `kraft/voters/3`
-        if self.committed_end() <= leader.start {
+        if self.committed_end() <= leader.start && self.reconfig_rules().own_epoch_commit() {
             return Err(ChangeError::EpochNotCommitted);
         }
         let mut voters = match (self.recorded_voters(), change) {
             (None, VoterChange::Upgrade(voters)) => return self.upgraded(voters),
             (None, _) => return Err(ChangeError::Static),
             // `kraft/voters/1`
-            (Some((offset, _)), _) if offset >= self.committed_end() => return Err(ChangeError::Pending),
+            (Some((offset, _)), _)
+                if offset >= self.committed_end() && self.reconfig_rules().one_change_at_a_time() =>
+            {
+                return Err(ChangeError::Pending);
+            }
             (Some((_, voters)), _) => voters.to_vec(),
         };
         let index_of = |key| voters.iter().position(|voter| voter.key == key).ok_or(ChangeError::NotFound);
         match change {
             VoterChange::Add(voter) => {
                 check_key(voter.key)?;
-                if self.voters().key(voter.key.id).is_some() {
+                if !self.reconfig_rules().one_voter_per_change() {
+                    voters.retain(|old| old.key.id != voter.key.id);
+                }
+                if voters.iter().any(|old| old.key.id == voter.key.id) {
                     return Err(ChangeError::Duplicate(voter.key.id));
                 }
                 if voters.len() == VOTERS_MAX {
@@ -199,6 +221,14 @@ impl Quorum {
             VoterChange::Upgrade(_) => return Err(ChangeError::Upgraded),
         }
         Ok(voters)
+    }
+
+    /// The replica that has to have caught up before this change is made (`kraft/voters/5`). The driver checks that.
+    pub fn must_catch_up(&self, change: &VoterChange) -> Option<ReplicaKey> {
+        match change {
+            VoterChange::Add(voter) if self.reconfig_rules().catch_up() => Some(voter.key),
+            _ => None,
+        }
     }
 
     fn upgraded(&self, given: &[Voter]) -> Result<Vec<Voter>, ChangeError> {
@@ -256,7 +286,10 @@ impl Quorum {
 
     /// `kraft/voters/4`
     pub(super) fn resign_if_removed(&mut self, now: Instant) {
-        if matches!(self.role, Role::Leader(_)) && !self.may_campaign() {
+        if matches!(self.role, Role::Leader(_))
+            && !self.may_lead()
+            && self.reconfig_rules().removed_leader_resigns()
+        {
             self.resign(now);
         }
     }
@@ -285,6 +318,9 @@ impl Quorum {
     /// # Errors
     /// As [`Quorum::voters_fetched`].
     pub fn voters_restored(&mut self, now: Instant, voters: Option<Vec<Voter>>) -> Result<(), OpenError> {
+        if !self.reconfig_rules().install_replaces_voters() {
+            return Ok(());
+        }
         self.forget_voters_from(0);
         let Some(voters) = voters else { return Ok(()) };
         self.voters_fetched(now, self.log.start() - 1, voters)

@@ -84,6 +84,7 @@ mod following;
 mod leading;
 mod membership;
 mod message;
+pub mod reconfig;
 mod role;
 mod rules;
 mod state;

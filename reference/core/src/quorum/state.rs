@@ -130,7 +130,7 @@ impl Quorum {
     #[expect(clippy::too_many_arguments, reason = "those of `open`, and one more")]
     pub fn open_with(
         config: Config,
-        membership: Membership,
+        mut membership: Membership,
         rules: Rules,
         saved: ElectionState,
         log: LogView,
@@ -139,6 +139,9 @@ impl Quorum {
         now: Instant,
     ) -> Result<Self, OpenError> {
         Voters::configured(&config)?;
+        if !membership.rules.restart_reads_voters() {
+            membership.history.retain(|(offset, _)| *offset < log.start());
+        }
         for (_, voters) in &membership.history {
             Voters::recorded(voters)?;
         }

@@ -112,10 +112,14 @@ impl<D: Disk> QuorumLog<D> {
     /// If it is unsafe, or would leave the quorum waiting for a voter that is behind or down (`kraft/voters/5`).
     pub fn check_change(&self, now: Instant, change: &VoterChange) -> Result<(), ChangeError> {
         let after = self.core.voters_after(change)?;
+        if self
+            .core
+            .must_catch_up(change)
+            .is_some_and(|key| !self.followers.is_caught_up(now, &self.core, key))
+        {
+            return Err(ChangeError::NotCaughtUp);
+        }
         match change {
-            VoterChange::Add(voter) if !self.followers.is_caught_up(now, &self.core, voter.key) => {
-                Err(ChangeError::NotCaughtUp)
-            }
             VoterChange::Remove(removed) => {
                 let running = self.running_voters(now).iter().filter(|key| *key != removed).count();
                 if running * 2 > after.len() { Ok(()) } else { Err(ChangeError::NoMajority) }

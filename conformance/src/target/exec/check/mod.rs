@@ -13,6 +13,7 @@ mod cluster;
 mod ensemble;
 mod live;
 mod quorum;
+mod voters;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -209,6 +210,9 @@ impl Inspector {
         self.consistency(promised);
         if promised.contains(&C::Quorum) {
             self.try_quorum(promised)?;
+            if self.extensions.contains(&Extension::VoterChanges) {
+                self.try_voters(promised)?;
+            }
         }
         if self.extensions.contains(&Extension::Live) {
             self.try_live(promised)?;

@@ -41,11 +41,7 @@ impl Cores {
     /// Switches a flaw on in each core that has it.
     #[cfg(feature = "flaws")]
     pub(super) fn with_flaw(id: &str) -> Self {
-        fn flawed<R: Default>(flaws: &[highwater_core::Flaw<R>], id: &str) -> R {
-            let mut rules = R::default();
-            flaws.iter().filter(|flaw| flaw.id == id).for_each(|flaw| (flaw.change)(&mut rules));
-            rules
-        }
+        use super::flawed;
         Self {
             quorum: flawed(highwater_core::quorum::FLAWS, id),
             partition: flawed(highwater_core::partition::FLAWS, id),

@@ -1,0 +1,51 @@
+//! Shortest walks through a model's state graph.
+
+use std::hash::Hash;
+
+use rustc_hash::FxHashSet;
+use stateright::Model;
+
+/// One step of a model.
+#[derive(Clone, Copy)]
+pub(crate) struct Transition<S, A> {
+    pub(crate) before: S,
+    pub(crate) action: A,
+    pub(crate) after: S,
+}
+
+/// A shortest walk to each step that `is_new` accepts, breadth first over at most `states_max` states.
+///
+/// `enabled` lists the actions to try. Of the states with one `representative`, only the first is continued.
+pub(crate) fn shortest_walks<M: Model<State: Copy + Eq + Hash, Action: Copy>>(
+    model: &M,
+    states_max: usize,
+    enabled: impl Fn(&M::State, &mut Vec<M::Action>),
+    representative: impl Fn(&M::State) -> M::State,
+    mut is_new: impl FnMut(&Transition<M::State, M::Action>) -> bool,
+) -> Vec<Vec<Transition<M::State, M::Action>>> {
+    let mut states: Vec<_> = model.init_states().into_iter().map(|state| (state, None)).collect();
+    let mut seen: FxHashSet<M::State> = states.iter().map(|(state, _)| representative(state)).collect();
+    let (mut walks, mut actions) = (Vec::new(), Vec::new());
+    for place in 0..states_max {
+        let Some(&(before, _)) = states.get(place) else { break };
+        actions.clear();
+        enabled(&before, &mut actions);
+        for &action in &actions {
+            let Some(after) = model.next_state(&before, action) else { continue };
+            let step = Transition { before, action, after };
+            if is_new(&step) {
+                let (mut walk, mut at) = (vec![step], place);
+                while let (after, Some((parent, action))) = states[at] {
+                    at = parent;
+                    walk.push(Transition { before: states[at].0, action, after });
+                }
+                walk.reverse();
+                walks.push(walk);
+            }
+            if states.len() < states_max && seen.insert(representative(&after)) {
+                states.push((after, Some((place, action))));
+            }
+        }
+    }
+    walks
+}

@@ -1,0 +1,101 @@
+//! The steps of a quorum that are about voters and snapshots, and what the player reads of its voter sets.
+
+use std::rc::Rc;
+
+use super::steps::{of_clusters, wrong};
+use super::{End, Player, Views};
+use crate::scenario::{Fate, Member, Role, VoterRequest, VoterStep};
+use crate::target::voters::{VoterView, Voters, set_text};
+use crate::target::{Fault, System};
+
+pub(super) fn voters_of(system: &mut dyn System) -> Result<&mut dyn Voters, Fault> {
+    let missing =
+        || Fault::Unsupported("no voter-changes, although it is among the target's capabilities".to_owned());
+    system.voters().ok_or_else(missing)
+}
+
+/// What was found and what was expected, unless the view has exactly these nodes as voters.
+pub(super) fn mismatch(node: Member, view: VoterView, expected: &[Member]) -> Option<(String, String)> {
+    let (view, mut expected) = (view.sorted(), expected.to_vec());
+    expected.sort_unstable();
+    let names: Vec<String> = expected.iter().map(Member::to_string).collect();
+    (view.nodes() != expected).then(|| {
+        (
+            format!("{node} with the voters {}", set_text(&view.voters)),
+            format!("the voters {{{}}}", names.join(",")),
+        )
+    })
+}
+
+impl Player {
+    pub(super) fn perform_on_voters(&mut self, step: &VoterStep) -> Result<(), End> {
+        let at = step.at().ok_or_else(of_clusters)?;
+        self.up(at)?;
+        let (VoterRequest { voter, fate, .. }, adds) = match step {
+            VoterStep::Add(request) => (request, true),
+            VoterStep::Remove(request) => (request, false),
+            VoterStep::Snapshot(_) => return Ok(self.quorum()?.snapshot(at)?),
+            VoterStep::Expect { voters, .. } => {
+                let view = self.voter_view(at)?;
+                return mismatch(at, view, voters)
+                    .map_or(Ok(()), |(found, expected)| Err(End::Wrong { found, expected }));
+            }
+        };
+        let (voter, system) = (voter.member().ok_or_else(of_clusters)?, voters_of(self.acting())?);
+        match (if adds { system.add(at, voter) } else { system.remove(at, voter) }, fate) {
+            (Ok(()), Fate::Refused(_)) => Err(wrong(format!("{at} making the change"), "a refusal")),
+            (Ok(()), _) | (Err(Fault::Refused(_)), Fate::Refused(_) | Fate::Anyhow) => Ok(()),
+            (Err(fault), _) => Err(fault.into()),
+        }
+    }
+
+    /// No leader announces itself to an observer, so one that does not follow `leader` times out and asks for it.
+    pub(super) fn seek(&mut self, leader: Member, node: Member) -> Result<(), End> {
+        if self.judge.ledger.is_none() {
+            return Ok(());
+        }
+        let (view, epoch) = (self.up(node)?, self.up(leader)?.epoch);
+        let is_lost = view.role == Role::Observer && (view.epoch, view.leader) != (epoch, Some(leader));
+        if is_lost { self.expire(node) } else { Ok(()) }
+    }
+
+    fn voter_view(&mut self, node: Member) -> Result<VoterView, Fault> {
+        let view = voters_of(self.system.as_mut())?.voters(node)?;
+        view.ok_or_else(|| Fault::Broken(format!("{node} is up, but its voters cannot be read")))
+    }
+
+    /// Tells the judges the voter sets of the nodes that have changed since the last look.
+    pub(super) fn read_voters(&mut self, views: &Views) -> Result<(), Fault> {
+        if self.judge.ledger.is_none() {
+            return Ok(());
+        }
+        for (node, view) in views {
+            if view.is_some() && self.checked.get(node) != Some(view) {
+                let voters = self.voter_view(*node)?.sorted();
+                self.history.voters.insert(*node, voters.nodes());
+                self.judge.reported.insert(*node, Rc::new(voters));
+            }
+        }
+        Ok(())
+    }
+
+    /// The views for a scene.
+    pub(super) fn scene_views(&mut self) -> Views {
+        let views = self.views().unwrap_or_default();
+        self.labelled(&views)
+    }
+
+    /// The same views with each voter set as the value of its record, so that pictures show it.
+    pub(super) fn labelled(&self, views: &Views) -> Views {
+        let mut views = views.clone();
+        for (node, voters) in &self.judge.reported {
+            let Some(Some(view)) = views.get_mut(node) else { continue };
+            for (offset, entry) in (view.log_start..).zip(&mut view.log) {
+                if let Some(record) = voters.records.iter().find(|record| record.offset == offset) {
+                    entry.value = Some(set_text(&record.voters).replace('n', ""));
+                }
+            }
+        }
+        views
+    }
+}

@@ -1,0 +1,97 @@
+//! Steps that change or inspect the voters, and snapshots on request.
+
+use std::fmt;
+
+use serde::{Deserialize, Serialize};
+
+use super::{Fate, Member, Step, Who};
+
+/// [`Step`] cannot grow, so a [`VoterStep`] is stored as a [`Step::Configure`] with this key, no topic, and JSON for the value.
+const KEY: &str = "highwater.voters";
+
+/// A step about voters or snapshots.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case", deny_unknown_fields)]
+#[non_exhaustive]
+pub enum VoterStep {
+    /// A node becomes a voter, with the disk that it has now.
+    Add(VoterRequest),
+    /// A voter is removed.
+    Remove(VoterRequest),
+    /// A node of a quorum takes a snapshot.
+    Snapshot(Member),
+    /// Expected: these are the voters.
+    Expect {
+        /// In a quorum, the node that acts on them. A cluster's nodes have to agree.
+        at: Option<Member>,
+        /// The voters.
+        voters: Vec<Member>,
+    },
+}
+
+/// A request to add or remove a voter.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case", deny_unknown_fields)]
+pub struct VoterRequest {
+    /// The node to add or remove.
+    pub voter: Who,
+    /// In a quorum, the node that is asked. A cluster finds its controller itself.
+    pub at: Option<Member>,
+    /// What must come of it.
+    pub fate: Fate,
+}
+
+impl From<VoterStep> for Step {
+    fn from(step: VoterStep) -> Self {
+        let value = serde_json::to_string(&step).expect("a step is JSON");
+        Self::Configure { topic: String::new(), key: KEY.to_owned(), value, refused: None }
+    }
+}
+
+impl Step {
+    /// What this step does with voters or snapshots, if it is such a step.
+    pub fn voter_step(&self) -> Option<VoterStep> {
+        let Self::Configure { key, value, refused: None, .. } = self else { return None };
+        (key == KEY).then(|| serde_json::from_str(value).ok())?
+    }
+}
+
+impl VoterStep {
+    /// The node that is asked.
+    pub(crate) fn at(&self) -> Option<Member> {
+        match self {
+            Self::Add(request) | Self::Remove(request) => request.at,
+            Self::Snapshot(node) => Some(*node),
+            Self::Expect { at, .. } => *at,
+        }
+    }
+
+    /// All nodes that it names, the one that is asked first.
+    pub(crate) fn who(&self) -> Vec<Who> {
+        let others = match self {
+            Self::Add(request) | Self::Remove(request) => vec![request.voter],
+            Self::Snapshot(_) => Vec::new(),
+            Self::Expect { voters, .. } => voters.iter().copied().map(Who::Node).collect(),
+        };
+        self.at().map(Who::Node).into_iter().chain(others).collect()
+    }
+}
+
+impl fmt::Display for VoterStep {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let named = |before: &str| self.at().map_or_else(String::new, |node| format!(" {before}{node}"));
+        match self {
+            Self::Add(VoterRequest { voter, fate, .. }) => {
+                write!(f, "add-voter {voter}{}{fate}", named("at "))
+            }
+            Self::Remove(VoterRequest { voter, fate, .. }) => {
+                write!(f, "remove-voter {voter}{}{fate}", named("at "))
+            }
+            Self::Snapshot(node) => write!(f, "snapshot {node}"),
+            Self::Expect { voters, .. } => {
+                write!(f, "expect{} voters", named(""))?;
+                voters.iter().try_for_each(|voter| write!(f, " {voter}"))
+            }
+        }
+    }
+}
