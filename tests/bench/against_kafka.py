@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """Highwater beside the real Kafka: three combined nodes each, the same machine, the same client, in one run.
 
-against_kafka.py HIGHWATER LIB WORK [--quick] [--only highwater|kafka] [--parts load,fail-over,partitions] …
+against_kafka.py HIGHWATER LIB WORK [--quick] [--only highwater|kafka] [--parts load,consuming,fail-over,partitions] …
 
 HIGHWATER is the command, LIB holds Kafka's jars, WORK is a directory for data. Load is Kafka's own ProducerPerformance and
 ConsumerPerformance: one partition, three replicas, records of 100 bytes, the clients' defaults. Both systems run at once while they take turns
@@ -15,6 +15,8 @@ Prints the machine and one table. Fails if something does not work, never becaus
 """
 
 import argparse
+import contextlib
+import itertools
 import json
 import os
 import pathlib
@@ -25,9 +27,11 @@ import statistics
 import subprocess
 import threading
 import time
+from concurrent.futures import ThreadPoolExecutor
 
 import kafka_wire
-from launched import TIED, Launched, toml
+from launched import TIED
+from launched_cluster import OURS, LaunchedCluster, Probe, fail, note
 
 ARGUMENTS = argparse.ArgumentParser()
 ARGUMENTS.add_argument("highwater")
@@ -35,7 +39,7 @@ ARGUMENTS.add_argument("lib", type=os.path.abspath)
 ARGUMENTS.add_argument("work", type=lambda path: pathlib.Path(path).resolve())
 ARGUMENTS.add_argument("--quick", action="store_true", help="one turn, a third of the records, 1,000 partitions")
 ARGUMENTS.add_argument("--only", choices=["highwater", "kafka"], help="one system, while tuning it")
-ARGUMENTS.add_argument("--parts", default="load,fail-over,partitions")
+ARGUMENTS.add_argument("--parts", default="load,consuming,fail-over,partitions")
 ARGUMENTS.add_argument("--half-load", type=int, help="records/s for latencies, instead of half of what Kafka does with acks=all")
 ARGUMENTS.add_argument("--set", action="append", default=[], metavar="KEY=VALUE", help="a property of Highwater's, while tuning it")
 ARGUMENTS.add_argument("--turns", type=int, help="instead of 3, or 1 with --quick")
@@ -44,7 +48,9 @@ ARGUMENTS = ARGUMENTS.parse_args()
 QUICK = ARGUMENTS.quick
 TURNS = ARGUMENTS.turns or (1 if QUICK else 3)
 RECORDS = {"all": 300_000 if QUICK else 1_000_000, "1": 500_000 if QUICK else 2_000_000}
-CONSUMED = sum(RECORDS.values())
+CONSUMED = 2_000_000 if QUICK else 6_000_000
+# How many read at once, and whether they are raw readers, which do nothing with the records.
+READERS = {"one consumer": (1, False), "ten consumers": (10, False), "one raw reader": (1, True), "ten raw readers": (10, True)}
 HALF_LOAD_S, WARM_S = (8, 3) if QUICK else (20, 5)
 THOUSAND = 1_000
 TOPICS = 1 if QUICK else 10  # Kafka takes no request that makes 10,000 partitions at once.
@@ -52,49 +58,20 @@ SESSION_S = 3.0
 STARTED = time.strftime("%m%d-%H%M%S")
 JAVA = ["java", "-XX:+UseSerialGC", "-cp", f"{ARGUMENTS.lib}/*"]
 BROKER = ["-Xms32m", "-XX:TieredStopAtLevel=4", "-Xss512k"]
-HEAP = {"load": "-Xmx256m", "fail-over": "-Xmx256m", "partitions": "-Xmx1g"}
-PATIENCE_S = 120
-
-# What follows [node]'s commands in the launch file.
-NODE = """\
-ports = ["client", "controller"]
-ready_timeout = "120s"
-files."server.properties" = '''
-process.roles=broker,controller
-node.id={{id}}
-controller.quorum.voters={{list.voters}}
-listeners=PLAINTEXT://{{host}}:{{port.client}},CONTROLLER://{{host}}:{{port.controller}}
-advertised.listeners=PLAINTEXT://{{host}}:{{port.client}}
-listener.security.protocol.map=PLAINTEXT:PLAINTEXT,CONTROLLER:PLAINTEXT
-controller.listener.names=CONTROLLER
-inter.broker.listener.name=PLAINTEXT
-log.dirs={{here}}/data-{{id}}
-default.replication.factor=3
-min.insync.replicas=2
-offsets.topic.replication.factor=3
-offsets.topic.num.partitions=1
-transaction.state.log.num.partitions=1
-share.coordinator.state.topic.num.partitions=1
-log.cleaner.dedupe.buffer.size=8388608
-auto.leader.rebalance.enable=false
-group.initial.rebalance.delay.ms=0
-broker.session.timeout.ms=3000
-broker.heartbeat.interval.ms=500
-controller.quorum.election.timeout.ms=1000
-controller.quorum.fetch.timeout.ms=2000
-{{settings}}
-'''
-
-[lists.voters]
-each = "{{id}}@{{host}}:{{port.controller}}"
-"""
-
+HEAP = {"load": "-Xmx256m", "consuming": "-Xmx256m", "fail-over": "-Xmx256m", "partitions": "-Xmx1g"}
 
 # Figure, unit, goal in words, whether it is reached: of Kafka's figure and ours.
 GOALS = {
-    "acks=all": ("records/s", "at least 2 times Kafka's", lambda kafka, ours: kafka and ours >= 2 * kafka),
-    "acks=1": ("records/s", "at least Kafka's", lambda kafka, ours: kafka and ours >= kafka),
-    "consuming": ("records/s", "at least Kafka's", lambda kafka, ours: kafka and ours >= kafka),
+    "acks=all": ("records/s", "at least 4 times Kafka's", lambda kafka, ours: kafka and ours >= 4 * kafka),
+    "acks=1": ("records/s", "at least 2 times Kafka's", lambda kafka, ours: kafka and ours >= 2 * kafka),
+    **{
+        figure: goal
+        for who in READERS
+        for figure, goal in [
+            (f"consuming, {who}", ("records/s", "at least 1.3 times Kafka's", lambda kafka, ours: kafka and ours >= 1.3 * kafka)),
+            (f"processor time of all nodes a million records, {who}", ("s", "at most half of Kafka's", lambda kafka, ours: kafka and ours <= kafka / 2)),
+        ]
+    },
     "p99 at half of Kafka's acks=all": ("ms", "at most half of Kafka's", lambda kafka, ours: kafka and ours <= kafka / 2),
     "the same, linger.ms=0": ("ms", "at most half of Kafka's", lambda kafka, ours: kafka and ours <= kafka / 2),
     "the same, acks=0: the client's own part": ("ms", None, None),
@@ -115,14 +92,6 @@ GOALS = {
 MANY = f"{TOPICS * THOUSAND:,}"
 
 
-def fail(what):
-    raise SystemExit(f"FAILED: {what}")
-
-
-def note(what):
-    print(f"  {time.strftime('%H:%M:%S')} {what}", flush=True)
-
-
 def run(command, seconds=600):
     done = subprocess.run([*TIED, *command], capture_output=True, text=True, timeout=seconds)
     if done.returncode != 0:
@@ -134,136 +103,22 @@ def tool(name, *options):
     return run([*JAVA, "-Xmx512m", f"org.apache.kafka.tools.{name}", *options])
 
 
-class Cluster(Launched):
-    """Three combined nodes of one system."""
+class Cluster(LaunchedCluster):
+    """The nodes of one system, for one part of the benchmark."""
 
     def __init__(self, name, purpose):
-        self.name, self.work = name, ARGUMENTS.work / f"{STARTED}-{name}-{purpose}"
         if name == "kafka":
             storage = [*JAVA, "-XX:TieredStopAtLevel=1", "kafka.tools.StorageTool"]
-            broker = [*JAVA, *BROKER, HEAP[purpose], "kafka.Kafka"]
+            commands, settings = (storage, [*JAVA, *BROKER, HEAP[purpose], "kafka.Kafka"]), []
         else:
-            storage, broker = ["{{highwater}}", "storage"], ["{{highwater}}", "broker"]
-        properties = "{{dir}}/server.properties"
-        setup = [*storage, "format", "-t", "{{cluster_id}}", "-c", properties]
-        launch_file = f"cuts = []\n[node]\nsetup = {toml(setup)}\ncommand = {toml([*broker, properties])}\n{NODE}"
-        super().__init__(ARGUMENTS.highwater, self.work, launch_file, ARGUMENTS.set if name == "highwater" else [])
+            commands, settings = OURS, ARGUMENTS.set
+        super().__init__(name, ARGUMENTS.highwater, ARGUMENTS.work / f"{STARTED}-{name}-{purpose}", commands, settings)
 
     def __exit__(self, *_):
         super().__exit__()
         # Only what is large: see above on what deleting many files does to who makes some.
         for log in self.work.glob("data-*/perf-0/*.log"):
             log.unlink()
-
-    def start_all(self):
-        """Starts the nodes; seconds until there is a record that is acknowledged by all."""
-        begin = time.monotonic()
-        self.start()
-        if not Probe(self).acknowledged({"first": 1}, create=True):
-            fail(f"{self.name} does not start")
-        return time.monotonic() - begin
-
-    def asked(self, ask, seconds=60):
-        """What the first node says that says anything."""
-        deadline = time.monotonic() + seconds
-        while time.monotonic() < deadline:
-            for node in list(self.pids):
-                try:
-                    connection = kafka_wire.Node(self.ports[node], seconds)
-                except OSError:
-                    continue
-                try:
-                    return ask(connection)
-                except OSError:
-                    continue
-                finally:
-                    connection.close()
-            time.sleep(0.01)
-        fail(f"{self.name}: no node answers")
-
-    def create(self, topic, partitions=1, leader_of=None):
-        error, message = self.asked(lambda node: node.create(topic, partitions, leader_of))
-        if error not in (0, 36):  # It may be there already if the answer was lost.
-            fail(f"{self.name}: creating {topic}: error {error}, {message}")
-
-    def wait_in_sync(self, topics, live=3):
-        """Until all live brokers know of a leader and of so many in sync, for each partition."""
-
-        def is_there(node):
-            _, found = node.metadata(list(topics))
-            states = [state for topic in topics for state in found[topic].values()]
-            return len(states) == sum(topics.values()) and all(leader > 0 and len(isr) >= live for leader, isr in states)
-
-        deadline = time.monotonic() + 3 * PATIENCE_S
-        for node in self.pids:
-            connection = kafka_wire.Node(self.ports[node], 60)
-            while not is_there(connection):
-                if time.monotonic() > deadline:
-                    fail(f"{self.name}: not all of {topics} are in sync on node {node}")
-                time.sleep(0.02)
-            connection.close()
-
-
-class Probe:
-    """Produces with acks=all to whoever leads, and asks again at once."""
-
-    def __init__(self, cluster):
-        self.cluster = cluster
-        self.connections = {}
-        self.records = kafka_wire.batch(b"probe", int(time.time() * 1000))
-
-    def connection(self, node):
-        if node not in self.connections:
-            self.connections[node] = kafka_wire.Node(self.cluster.ports[node], 60)
-        return self.connections[node]
-
-    def drop(self, node):
-        if node in self.connections:
-            self.connections.pop(node).close()
-
-    def acknowledged(self, topics, create=False):
-        """Until each partition has taken a record. `topics` says how many partitions each has. Whether that was in time."""
-        left = {(topic, index) for topic, count in topics.items() for index in range(count)}
-        deadline = time.monotonic() + PATIENCE_S
-        while left and time.monotonic() < deadline:
-            taken = self.round(left, create)
-            left.difference_update(taken)
-            if left and not taken:
-                time.sleep(0.004)
-        for node in list(self.connections):
-            self.drop(node)
-        if left:
-            note(f"{self.cluster.name}: {len(left)} partitions took no record within {PATIENCE_S} s")
-        return not left
-
-    def round(self, left, create):
-        found = self.leaders(sorted({topic for topic, _ in left}), create)
-        wanted = {}
-        for topic, index in sorted(left):
-            leader = found.get(topic, {}).get(index, (-1, []))[0]
-            if leader in self.cluster.pids:
-                wanted.setdefault(leader, {}).setdefault(topic, []).append(index)
-        sent, taken = [], []
-        for node, topics in wanted.items():
-            try:
-                self.connection(node).send_produce(self.records, topics)
-                sent.append(node)
-            except OSError:
-                self.drop(node)
-        for node in sent:
-            try:
-                taken += self.connections[node].receive_produced()
-            except OSError:
-                self.drop(node)
-        return taken
-
-    def leaders(self, topics, create):
-        for node in list(self.cluster.pids):
-            try:
-                return self.connection(node).metadata(topics, create)[1]
-            except OSError:
-                self.drop(node)
-        return {}
 
 
 class Peak:
@@ -296,7 +151,7 @@ class Figures:
         if figure not in GOALS:
             fail(f"there is no figure {figure!r}")
         self.seen.setdefault(figure, []).append(value)
-        note(f"{figure.format(many=MANY)}: {value:,.2f} {GOALS[figure][0]}")
+        note(f"{figure.format(many=MANY)}: {number(value)} {GOALS[figure][0]}")
 
     def of(self, figure):
         return statistics.median(self.seen[figure]) if figure in self.seen else None
@@ -325,6 +180,39 @@ def consume(cluster, records):
     return float(fields[9])
 
 
+def read_raw(cluster, passes):
+    """Records a second, over the whole log so many times."""
+    leader = cluster.asked(lambda node: node.metadata(["perf"]))[1]["perf"][0][0]
+    connection, began = kafka_wire.Node(cluster.ports[leader], 60), time.monotonic()
+    for _ in range(passes):
+        connection.read_through("perf", CONSUMED)
+    connection.close()
+    return passes * CONSUMED / (time.monotonic() - began)
+
+
+def consuming(figures):
+    """Readers of one partition that is in the page cache: the systems take turns."""
+    with contextlib.ExitStack() as stack:
+        clusters = {name: stack.enter_context(Cluster(name, "consuming")) for name in figures}
+        for cluster in clusters.values():
+            cluster.start_all()
+            cluster.create("perf")
+            produce(cluster, "all", CONSUMED)
+            # Java compiles what is hot.
+            read_raw(cluster, 10)
+            consume(cluster, CONSUMED)
+        os.sync()
+        for turn, (who, (count, is_raw)), name in itertools.product(range(TURNS), READERS.items(), figures):
+            note(f"{name}, turn {turn + 1} of {TURNS}")
+            cluster, passes = clusters[name], 10 // count if is_raw else 1
+            before, began = cluster.processor_s(), time.monotonic()
+            with ThreadPoolExecutor(count) as pool:
+                readers = [pool.submit(read_raw, cluster, passes) if is_raw else pool.submit(consume, cluster, CONSUMED) for _ in range(count)]
+            rates, records = [reader.result() for reader in readers], count * passes * CONSUMED
+            figures[name].note(f"consuming, {who}", rates[0] if count == 1 else records / (time.monotonic() - began))
+            figures[name].note(f"processor time of all nodes a million records, {who}", (cluster.processor_s() - before) * 1e6 / records)
+
+
 def load(figures):
     """Throughput, latency and memory: the systems take turns."""
     clusters = {}
@@ -351,7 +239,6 @@ def load(figures):
                         spent = cluster.processor_s() - before
                         seen.note(f"processor time of all nodes a million records, acks={acks}", spent * 1e6 / records)
                 seen.note("memory of a node, at full load", peak.mb)
-                seen.note("consuming", consume(cluster, CONSUMED))
         half = half or int(next(iter(figures.values())).of("acks=all") / 2)
         for turn in range(TURNS):
             for name, seen in figures.items():
@@ -391,12 +278,7 @@ def fail_over(name, seen):
             cluster.start(victim)
             Probe(cluster).acknowledged(topic)
             time.sleep(1)
-            while True:
-                try:
-                    cluster.wait_in_sync({"first": 1, **topic})
-                    break
-                except OSError:  # The one that was started does not listen yet.
-                    time.sleep(0.05)
+            cluster.wait_in_sync({"first": 1, **topic})
 
 
 def many_partitions(name, seen):
@@ -445,6 +327,8 @@ def main():
     figures = {name: Figures() for name in ([ARGUMENTS.only] if ARGUMENTS.only else ["kafka", "highwater"])}
     parts = ARGUMENTS.parts.split(",")
     half = load(figures) if "load" in parts else None
+    if "consuming" in parts:
+        consuming(figures)
     for part, measure in [("fail-over", fail_over), ("partitions", many_partitions)]:
         for name, seen in figures.items():
             if part in parts:

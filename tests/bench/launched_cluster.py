@@ -1,0 +1,192 @@
+"""Three combined Kafka nodes for the benchmarks, ours or Kafka's, and a producer that retries at once."""
+
+# mypy: allow-untyped-calls
+
+import time
+from collections.abc import Callable
+from pathlib import Path
+from typing import Any, NoReturn
+
+import kafka_wire
+from launched import Launched, toml
+
+# The commands that format and run a node.
+Commands = tuple[list[str], list[str]]
+OURS: Commands = (["{{highwater}}", "storage"], ["{{highwater}}", "broker"])
+PATIENCE_S = 120
+
+# What follows [node]'s commands in the launch file.
+NODE = """\
+ports = ["client", "controller"]
+ready_timeout = "120s"
+files."server.properties" = '''
+process.roles=broker,controller
+node.id={{id}}
+controller.quorum.voters={{list.voters}}
+listeners=PLAINTEXT://{{host}}:{{port.client}},CONTROLLER://{{host}}:{{port.controller}}
+advertised.listeners=PLAINTEXT://{{host}}:{{port.client}}
+listener.security.protocol.map=PLAINTEXT:PLAINTEXT,CONTROLLER:PLAINTEXT
+controller.listener.names=CONTROLLER
+inter.broker.listener.name=PLAINTEXT
+log.dirs={{here}}/data-{{id}}
+default.replication.factor=3
+min.insync.replicas=2
+offsets.topic.replication.factor=3
+offsets.topic.num.partitions=1
+transaction.state.log.num.partitions=1
+share.coordinator.state.topic.num.partitions=1
+log.cleaner.dedupe.buffer.size=8388608
+auto.leader.rebalance.enable=false
+group.initial.rebalance.delay.ms=0
+broker.session.timeout.ms=3000
+broker.heartbeat.interval.ms=500
+controller.quorum.election.timeout.ms=1000
+controller.quorum.fetch.timeout.ms=2000
+{{settings}}
+'''
+
+[lists.voters]
+each = "{{id}}@{{host}}:{{port.controller}}"
+"""
+
+
+def fail(what: str) -> NoReturn:
+    raise SystemExit(f"FAILED: {what}")
+
+
+def note(what: str) -> None:
+    print(f"  {time.strftime('%H:%M:%S')} {what}", flush=True)
+
+
+class LaunchedCluster(Launched):
+    """Three combined nodes of one system."""
+
+    def __init__(self, name: str, highwater: str, work: Path, commands: Commands, settings: list[str]) -> None:
+        self.name, self.work = name, work
+        storage, broker = commands
+        properties = "{{dir}}/server.properties"
+        setup = [*storage, "format", "-t", "{{cluster_id}}", "-c", properties]
+        launch_file = f"cuts = []\n[node]\nsetup = {toml(setup)}\ncommand = {toml([*broker, properties])}\n{NODE}"
+        super().__init__(highwater, work, launch_file, settings)
+
+    def start_all(self) -> float:
+        """Starts the nodes; seconds until there is a record that is acknowledged by all."""
+        begin = time.monotonic()
+        self.start()
+        if not Probe(self).acknowledged({"first": 1}, create=True):
+            fail(f"{self.name} does not start")
+        return time.monotonic() - begin
+
+    def asked(self, ask: Callable[[kafka_wire.Node], Any], seconds: int = 60) -> Any:
+        """What the first node says that says anything."""
+        deadline = time.monotonic() + seconds
+        while time.monotonic() < deadline:
+            for node in list(self.pids):
+                try:
+                    connection = kafka_wire.Node(self.ports[node], seconds)
+                except OSError:
+                    continue
+                try:
+                    return ask(connection)
+                except OSError:
+                    continue
+                finally:
+                    connection.close()
+            time.sleep(0.01)
+        fail(f"{self.name}: no node answers")
+
+    def create(self, topic: str, partitions: int = 1, leader_of: Callable[[int], list[int]] | None = None) -> None:
+        error, message = self.asked(lambda node: node.create(topic, partitions, leader_of))
+        if error not in (0, 36):  # It may be there already if the answer was lost.
+            fail(f"{self.name}: creating {topic}: error {error}, {message}")
+
+    def connect(self, node: int, deadline: float) -> kafka_wire.Node:
+        """Waits for a node that has just been started."""
+        while True:
+            try:
+                connection = kafka_wire.Node(self.ports[node], PATIENCE_S)
+                connection.metadata([])
+                return connection
+            except OSError as error:
+                if time.monotonic() > deadline:
+                    fail(f"{self.name}: node {node} does not answer: {error}")
+                time.sleep(0.05)
+
+    def wait_in_sync(self, topics: dict[str, int], live: int = 3) -> None:
+        """Until all live brokers know of a leader and of so many in sync, for each partition."""
+
+        def is_there(node: kafka_wire.Node) -> bool:
+            _, found = node.metadata(list(topics))
+            states = [state for topic in topics for state in found[topic].values()]
+            return len(states) == sum(topics.values()) and all(leader > 0 and len(isr) >= live for leader, isr in states)
+
+        deadline = time.monotonic() + 3 * PATIENCE_S
+        for node in self.pids:
+            connection = self.connect(node, deadline)
+            while not is_there(connection):
+                if time.monotonic() > deadline:
+                    fail(f"{self.name}: not all of {topics} are in sync on node {node}")
+                time.sleep(0.02)
+            connection.close()
+
+
+class Probe:
+    """Produces with acks=all to whoever leads, and asks again at once."""
+
+    def __init__(self, cluster: LaunchedCluster) -> None:
+        self.cluster = cluster
+        self.connections: dict[int, kafka_wire.Node] = {}
+        self.records = kafka_wire.batch(b"probe", int(time.time() * 1000))
+
+    def connection(self, node: int) -> kafka_wire.Node:
+        if node not in self.connections:
+            self.connections[node] = kafka_wire.Node(self.cluster.ports[node], 60)
+        return self.connections[node]
+
+    def drop(self, node: int) -> None:
+        if node in self.connections:
+            self.connections.pop(node).close()
+
+    def acknowledged(self, topics: dict[str, int], create: bool = False) -> bool:
+        """Until each partition has taken a record. `topics` says how many partitions each has. Whether that was in time."""
+        left = {(topic, index) for topic, count in topics.items() for index in range(count)}
+        deadline = time.monotonic() + PATIENCE_S
+        while left and time.monotonic() < deadline:
+            taken = self.round(left, create)
+            left.difference_update(taken)
+            if left and not taken:
+                time.sleep(0.004)
+        for node in list(self.connections):
+            self.drop(node)
+        if left:
+            note(f"{self.cluster.name}: {len(left)} partitions took no record within {PATIENCE_S} s")
+        return not left
+
+    def round(self, left: set[tuple[str, int]], create: bool) -> list[tuple[str, int]]:
+        found = self.leaders(sorted({topic for topic, _ in left}), create)
+        wanted: dict[int, dict[str, list[int]]] = {}
+        for topic, index in sorted(left):
+            leader = found.get(topic, {}).get(index, (-1, []))[0]
+            if leader in self.cluster.pids:
+                wanted.setdefault(leader, {}).setdefault(topic, []).append(index)
+        sent, taken = [], []
+        for node, topics in wanted.items():
+            try:
+                self.connection(node).send_produce(self.records, topics)
+                sent.append(node)
+            except OSError:
+                self.drop(node)
+        for node in sent:
+            try:
+                taken += self.connections[node].receive_produced()
+            except OSError:
+                self.drop(node)
+        return taken
+
+    def leaders(self, topics: list[str], create: bool) -> Any:
+        for node in list(self.cluster.pids):
+            try:
+                return self.connection(node).metadata(topics, create)[1]
+            except OSError:
+                self.drop(node)
+        return {}
