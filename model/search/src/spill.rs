@@ -1,8 +1,8 @@
 //! The part of a search that is on disk once memory has run out.
 //!
-//! When the table is full, it is appended to a file and emptied. From then on a state that is new to the table is only a *candidate*: it may
-//! have been visited before. At the end of each level, and before each further spill, one sequential pass over the file finds those that were
-//! (delayed duplicate detection, after Stern and Dill). The others are appended to a second file, which is the next level.
+//! Levels move to disk first. When the table fills the memory by itself, it is written to a file and emptied. So a state that is new to the table is
+//! only a *candidate*: it may have been visited before. At the end of each level, and before the table is emptied, one sequential pass over that file
+//! finds those that were (delayed duplicate detection, after Stern and Dill). The others are the next level.
 //!
 //! Properties are still tested when a candidate is found. That is harmless for a duplicate, which has passed the same tests before.
 
@@ -18,13 +18,6 @@ use super::tape::Tape;
 /// Bits of the filter for each candidate.
 const FILTER_BITS: usize = 16;
 
-/// The candidates of a level, in chunks, without their type.
-pub(crate) struct Candidates<'c> {
-    pub(crate) chunks: Vec<&'c [u8]>,
-    /// The fingerprints of the chunk with this index.
-    pub(crate) fingerprints: &'c dyn Fn(usize) -> Vec<u64>,
-}
-
 /// The files of one sweep.
 pub(crate) struct Spill<'a> {
     limits: Limits<'a>,
@@ -34,6 +27,10 @@ pub(crate) struct Spill<'a> {
     /// Whether each fingerprint is followed by its parent and its level.
     links: bool,
     visited: Tape,
+    /// Whether `visited` has all of the table but the candidates. Never with links, which change for as long as a level lasts.
+    is_current: bool,
+    /// Each is a fingerprint and a state.
+    candidates: Tape,
     /// The states to expand, and how many bytes of them were taken.
     waiting: Tape,
     taken: u64,
@@ -54,8 +51,20 @@ impl<'a> Spill<'a> {
     pub(crate) fn open(limits: Limits<'a>, state_bytes: usize, links: bool) -> Result<Self, Cut> {
         let (observer, directory) = limits.spill().ok_or(Cut::Memory)?;
         let tape = || Tape::create(directory).map_err(|error| tell(observer, directory, &error));
-        let (visited, waiting, next) = (tape()?, tape()?, tape()?);
-        Ok(Self { limits, observer, directory, state_bytes, links, visited, waiting, taken: 0, next })
+        let (visited, candidates, waiting, next) = (tape()?, tape()?, tape()?, tape()?);
+        Ok(Self {
+            limits,
+            observer,
+            directory,
+            state_bytes,
+            links,
+            visited,
+            is_current: false,
+            candidates,
+            waiting,
+            taken: 0,
+            next,
+        })
     }
 
     fn checked<T>(&self, result: io::Result<T>) -> Result<T, Cut> {
@@ -66,49 +75,78 @@ impl<'a> Spill<'a> {
         if self.links { 24 } else { 8 }
     }
 
-    /// Adds the candidates that are not on disk to the next level, and returns how many are. The table holds all of them.
-    pub(crate) fn settle(&mut self, table: &Table, candidates: &Candidates<'_>) -> Result<u64, Cut> {
-        let visited = self.visited_among(table, candidates)?;
-        let mut dropped = 0;
-        for (index, chunk) in candidates.chunks.iter().enumerate() {
-            for (state, fingerprint) in
-                chunk.chunks_exact(self.state_bytes).zip((candidates.fingerprints)(index))
-            {
-                if visited.contains(table, fingerprint) {
-                    dropped += 1;
-                } else {
-                    self.add_next(state)?;
-                }
-            }
-        }
-        Ok(dropped)
+    /// Adds a candidate that is in the table.
+    pub(crate) fn add_candidate(&mut self, fingerprint: u64, state: &[u8]) -> Result<(), Cut> {
+        let written =
+            self.candidates.append(&fingerprint.to_ne_bytes()).and_then(|()| self.candidates.append(state));
+        self.checked(written)
     }
 
-    /// The file is nearly sorted, as the table is, so this reads the filter and the table in order too.
-    fn visited_among(&self, table: &Table, candidates: &Candidates<'_>) -> Result<Slots, Cut> {
-        let count = candidates.chunks.iter().map(|chunk| chunk.len() / self.state_bytes).sum::<usize>();
-        let mut visited = Slots::of(table);
-        if count == 0 || self.visited.len() == 0 {
-            return Ok(visited);
+    /// Moves the candidates that were not visited to the next level, and returns how many were.
+    pub(crate) fn settle(&mut self, table: &Table) -> Result<u64, Cut> {
+        let flushed = self.candidates.flush().and_then(|()| self.visited.flush());
+        self.checked(flushed)?;
+        let new = self.unvisited(table)?;
+        let moved = self.keep(table, &new);
+        self.report();
+        self.checked(moved)
+    }
+
+    /// The file is in sorted runs, as the table is, so this reads the filter and the table in order too.
+    fn unvisited(&self, table: &Table) -> Result<Slots, Cut> {
+        let (mut new, record) = (Slots::of(table), 8 + self.state_bytes);
+        let count = self.candidates.len() as usize / record;
+        if count == 0 {
+            return Ok(new);
         }
         // Most fingerprints on disk are no candidates, and one bit says so.
         let mut filter = vec![0_u64; (count * FILTER_BITS).min(table.slots()).div_ceil(64)];
         let bits = filter.len() as u128 * 64;
         let bit = |fingerprint: u64| ((u128::from(fingerprint) * bits) >> 64) as usize;
-        for fingerprint in (0..candidates.chunks.len()).flat_map(candidates.fingerprints) {
-            filter[bit(fingerprint) / 64] |= 1 << (bit(fingerprint) % 64);
-        }
+        self.checked(self.candidates.scan(record, &mut |block| {
+            for fingerprint in block.chunks_exact(record).map(|record| word(record, 0)) {
+                filter[bit(fingerprint) / 64] |= 1 << (bit(fingerprint) % 64);
+                new.set(table, fingerprint, true);
+            }
+            true
+        }))?;
         let (record, mut cut) = (self.record_bytes(), None);
         self.checked(self.visited.scan(record, &mut |block| {
             for fingerprint in block.chunks_exact(record).map(|record| word(record, 0)) {
                 if filter[bit(fingerprint) / 64] >> (bit(fingerprint) % 64) & 1 == 1 {
-                    visited.insert(table, fingerprint);
+                    new.set(table, fingerprint, false);
                 }
             }
             cut = self.limits.out_of_time();
             cut.is_none()
         }))?;
-        cut.map_or(Ok(visited), Err)
+        cut.map_or(Ok(new), Err)
+    }
+
+    /// Returns how many candidates are not among the `new` ones.
+    fn keep(&mut self, table: &Table, new: &Slots) -> io::Result<u64> {
+        let (record, mut dropped, mut written) = (8 + self.state_bytes, 0, Ok(()));
+        self.candidates.scan(record, &mut |block| {
+            written = block.chunks_exact(record).try_for_each(|candidate| {
+                let is_new = new.contains(table, word(candidate, 0));
+                dropped += u64::from(!is_new);
+                if is_new { self.next.append(&candidate[8..]) } else { Ok(()) }
+            });
+            written.is_ok()
+        })?;
+        written?;
+        if self.is_current {
+            new.fingerprints(table)
+                .try_for_each(|fingerprint| self.visited.append(&fingerprint.to_ne_bytes()))?;
+        }
+        self.candidates.clear().map(|()| dropped)
+    }
+
+    fn report(&self) {
+        self.observer.spill(Ok([&self.visited, &self.candidates, &self.waiting, &self.next]
+            .map(Tape::len)
+            .iter()
+            .sum()));
     }
 
     /// Adds states to the next level as they are.
@@ -117,23 +155,28 @@ impl<'a> Spill<'a> {
         self.checked(written)
     }
 
-    /// Appends the table, and the states in memory that still wait to be expanded.
-    pub(crate) fn take_over(&mut self, table: &Table, waiting: &[&[u8]]) -> Result<(), Cut> {
+    /// Adds states that are still to be expanded in this level.
+    pub(crate) fn add_waiting(&mut self, states: &[u8]) -> Result<(), Cut> {
+        let written = self.waiting.append(states).and_then(|()| self.waiting.flush());
+        self.checked(written)
+    }
+
+    /// Saves a table without candidates, before it is emptied. With `is_restoring`, the next one gets fingerprints from a checkpoint too.
+    pub(crate) fn save(&mut self, table: &Table, is_restoring: bool) -> Result<(), Cut> {
         let mut write = || {
-            for (fingerprint, parent, level) in table.entries() {
+            for (fingerprint, parent, level) in table.entries().take_while(|_| !self.is_current) {
                 self.visited.append(&fingerprint.to_ne_bytes())?;
                 if self.links {
                     self.visited.append(&parent.to_ne_bytes())?;
                     self.visited.append(&u64::from(level).to_ne_bytes())?;
                 }
             }
-            waiting.iter().try_for_each(|chunk| self.waiting.append(chunk))?;
-            self.visited.flush().and_then(|()| self.waiting.flush())
+            self.visited.flush()
         };
         let written = write();
-        self.checked(written)?;
-        self.observer.spill(Ok(self.visited.len() + self.waiting.len() + self.next.len()));
-        Ok(())
+        self.is_current = !self.links && !is_restoring;
+        self.report();
+        self.checked(written)
     }
 
     /// Turns to the next level.

@@ -284,10 +284,21 @@ impl Slots {
     }
 
     /// Does nothing if the table lacks the fingerprint.
-    pub(crate) fn insert(&mut self, table: &Table, fingerprint: u64) {
+    pub(crate) fn set(&mut self, table: &Table, fingerprint: u64, is_in: bool) {
         if let Some((segment, slot)) = table.find(fingerprint) {
-            self.0[segment][slot / 64] |= 1 << (slot % 64);
+            let word = &mut self.0[segment][slot / 64];
+            *word = *word & !(1 << (slot % 64)) | u64::from(is_in) << (slot % 64);
         }
+    }
+
+    /// In the order of the table.
+    pub(crate) fn fingerprints(&self, table: &Table) -> impl Iterator<Item = u64> {
+        let words =
+            self.0.iter().zip(&table.keys).flat_map(|(words, keys)| words.iter().zip(keys.chunks(64)));
+        words.flat_map(|(word, keys)| {
+            let rests = std::iter::successors(Some(*word), |rest| Some(rest & rest.wrapping_sub(1)));
+            rests.take_while(|rest| *rest != 0).map(|rest| keys[rest.trailing_zeros() as usize].load(Relaxed))
+        })
     }
 
     pub(crate) fn contains(&self, table: &Table, fingerprint: u64) -> bool {

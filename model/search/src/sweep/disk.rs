@@ -5,7 +5,7 @@ use crate::fingerprint::fingerprint;
 use crate::frontier::CHUNK_STATES;
 use crate::outcome::Cut;
 use crate::spec::Spec;
-use crate::spill::{Candidates, Spill};
+use crate::spill::Spill;
 use crate::table::Table;
 
 impl<M: Spec> Sweep<'_, M> {
@@ -20,7 +20,7 @@ impl<M: Spec> Sweep<'_, M> {
         self.frontier.waiting() > 0 || self.spill.as_ref().is_some_and(|spill| spill.waiting() > 0)
     }
 
-    /// Empties the memory. Without `are_candidates`, the states of the next level come from a checkpoint, and stay although they are visited.
+    /// Frees memory. Without `are_candidates`, the states of the next level come from a checkpoint, and stay although they are visited.
     #[cold]
     pub(super) fn spill(&mut self, are_candidates: bool) -> Result<(), Cut> {
         let empty = Table::new(self.table.is_linked());
@@ -31,32 +31,46 @@ impl<M: Spec> Sweep<'_, M> {
         }
         if self.spill.is_none() {
             self.spill = Some(Spill::open(self.limits, size_of::<M::State>(), empty.is_linked())?);
+            self.settled = self.unique();
         }
-        self.settle(are_candidates)?;
+        self.move_next_level(are_candidates)?;
         let bytes = self.codec().bytes;
-        let waiting: Vec<&[u8]> = self.frontier.waiting_chunks().iter().map(|chunk| bytes(chunk)).collect();
-        self.spill.iter_mut().try_for_each(|spill| spill.take_over(&self.table, &waiting))?;
+        for chunk in self.frontier.waiting_chunks() {
+            self.spill.iter_mut().try_for_each(|spill| spill.add_waiting(bytes(chunk)))?;
+        }
         self.frontier.release(true);
+        // Emptying the table takes a pass over the disk, so it stays while it leaves the levels some room.
+        let has_room = self.limits.out_of_memory(self.table.bytes() * 5 / 4 + least).is_none();
+        if are_candidates && has_room && self.grow_table().is_ok() {
+            return Ok(());
+        }
+        self.settle()?;
+        self.spill.iter_mut().try_for_each(|spill| spill.save(&self.table, !are_candidates))?;
         self.table = empty;
         Ok(())
     }
 
-    /// Moves the next level to disk, without the states that were visited before.
     #[inline(never)]
-    fn settle(&mut self, are_candidates: bool) -> Result<(), Cut> {
+    fn move_next_level(&mut self, are_candidates: bool) -> Result<(), Cut> {
         self.collect_found();
         let bytes = self.codec().bytes;
         let Some(spill) = &mut self.spill else { return Ok(()) };
-        let states = self.frontier.next_chunks();
-        let chunks: Vec<&[u8]> = states.iter().map(|chunk| bytes(chunk)).collect();
-        if are_candidates {
-            let fingerprints = &|index: usize| states[index].iter().map(fingerprint).collect();
-            *self.counts.unique.get_mut() -=
-                spill.settle(&self.table, &Candidates { chunks, fingerprints })?;
-        } else {
-            chunks.into_iter().try_for_each(|chunk| spill.add_next(chunk))?;
+        for chunk in self.frontier.next_chunks() {
+            if are_candidates {
+                let mut states = chunk.iter().zip(bytes(chunk).chunks_exact(size_of::<M::State>()));
+                states.try_for_each(|(state, bytes)| spill.add_candidate(fingerprint(state), bytes))?;
+            } else {
+                spill.add_next(bytes(chunk))?;
+            }
         }
         self.frontier.release(false);
+        Ok(())
+    }
+
+    /// Drops the candidates that were visited before.
+    fn settle(&mut self) -> Result<(), Cut> {
+        let Some(spill) = &mut self.spill else { return Ok(()) };
+        *self.counts.unique.get_mut() -= spill.settle(&self.table)?;
         self.settled = self.unique();
         Ok(())
     }
@@ -65,7 +79,10 @@ impl<M: Spec> Sweep<'_, M> {
     #[cold]
     pub(super) fn finish_on_disk(&mut self, cut: Option<Cut>) -> Option<Cut> {
         let cut = cut.or_else(|| {
-            self.settle(true).and_then(|()| self.spill.iter_mut().try_for_each(Spill::advance)).err()
+            self.move_next_level(true)
+                .and_then(|()| self.settle())
+                .and_then(|()| self.spill.iter_mut().try_for_each(Spill::advance))
+                .err()
         });
         *self.counts.unique.get_mut() = self.settled;
         cut
