@@ -268,6 +268,12 @@ fn blank() -> NodeView {
     }
 }
 
+/// What a node that is seen like this was before its first step. In a quorum whose voters change, some start as observers.
+fn initial(view: Option<&NodeView>) -> Option<NodeView> {
+    let observes = view.is_some_and(|view| view.role == Role::Observer);
+    Some(NodeView { role: if observes { Role::Observer } else { Role::Unattached }, ..blank() })
+}
+
 /// Writes down what happens, step by step.
 #[derive(Debug, Clone, Default)]
 pub struct Recorder {
@@ -280,8 +286,7 @@ impl Recorder {
     /// Notes what has changed since the last time.
     pub fn note(&mut self, views: &BTreeMap<Member, Option<NodeView>>, cause: &Cause) {
         for (node, view) in views {
-            let blank = Some(blank());
-            let last = self.last.get(node).unwrap_or(&blank);
+            let last = self.last.entry(*node).or_insert_with(|| initial(view.as_ref()));
             if last == view {
                 continue;
             }
@@ -332,7 +337,7 @@ impl Recorder {
             self.events.push(event);
         }
         for (node, view) in views {
-            let before = self.last.insert(*node, view.clone()).unwrap_or_else(|| Some(blank()));
+            let before = self.last.insert(*node, view.clone()).unwrap_or_else(|| initial(view.as_ref()));
             match last.get(node) {
                 None if before.as_ref().map(Glimpse::from) == view.as_ref().map(Glimpse::from) => {}
                 None => return Err((format!("no event of {node}"), "one of its last step".to_owned())),

@@ -255,7 +255,9 @@ pub(super) fn expectation(words: &mut Words<'_>) -> Result<Expectation, String> 
         "log" => Expectation::Log { node, content: words.content(&[])? },
         "committed" => Expectation::Committed { node, content: words.content(&[])? },
         other => {
-            return Err(format!("found {other:?}, expected a role, follows, epoch, voted, log or committed"));
+            return Err(format!(
+                "found {other:?}, expected a role, follows, epoch, voted, log, committed, or voters and nodes"
+            ));
         }
     })
 }
