@@ -175,7 +175,7 @@ PARTS: dict[str, tuple[Callable[[Run], None], int]] = {
 
 def parse() -> argparse.Namespace:
     parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("highwater", help="the command, built with --profile fast")
+    parser.add_argument("highwater", help="an optimised build of the command")
     parser.add_argument("parts", nargs="*", metavar="PART", help=f"any of {', '.join(PARTS)}; all by default")
     parser.add_argument("--load", help="the example `load` of highwater-coordination, which znodes needs")
     parser.add_argument("--work", type=Path, default=Path("target/bench"), help="where the servers keep their data (default: target/bench)")
