@@ -6,7 +6,7 @@ use super::invariant::Broken;
 use super::judge::{Membership, Seen};
 use super::steps::told;
 use super::{End, Player};
-use crate::scenario::{Member, Role, Step, Who};
+use crate::scenario::{Kind, Member, Role, Step, Who};
 use crate::target::design::Quirk;
 use crate::target::{Capability, Fault, NodeView};
 
@@ -130,12 +130,16 @@ impl Player {
 
     /// Whether a new record gets committed on `nodes` without an election.
     fn replicate_to(&mut self, nodes: &[Member]) -> Result<bool, End> {
-        let (mut goal, mut idle, mut nudges) = (None, 0, 0);
+        let (mut goal, mut idle, mut nudges, mut stalled) = (None, 0, 0, 0);
         let longest = self.views()?.values().flatten().map(|view| view.log.len()).max();
         for _ in 0..ROUNDS_MAX.max(ROUNDS_PER_ENTRY * longest.unwrap_or(0)) {
             let before = self.views()?;
             let delivered = self.deliver_round()?;
             idle = if self.views()? == before { idle + 1 } else { 0 };
+            // A follower that fetches a snapshot shows no change until it has the last part.
+            let fetches_snapshot = self.judge.can(Capability::Pull)
+                && self.under_way()?.iter().any(|envelope| envelope.kind == Kind::Other);
+            stalled = if idle == 0 || fetches_snapshot { 0 } else { stalled + 1 };
             let Some(leader) = self.leader_of(nodes)? else {
                 if delivered == 0 || idle > ELECTION_ROUNDS {
                     break;
@@ -162,7 +166,7 @@ impl Player {
             if nodes.iter().all(|node| after[node].as_ref().is_some_and(has_it)) {
                 return Ok(true);
             }
-            if idle > IDLE_ROUNDS + 2 * self.up(leader)?.log.len() {
+            if stalled > IDLE_ROUNDS + 2 * self.up(leader)?.log.len() {
                 break;
             }
             if delivered == 0 || idle % BUSY_ROUNDS == BUSY_ROUNDS - 1 {

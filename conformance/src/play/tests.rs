@@ -106,3 +106,16 @@ fn no_flaw_of_the_election_recipe_survives_the_cases() {
         flaws.filter(|flaw| !of_ensembles.iter().any(|case| fails(case, &mut model(flaw)))).collect();
     assert_eq!(survivors, UNSEEN_IN_ELECTIONS.map(|(id, _)| id));
 }
+
+/// n3's first request is lost and is for a snapshot that is gone by then. It gets the new one late, in several parts.
+#[test]
+fn recovery_waits_for_a_snapshot_that_is_being_fetched() {
+    let text = "title: t\nclauses: kraft/liveness/2\nquorum: n1 n2 n3\npre-vote: off\njudge: invariants
+        config: metadata.log.max.record.bytes.between.snapshots=1
+        expire n2; exchange n2 -- n1; expire n3; expire n3; expire n3; expire n3; expire n3; exchange n3 -- n2
+        expire n3; deliver vote n3 -> n2; expire n3; expire n2; expire n2; expire n2; crash n2; start n2; beat n2; expire n3
+        deliver vote n2 -> n3; deliver vote-answer n3 -> n2; deliver announcement n2 -> n3
+        deliver position n3 -> n2; deliver records n2 -> n3";
+    let scenario = crate::scenario::read(text).expect("a scenario");
+    assert_eq!(play(&scenario, &mut Reference::default(), 1).verdict, Verdict::Pass);
+}
