@@ -4,20 +4,24 @@ use bytes::{Buf, Bytes, BytesMut};
 
 /// The size of a frame's length.
 const PREFIX: usize = 4;
+/// The least room for a read. Allocators keep blocks of this size at hand.
+const SMALL_READ: usize = 1_000;
 
 /// Cuts a stream of bytes into frames. It holds no memory between frames, and reserves memory as bytes arrive, not by the length that a frame claims.
 #[derive(Debug)]
 pub struct Incoming {
     bytes: BytesMut,
     max: usize,
-    /// The least and the most room that is made for one read.
+    /// The most room that is made for the start of a frame, and for the rest of a large one.
     read: (usize, usize),
+    /// The room for the start of a frame. It follows the size of recent reads, because a frame keeps its whole buffer alive.
+    usual: usize,
 }
 
 impl Incoming {
     /// For frames of at most `max` bytes that are usually small.
     pub fn new(max: usize) -> Self {
-        Self { bytes: BytesMut::new(), max, read: (8 << 10, 256 << 10) }
+        Self { bytes: BytesMut::new(), max, read: (8 << 10, 256 << 10), usual: SMALL_READ }
     }
 
     /// For frames of at most `max` bytes that carry record batches: a usual batch arrives in one read.
@@ -40,6 +44,7 @@ impl Incoming {
     /// # Errors
     /// A length that is negative or over the limit.
     pub fn next_frame(&mut self) -> Result<Option<Bytes>, i32> {
+        self.usual = self.usual.max(2 * self.bytes.len()).min(self.read.0);
         let Some(length) = self.length()? else { return Ok(None) };
         if self.bytes.len() < PREFIX + length {
             return Ok(None);
@@ -68,7 +73,10 @@ impl Incoming {
                 let left = (PREFIX + length).saturating_sub(self.bytes.len());
                 left.min(self.bytes.len().clamp(least, most)).max(1)
             }
-            _ => least,
+            _ => {
+                self.usual = (self.usual - self.usual / 8).max(SMALL_READ);
+                self.usual
+            }
         };
         self.bytes.reserve(wanted);
         &mut self.bytes
@@ -111,6 +119,24 @@ mod tests {
             incoming.room().extend_from_slice(&length.to_be_bytes());
             assert_eq!(incoming.next_frame(), Err(length));
         }
+    }
+
+    #[test]
+    fn room_follows_the_size_of_recent_frames() {
+        let mut incoming = Incoming::for_batches(1 << 20);
+        let mut room_after = |length: usize, count| {
+            for _ in 0..count {
+                incoming
+                    .room()
+                    .extend_from_slice(&[&(length as i32).to_be_bytes()[..], &vec![0; length]].concat());
+                assert_eq!(frames(&mut incoming).unwrap().len(), 1);
+            }
+            incoming.room().capacity()
+        };
+        assert!(room_after(100, 1) <= 1_024);
+        assert!(room_after(16_500, 1) > 16_504, "the next such frame arrives in one read");
+        assert!(room_after(100, 2) > 16_504, "small frames in between change little");
+        assert!(room_after(100, 40) <= 1_024);
     }
 
     #[test]

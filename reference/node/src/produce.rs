@@ -27,7 +27,7 @@ pub(crate) struct Produces {
 
 /// A request of a producer.
 ///
-/// - `index` has each partition once, with its place in `parts`.
+/// - `index` has each partition but the first once, with its place in `parts`. Most requests have only one.
 /// - `waiting` counts the parts that wait.
 #[derive(Debug)]
 struct OpenProduce {
@@ -35,6 +35,12 @@ struct OpenProduce {
     index: BTreeMap<TopicPartition, usize>,
     waiting: usize,
     budget: Budget,
+}
+
+impl OpenProduce {
+    fn place_of(&self, id: TopicPartition) -> Option<usize> {
+        if self.parts.first()?.0 == id { Some(0) } else { self.index.get(&id).copied() }
+    }
 }
 
 #[derive(Debug)]
@@ -55,7 +61,8 @@ impl Produces {
         result: Result<Offset, PartitionError>,
     ) -> Option<ClientResponse> {
         let open = self.open.get_mut(&token)?;
-        let (_, part) = open.parts.get_mut(*open.index.get(&id)?)?;
+        let place = open.place_of(id)?;
+        let (_, part) = open.parts.get_mut(place)?;
         let Part::Waits(produced) = part else { return None };
         let decided = match result {
             Ok(base) => Ok(Produced { base, ..*produced }),
@@ -131,12 +138,14 @@ impl<D: Disk> Broker<D> {
             return Ok(Part::Decided(Err(PartitionError::InvalidRequest.into())));
         };
         let place = open.parts.len();
-        if open.index.contains_key(&id) {
+        if open.place_of(id).is_some() {
             let message = "the partition appears twice in the request".into();
             let refusal = Refusal { error: PartitionError::InvalidRequest, message: Some(message) };
             return Ok(Part::Decided(Err(refusal)));
         }
-        open.index.insert(id, place);
+        if place > 0 {
+            open.index.insert(id, place);
+        }
         if !self.replicas.contains_key(&id) {
             return Ok(Part::Decided(Err(absence(image, id).into())));
         }

@@ -268,11 +268,13 @@ pub struct Output {
 
 /// How many bytes the length before a frame takes.
 const PREFIX: usize = 4;
+/// Enough for a request or response about one partition, which then needs one allocation.
+const SMALL_FRAME: usize = 256;
 
 impl Output {
     /// Begins a frame: room for its length comes first.
     pub fn frame() -> Self {
-        let mut out = Self::default();
+        let mut out = Self { open: BytesMut::with_capacity(SMALL_FRAME), ..Self::default() };
         out.put(&[0; PREFIX]);
         out
     }

@@ -81,6 +81,7 @@ pub struct BatchHeader {
 
 impl BatchHeader {
     /// Checks and reads the header at the front of `bytes`. The records need not be there.
+    #[inline]
     pub fn parse(bytes: &[u8]) -> Result<Self, BatchError> {
         let truncated = |needed| BatchError::Truncated { needed, found: bytes.len() };
         let length = i32::from_be_bytes(field(bytes, 8).ok_or(truncated(HEADER_SIZE))?);
@@ -120,6 +121,7 @@ impl BatchHeader {
         Ok(header)
     }
 
+    #[inline]
     fn check(&self) -> Result<(), BatchError> {
         let codec = (self.attributes & CODEC_MASK) as u8;
         if codec > Codec::Zstd as u8 {
@@ -194,22 +196,27 @@ impl BatchHeader {
     }
 }
 
+#[inline]
 fn field<const N: usize>(bytes: &[u8], at: usize) -> Option<[u8; N]> {
     bytes.get(at..)?.first_chunk::<N>().copied()
 }
 
+#[inline]
 fn at<const N: usize>(fixed: &[u8; HEADER_SIZE], at: usize) -> [u8; N] {
     field(fixed, at).unwrap_or([0; N])
 }
 
+#[inline]
 fn i16_at(fixed: &[u8; HEADER_SIZE], position: usize) -> i16 {
     i16::from_be_bytes(at(fixed, position))
 }
 
+#[inline]
 fn i32_at(fixed: &[u8; HEADER_SIZE], position: usize) -> i32 {
     i32::from_be_bytes(at(fixed, position))
 }
 
+#[inline]
 fn i64_at(fixed: &[u8; HEADER_SIZE], position: usize) -> i64 {
     i64::from_be_bytes(at(fixed, position))
 }

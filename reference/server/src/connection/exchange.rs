@@ -17,7 +17,7 @@ use tokio::sync::watch;
 use tokio::time::{Instant, Sleep, sleep_until};
 
 use super::Outgoing;
-use super::{PIPELINE_MAX, Stage, UNWRITTEN_MAX, WRITE_TIMEOUT};
+use super::{IDLE_QUEUE, PIPELINE_MAX, Stage, UNWRITTEN_MAX, WRITE_TIMEOUT};
 use crate::api::{self, Answer, Begun, Client, Context, Later};
 use crate::runtime::Stopped;
 
@@ -317,8 +317,7 @@ impl Writing<'_> {
         }
         state.unwritten = self.out.remaining();
         if state.slots.is_empty() {
-            // A connection that waits holds on to nothing.
-            state.slots = VecDeque::new();
+            state.slots.shrink_to(IDLE_QUEUE);
         }
         Ok(state.slots.is_empty())
     }

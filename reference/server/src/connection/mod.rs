@@ -41,6 +41,9 @@ pub(crate) enum Stage {
 /// How many requests of a connection may be under way.
 pub(crate) const PIPELINE_MAX: usize = 32;
 
+/// How many places a connection keeps in its empty queues.
+const IDLE_QUEUE: usize = 8;
+
 /// How many bytes may wait to be written to a connection before the next request is taken.
 pub(crate) const UNWRITTEN_MAX: usize = 1 << 20;
 

@@ -5,6 +5,8 @@ use std::io::IoSlice;
 
 use bytes::{Buf, Bytes};
 
+use super::IDLE_QUEUE;
+
 /// Pieces that wait to be written.
 #[derive(Debug, Default)]
 pub(crate) struct Outgoing {
@@ -50,7 +52,7 @@ impl Buf for Outgoing {
             self.pieces.pop_front();
         }
         if self.pieces.is_empty() {
-            self.pieces = VecDeque::new();
+            self.pieces.shrink_to(IDLE_QUEUE);
         }
     }
 }

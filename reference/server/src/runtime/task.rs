@@ -1,6 +1,5 @@
 //! The task that owns the node.
 
-use std::collections::HashMap;
 use std::path::PathBuf;
 use std::pin::pin;
 use std::sync::Arc;
@@ -10,6 +9,7 @@ use highwater_core::{Epoch, Instant, NodeId, Offset, Token};
 use highwater_log::disk::RealDisk;
 use highwater_node::message::{ClientResponse, Input, Output, PeerRequest, PeerResponse};
 use highwater_node::{Node, OpenError};
+use rustc_hash::FxHashMap;
 use tokio::sync::{mpsc, oneshot, watch};
 
 use super::catalog::Catalog;
@@ -37,11 +37,11 @@ pub struct NodeTask {
     pub ended: watch::Receiver<Option<Result<(), String>>>,
 }
 
-/// Who waits for answers of the node.
+/// The requests that wait for the node. Tokens come from a counter, so a fast hash is safe.
 #[derive(Default)]
 struct Waiting {
-    clients: HashMap<Token, oneshot::Sender<ClientResponse>>,
-    peers: HashMap<Token, oneshot::Sender<PeerResponse>>,
+    clients: FxHashMap<Token, oneshot::Sender<ClientResponse>>,
+    peers: FxHashMap<Token, oneshot::Sender<PeerResponse>>,
 }
 
 struct Driver<P: Peers> {
