@@ -71,7 +71,7 @@
 //!
 //! - No liveness under symmetry (a cycle of representatives need not be a cycle of states), no strong
 //!   fairness, and no liveness for a graph that does not fit in memory.
-//! - No partial-order reduction beyond what each model builds in.
+//! - No partial-order reduction beyond what each model builds in. `highwater-stateright` has one for other models.
 //! - No liveness in several processes, or from a checkpoint.
 //! - The counts of a search that was cut short depend on timing.
 //! - If two states share a fingerprint, a complete search may miss states; the probability is reported. A

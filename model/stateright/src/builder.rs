@@ -9,6 +9,7 @@ use highwater_search::{Progress, Walk, fingerprint};
 use highwater_story::{Heading, Story, Storyboard, tell};
 use stateright::{CheckerVisitor, HasDiscoveries, Representative};
 
+use crate::reduction::Grouping;
 use crate::results::Format;
 use crate::space::Plain;
 use crate::subject::Symmetry;
@@ -30,6 +31,7 @@ pub(crate) struct Settings<M: Checkable> {
     pub(crate) time_max: Option<Duration>,
     pub(crate) memory_bytes_max: Option<u64>,
     pub(crate) audit_every: u32,
+    pub(crate) grouping: Option<Grouping<M>>,
     pub(crate) ignore_cycles: bool,
     pub(crate) exact_timers: bool,
     pub(crate) checkpoints: Option<PathBuf>,
@@ -100,6 +102,7 @@ impl<M: Checkable> Builder<M> {
             time_max: None,
             memory_bytes_max: None,
             audit_every: 128,
+            grouping: None,
             ignore_cycles: false,
             exact_timers: false,
             checkpoints: None,
@@ -145,6 +148,18 @@ impl<M: Checkable> Builder<M> {
     /// Like [`Builder::symmetry_fn`], for a function that needs the model.
     pub fn symmetry_with(self, representative: fn(&M, &M::State) -> M::State) -> Self {
         self.with(|plan| plan.symmetry = Some(Box::new(representative)))
+    }
+
+    /// Partial-order reduction: where a state has a group of local actions, only those are taken.
+    ///
+    /// `group` gives a number for an action that is local in this state, such as that of its process, and `None` for any other. The actions
+    /// with one number must change the value of no property. They must also stay possible after any sequence of other actions, and commute with each of those.
+    /// Audits test this on a sample, and fail the search if it is not so.
+    ///
+    /// A violation is searched for again without the reduction, so its path is a shortest one unless a limit ends that search. The path to a
+    /// witness of `sometimes` may be longer. `eventually` properties get a search of their own, without the reduction.
+    pub fn partial_order(self, group: fn(&M, &M::State, &M::Action) -> Option<usize>) -> Self {
+        self.with(|plan| plan.settings.grouping = Some(group))
     }
 
     /// Stops once these discoveries are made; by default, once every property has one. Properties without one stay undecided.

@@ -18,6 +18,7 @@ use stateright::Model;
 mod actors;
 mod builder;
 mod draw;
+mod reduction;
 mod results;
 mod run;
 mod running;

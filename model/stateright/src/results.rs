@@ -59,6 +59,9 @@ impl From<Cut> for Limit {
 pub struct Results {
     model: String,
     verdict: Verdict,
+    /// Whether the safety search counts only the states that partial-order reduction visits.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) partial_order: bool,
     limit: Option<Limit>,
     error: Option<String>,
     /// The path to the error.
@@ -72,6 +75,7 @@ impl Results {
         Self {
             model: model.to_owned(),
             verdict: Verdict::Incomplete,
+            partial_order: false,
             limit: None,
             error: None,
             error_story: None,
@@ -199,9 +203,14 @@ impl Display for Results {
         }
         for run in &self.runs {
             let (unique, generated) = (grouped(run.unique), grouped(run.generated));
+            let reduced = if self.partial_order && run.search == "safety" {
+                " under partial-order reduction"
+            } else {
+                ""
+            };
             writeln!(
                 out,
-                "  {unique} states of {generated} generated, depth {}, {:.1} s",
+                "  {unique} states of {generated} generated{reduced}, depth {}, {:.1} s",
                 run.depth, run.seconds
             )?;
             for property in &run.properties {

@@ -1,5 +1,6 @@
 //! From a plan to its results: the searches, the replay of what they found, and the files.
 
+use std::collections::BTreeMap;
 use std::sync::Mutex;
 use std::time::Duration;
 
@@ -14,7 +15,7 @@ use crate::results::{Results, grouped, prepare_files, warn, write_files};
 use crate::running::Shared;
 use crate::search::{End, Failure, Found, Searched, Task, search};
 use crate::space::Space;
-use crate::subject::{Route, guarded, last_state, not_deterministic};
+use crate::subject::{Route, Subject, guarded, last_state, not_deterministic};
 use crate::{Checkable, Limit};
 
 /// The time between two lines of progress.
@@ -34,6 +35,7 @@ pub(crate) fn run<M: Checkable, S: Space<M>>(
     space: &S,
 ) -> Finished {
     let mut finished = Finished { results: Results::new(&settings.name), routes: Vec::new() };
+    finished.results.partial_order = settings.grouping.is_some();
     if let Err(message) = prepare_files(&settings.files) {
         finished.results.fail(message, None);
     } else {
@@ -64,19 +66,26 @@ fn check<M: Checkable, S: Space<M>>(
         ..Options::default()
     };
     let limits = Limits::start(&options);
-    // A cycle of representatives need not be a cycle of states, so `eventually` gets a search without symmetry.
-    let is_apart =
-        |property: &Property<M>| shared.symmetry.is_some() && property.expectation == Expectation::Eventually;
+    // A cycle of representatives need not be a cycle of states, and ample sets lose cycles. So `eventually` gets a search without either.
+    let is_reduced = shared.symmetry.is_some() || settings.grouping.is_some();
+    let is_apart = |property: &Property<M>| is_reduced && property.expectation == Expectation::Eventually;
     let (apart, together): (Vec<_>, Vec<_>) = shared.model.properties().into_iter().partition(is_apart);
-    let mut tasks =
-        vec![Task { name: "safety", subject: shared.subject(true), properties: together, settings }];
+    let subject = Subject { grouping: settings.grouping, ..shared.subject(true) };
+    let mut tasks = vec![Task { name: "safety", subject, properties: together, settings, shortens: false }];
     if !apart.is_empty() {
-        tasks.push(Task { name: "liveness", subject: shared.subject(false), properties: apart, settings });
+        tasks.push(Task {
+            name: "liveness",
+            subject: shared.subject(false),
+            properties: apart,
+            settings,
+            shortens: false,
+        });
     }
     for task in &tasks {
         let began = limits.elapsed();
         let searched = search(task, space, limits);
-        conclude(task, &searched, limits.elapsed() - began, finished);
+        let shortest = shorten(task, &searched, space, limits, &mut finished.results);
+        conclude(task, &searched, shortest, limits.elapsed() - began, finished);
         if finished.results.error().is_some() {
             break;
         }
@@ -95,8 +104,49 @@ fn route<M: Checkable>(task: &Task<'_, M>, searched: &Searched, found: &Found) -
     searched.tree.route(found, task.subject.symmetry.is_some())
 }
 
+/// After partial-order reduction, searches for the violated properties again without it. Returns the shortest routes, by property.
+fn shorten<M: Checkable, S: Space<M>>(
+    task: &Task<'_, M>,
+    searched: &Searched,
+    space: &S,
+    limits: Limits<'_>,
+    results: &mut Results,
+) -> BTreeMap<&'static str, Route> {
+    let found = task.properties.iter().zip(&searched.tally.found).filter(|(_, found)| found.is_some());
+    let violated =
+        found.map(|(property, _)| property).filter(|property| property.expectation == Expectation::Always);
+    let properties: Vec<Property<M>> = violated.cloned().collect();
+    if task.subject.grouping.is_none() || properties.is_empty() || matches!(searched.end, End::Failed(_)) {
+        return BTreeMap::new();
+    }
+    let full =
+        Task { subject: Subject { grouping: None, ..task.subject }, properties, shortens: true, ..*task };
+    let again = search(&full, space, limits);
+    match &again.end {
+        End::Failed(failure) => {
+            let (message, story) = explain(&full, &again, failure);
+            results.fail(message, story);
+        }
+        End::Limit(_) => warn(&format!(
+            "{}: a limit ended the search for the shortest counterexamples, so they may be longer",
+            task.settings.name
+        )),
+        End::Complete | End::Discovered => {}
+    }
+    let found = full.properties.iter().zip(&again.tally.found);
+    found
+        .filter_map(|(property, found)| Some((property.name, route(&full, &again, found.as_ref()?))))
+        .collect()
+}
+
 /// Adds one search to the results.
-fn conclude<M: Checkable>(task: &Task<'_, M>, searched: &Searched, took: Duration, finished: &mut Finished) {
+fn conclude<M: Checkable>(
+    task: &Task<'_, M>,
+    searched: &Searched,
+    mut shortest: BTreeMap<&str, Route>,
+    took: Duration,
+    finished: &mut Finished,
+) {
     let Searched { end, tally, saved, .. } = searched;
     let results = &mut finished.results;
     if let End::Failed(failure) = end {
@@ -106,7 +156,9 @@ fn conclude<M: Checkable>(task: &Task<'_, M>, searched: &Searched, took: Duratio
     let mut properties = Vec::new();
     let mut stories: Vec<Story> = Vec::new();
     for (property, found) in task.properties.iter().zip(&tally.found) {
-        let route = found.as_ref().map(|found| route(task, searched, found));
+        let route = found
+            .as_ref()
+            .map(|found| shortest.remove(property.name).unwrap_or_else(|| route(task, searched, found)));
         let is_witness = property.expectation == Expectation::Sometimes;
         let (verdict, steps) = match route.map(|route| (confirm(task, property, &route), route)) {
             None if !matches!(end, End::Complete) => (ClaimVerdict::Unknown, None),

@@ -37,7 +37,7 @@ pub(crate) struct Status {
 impl<M: Checkable> Shared<M> {
     pub(crate) fn subject(&self, symmetric: bool) -> Subject<'_, M> {
         let symmetry = self.symmetry.as_ref().filter(|_| symmetric);
-        Subject { model: &self.model, fingerprint: self.fingerprint, symmetry }
+        Subject { model: &self.model, fingerprint: self.fingerprint, symmetry, grouping: None }
     }
 
     pub(crate) fn status(&self) -> MutexGuard<'_, Status> {

@@ -1,8 +1,8 @@
 //! The form in which the search holds and expands states.
 
-use crate::Checkable;
 use crate::search::Sink;
 use crate::subject::{FAULT, Subject, label};
+use crate::{Checkable, reduction};
 
 /// A representation of a model's states.
 pub(crate) trait Space<M: Checkable>: Sync {
@@ -57,6 +57,10 @@ impl<M: Checkable> Space<M> for Plain {
         sink: &mut Sink<'_, M::State>,
     ) -> Result<(), String> {
         subject.model.actions(state, actions);
+        if subject.grouping.is_some_and(|grouping| reduction::expand(subject, grouping, state, actions, sink))
+        {
+            actions.clear();
+        }
         for action in actions.drain(..) {
             let label = if sink.records_edges { label(&action, text) } else { FAULT };
             let Some(next) = subject.model.next_state(state, action) else { continue };

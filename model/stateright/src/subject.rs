@@ -9,6 +9,7 @@ use highwater_search::{Walk, fingerprint};
 use stateright::{Model, Path};
 
 use crate::Checkable;
+use crate::reduction::Grouping;
 
 /// Maps a state to its representative.
 pub(crate) type Symmetry<M> = Box<dyn Fn(&M, &<M as Model>::State) -> <M as Model>::State + Send + Sync>;
@@ -26,6 +27,8 @@ pub(crate) struct Subject<'a, M: Checkable> {
     pub(crate) model: &'a M,
     pub(crate) fingerprint: fn(&M::State) -> u64,
     pub(crate) symmetry: Option<&'a Symmetry<M>>,
+    /// For partial-order reduction. [`Subject::steps`] ignores it.
+    pub(crate) grouping: Option<Grouping<M>>,
 }
 
 /// A path without its states, so that it can be kept and sent to other threads.
@@ -87,13 +90,13 @@ impl<M: Checkable> Subject<'_, M> {
         states.map(|state| (self.key(&state), state)).collect()
     }
 
-    fn actions(&self, state: &M::State) -> Vec<M::Action> {
+    pub(crate) fn actions(&self, state: &M::State) -> Vec<M::Action> {
         let mut actions = Vec::new();
         self.model.actions(state, &mut actions);
         actions
     }
 
-    fn step(&self, state: &M::State, action: M::Action) -> Option<(u64, M::Action, M::State)> {
+    pub(crate) fn step(&self, state: &M::State, action: M::Action) -> Option<(u64, M::Action, M::State)> {
         let next = self.model.next_state(state, action.clone())?;
         self.model.within_boundary(&next).then(|| (self.key(&next), action, next))
     }

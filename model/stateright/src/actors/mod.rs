@@ -23,7 +23,7 @@ use self::network::{Kind, NONE};
 pub(crate) use self::pool::FastMap;
 use self::pool::{Pool, View};
 use crate::search::Sink;
-use crate::space::Space;
+use crate::space::{Plain, Space};
 use crate::subject::{FAULT, Subject, label, not_deterministic};
 use crate::{Builder, Running, run};
 
@@ -88,6 +88,10 @@ impl<A: SharedActor, C: Send + Sync + 'static, H: History> Builder<ActorModel<A,
         let fingerprint =
             if exact { state_fingerprint::<A, H, true> } else { state_fingerprint::<A, H, false> };
         Running::spawn(plan, fingerprint, |shared, settings| {
+            // The groups are a function of the model's own states and actions.
+            if settings.grouping.is_some() {
+                return run::run(shared, settings, &Plain);
+            }
             let space = Packed {
                 exact_timers: settings.exact_timers,
                 locals: Arc::default(),

@@ -1,12 +1,15 @@
 //! One thread's part: it checks and expands a chunk of states, and changes nothing that other threads read.
 
+use std::collections::HashSet;
+use std::sync::Mutex;
+
 use highwater_search::parts::{Limits, Table};
 use stateright::Expectation;
 
-use super::{End, Failure, Task};
-use crate::Checkable;
+use super::{End, Failure, POISONED, Task};
 use crate::space::Space;
 use crate::subject::{guarded, not_deterministic};
+use crate::{Checkable, reduction};
 
 /// Fingerprints that a thread remembers. Most duplicates are recent, and 128 KiB stay in the cache.
 const RECENT: usize = 1 << 14;
@@ -67,6 +70,7 @@ pub(super) struct Visit {
 /// Takes the successors of one state.
 pub(crate) struct Sink<'a, N> {
     table: &'a Table,
+    next_level: &'a Mutex<HashSet<u64>>,
     recent: &'a mut [u64; RECENT],
     batch: &'a mut Batch<N>,
     generated: u32,
@@ -79,6 +83,11 @@ impl<N> Sink<'_, N> {
     #[inline]
     pub(crate) fn knows(&self, key: u64) -> bool {
         self.remembers(key) || self.table.contains(key)
+    }
+
+    /// Only under partial-order reduction. The answer does not depend on how far other threads have got.
+    pub(crate) fn is_in_this_level_or_before(&self, key: u64) -> bool {
+        self.table.contains(key) && !self.next_level.lock().expect(POISONED).contains(&key)
     }
 
     /// Like [`Sink::knows`], but without waiting for memory. The duplicates that this misses are removed later, many at a time.
@@ -106,6 +115,7 @@ pub(super) struct Level<'a, M: Checkable, S> {
     pub(super) task: &'a Task<'a, M>,
     pub(super) space: &'a S,
     pub(super) limits: Limits<'a>,
+    pub(super) next_level: &'a Mutex<HashSet<u64>>,
     /// The `always` and `sometimes` properties that had no discovery when the level began.
     pub(super) tests: &'a [usize],
     /// Those that had one.
@@ -212,6 +222,11 @@ impl<T> Worker<T> {
             batch.met.push(evaluate(index)?);
         }
         (0..audits).try_for_each(|_| subject.audit(state))?;
+        if let Some(grouping) = subject.grouping {
+            (0..audits).try_for_each(|round| {
+                reduction::audit(subject, grouping, properties, state, number ^ round << 28)
+            })?;
+        }
         Ok(decides_all)
     }
 
@@ -227,7 +242,14 @@ impl<T> Worker<T> {
         let (candidates, edges) = (batch.candidates.len(), batch.edges.len());
         // No counterexample passes through a state that satisfies every goal.
         let records_edges = batch.met[batch.met.len() - level.goals.len()..].contains(&false);
-        let mut sink = Sink { table, recent: &mut self.recent, batch, generated: 0, records_edges };
+        let mut sink = Sink {
+            table,
+            next_level: level.next_level,
+            recent: &mut self.recent,
+            batch,
+            generated: 0,
+            records_edges,
+        };
         level.space.expand(&level.task.subject, &mut self.scratch, node, actions, &mut sink)?;
         let generated = sink.generated;
         if level.sorts {

@@ -46,14 +46,17 @@ impl Store {
     /// `None` if no checkpoints are wanted. `starts` are the sorted fingerprints of the initial states.
     pub(super) fn open<M: Checkable>(task: &Task<'_, M>, starts: &[u64]) -> Result<Option<Self>, String> {
         let settings = task.settings;
-        let Some(directory) = &settings.checkpoints else { return Ok(None) };
+        let Some(directory) = settings.checkpoints.as_ref().filter(|_| !task.shortens) else {
+            return Ok(None);
+        };
         fs::create_dir_all(directory)
             .map_err(|error| format!("{}: cannot be created: {error}", directory.display()))?;
         let mut charter = Charter::default();
         charter.add("the model", &settings.name);
         let properties = task.properties.iter().map(|property| (property.name, &property.expectation));
         charter.add("the list of properties", format!("{:?}", properties.collect::<Vec<_>>()));
-        charter.add("symmetry", task.subject.symmetry.is_some());
+        let reduction = if task.subject.grouping.is_some() { ", with partial-order reduction" } else { "" };
+        charter.add("symmetry", format!("{}{reduction}", task.subject.symmetry.is_some()));
         charter.add("ignore_cycles", settings.ignore_cycles);
         charter.add("the hash of the initial states", format!("{:016x}", fingerprint(&starts)));
         let path = directory.join(format!("{}.checkpoint", task.name));
@@ -180,12 +183,15 @@ impl Store {
                 let steps = subject.steps(&ancestors.pop_front().ok_or_else(changed)?);
                 siblings = steps.into_iter().map(|(key, _, next)| (key, next)).collect();
                 let table = ledger.table.read().expect(POISONED);
-                if !siblings.iter().all(|(key, _)| table.contains(*key)) {
+                if subject.grouping.is_none() && !siblings.iter().all(|(key, _)| table.contains(*key)) {
                     return Err(changed());
                 }
             }
             let position = siblings.iter().position(|(key, _)| tag(*key) == ledger.trail.tags[state]);
-            let (_, found) = siblings.remove(position.ok_or_else(changed)?);
+            let (key, found) = siblings.remove(position.ok_or_else(changed)?);
+            if subject.grouping.is_some() && state as u32 >= ledger.tally.level_end {
+                ledger.next_level.lock().expect(POISONED).insert(key);
+            }
             if state < expanded {
                 ancestors.push_back(found)
             } else {

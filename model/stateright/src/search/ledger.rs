@@ -1,7 +1,7 @@
 //! The sequential part of the search: it admits new states in breadth-first order, counts them and decides when to stop.
 
-use std::collections::{BTreeSet, VecDeque};
-use std::sync::{RwLock, RwLockReadGuard};
+use std::collections::{BTreeSet, HashSet, VecDeque};
+use std::sync::{Mutex, RwLock, RwLockReadGuard};
 
 use highwater_search::Progress;
 use highwater_search::parts::{Insertion, Limits, NOWHERE, Reporter, SEGMENTS, Table};
@@ -46,6 +46,8 @@ pub(super) struct Ledger<'a, M: Checkable, N> {
     reporter: Reporter<'a>,
     memory: Memory,
     pub(super) table: &'a RwLock<Table>,
+    /// The fingerprints of the next level, under partial-order reduction. Each is here before it is in the table.
+    pub(super) next_level: &'a Mutex<HashSet<u64>>,
     /// Insertions by segment since the table last grew, and how many each has room for.
     taken: Vec<u32>,
     room: Vec<u32>,
@@ -63,6 +65,7 @@ impl<'a, M: Checkable, N> Ledger<'a, M, N> {
         task: &'a Task<'a, M>,
         goals: &'a [usize],
         table: &'a RwLock<Table>,
+        next_level: &'a Mutex<HashSet<u64>>,
         limits: Limits<'a>,
     ) -> Self {
         Self {
@@ -72,6 +75,7 @@ impl<'a, M: Checkable, N> Ledger<'a, M, N> {
             reporter: limits.reporter(),
             memory: Memory::new(),
             table,
+            next_level,
             taken: vec![0; SEGMENTS],
             room: table.read().expect(POISONED).shares(1),
             tally: Tally { found: vec![None; task.properties.len()], ..Tally::default() },
@@ -134,6 +138,7 @@ impl<'a, M: Checkable, N> Ledger<'a, M, N> {
             self.tally.depth += 1;
             self.tally.level_end = self.tally.unique;
             self.waiting = std::mem::take(&mut self.next);
+            self.next_level.lock().expect(POISONED).clear();
         }
         if self.task.settings.depth_max.is_some_and(|max| self.tally.depth as usize >= max) {
             return Some(End::Limit(Limit::Depth));
@@ -209,10 +214,10 @@ impl<'a, M: Checkable, N> Ledger<'a, M, N> {
 
     /// Whether the search has the discoveries that it was asked for.
     pub(super) fn is_satisfied(&self) -> bool {
-        let Task { properties, settings, .. } = self.task;
+        let properties = &self.task.properties;
         let found = properties.iter().zip(&self.tally.found).filter(|(_, found)| found.is_some());
         let names: BTreeSet<_> = found.map(|(property, _)| property.name).collect();
-        !names.is_empty() && settings.finish_when.matches(&names, properties)
+        !names.is_empty() && self.task.finish_when().matches(&names, properties)
     }
 
     /// Looks for counterexamples to `eventually` properties with at most so many states before their cycle. True if the search may stop.
@@ -254,6 +259,9 @@ impl<'a, M: Checkable, N> Ledger<'a, M, N> {
 
     #[inline]
     fn admit(&mut self, table: RwLockReadGuard<'a, Table>, key: u64, node: N) -> RwLockReadGuard<'a, Table> {
+        if self.task.subject.grouping.is_some() && !table.contains(key) {
+            self.next_level.lock().expect(POISONED).insert(key);
+        }
         let (table, is_new) = self.insert(table, key);
         if is_new {
             self.trail.tags.push(tag(key));

@@ -15,7 +15,7 @@ use std::collections::BTreeMap;
 use std::sync::{Condvar, Mutex, MutexGuard, RwLock};
 
 use highwater_search::parts::{Limits, Table};
-use stateright::{Expectation, Property};
+use stateright::{Expectation, HasDiscoveries, Property};
 
 pub(crate) use self::batch::Sink;
 use self::batch::{Batch, Level, Worker};
@@ -35,11 +35,19 @@ const POISONED: &str = "another thread of the search panicked";
 
 /// One search of a model.
 pub(crate) struct Task<'a, M: Checkable> {
-    /// `safety`, or `liveness` for the second search that `eventually` properties need under symmetry.
+    /// `safety`, or `liveness` for the second search that `eventually` properties need under a reduction.
     pub(crate) name: &'static str,
     pub(crate) subject: Subject<'a, M>,
     pub(crate) properties: Vec<Property<M>>,
     pub(crate) settings: &'a Settings<M>,
+    /// Whether it only looks for shorter paths to violations that are known. It then has no checkpoints, and ends once it has them all.
+    pub(crate) shortens: bool,
+}
+
+impl<M: Checkable> Task<'_, M> {
+    fn finish_when(&self) -> &HasDiscoveries {
+        if self.shortens { &HasDiscoveries::All } else { &self.settings.finish_when }
+    }
 }
 
 /// Why a search ended.
@@ -86,7 +94,8 @@ pub(crate) fn search<M: Checkable, S: Space<M>>(
     let worker = || Worker::new(space.scratch(task.subject.model));
     let mut workers = vec![worker()];
     let table = RwLock::new(Table::new(false));
-    let mut ledger = Ledger::new(task, &goals, &table, limits);
+    let next_level = &Mutex::default();
+    let mut ledger = Ledger::new(task, &goals, &table, next_level, limits);
     let sorts = !task.subject.has_stable_order();
     let mut store = None;
     let mut end = begin(task, space, &mut workers[0].scratch, sorts, &mut ledger, &mut store).err();
@@ -102,7 +111,8 @@ pub(crate) fn search<M: Checkable, S: Space<M>>(
             safety.iter().partition(|index| ledger.tally.found[**index].is_none());
         let threads = task.settings.threads.min(ledger.waiting.len());
         workers.resize_with(threads.max(workers.len()), worker);
-        let level = Level { task, space, limits, tests: &tests, settled: &settled, goals: &goals, sorts };
+        let level =
+            Level { task, space, limits, next_level, tests: &tests, settled: &settled, goals: &goals, sorts };
         end = expand_level(&level, &table, &mut ledger, &mut workers[..threads]);
     };
     drop(workers);

@@ -3,6 +3,7 @@
 mod actors;
 mod bad_input;
 mod graphs;
+mod reduction;
 mod reports;
 
 use stateright::{Checker, Model, Property};
