@@ -118,6 +118,23 @@ fn production_settings_raise_no_alarm() {
 
 #[test]
 #[ignore = "needs the adapters, which have to be built: .ci/adapters"]
+fn lease_reads_of_etcd_are_stale_during_a_transfer() {
+    let report = run(&format!("{} lease-reads", etcd()), "LV-25");
+    let broken = report.cases[0].failure.as_ref().and_then(|failure| failure.invariant.as_deref());
+    assert_eq!(broken, Some("live/read/1"), "{}", terminal::render(&report));
+}
+
+#[test]
+#[ignore = "needs the adapters, which have to be built: .ci/adapters"]
+fn membership_change_that_is_ignored_fails() {
+    let ignores = r#"sed -u -E 's/"do":"reconfigure"/"do":"pass","ms":0/'"#;
+    let report = run(&format!("{ignores} | {}", etcd()), "LV-16");
+    let broken = report.cases[0].failure.as_ref().and_then(|failure| failure.invariant.as_deref());
+    assert_eq!(broken, Some("live/members/2"), "{}", terminal::render(&report));
+}
+
+#[test]
+#[ignore = "needs the adapters, which have to be built: .ci/adapters"]
 fn reads_that_never_succeed_fail_an_adapter_with_both_levels() {
     let report =
         run(&format!(r#"sed -u '/"do":"read"/s/"within-ms":[0-9]*/"within-ms":0/' | {}"#, etcd()), "LV-01");

@@ -138,7 +138,7 @@ fn nonsense_is_refused_with_what_there_is() {
         &ends(2, &["conformance", "--target", "kafak"]),
         &[
             "--target kafak",
-            "the targets are model, reference, exec:COMMAND, reference-tcp, kafka-real:LIB, kafka:HOST:PORT",
+            "the targets are model, reference, textbook, exec:COMMAND, reference-tcp, kafka-real:LIB, kafka:HOST:PORT",
         ],
     );
     contains(

@@ -54,7 +54,7 @@ type Group struct {
 	burstBudget int
 }
 
-func newGroup(ids []uint64, seed uint64, production bool) *Group {
+func newGroup(ids []uint64, seed uint64, production, leaseReads bool) *Group {
 	var key [32]byte
 	binary.BigEndian.PutUint64(key[:], seed)
 	source := rand.NewChaCha8(key)
@@ -64,7 +64,10 @@ func newGroup(ids []uint64, seed uint64, production bool) *Group {
 		dice: Dice{rand.New(source)}, ids: ids, stores: map[uint64]*Store{}, up: map[uint64]*Replica{}, cuts: map[link]bool{},
 		network: map[int][]packet{}, arrivals: map[link]int{},
 	}
-	g.settings = drawSettings(g.dice, production)
+	g.settings = drawSettings(g.dice, production || leaseReads)
+	if leaseReads {
+		g.settings.config.ReadOnlyOption = raft.ReadOnlyLeaseBased
+	}
 	g.burstBudget = 40 + 2*g.settings.config.MaxInflightMsgs
 	for _, id := range ids {
 		g.stores[id] = newStore(ids)
@@ -105,7 +108,7 @@ func (g *Group) act(request Request) (any, *Failure) {
 		r.node.TransferLeader(ends[1])
 		r.run()
 		return nil, nil
-	case "start", "status", "kill", "crash", "pause", "resume", "propose", "read":
+	case "start", "status", "kill", "crash", "pause", "resume", "propose", "read", "reconfigure", "members":
 		id, failure := idOf(request.Node)
 		if failure != nil {
 			return nil, failure
@@ -137,7 +140,7 @@ func (g *Group) actOn(id uint64, request Request) (any, *Failure) {
 	if r == nil {
 		if request.Do == "start" && g.stores[id] != nil {
 			g.up[id] = startReplica(g, id)
-		} else if request.Do != "status" {
+		} else if request.Do != "status" && request.Do != "members" {
 			return nil, refused("%s is not up", request.Node)
 		}
 		return nil, nil
@@ -154,6 +157,10 @@ func (g *Group) actOn(id uint64, request Request) (any, *Failure) {
 		r.paused = request.Do == "pause"
 	case "status":
 		return map[string]any{"leads": r.leader == id, "term": r.term, "applied": r.records}, nil
+	case "reconfigure":
+		return nil, g.reconfigure(r, request)
+	case "members":
+		return r.voters(), nil
 	case "propose":
 		return nil, g.propose(r, request)
 	case "read":
@@ -190,7 +197,7 @@ func (g *Group) read(r *Replica, request Request) (any, *Failure) {
 	r.reads = nil
 	for waited := range request.WithinMs {
 		// A defect of the library: a single voter answers from its commit index before it has committed in its term, and a restart may have set that back.
-		wouldBeStale := len(g.ids) == 1 && r.appliedTerm != r.term
+		wouldBeStale := len(r.members.GetVoters()) == 1 && r.appliedTerm != r.term
 		if !wouldBeStale && (waited%readRetryMs == 0 || asked != r.leader) {
 			g.lastRead, asked = g.lastRead+1, r.leader
 			r.node.ReadIndex(binary.BigEndian.AppendUint64(nil, g.lastRead))

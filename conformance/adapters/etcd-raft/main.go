@@ -13,9 +13,10 @@
 // A leader's `expire` is then an election timeout of ticks.
 //
 // After `build-live` the nodes run by their own ticks, in simulated time (live.go). The seed chooses the library's options, and whether the group
-// uses snapshots, asynchronous writes, leadership transfers and changes of its learners.
+// uses snapshots, asynchronous writes, leadership transfers and changes of its learners. With the argument `lease-reads`, reads use
+// ReadOnlyLeaseBased, and the suite finds stale ones.
 //
-// It does not use lease reads or change the voters. It has no wipe: a blank disk under an old id is not allowed.
+// It has no wipe: a blank disk under an old id is not allowed.
 package main
 
 import (
@@ -34,6 +35,7 @@ type Request struct {
 	Message  uint64   `json:"message"`
 	Value    string   `json:"value"`
 	Quorum   []string `json:"quorum"`
+	Voters   []string `json:"voters"`
 	PreVote  bool     `json:"pre-vote"`
 	Seed     uint64   `json:"seed"`
 	From     string   `json:"from"`
@@ -70,7 +72,7 @@ func main() {
 }
 
 func run() error {
-	world := &World{production: slices.Contains(os.Args[1:], "production")}
+	world := &World{production: slices.Contains(os.Args[1:], "production"), leaseReads: slices.Contains(os.Args[1:], "lease-reads")}
 	lines := bufio.NewScanner(os.Stdin)
 	lines.Buffer(nil, 16<<20)
 	answers := json.NewEncoder(os.Stdout)

@@ -14,8 +14,8 @@ const (
 	// recordMark is the first byte of an entry with one of the suite's records. The state machine ignores other entries.
 	recordMark = 'r'
 	tickMs     = 10
-	// absentLearner joins and leaves, and never runs. The voters stay the same: the library may be unable to elect a leader if a
-	// node fails while they change, and the suite expects progress of any majority.
+	// absentLearner joins and leaves, and never runs. The voters change only when the suite asks: the library may be unable to elect
+	// a leader if a node fails meanwhile, and the suite otherwise expects progress of any majority.
 	absentLearner = 99
 )
 
@@ -66,6 +66,7 @@ func (r *Replica) run() {
 			r.handleReady()
 			r.finishApplies(math.MaxInt)
 		}
+		r.shareCommit(message)
 		// Raft tolerates the loss of any message.
 		_ = r.node.Step(message)
 	}
@@ -92,7 +93,7 @@ func (r *Replica) tick() {
 			kind = pb.ConfChangeRemoveNode
 		}
 		change.Changes = []*pb.ConfChangeSingle{{Type: &kind, NodeId: new(uint64(absentLearner))}}
-		change.Transition = new(pick(dice, pb.ConfChangeTransitionAuto, pb.ConfChangeTransitionJointImplicit, pb.ConfChangeTransitionJointExplicit))
+		change.Transition = new(pickTransition(dice))
 	}
 	// A leader may drop a proposal. Another follows.
 	_ = r.node.ProposeConfChange(change)

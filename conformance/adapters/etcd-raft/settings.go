@@ -53,6 +53,7 @@ func drawSettings(d Dice, production bool) Settings {
 			MaxUncommittedEntriesSize: pick[uint64](d, 0, 8, 30),
 			MaxCommittedSizePerReady:  pick[uint64](d, 40, 1<<20),
 			DisableProposalForwarding: true,
+			StepDownOnRemoval:         true,
 			Logger:                    &raft.DefaultLogger{Logger: log.New(io.Discard, "", 0)},
 		},
 		latency:          pick(d, 1, 3, 10),

@@ -16,7 +16,7 @@ import (
 
 var capabilities = []string{
 	"processes", "lost-tails", "timers", "messages", "quorum", "votes", "pre-vote", "push", "opening-record",
-	"eager-appends", "live", "links", "pauses", "linearizable-reads", "steady", "leader-transfer",
+	"eager-appends", "live", "links", "pauses", "linearizable-reads", "steady", "leader-transfer", "reconfiguration",
 }
 
 // electionTicks is the election timeout with CheckQuorum.
@@ -25,6 +25,7 @@ const electionTicks = 10
 // World is the quorum.
 type World struct {
 	production bool
+	leaseReads bool
 	preVote    bool
 	nodes      map[uint64]*Node
 	mail       map[uint64]*pb.Message
@@ -54,7 +55,7 @@ func (w *World) act(request Request) (any, *Failure) {
 	case "build-live":
 		voters, failure := idsOf(request.Quorum)
 		if failure == nil {
-			w.live = newGroup(voters, request.Seed, w.production)
+			w.live = newGroup(voters, request.Seed, w.production, w.leaseReads)
 		}
 		return nil, failure
 	case "bye":
@@ -134,7 +135,7 @@ func (w *World) drive(request Request) (any, *Failure) {
 }
 
 func (w *World) build(quorum []string, preVote bool) *Failure {
-	*w = World{production: w.production, preVote: preVote, nodes: map[uint64]*Node{}, mail: map[uint64]*pb.Message{}}
+	*w = World{production: w.production, leaseReads: w.leaseReads, preVote: preVote, nodes: map[uint64]*Node{}, mail: map[uint64]*pb.Message{}}
 	voters, failure := idsOf(quorum)
 	if failure != nil {
 		return failure

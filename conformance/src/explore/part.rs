@@ -40,7 +40,7 @@ macro_rules! fuzz {
     };
 }
 
-/// The live search of a library that is also searched message by message.
+/// The live search of a library that runs in simulated time.
 pub(super) const SEARCH_LIVE: &str = "search-live";
 
 /// All parts, in the order of a report.

@@ -53,9 +53,10 @@ pub fn run(
     let (can, extensions) = target.builder().map(|builder| (builder.capabilities(), builder.extensions()))?;
     let (is_live, is_dynamic) =
         (extensions.contains(&Extension::Live), extensions.contains(&Extension::VoterChanges));
-    let has_both_levels = is_live && can.contains(&Capability::Quorum);
-    let is_live = is_live && !has_both_levels;
-    let runner = Runner { target, plan, options, observer, can, is_live, has_both_levels, is_dynamic };
+    let is_simulated =
+        is_live && (can.contains(&Capability::Quorum) || extensions.contains(&Extension::Steady));
+    let is_live = is_live && !can.contains(&Capability::Quorum);
+    let runner = Runner { target, plan, options, observer, can, is_live, is_simulated, is_dynamic };
     for (part, (core, runs)) in plan.parts.iter().filter_map(|part| Some((part, part.fuzzed?))) {
         if !(options.fail_fast && explored.cases.iter().any(|case| case.violates)) {
             let case = runner.fuzz(part, core, runs)?;
@@ -99,7 +100,8 @@ pub(super) struct Runner<'a> {
     can: BTreeSet<Capability>,
     /// Whether the target has only the live level.
     is_live: bool,
-    has_both_levels: bool,
+    /// Whether its live groups run in simulated time.
+    is_simulated: bool,
     /// Whether the target's voters can change.
     is_dynamic: bool,
 }
@@ -112,8 +114,8 @@ impl Runner<'_> {
             .parts
             .iter()
             .filter(|part| part.kind() == kind && part.fuzzed.is_none())
-            // Few targets have both levels, so only a run of this part alone reports the skip.
-            .filter(|part| part.id != SEARCH_LIVE || self.has_both_levels || self.plan.parts.len() == 1)
+            // Few targets run in simulated time, so only a run of this part alone reports the skip.
+            .filter(|part| part.id != SEARCH_LIVE || self.is_simulated || self.plan.parts.len() == 1)
             .copied()
             .collect();
         let mut archive = Archive::default();
@@ -269,8 +271,9 @@ impl Runner<'_> {
 
     /// Plays the live scenarios of the corpus, and then random ones. The live level shows too little state to guide a search.
     fn search_live(&self, search: &mut Search<'_>, corpus: &[Scenario]) -> String {
-        if !self.has_both_levels {
-            search.tally.lacks = Some(format!("{} does not declare both quorum and live", self.target.name));
+        if !self.is_simulated {
+            search.tally.lacks =
+                Some(format!("{} does not declare live together with quorum or steady", self.target.name));
             return "0 schedules".to_owned();
         }
         let earlier: Vec<Job> = corpus.iter().filter(|one| one.is_live()).map(Job::of).collect();

@@ -37,6 +37,7 @@ pub fn needs(scenario: &Scenario) -> BTreeSet<Capability> {
             Step::Pause { .. } | Step::Resume { .. } => needs.insert(Capability::Pauses),
             Step::Expire { .. } | Step::Beat { .. } => needs.insert(Capability::Timers),
             Step::Settle if is_of_cluster || scenario.is_live() => true,
+            Step::Campaign { .. } if scenario.is_live() => true,
             Step::Campaign { .. } | Step::Replicate { .. } | Step::Exchange { .. } | Step::Settle => {
                 needs.extend([Capability::Timers, Capability::Messages]);
                 true

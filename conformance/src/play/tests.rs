@@ -7,6 +7,7 @@ use highwater_model::kraft::Kraft;
 use crate::case::{Case, cases};
 use crate::target::model::{ElectionModel, KraftModel, Models};
 use crate::target::reference::Reference;
+use crate::target::textbook::Textbook;
 
 /// All cases but those that need clients on a socket, consumer groups or a cluster whose voters change, which `.ci/wire-cases` plays.
 fn simulated_cases() -> Vec<Case> {
@@ -67,7 +68,7 @@ fn no_flaw_of_the_model_survives_the_cases() {
     assert_eq!(survivors, ["E09"]);
 }
 
-/// On the reference, or else on the model: also of flaws that only the model has, which the kill matrix passes over. Those of candidates are tried by the
+/// On the reference, the textbook Raft or the model: also of flaws that only the model has, which the kill matrix passes over. Those of candidates are tried by the
 /// command's `tests/flaws.rs`.
 #[cfg(feature = "flaws")]
 #[test]
@@ -78,7 +79,10 @@ fn case_fails_with_each_flaw_that_it_names() {
         let passes = |flaw: &&String| {
             let on_reference =
                 Reference::with_flaw(flaw).is_ok_and(|mut reference| fails(&case, &mut reference));
-            !on_reference && !KraftModel::with_flaw(flaw).is_ok_and(|mut model| fails(&case, &mut model))
+            let on_textbook = Textbook::with_flaw(flaw).is_ok_and(|mut textbook| fails(&case, &mut textbook));
+            !on_reference
+                && !on_textbook
+                && !KraftModel::with_flaw(flaw).is_ok_and(|mut model| fails(&case, &mut model))
         };
         let kills = case.scenario.kills.iter().filter(passes);
         passed.extend(kills.map(|flaw| format!("{} with {flaw}", case.id)));

@@ -59,6 +59,7 @@
 mod application;
 mod cluster;
 mod ensemble;
+mod live;
 mod member;
 mod post;
 mod probe;
@@ -73,6 +74,7 @@ use serde::{Deserialize, Serialize};
 pub use application::{Action, Usage};
 pub use cluster::{Fate, OfTopic, Produce, Sight, Who};
 pub use ensemble::{Call, Change, Changes, Client, Deed, Letter, OfEnsemble, Prospect, Rumour, State};
+pub use live::LiveStep;
 pub use member::Member;
 pub use post::{Kind, Post};
 pub use probe::{Ask, Base, Reckon, Sort, Term};
@@ -233,6 +235,9 @@ impl Scenario {
         let mut all = self.extensions();
         let is_snapshot = |line: &Line| matches!(line.step.voter_step(), Some(VoterStep::Snapshot(_)));
         all.extend(self.steps.iter().any(is_snapshot).then_some(Extension::Snapshots));
+        if self.is_live() {
+            all.extend(self.steps.iter().filter_map(|line| line.step.live_extension()));
+        }
         all
     }
 

@@ -1,7 +1,7 @@
 //! Targets by name: what `--target` takes.
 //!
 //! A [`Kind`] of target makes a [`Target`] from what stands behind `--target`; the part before the first colon chooses the kind. This crate knows
-//! `model` and `reference`; whoever links others (a cluster of processes, a real Kafka) adds their kinds.
+//! `model`, `reference` and `textbook`; whoever links others (a cluster of processes, a real Kafka) adds their kinds.
 
 use std::fmt;
 use std::sync::Arc;
@@ -10,6 +10,7 @@ use super::prepared::{Knowledge, Prepared};
 use crate::target::Builder;
 use crate::target::model::Models;
 use crate::target::reference::Reference;
+use crate::target::textbook::Textbook;
 
 /// What is asked for.
 #[derive(Debug, Clone, Copy)]
@@ -31,7 +32,7 @@ impl Wish<'_> {
         match self.flaw {
             None => Ok(()),
             Some(flaw) => Err(format!(
-                "--flaw {flaw}: the target {} has no flaws to switch on; the targets model, reference and coordination-tcp have",
+                "--flaw {flaw}: the target {} has no flaws to switch on; the targets model, reference, textbook and coordination-tcp have",
                 self.name
             )),
         }
@@ -161,6 +162,11 @@ impl Default for Registry {
                     .own()
                     .flawed(wish.flaw))
             }),
+            Kind::new("textbook", "a Raft with joint consensus and leases, in simulated time", |wish| {
+                wish.no_argument()?;
+                let builder = wish.flaw.map_or(Ok(Textbook::default()), Textbook::with_flaw)?;
+                Ok(Target::new(wish.name, usize::MAX, move || Ok(Box::new(builder))).own().flawed(wish.flaw))
+            }),
         ];
         Self { kinds }
     }
@@ -220,7 +226,7 @@ mod tests {
         let refusal = registry.open("modell", None).expect_err("no target").to_string();
         assert_eq!(
             refusal,
-            "--target modell: no such target; the targets are model, reference, exec:COMMAND"
+            "--target modell: no such target; the targets are model, reference, textbook, exec:COMMAND"
         );
         assert_eq!(registry.open("exec:a:b", None).expect_err("no target"), "no");
     }

@@ -18,12 +18,14 @@ pub enum Extension {
     KafkaProtocol,
     /// [`Live::steady`](super::live::Live::steady), in simulated time.
     Steady,
-    /// [`Live::transfer`](super::live::Live::transfer). It is used only together with `Steady`.
+    /// [`Live::transfer`](super::live::Live::transfer).
     LeaderTransfer,
     /// [`Voters`](super::voters::Voters): voters are added and removed one at a time, and a voter set counts as soon as it is in the log.
     VoterChanges,
     /// [`Quorum::snapshot`](super::Quorum::snapshot).
     Snapshots,
+    /// [`Live::reconfigure`](super::live::Live::reconfigure) and [`Live::members`](super::live::Live::members).
+    Reconfiguration,
 }
 
 impl Extension {
@@ -36,6 +38,7 @@ impl Extension {
         Self::LeaderTransfer,
         Self::VoterChanges,
         Self::Snapshots,
+        Self::Reconfiguration,
     ];
 
     /// The one with this name.
@@ -53,6 +56,7 @@ impl Extension {
             Self::LeaderTransfer => "leader-transfer",
             Self::VoterChanges => "voter-changes",
             Self::Snapshots => "snapshots",
+            Self::Reconfiguration => "reconfiguration",
         }
     }
 }

@@ -46,6 +46,22 @@ pub trait Live {
     fn transfer(&mut self, from: Member, to: Member) -> Result<(), Fault> {
         Err(Fault::Unsupported(format!("a leadership transfer from {from} to {to}")))
     }
+
+    /// Asks the leader `node` for the next change towards exactly these voters, and does not wait. All other nodes stay as non-voters.
+    ///
+    /// # Errors
+    /// [`Fault::Refused`] if the library declines.
+    fn reconfigure(&mut self, node: Member, _voters: &[Member]) -> Result<(), Fault> {
+        Err(Fault::Unsupported(format!("a membership change at {node}")))
+    }
+
+    /// The voters that a node acts on; nothing if it is down or in a joint configuration.
+    ///
+    /// # Errors
+    /// See [`Fault`].
+    fn members(&mut self, node: Member) -> Result<Option<Vec<Member>>, Fault> {
+        Err(Fault::Unsupported(format!("the voters of {node}")))
+    }
 }
 
 /// The timers of a steady group, and the options that it runs with.

@@ -33,6 +33,7 @@ pub mod live;
 pub mod model;
 pub mod probe;
 pub mod reference;
+pub mod textbook;
 pub mod voters;
 
 use std::collections::{BTreeMap, BTreeSet};

@@ -15,9 +15,10 @@
 //! `expire` is then an election timeout of ticks.
 //!
 //! After `build-live` the nodes run by their own ticks, in simulated time ([`live`]). The seed chooses the library's options, and whether the group
-//! uses snapshots, asynchronous writes, leadership transfers and membership changes.
+//! uses snapshots, asynchronous writes, leadership transfers and membership changes. With the argument `lease-reads`, reads use
+//! `ReadOnlyOption::LeaseBased`, and the suite finds stale ones.
 //!
-//! It does not use lease reads, `request_snapshot`, priorities or group commit. It has no `wipe`: a blank disk under an old id is not allowed.
+//! It does not use `request_snapshot`, priorities or group commit. It has no `wipe`: a blank disk under an old id is not allowed.
 
 mod disk;
 mod live;
@@ -30,7 +31,8 @@ use protocol::{Answer, Request};
 use world::World;
 
 fn main() -> io::Result<()> {
-    let mut world = World::new(std::env::args().any(|word| word == "production"));
+    let has = |argument| std::env::args().any(|word| word == argument);
+    let mut world = World::new(has("production"), has("lease-reads"));
     for line in io::stdin().lock().lines() {
         let request: Request = serde_json::from_str(&line?)?;
         let is_last = request.act == "bye";

@@ -19,6 +19,8 @@ pub struct Request {
     #[serde(default)]
     pub quorum: Vec<String>,
     #[serde(default)]
+    pub voters: Vec<String>,
+    #[serde(default)]
     pub pre_vote: bool,
     #[serde(default)]
     pub seed: u64,

@@ -11,7 +11,7 @@ use crate::disk::{Disk, Write};
 use crate::live::Group;
 use crate::protocol::{Failure, Request, broken, id_of, refused, unsupported};
 
-const CAPABILITIES: [&str; 16] = [
+const CAPABILITIES: [&str; 17] = [
     "processes",
     "lost-tails",
     "timers",
@@ -28,6 +28,7 @@ const CAPABILITIES: [&str; 16] = [
     "linearizable-reads",
     "steady",
     "leader-transfer",
+    "reconfiguration",
 ];
 const PLAIN: [&str; 2] = ["no-pre-vote", "design:textbook"];
 const PRODUCTION: [&str; 5] =
@@ -37,6 +38,7 @@ const PRODUCTION: [&str; 5] =
 #[derive(Default)]
 pub struct World {
     production: bool,
+    lease_reads: bool,
     pre_vote: bool,
     nodes: BTreeMap<u64, Node>,
     /// What is under way, by id: oldest first.
@@ -53,8 +55,8 @@ enum Node {
 }
 
 impl World {
-    pub fn new(production: bool) -> Self {
-        Self { production, ..Self::default() }
+    pub fn new(production: bool, lease_reads: bool) -> Self {
+        Self { production, lease_reads, ..Self::default() }
     }
 
     /// Does what is asked.
@@ -66,7 +68,7 @@ impl World {
                 return Ok(json!({ "version": 1, "name": "tikv-raft", "capabilities": declared }));
             }
             "build" => self.build(&request.quorum, request.pre_vote)?,
-            "build-live" => self.live = Some(Group::build(request, self.production)?),
+            "build-live" => self.live = Some(Group::build(request, self.production, self.lease_reads)?),
             "bye" => {}
             _ => {
                 return match &mut self.live {
@@ -112,7 +114,7 @@ impl World {
     }
 
     fn build(&mut self, quorum: &[String], pre_vote: bool) -> Result<(), Failure> {
-        *self = Self { pre_vote, ..Self::new(self.production) };
+        *self = Self { pre_vote, ..Self::new(self.production, self.lease_reads) };
         let voters = quorum.iter().map(|name| id_of(name)).collect::<Result<Vec<u64>, Failure>>()?;
         for id in &voters {
             self.open(*id, Disk::new(voters.clone()))?;

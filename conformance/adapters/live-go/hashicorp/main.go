@@ -8,6 +8,7 @@ import (
 	"log"
 	"os"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"time"
 
@@ -36,7 +37,7 @@ func main() {
 	}
 	defer os.RemoveAll(root)
 	builds := 0
-	protocol.Serve("hashicorp/raft", []string{"live", "processes", "links"}, func(names []string, links *protocol.Links) map[string]protocol.Node {
+	protocol.Serve("hashicorp/raft", []string{"live", "processes", "links", "reconfiguration"}, func(names []string, links *protocol.Links) map[string]protocol.Node {
 		builds++
 		var voters raft.Configuration
 		for _, name := range names {
@@ -58,6 +59,8 @@ func (n *node) Start() (err error) {
 	config := raft.DefaultConfig()
 	config.LocalID, config.LogLevel = raft.ServerID(n.name), "ERROR"
 	config.HeartbeatTimeout, config.ElectionTimeout, config.LeaderLeaseTimeout = 200*time.Millisecond, 200*time.Millisecond, 200*time.Millisecond
+	// Otherwise a leader that demotes itself shuts down.
+	config.ShutdownOnRemove = false
 	config.SnapshotInterval, config.SnapshotThreshold, config.TrailingLogs = 100*time.Millisecond, 8, 2
 	_, n.transport = raft.NewInmemTransport(raft.ServerAddress(n.name))
 	for name, other := range n.group {
@@ -108,6 +111,29 @@ func (n *node) Read(time.Duration) ([]string, error) {
 
 func (n *node) Status() protocol.Status {
 	return protocol.Status{Leads: n.raft.State() == raft.Leader, Term: n.raft.CurrentTerm(), Applied: n.list.Values()}
+}
+
+// Reconfigure changes one voter, as the library demands. It promotes before it demotes, so that a voter is always left.
+func (n *node) Reconfigure(voters []string) error {
+	if n.raft.State() != raft.Leader {
+		return raft.ErrNotLeader
+	}
+	current := n.Members()
+	if at := slices.IndexFunc(voters, func(name string) bool { return !slices.Contains(current, name) }); at >= 0 {
+		n.raft.AddVoter(raft.ServerID(voters[at]), raft.ServerAddress(voters[at]), 0, time.Second)
+	} else if at := slices.IndexFunc(current, func(name string) bool { return !slices.Contains(voters, name) }); at >= 0 {
+		n.raft.DemoteVoter(raft.ServerID(current[at]), 0, time.Second)
+	}
+	return nil
+}
+
+func (n *node) Members() (voters []string) {
+	for _, server := range n.raft.GetConfiguration().Configuration().Servers {
+		if server.Suffrage == raft.Voter {
+			voters = append(voters, string(server.ID))
+		}
+	}
+	return voters
 }
 
 // gate fails the calls over a cut link. It has no pipelines, which would bypass it.

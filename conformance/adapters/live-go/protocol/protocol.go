@@ -22,6 +22,12 @@ type Node interface {
 	Status() Status
 }
 
+// Reconfigurable is a Node of an adapter that declares `reconfiguration`.
+type Reconfigurable interface {
+	Reconfigure(voters []string) error
+	Members() []string
+}
+
 // Status is the answer to the act of that name.
 type Status struct {
 	Leads   bool     `json:"leads"`
@@ -72,7 +78,7 @@ type Build func(names []string, links *Links) map[string]Node
 type request struct {
 	ID                        uint64
 	Do, Node, Value, From, To string
-	Quorum                    []string
+	Quorum, Voters            []string
 	WithinMs                  int64 `json:"within-ms"`
 }
 
@@ -128,6 +134,11 @@ func Serve(name string, capabilities []string, build Build) {
 
 func (g *group) act(r request) (any, *failure) {
 	node, within := g.nodes[r.Node], time.Duration(r.WithinMs)*time.Millisecond
+	if node, can := node.(Reconfigurable); can && r.Do == "reconfigure" {
+		return nil, failed("refused", node.Reconfigure(r.Voters))
+	} else if can && r.Do == "members" {
+		return node.Members(), nil
+	}
 	switch r.Do {
 	case "build":
 		return nil, failed("broken", g.replace(r.Quorum))

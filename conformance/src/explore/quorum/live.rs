@@ -6,6 +6,7 @@ use std::sync::Arc;
 use fastrand::Rng;
 
 use super::head;
+use super::races::Challenger;
 use crate::explore::domain::{Extend, Job, Run, hash, scenario};
 use crate::play::Verdict;
 use crate::play::live::Player;
@@ -43,13 +44,24 @@ pub(super) fn run(job: &Job, builder: &mut dyn Builder, seed: u64) -> Run {
         Extend::Much => mover.rng.usize(8..=14),
     };
     // Simulated time affords many schedules, so some can do nothing but wait for a stall, which the next election would cure.
-    let is_gentle = mover.can.contains(&Capability::Quorum) && mover.rng.u8(..4) == 0;
+    let is_gentle = player.is_simulated() && mover.rng.u8(..4) == 0;
+    // Not drawn from the mover's generator, so that a target with and without these moves gets the same other schedules.
+    let is_challenge = job.dice.is_multiple_of(3) && Challenger::applies(&player, &mover.can);
     let mut play = || {
         take(&mut player, &mut run, job.before.clone())?;
-        for _ in 0..if is_gentle { moves / 3 } else { moves } {
-            let steps =
-                if is_gentle { mover.outage() } else { [mover.fault(&player), mover.load()].concat() };
-            take(&mut player, &mut run, steps)?;
+        if is_challenge {
+            let mut challenger =
+                Challenger { rng: &mut mover.rng, can: &mover.can, nodes: mover.nodes.clone() };
+            for moves in [Challenger::repair, Challenger::challenge].into_iter().cycle().take(moves / 2 * 2) {
+                let steps = moves(&mut challenger, &player);
+                take(&mut player, &mut run, steps)?;
+            }
+        } else {
+            for _ in 0..if is_gentle { moves / 3 } else { moves } {
+                let steps =
+                    if is_gentle { mover.outage() } else { [mover.fault(&player), mover.load()].concat() };
+                take(&mut player, &mut run, steps)?;
+            }
         }
         take(&mut player, &mut run, job.after.clone())?;
         player.finish()

@@ -3,6 +3,7 @@
 mod coverage;
 pub(super) mod live;
 mod moves;
+mod races;
 
 use std::collections::BTreeSet;
 

@@ -18,6 +18,8 @@ pub(super) struct History {
     /// Each proposed record, with the number of records that were acknowledged before it.
     proposed: BTreeMap<Value, usize>,
     acknowledged: Vec<Value>,
+    /// The length of the longest list that a linearizable read has returned.
+    longest_read: usize,
     /// The longest list seen, and the node that first showed each record.
     sequence: Vec<(Value, Member)>,
     /// The term that each node has said without a break that it leads, and since when.
@@ -138,7 +140,15 @@ impl History {
                 format!("a read at {node} that returns {}", shown(list)),
                 &format!("{missing} in it, which was acknowledged before"),
             ),
-            None => Ok(()),
+            None if list.len() < self.longest_read => broken(
+                "live/read/1",
+                format!("a read at {node} that returns {}", shown(list)),
+                &format!("{} in it, which an earlier read returned", self.sequence[list.len()].0),
+            ),
+            None => {
+                self.longest_read = list.len();
+                Ok(())
+            }
         }
     }
 
@@ -192,6 +202,16 @@ mod tests {
     fn read_needs_the_acknowledged_records_only() {
         assert_eq!(history().read(Member(1), &list("a")), Ok(()));
         assert_eq!(history().read(Member(1), &[]).map_err(|broken| broken.invariant), Err("live/read/1"));
+    }
+
+    #[test]
+    fn read_needs_what_an_earlier_read_returned() {
+        let mut history = history();
+        assert_eq!(history.read(Member(1), &list("a b")), Ok(()));
+        assert_eq!(
+            history.read(Member(2), &list("a")).map_err(|broken| broken.invariant),
+            Err("live/read/1")
+        );
     }
 
     #[test]

@@ -1,9 +1,11 @@
 //! Plays scenarios with `needs: live` on a library that runs its own timers. `specs/scenarios.md` has the steps, `specs/adapter.md` the rules.
 //!
 //! Every play begins and ends with a record that all nodes have to apply. In between, progress is demanded only of a majority that is
-//! fully connected and hears nobody else: Raft does not promise it under partial cuts.
+//! fully connected and hears nobody else: Raft does not promise it under partial cuts. While the voters are not known, it is demanded only of all nodes.
 
 mod history;
+mod members;
+mod race;
 mod reads;
 mod steady;
 
@@ -15,7 +17,7 @@ use super::improvise::{AT_THE_END, at_the_end};
 use super::invariant::Broken;
 use super::steps::wrong;
 use super::{Act, BEGINNING, End, Failure, Played, Scene, Verdict, caught, open, verdict};
-use crate::scenario::{Fate, Judge, Line, Member, Produce, Role, Scenario, Step, Value, Who};
+use crate::scenario::{Fate, Judge, Line, LiveStep, Member, Produce, Role, Scenario, Step, Value, Who};
 use crate::target::live::{Live, Status};
 use crate::target::{Builder, Capability, Entry, Extension, Fault, NodeView};
 use history::{History, shown};
@@ -51,8 +53,10 @@ pub(crate) struct Player {
     judge: Judge,
     reads: bool,
     extensions: BTreeSet<Extension>,
-    /// Whether the target also has the message level, and so runs in simulated time.
+    /// Whether the target runs in simulated time: it also has the message level, or declares `steady`.
     is_simulated: bool,
+    /// The voters; nothing from the request for a change until all nodes have completed one.
+    voters: Option<Vec<Member>>,
     history: History,
     /// What the running nodes said at the last look.
     statuses: BTreeMap<Member, Status>,
@@ -76,7 +80,9 @@ impl Player {
             judge: head.judge,
             reads: builder.extensions().contains(&Extension::LinearizableReads),
             extensions: builder.extensions(),
-            is_simulated: builder.capabilities().contains(&Capability::Quorum),
+            is_simulated: builder.capabilities().contains(&Capability::Quorum)
+                || builder.extensions().contains(&Extension::Steady),
+            voters: Some(head.quorum.clone()),
             history: History::default(),
             statuses: BTreeMap::new(),
             now: Duration::ZERO,
@@ -108,10 +114,22 @@ impl Player {
 
     /// Ends all faults. Every node has to catch up then.
     pub(crate) fn finish(&mut self) -> Result<(), Verdict> {
-        let checks = [Self::mend, Self::settle, Self::demand_reads, Self::check_steady];
+        let checks = [Self::mend, Self::restore_voters, Self::settle, Self::demand_reads, Self::check_steady];
         caught(|| checks.iter().try_for_each(|check| check(self)))
             .and_then(|result| result)
             .map_err(at_the_end)
+    }
+
+    pub(crate) fn declares(&self, extension: Extension) -> bool {
+        self.extensions.contains(&extension)
+    }
+
+    pub(crate) fn is_simulated(&self) -> bool {
+        self.is_simulated
+    }
+
+    pub(crate) fn voters(&self) -> Option<&[Member]> {
+        self.voters.as_deref()
     }
 
     pub(crate) fn down(&self) -> &BTreeSet<Member> {
@@ -160,8 +178,16 @@ impl Player {
         match step {
             Step::Produce(produce) => self.propose(produce),
             Step::Settle => self.settle(),
+            Step::Campaign { node, .. } => self.campaign(*node),
             _ if self.perform_on_ground(step)? => Ok(()),
-            _ => Err(wrong(format!("\"{step}\""), "a step for live libraries")),
+            _ => match step.live_step() {
+                Some(LiveStep::Reconfigure { voters, at: None }) => self.reconfigure(&voters),
+                Some(LiveStep::Reconfigure { voters, at: Some(at) }) => self.request_voters(at, &voters),
+                Some(LiveStep::Transfer { from, to }) => self.request_transfer(from, to),
+                Some(LiveStep::Pass { ms }) => self.pass(Duration::from_millis(ms.into())),
+                Some(LiveStep::Race { ms }) => self.race(Duration::from_millis(ms.into())),
+                None => Err(wrong(format!("\"{step}\""), "a step for live libraries")),
+            },
         }
     }
 
@@ -202,8 +228,13 @@ impl Player {
             let all = |others: &[Member], count| {
                 inside.iter().all(|one| others.iter().all(|other| cuts(*one, *other) == count))
             };
-            (2 * inside.len() > self.ground.members.len() && all(&inside, 0) && all(&outside, 2))
-                .then_some(inside)
+            let is_quorum = match &self.voters {
+                Some(voters) => {
+                    2 * voters.iter().filter(|voter| inside.contains(voter)).count() > voters.len()
+                }
+                None => inside.len() == self.ground.members.len(),
+            };
+            (is_quorum && all(&inside, 0) && all(&outside, 2)).then_some(inside)
         })
     }
 
@@ -289,13 +320,11 @@ impl Player {
             }
             return self.read();
         }
-        let node = match to {
-            Some(who) => self.resolve(*who)?,
-            None => self.await_leader()?,
+        let who = match to {
+            Some(who) => *who,
+            None => Who::Node(self.await_leader()?),
         };
-        if !self.ground.running().contains(&node) {
-            return Err(wrong(format!("{node} down or paused"), "a node that runs"));
-        }
+        let node = self.running_node(who)?;
         let within = match fate {
             Fate::Acknowledged => self.ground.within,
             Fate::Anyhow if majority.is_some_and(|nodes| nodes.contains(&node)) => BRIEF_CALL,

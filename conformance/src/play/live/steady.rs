@@ -69,7 +69,7 @@ impl Player {
         self.statuses.get(&node).is_some_and(|status| status.leads)
     }
 
-    fn violation(&self, invariant: &'static str, situation: &str, expected: String) -> End {
+    pub(super) fn violation(&self, invariant: &'static str, situation: &str, expected: String) -> End {
         Broken { invariant, found: format!("{situation}: {}", self.states()), expected }.into()
     }
 

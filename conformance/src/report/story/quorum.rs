@@ -9,7 +9,7 @@ use highwater_model::trace::{Event, LaneView, LogView, Mark, RecordView};
 
 use super::{Told, lane_of};
 use crate::play::{Act, Played};
-use crate::scenario::{Line, Member, Role, Scenario, Step as Does, VoterRequest, VoterStep, Who};
+use crate::scenario::{Line, LiveStep, Member, Role, Scenario, Step as Does, VoterRequest, VoterStep, Who};
 use crate::target::{Entry, Envelope, NodeView};
 
 /// A step with more messages than this is told without those of them that only say that there is nothing new.
@@ -69,6 +69,16 @@ fn deeds(members: &[Member], step: &Does) -> Vec<Event> {
             on(*node, Mark::Plain, format!("is given {value}, and must refuse it"))
         }
         Does::Resign { node } => on(*node, Mark::Plain, "is asked to resign".to_owned()),
+        _ if step.live_step().is_some() => match step.live_step() {
+            Some(LiveStep::Reconfigure { voters, at: Some(at) }) => {
+                let voters: Vec<String> = voters.iter().map(Member::to_string).collect();
+                note(&at, Mark::Append, format!("is asked for the voters {}", voters.join(" ")))
+            }
+            Some(LiveStep::Transfer { from, to }) => {
+                note(&from, Mark::Plain, format!("is asked to hand over to {to}"))
+            }
+            _ => Vec::new(),
+        },
         _ => match step.voter_step() {
             Some(VoterStep::Add(VoterRequest { voter, at: Some(at), .. })) => {
                 on(at, Mark::Append, format!("is asked to add {voter}"))

@@ -43,6 +43,10 @@ pub(in super::super) fn check(scenario: &Scenario) -> Result<(), Wrong> {
                 "found propose, which needs both quorum: and needs: live".to_owned(),
             ));
         }
+        if !scenario.is_live() && line.step.live_step().is_some() {
+            let because = format!("found \"{}\", which needs both quorum: and needs: live", line.step);
+            return Err((Some(line.line), because));
+        }
         if let Step::Ask(ask) = &line.step {
             ask.check().map_err(|because| (Some(line.line), because))?;
         }
@@ -299,7 +303,9 @@ impl Step {
             Self::Produce(produce) => produce.to.iter().copied().collect(),
             Self::Configure { .. } => match self.usage() {
                 Some(Usage { action: Action::Send { to, .. }, .. }) => to.into_iter().collect(),
-                _ => self.voter_step().map_or_else(Vec::new, |step| step.who()),
+                _ => (self.voter_step().map(|step| step.who()))
+                    .or_else(|| self.live_step().map(|step| step.who()))
+                    .unwrap_or_default(),
             },
             Self::Ask(ask) => vec![ask.node],
             Self::Client(Deed::Connect { to: Some(to), .. }) => vec![*to],

@@ -1,6 +1,8 @@
 //! Scenarios for libraries that run their own timers, as text.
 
-use super::super::{Fate, Line, Produce, Scenario, Step, Who};
+use std::collections::BTreeSet;
+
+use super::super::{Fate, Line, LiveStep, Produce, Scenario, Step, Who};
 use super::check::Wrong;
 use super::words::Words;
 use crate::target::cluster::Acks;
@@ -27,6 +29,24 @@ pub(super) fn proposal(words: &mut Words<'_>) -> Result<Produce, String> {
     Ok(Produce::proposal(to, values, fate))
 }
 
+/// What follows `pass`, `race`, `reconfigure` or `transfer`.
+pub(super) fn step(verb: &str, words: &mut Words<'_>) -> Result<LiveStep, String> {
+    const TIME: &str = "a number of milliseconds, at most 65535";
+    Ok(match verb {
+        "pass" => LiveStep::Pass { ms: words.number(TIME)? },
+        "race" => LiveStep::Race { ms: words.number(TIME)? },
+        "transfer" => {
+            let from = words.who()?;
+            words.exactly("->")?;
+            LiveStep::Transfer { from, to: words.node()? }
+        }
+        _ => {
+            let voters = words.nodes(&["at"])?;
+            LiveStep::Reconfigure { voters, at: words.flag("at").then(|| words.who()).transpose()? }
+        }
+    })
+}
+
 pub(super) fn check(scenario: &Scenario) -> Result<(), Wrong> {
     if let Some(offset) =
         scenario.config.get(Scenario::SEED_OFFSET).filter(|text| text.parse::<u64>().is_err())
@@ -34,17 +54,26 @@ pub(super) fn check(scenario: &Scenario) -> Result<(), Wrong> {
         return Err((None, format!("found {}={offset}, expected a whole number", Scenario::SEED_OFFSET)));
     }
     for Line { line, step } in &scenario.steps {
+        if let Some(LiveStep::Reconfigure { voters, .. }) = step.live_step()
+            && (voters.is_empty() || BTreeSet::from_iter(&voters).len() < voters.len())
+        {
+            return Err((
+                Some(*line),
+                format!("found \"{step}\", expected at least one voter, and each only once"),
+            ));
+        }
         let fits = match step {
             Step::Produce(produce) => produce.topic.is_empty() && produce.acks == Acks::All,
             Step::Kill { .. } | Step::Crash { .. } | Step::Start { .. } | Step::Settle => true,
             Step::Pause { .. } | Step::Resume { .. } => true,
             Step::Cut { .. } | Step::Isolate { .. } | Step::Heal { .. } => true,
-            _ => false,
+            Step::Campaign { loses, .. } => !loses,
+            _ => step.live_step().is_some(),
         };
         if !fits || step.who().iter().any(|who| matches!(who, Who::Controller | Who::Client(_))) {
             let because = format!(
                 "found \"{step}\" with needs: live, expected propose, settle, kill, crash, start, restart, pause, resume, cut, \
-                 isolate or heal, of n1, n2, …, leader or former"
+                 isolate, heal, campaign, transfer, reconfigure, pass or race, of n1, n2, …, leader or former"
             );
             return Err((Some(*line), because));
         }

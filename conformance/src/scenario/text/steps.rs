@@ -71,7 +71,10 @@ const MORE_VERBS: &[(&str, &str)] = &[
     ("commit", "commit GROUP TOPIC OFFSET"),
     ("join", "join GROUP TOPIC"),
     ("locate", "locate GROUP TOPIC"),
+    ("pass", "pass MILLISECONDS"),
     ("propose", "propose [to NODE] VALUE… [fails|anyhow]"),
+    ("race", "race MILLISECONDS"),
+    ("reconfigure", "reconfigure NODE… [at NODE]"),
     (
         "remove-voter",
         "remove-voter NODE at LEADER [refused|anyhow]; in a cluster: remove-voter NODE [refused [NAME]|anyhow]",
@@ -79,6 +82,7 @@ const MORE_VERBS: &[(&str, &str)] = &[
     ("retry", "retry TOPIC VALUE…"),
     ("send", "send TOPIC [to NODE] VALUE… [fails|anyhow]"),
     ("snapshot", "snapshot NODE"),
+    ("transfer", "transfer NODE -> NODE"),
 ];
 
 /// All words that steps begin with, each with how it goes on.
@@ -171,6 +175,7 @@ fn steps_of(verb: &str, words: &mut Words<'_>, about: About) -> Result<Vec<Step>
         }
         "resign" => Step::Resign { node: words.node()? },
         "propose" => Step::Produce(super::live::proposal(words)?),
+        "pass" | "race" | "reconfigure" | "transfer" => super::live::step(verb, words)?.into(),
         "settle" => Step::Settle,
         "stop" => Step::Stop { node: words.who()? },
         "pause" => Step::Pause { node: words.who()? },

@@ -37,8 +37,8 @@ fn errors_name_line_and_cure() {
     assert_eq!(
         error("campain n1"),
         "line 3: found \"campain\", expected a step: add-voter, append, ask, beat, bring, campaign, commit, configure, connect, copy, crash, create, cut, delete, deliver, \
-         drop, elect, exchange, expect, expire, forge, heal, hold, isolate, join, kill, locate, multi, offer, pause, produce, propose, remove-voter, replicate, resign, restart, \
-         resume, retry, send, set, settle, snapshot, start, stop, wipe"
+         drop, elect, exchange, expect, expire, forge, heal, hold, isolate, join, kill, locate, multi, offer, pass, pause, produce, propose, race, reconfigure, remove-voter, replicate, resign, restart, \
+         resume, retry, send, set, settle, snapshot, start, stop, transfer, wipe"
     );
     assert_eq!(error("\nkill"), "line 4: the step ends where a node name was expected; write: kill NODE");
     assert_eq!(error("kill n1 n2"), "line 3: found \"n2\", expected the end of the step; write: kill NODE");

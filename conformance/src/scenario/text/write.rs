@@ -70,6 +70,9 @@ impl fmt::Display for Step {
         if let Some(step) = self.voter_step() {
             return write!(f, "{step}");
         }
+        if let Some(step) = self.live_step() {
+            return write!(f, "{step}");
+        }
         let word = |is: bool, word: &'static str| if is { word } else { "" };
         match self {
             Self::Kill { node } => write!(f, "kill {node}"),

@@ -139,7 +139,7 @@ pub(super) enum AnyOutcome {
     Timing(Timing),
     /// Of `voters`, for a node that is up.
     Voters(VoterView),
-    /// Of `read` and `brokers`.
+    /// Of `read`, `members` and `brokers`.
     List(Vec<String>),
     /// Of every other request.
     Outcome(Outcome),

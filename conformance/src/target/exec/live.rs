@@ -53,6 +53,18 @@ pub enum LiveAct {
         /// The node that is to lead.
         to: Member,
     },
+    /// Starts the next change towards exactly these voters. All other nodes stay as non-voters.
+    Reconfigure {
+        /// The leader.
+        node: Member,
+        /// The voters.
+        voters: Vec<Member>,
+    },
+    /// The answer is the list of voters, or `null` if the node is down or in a joint configuration.
+    Members {
+        /// Of which node.
+        node: Member,
+    },
 }
 
 impl LiveAct {
@@ -64,6 +76,8 @@ impl LiveAct {
             Self::Read { .. } => ("read", Extension::LinearizableReads),
             Self::Steady => ("steady", Extension::Steady),
             Self::Transfer { .. } => ("transfer", Extension::LeaderTransfer),
+            Self::Reconfigure { .. } => ("reconfigure", Extension::Reconfiguration),
+            Self::Members { .. } => ("members", Extension::Reconfiguration),
         }
     }
 
@@ -73,7 +87,7 @@ impl LiveAct {
             Self::Propose { within_ms, .. } | Self::Read { within_ms, .. } => {
                 Duration::from_millis(*within_ms)
             }
-            Self::Status { .. } | Self::Steady | Self::Transfer { .. } => Duration::ZERO,
+            _ => Duration::ZERO,
         }
     }
 
@@ -86,6 +100,8 @@ impl LiveAct {
             Self::Read { node, .. } => told(live.read(node, within)),
             Self::Steady => told(live.steady()),
             Self::Transfer { from, to } => told(live.transfer(from, to)),
+            Self::Reconfigure { node, voters } => told(live.reconfigure(node, &voters)),
+            Self::Members { node } => told(live.members(node)),
         }
     }
 }
@@ -110,5 +126,13 @@ impl Live for Remote {
 
     fn transfer(&mut self, from: Member, to: Member) -> Result<(), Fault> {
         self.ask(LiveAct::Transfer { from, to })
+    }
+
+    fn reconfigure(&mut self, node: Member, voters: &[Member]) -> Result<(), Fault> {
+        self.ask(LiveAct::Reconfigure { node, voters: voters.to_vec() })
+    }
+
+    fn members(&mut self, node: Member) -> Result<Option<Vec<Member>>, Fault> {
+        self.ask(LiveAct::Members { node })
     }
 }

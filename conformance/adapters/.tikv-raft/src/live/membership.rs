@@ -1,11 +1,12 @@
-//! Membership changes of a group of four, which always keeps three voters.
+//! Membership changes: those that the suite asks for, and until then the adapter's own, in a group of four that always keeps three voters.
 
 use std::collections::BTreeSet;
 
 use protobuf::Message as _;
 use raft::eraftpb::ConfChangeType::{AddLearnerNode, AddNode, RemoveNode};
 use raft::eraftpb::{
-    ConfChange, ConfChangeSingle, ConfChangeTransition, ConfChangeV2, ConfState, Entry, EntryType,
+    ConfChange, ConfChangeSingle, ConfChangeTransition, ConfChangeType, ConfChangeV2, ConfState, Entry,
+    EntryType,
 };
 use raft::{GetEntriesContext, RawNode};
 
@@ -22,8 +23,7 @@ pub fn propose(
     dice: &mut Dice,
 ) -> Option<raft::Result<()>> {
     if !members.voters_outgoing.is_empty() {
-        return (!members.auto_leave)
-            .then(|| leader.propose_conf_change(Vec::new(), ConfChangeV2::default()));
+        return leave_joint(leader, members);
     }
     let voter = dice.pick(&members.voters);
     let changes = match all.iter().copied().find(|id| !members.voters.contains(id)) {
@@ -37,11 +37,42 @@ pub fn propose(
             _ => vec![(AddNode, learner), (AddLearnerNode, voter)],
         },
     };
+    Some(submit(leader, changes, dice))
+}
+
+/// Proposes the next change towards these voters, with all other nodes as learners. Returns nothing if there is none to propose.
+pub fn towards(
+    leader: &mut RawNode<Disk>,
+    members: &ConfState,
+    all: &[u64],
+    voters: &[u64],
+    dice: &mut Dice,
+) -> Option<raft::Result<()>> {
+    if !members.voters_outgoing.is_empty() {
+        return leave_joint(leader, members);
+    }
+    let change = |id: &u64| match voters.contains(id) {
+        true => (!members.voters.contains(id)).then_some((AddNode, *id)),
+        false => (!members.learners.contains(id)).then_some((AddLearnerNode, *id)),
+    };
+    let changes: Vec<_> = all.iter().filter_map(change).collect();
+    (!changes.is_empty()).then(|| submit(leader, changes, dice))
+}
+
+fn leave_joint(leader: &mut RawNode<Disk>, members: &ConfState) -> Option<raft::Result<()>> {
+    (!members.auto_leave).then(|| leader.propose_conf_change(Vec::new(), ConfChangeV2::default()))
+}
+
+fn submit(
+    leader: &mut RawNode<Disk>,
+    changes: Vec<(ConfChangeType, u64)>,
+    dice: &mut Dice,
+) -> raft::Result<()> {
     if let [(change_type, node_id)] = changes[..]
         && dice.one_in(2)
     {
         let change = ConfChange { change_type, node_id, ..Default::default() };
-        return Some(leader.propose_conf_change(Vec::new(), change));
+        return leader.propose_conf_change(Vec::new(), change);
     }
     let single = |(change_type, node_id)| ConfChangeSingle { change_type, node_id, ..Default::default() };
     let change = ConfChangeV2 {
@@ -53,7 +84,7 @@ pub fn propose(
         changes: changes.into_iter().map(single).collect(),
         ..Default::default()
     };
-    Some(leader.propose_conf_change(Vec::new(), change))
+    leader.propose_conf_change(Vec::new(), change)
 }
 
 /// Applies an entry with a change, and returns the new members. Panics if they are not the ones that it asks for.

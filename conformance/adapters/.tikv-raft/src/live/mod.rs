@@ -7,7 +7,7 @@ mod settings;
 use std::collections::{BTreeMap, BTreeSet};
 
 use raft::eraftpb::{Entry, Message, MessageType};
-use raft::{SnapshotStatus, StateRole};
+use raft::{ReadOnlyOption, SnapshotStatus, StateRole};
 use serde_json::{Value as Json, json};
 
 use crate::disk::Disk;
@@ -49,10 +49,13 @@ pub struct Group {
 }
 
 impl Group {
-    pub fn build(request: &Request, production: bool) -> Result<Self, Failure> {
+    pub fn build(request: &Request, production: bool, lease_reads: bool) -> Result<Self, Failure> {
         let ids = request.quorum.iter().map(|name| id_of(name)).collect::<Result<Vec<u64>, Failure>>()?;
         let mut dice = Dice(request.seed);
-        let settings = Settings::draw(&mut dice, ids.len(), production);
+        let mut settings = Settings::draw(&mut dice, ids.len(), production || lease_reads);
+        if lease_reads {
+            settings.config.read_only_option = ReadOnlyOption::LeaseBased;
+        }
         let mut group = Self {
             burst_budget: 40 + 2 * settings.config.max_inflight_msgs as u64,
             settings,
@@ -95,6 +98,14 @@ impl Group {
                 self.replica(from)?.node.transfer_leader(to);
                 self.run(from);
             }
+            "reconfigure" => self.reconfigure(node()?, &request.voters)?,
+            "members" => {
+                let members = self.up.get(&node()?).map(|one| &one.members);
+                let voters = members
+                    .filter(|members| members.voters_outgoing.is_empty())
+                    .map(|members| &members.voters);
+                return Ok(voters.map_or(Json::Null, |ids| ids.iter().map(|id| format!("n{id}")).collect()));
+            }
             "status" => {
                 let status =
                     |one: &Replica| json!({ "leads": one.leads, "term": one.term, "applied": one.records });
@@ -103,6 +114,20 @@ impl Group {
             other => return Err(unsupported(format!("no {other} in a live group"))),
         }
         Ok(Json::Null)
+    }
+
+    fn reconfigure(&mut self, id: u64, voters: &[String]) -> Result<(), Failure> {
+        let voters = voters.iter().map(|name| id_of(name)).collect::<Result<Vec<u64>, Failure>>()?;
+        self.settings.change_rate = 0;
+        // Without this, a learner with a later term than the leader's never tells anybody of it.
+        self.settings.config.check_quorum = true;
+        self.up.values_mut().for_each(|replica| replica.node.raft.check_quorum = true);
+        let replica = self.up.get_mut(&id).filter(|replica| replica.node.raft.state == StateRole::Leader);
+        let replica = replica.ok_or_else(|| refused(format!("n{id} does not lead")))?;
+        let proposed =
+            membership::towards(&mut replica.node, &replica.members, &self.ids, &voters, &mut self.dice);
+        self.run(id);
+        proposed.unwrap_or(Ok(())).map_err(|error| refused(error.to_string()))
     }
 
     fn steady(&mut self) -> Json {

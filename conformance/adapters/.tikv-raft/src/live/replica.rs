@@ -2,10 +2,10 @@
 //!
 //! It panics where the library breaks the contract of its interface, as an application would.
 
-use std::collections::VecDeque;
+use std::collections::{BTreeSet, VecDeque};
 
-use raft::eraftpb::{ConfState, Entry, EntryType, Message, Snapshot};
-use raft::{Config, RawNode, ReadState, StateRole};
+use raft::eraftpb::{ConfState, Entry, EntryType, Message, MessageType, Snapshot};
+use raft::{Config, INVALID_ID, RawNode, ReadState, StateRole};
 use slog::{Discard, Logger, o};
 
 use super::membership;
@@ -35,7 +35,7 @@ pub struct Replica {
     pub reads: Vec<ReadState>,
     pub records: Vec<String>,
     pub applied: u64,
-    members: ConfState,
+    pub members: ConfState,
     flushes: VecDeque<Flush>,
     /// Committed entries, and when each is applied.
     committed: VecDeque<(u64, Entry)>,
@@ -85,6 +85,9 @@ impl Replica {
     pub fn run(&mut self, now: u64, all: &[u64], settings: &Settings, dice: &mut Dice) -> Vec<Message> {
         let mut sent = Vec::new();
         for message in std::mem::take(&mut self.inbox) {
+            if message.msg_type == MessageType::MsgTimeoutNow && self.must_not_campaign() {
+                continue;
+            }
             // Such as an answer from a node that was removed. Raft tolerates the loss of any message.
             self.node.step(message).ok();
         }
@@ -93,7 +96,9 @@ impl Replica {
         }
         if now >= self.next_tick {
             self.next_tick = now + TICK_MS;
-            self.tick(all, settings, dice);
+            if !self.must_not_campaign() {
+                self.tick(all, settings, dice);
+            }
         }
         if matches!(self.node.raft.state, StateRole::PreCandidate | StateRole::Candidate) {
             let unapplied = membership::count(&self.node, self.applied, self.node.raft.raft_log.committed);
@@ -131,6 +136,15 @@ impl Replica {
         self.members.voters.len() == all.len()
             && self.members.voters_outgoing.is_empty()
             && self.pending_changes() == 0
+    }
+
+    /// A defect of the library: a follower that has become the only voter wins at once, and panics if it has unpersisted entries.
+    fn must_not_campaign(&self) -> bool {
+        let raft = &self.node.raft;
+        raft.state != StateRole::Leader
+            && BTreeSet::from_iter(self.members.voters.iter().chain(&self.members.voters_outgoing))
+                == [&raft.id].into()
+            && raft.raft_log.persisted < raft.raft_log.last_index()
     }
 
     fn pending_changes(&self) -> usize {
@@ -271,6 +285,11 @@ impl Replica {
             }
         }
         self.node.advance_apply_to(self.applied);
+        // The library leaves this to the application. A leader that stays on as a learner beside a single voter would serve stale reads.
+        let raft = &mut self.node.raft;
+        if raft.state == StateRole::Leader && !raft.promotable() {
+            raft.become_follower(raft.term, INVALID_ID);
+        }
         // A new member ignores a snapshot that does not list it.
         let since = self.applied - self.node.store().latest_snapshot().get_metadata().index;
         if has_changed || since >= settings.snapshot_interval {

@@ -58,6 +58,12 @@ impl Inspector {
                 self.misses(node, vec![act], vec![Act::Start { node }], name)?;
             }
         }
+        if self.extensions.contains(&Extension::Reconfiguration) {
+            self.part = "reconfiguration: reconfigure and members";
+            for voters in [&ALL[..2], &ALL] {
+                self.try_reconfigure(voters)?;
+            }
+        }
         if self.extensions.contains(&Extension::Steady) {
             self.try_steady()?;
         }
@@ -71,6 +77,34 @@ impl Inspector {
                 );
             }
         }
+        Ok(())
+    }
+
+    /// Asks the leader for these voters until all nodes have them. Only the last round is noted.
+    fn try_reconfigure(&mut self, voters: &[Member]) -> Tried<()> {
+        let so_far = self.findings.len();
+        for round in 0..ROUNDS {
+            if round > 0 && !self.passes(so_far)? {
+                return Ok(());
+            }
+            let Some((node, _)) = self.commit(&ALL, &format!("v{}-{round}-", voters.len()))? else {
+                return Ok(());
+            };
+            // A leader may refuse while the last change is under way.
+            self.call(LiveAct::Reconfigure { node, voters: voters.to_vec() }.into())?;
+            let mut is_done = true;
+            for node in ALL {
+                let Some(found) = self.get::<Option<Vec<Member>>>(LiveAct::Members { node })? else {
+                    return Ok(());
+                };
+                is_done &=
+                    found.is_some_and(|found| BTreeSet::from_iter(&found) == BTreeSet::from_iter(voters));
+            }
+            if is_done {
+                return Ok(());
+            }
+        }
+        self.judge(false, "the voters of the last `reconfigure` at every node, voter or not");
         Ok(())
     }
 

@@ -1,0 +1,163 @@
+//! Random schedules for a live library in which a leader is challenged: by transfers, by membership changes, and by followers that no longer hear it.
+
+use std::collections::BTreeSet;
+
+use fastrand::Rng;
+
+use crate::play::live::Player;
+use crate::scenario::{Fate, LiveStep, Member, Produce, Step, Who};
+use crate::target::{Capability, Extension};
+
+/// Longer than any election timeout that `specs/adapter.md` recommends.
+const ELECTION_MS: u16 = 500;
+
+pub(super) struct Challenger<'a> {
+    pub(super) rng: &'a mut Rng,
+    pub(super) can: &'a BTreeSet<Capability>,
+    pub(super) nodes: Vec<Member>,
+}
+
+fn race(ms: u16) -> Step {
+    LiveStep::Race { ms }.into()
+}
+
+fn cut(from: Member, to: Member) -> Step {
+    Step::Cut { from: Who::Node(from), to: Who::Node(to) }
+}
+
+fn separate(some: &[Member], others: &[Member]) -> Vec<Step> {
+    let pairs = some.iter().flat_map(|one| others.iter().map(move |other| (*one, *other)));
+    pairs.flat_map(|(one, other)| [cut(one, other), cut(other, one)]).collect()
+}
+
+impl Challenger<'_> {
+    /// Whether these schedules have something to test.
+    pub(super) fn applies(at: &Player, can: &BTreeSet<Capability>) -> bool {
+        let has_leases = at.is_simulated() && at.declares(Extension::LinearizableReads);
+        can.contains(&Capability::Links) && (has_leases || at.declares(Extension::Reconfiguration))
+    }
+
+    /// Ends all faults, and at times chooses other voters.
+    pub(super) fn repair(&mut self, at: &Player) -> Vec<Step> {
+        let mut steps: Vec<Step> =
+            at.down().iter().map(|node| Step::Start { node: Who::Node(*node) }).collect();
+        steps.extend(at.paused().iter().map(|node| Step::Resume { node: Who::Node(*node) }));
+        steps.push(Step::Heal { node: None });
+        if at.declares(Extension::Reconfiguration) && (at.voters().is_none() || self.rng.bool()) {
+            steps.push(LiveStep::Reconfigure { voters: self.voters(), at: None }.into());
+        }
+        steps.push(Step::Settle);
+        steps
+    }
+
+    /// A few moves against the leader, and then a race.
+    pub(super) fn challenge(&mut self, at: &Player) -> Vec<Step> {
+        let Some(leader) = at.leader() else { return Vec::new() };
+        let mut others: Vec<Member> = self.nodes.iter().copied().filter(|node| *node != leader).collect();
+        self.rng.shuffle(&mut others);
+        if others.is_empty() {
+            return Vec::new();
+        }
+        let mut steps = Vec::new();
+        for _ in 0..self.rng.usize(1..=3) {
+            steps.extend((0..20).find_map(|_| self.attack(at, leader, &others)).unwrap_or_default());
+        }
+        // Once the leader hears nobody, nothing ends its lease early.
+        if self.rng.bool() {
+            steps.extend(others.iter().map(|node| cut(*node, leader)));
+        }
+        if steps.contains(&Step::Pause { node: Who::Node(others[0]) }) {
+            steps.push(Step::Resume { node: Who::Node(others[0]) });
+        }
+        let stranded = Produce::proposal(Some(Who::Node(leader)), vec![String::new()], Fate::Anyhow);
+        steps.extend([race(ELECTION_MS), Step::Produce(stranded)]);
+        steps
+    }
+
+    /// One move, unless the target cannot take it. The first of `others` is the leader's rival.
+    fn attack(&mut self, at: &Player, leader: Member, others: &[Member]) -> Option<Vec<Step>> {
+        let (rival, rest) = (others[0], &others[1..]);
+        let transfer = || Step::from(LiveStep::Transfer { from: Who::Node(leader), to: rival });
+        let restart =
+            |node: &Member| [Step::Kill { node: Who::Node(*node) }, Step::Start { node: Who::Node(*node) }];
+        let [stops, pauses] = [Capability::Processes, Capability::Pauses].map(|one| self.can.contains(&one));
+        let [transfers, changes] =
+            [Extension::LeaderTransfer, Extension::Reconfiguration].map(|one| at.declares(one));
+        let (near, far) = others.split_at(self.rng.usize(..others.len()));
+        let partition = separate(&[near, &[leader]].concat(), far);
+        Some(match self.rng.u8(..16) {
+            0 => partition,
+            1 => [separate(&[leader], &[rival]), vec![race(self.rng.u16(..ELECTION_MS))]].concat(),
+            2 => vec![self.moment(), Step::Isolate { node: Who::Node(leader) }],
+            // The rival is already asking for votes when the others come back.
+            3 if stops => (separate(&[leader], &[rival]).into_iter())
+                .chain([race(ELECTION_MS / 2), Step::Isolate { node: Who::Node(leader) }])
+                .chain(rest.iter().flat_map(restart))
+                .collect(),
+            4 if stops => others.iter().chain([&leader]).flat_map(restart).collect(),
+            5 if transfers => vec![transfer()],
+            // The rival reads the request only after the leader has given up.
+            6 if transfers && pauses => {
+                vec![Step::Pause { node: Who::Node(rival) }, transfer(), race(ELECTION_MS / 2)]
+            }
+            7 | 8 if changes => [partition, self.change(leader)].concat(),
+            9 | 13.. if changes => self.secede(leader, others, at.voters()?),
+            10 if changes => {
+                others.iter().map(|node| cut(*node, leader)).chain(self.change(leader)).collect()
+            }
+            11 if changes => self.change(leader),
+            // One voter after another is dropped, until the leader's side would do without the other.
+            12 if changes => {
+                let mut voters = at.voters()?.to_vec();
+                let mut steps = partition;
+                for node in far {
+                    voters.retain(|voter| voter != node);
+                    let request =
+                        LiveStep::Reconfigure { voters: voters.clone(), at: Some(Who::Node(leader)) };
+                    steps.extend((!voters.is_empty()).then(|| request.into()));
+                }
+                steps
+            }
+            _ => return None,
+        })
+    }
+
+    /// A bare majority of the voters is cut off from the leader, which keeps all other nodes. It is mostly asked to make its side the majority.
+    fn secede(&mut self, leader: Member, others: &[Member], voters: &[Member]) -> Vec<Step> {
+        let far: Vec<Member> =
+            others.iter().copied().filter(|node| voters.contains(node)).take(voters.len() / 2 + 1).collect();
+        let near: Vec<Member> = self.nodes.iter().copied().filter(|node| !far.contains(node)).collect();
+        let mut steps = separate(&near, &far);
+        if self.rng.u8(..4) > 0 {
+            let mut voters = [&near[..], &far[..self.rng.usize(..near.len()).min(far.len())]].concat();
+            if near.len() > 2 && self.rng.bool() {
+                voters.retain(|node| *node != leader);
+            }
+            steps.extend([
+                LiveStep::Reconfigure { voters, at: Some(Who::Node(leader)) }.into(),
+                self.moment(),
+            ]);
+        }
+        steps
+    }
+
+    /// Requests other voters, and lets the request spread as far as it can.
+    fn change(&mut self, leader: Member) -> Vec<Step> {
+        let request = LiveStep::Reconfigure { voters: self.voters(), at: Some(Who::Node(leader)) };
+        vec![request.into(), self.moment()]
+    }
+
+    /// A few round trips, or less than one.
+    fn moment(&mut self) -> Step {
+        LiveStep::Pass { ms: self.rng.u16(..40) }.into()
+    }
+
+    fn voters(&mut self) -> Vec<Member> {
+        let mut voters = self.nodes.clone();
+        self.rng.shuffle(&mut voters);
+        // Three is the least number that can lose its leader and go on.
+        voters.truncate(if self.rng.bool() { 3 } else { self.rng.usize(1..=self.nodes.len()) });
+        voters.sort_unstable();
+        voters
+    }
+}

@@ -1,0 +1,107 @@
+//! Membership changes and leadership transfers that a scenario asks for.
+
+use std::collections::BTreeSet;
+
+use super::{LOOK, Player, answered, names};
+use crate::play::End;
+use crate::play::ground::Grounded;
+use crate::play::steps::wrong;
+use crate::scenario::{Member, Who};
+
+impl Player {
+    /// Asks one node, once. From now on the suite cannot know who votes.
+    pub(super) fn request_voters(&mut self, at: Who, voters: &[Member]) -> Result<(), End> {
+        let node = self.running_node(at)?;
+        self.voters = None;
+        answered(self.live()?.reconfigure(node, voters))?;
+        Ok(())
+    }
+
+    /// Asks the leader until all nodes have these voters.
+    pub(super) fn reconfigure(&mut self, voters: &[Member]) -> Result<(), End> {
+        let all = self.ground.members.clone();
+        if self.majority().as_ref() != Some(&all) {
+            let found = "a node that is down, paused or cut off".to_owned();
+            return Err(wrong(found, "all nodes running and connected, or `reconfigure … at NODE`"));
+        }
+        let until = self.now + self.ground.within;
+        loop {
+            let leader = self.await_leader()?;
+            self.request_voters(Who::Node(leader), voters)?;
+            self.commit(&all, "s")?;
+            if self.other_voters(voters)?.is_none() {
+                // Once every node has applied a later record, no log holds a change that could still take effect.
+                self.settle()?;
+            }
+            let Some(found) = self.other_voters(voters)? else {
+                self.voters = Some(voters.to_vec());
+                return Ok(());
+            };
+            if self.now >= until {
+                let seconds = self.ground.within.as_secs();
+                let expected = format!("the voters {} at every node within {seconds} s", names(voters));
+                return Err(self.violation("live/members/2", &found, expected));
+            }
+            self.pass(LOOK)?;
+        }
+    }
+
+    /// Makes all nodes voters again.
+    pub(super) fn restore_voters(&mut self) -> Result<(), End> {
+        let all = self.ground.members.clone();
+        if self.voters.as_ref() == Some(&all) { Ok(()) } else { self.reconfigure(&all) }
+    }
+
+    /// Describes a node whose voters are not these, if there is one.
+    fn other_voters(&mut self, voters: &[Member]) -> Result<Option<String>, End> {
+        for node in self.ground.members.clone() {
+            match answered(self.live()?.members(node))?.flatten() {
+                Some(found) if BTreeSet::from_iter(&found) == BTreeSet::from_iter(voters) => {}
+                Some(found) => return Ok(Some(format!("{node} with the voters {}", names(&found)))),
+                None => return Ok(Some(format!("{node} in the middle of a change"))),
+            }
+        }
+        Ok(None)
+    }
+
+    pub(super) fn request_transfer(&mut self, from: Who, to: Member) -> Result<(), End> {
+        let from = self.running_node(from)?;
+        answered(self.live()?.transfer(from, to))?;
+        Ok(())
+    }
+
+    /// Transfers the leadership until `node` has it.
+    pub(super) fn campaign(&mut self, node: Member) -> Result<(), End> {
+        let among = |nodes: Option<&Vec<Member>>| nodes.is_some_and(|nodes| nodes.contains(&node));
+        if !(among(self.voters.as_ref()) && among(self.majority().as_ref())) {
+            let found = format!("{node} cut off, stopped or not known to be a voter");
+            return Err(wrong(found, "a voter in a connected majority"));
+        }
+        let until = self.now + self.ground.within;
+        loop {
+            self.settle()?;
+            let leader = self.await_leader()?;
+            if leader == node {
+                return Ok(());
+            }
+            if self.now >= until {
+                let expected = format!("{node} to lead within {} s", self.ground.within.as_secs());
+                return Err(self.violation(
+                    "live/transfer/1",
+                    &format!("transfers to {node} failing"),
+                    expected,
+                ));
+            }
+            self.request_transfer(Who::Node(leader), node)?;
+            self.pass(4 * LOOK)?;
+        }
+    }
+
+    pub(super) fn running_node(&mut self, who: Who) -> Result<Member, End> {
+        let node = self.resolve(who)?;
+        if !self.ground.running().contains(&node) {
+            return Err(wrong(format!("{node} down or paused"), "a node that runs"));
+        }
+        Ok(node)
+    }
+}

@@ -1,0 +1,48 @@
+//! The step `race`. A broken lease shows only for some milliseconds: after a new leader has committed a record, and before the old one
+//! hears of it. Nothing is written until then, because a node that misses a record cannot be elected.
+
+use std::time::Duration;
+
+use super::{BRIEF_CALL, HOPELESS_CALL, LOOK, Player, answered};
+use crate::play::End;
+use crate::scenario::Member;
+
+/// The time between two looks.
+const PACE: Duration = Duration::from_millis(4);
+
+impl Player {
+    pub(super) fn race(&mut self, time: Duration) -> Result<(), End> {
+        let (until, before) = (self.now + time, self.leaders());
+        while self.now < until {
+            self.pass(PACE)?;
+            let new = self.leaders().into_iter().filter(|leader| !before.contains(leader));
+            let Some((_, node)) = new.max() else { continue };
+            self.read_briefly(node, BRIEF_CALL)?;
+            if self.attempt(node, "r", HOPELESS_CALL)?.is_some() {
+                return self.leaders().into_iter().try_for_each(|(_, node)| self.read_briefly(node, LOOK));
+            }
+            if self.is_simulated {
+                self.now += HOPELESS_CALL;
+            }
+        }
+        Ok(())
+    }
+
+    /// The nodes that claim to lead, the oldest term first.
+    fn leaders(&self) -> Vec<(Option<u64>, Member)> {
+        let claims = self.statuses.iter().filter(|(_, status)| status.leads);
+        let mut leaders: Vec<_> = claims.map(|(node, status)| (status.term, *node)).collect();
+        leaders.sort_unstable();
+        leaders
+    }
+
+    /// A read under a lease needs no message, so it is answered at once.
+    fn read_briefly(&mut self, node: Member, within: Duration) -> Result<(), End> {
+        if self.reads
+            && let Some(list) = answered(self.live()?.read(node, within))?
+        {
+            self.history.read(node, &list)?;
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,94 @@
+//! Steps for a live library that go beyond faults and proposals: membership changes, leadership transfers and races for a lease.
+
+use std::fmt;
+
+use serde::{Deserialize, Serialize};
+
+use super::{Member, Step, Who};
+use crate::target::Extension;
+
+/// [`Step`] cannot grow, so a [`LiveStep`] is stored as a [`Step::Configure`] with this key, no topic, and JSON for the value.
+const KEY: &str = "highwater.live";
+
+/// A step of a scenario with `needs: live`.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case", deny_unknown_fields)]
+#[non_exhaustive]
+pub enum LiveStep {
+    /// Exactly these nodes become the voters. The others stay as non-voters.
+    Reconfigure {
+        /// The new voters.
+        voters: Vec<Member>,
+        /// The node that is asked once, whatever comes of it. Without one, the change has to complete.
+        at: Option<Who>,
+    },
+    /// A leadership transfer is requested once, whatever comes of it.
+    Transfer {
+        /// The leader.
+        from: Who,
+        /// The node that is to lead.
+        to: Member,
+    },
+    /// Time passes, and clients do nothing.
+    Pass {
+        /// How much.
+        ms: u16,
+    },
+    /// Time passes until a new leader has committed a record. It is read just before that, and every leader just after.
+    Race {
+        /// The longest wait.
+        ms: u16,
+    },
+}
+
+impl From<LiveStep> for Step {
+    fn from(step: LiveStep) -> Self {
+        let value = serde_json::to_string(&step).expect("a step is JSON");
+        Self::Configure { topic: String::new(), key: KEY.to_owned(), value, refused: None }
+    }
+}
+
+impl Step {
+    /// This step as a [`LiveStep`], if it is one.
+    pub fn live_step(&self) -> Option<LiveStep> {
+        let Self::Configure { key, value, refused: None, .. } = self else { return None };
+        (key == KEY).then(|| serde_json::from_str(value).ok())?
+    }
+
+    /// What a live library must declare to take this step.
+    pub(super) fn live_extension(&self) -> Option<Extension> {
+        match self.live_step() {
+            Some(LiveStep::Reconfigure { .. }) => Some(Extension::Reconfiguration),
+            Some(LiveStep::Transfer { .. }) => Some(Extension::LeaderTransfer),
+            _ => matches!(self, Self::Campaign { .. }).then_some(Extension::LeaderTransfer),
+        }
+    }
+}
+
+impl LiveStep {
+    /// All nodes that it names.
+    pub(super) fn who(&self) -> Vec<Who> {
+        match self {
+            Self::Reconfigure { voters, at } => {
+                at.iter().copied().chain(voters.iter().copied().map(Who::Node)).collect()
+            }
+            Self::Transfer { from, to } => vec![*from, Who::Node(*to)],
+            Self::Pass { .. } | Self::Race { .. } => Vec::new(),
+        }
+    }
+}
+
+impl fmt::Display for LiveStep {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Reconfigure { voters, at } => {
+                f.write_str("reconfigure")?;
+                voters.iter().try_for_each(|voter| write!(f, " {voter}"))?;
+                at.map_or(Ok(()), |node| write!(f, " at {node}"))
+            }
+            Self::Transfer { from, to } => write!(f, "transfer {from} -> {to}"),
+            Self::Pass { ms } => write!(f, "pass {ms}"),
+            Self::Race { ms } => write!(f, "race {ms}"),
+        }
+    }
+}
