@@ -183,7 +183,7 @@ impl Applications for Cluster {
     ) -> Result<Option<u64>, Fault> {
         let topic = self.real(topic);
         let producer = Some((sequence.producer, sequence.epoch, sequence.number));
-        let draft = Draft { value, time: client::now(), padding: 0, producer };
+        let draft = Draft { value, time: client::now(), padding: 0, is_keyed: false, producer };
         self.at(node, async |wire| {
             let connection = wire.connect(node, Listener::Broker).await.map_err(Silence::fault)?;
             client::send(&connection, &topic, Acks::All, &draft, within).await.or_else(|error| {

@@ -161,6 +161,7 @@ impl Wire {
                                     value,
                                     time: now(),
                                     padding: self.settings.batch_padding,
+                                    is_keyed: self.settings.keys,
                                     producer: None,
                                 };
                                 let sent = send(&opened, topic, acks, &draft, left).await;

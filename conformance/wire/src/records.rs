@@ -32,6 +32,8 @@ pub(crate) struct Draft<'a> {
     pub(crate) time: i64,
     /// How many records that consumers skip go before it.
     pub(crate) padding: u8,
+    /// Whether the value names its key: `a2` has the key `a`, and `a0` is a tombstone for it.
+    pub(crate) is_keyed: bool,
     /// The id, epoch and sequence number of an idempotent producer.
     pub(crate) producer: Option<(i64, i16, i32)>,
 }
@@ -40,7 +42,11 @@ impl Draft<'_> {
     /// In the format that this version of Produce carries.
     pub(crate) fn bytes(&self, version: i16) -> Vec<u8> {
         let padding = (0..self.padding).map(|_| (Some(PADDING), None));
-        let records = padding.chain([(None, Some(self.value.as_bytes()))]);
+        let (key, number) =
+            self.value.split_at(self.value.trim_end_matches(|c: char| c.is_ascii_digit()).len());
+        let key = self.is_keyed.then_some(key.as_bytes());
+        let value = (key.is_none() || number != "0").then_some(self.value.as_bytes());
+        let records = padding.chain([(key, value)]);
         if version < 3 {
             let time = (version == 2).then_some(self.time);
             return (0..)
@@ -105,8 +111,11 @@ fn entries(mut bytes: &[u8]) -> impl Iterator<Item = Result<&[u8], String>> {
     })
 }
 
-fn text(value: Option<&[u8]>) -> String {
-    String::from_utf8_lossy(value.unwrap_or_default()).into_owned()
+fn text(key: Option<&[u8]>, value: Option<&[u8]>) -> String {
+    match (key, value) {
+        (Some(key), None) => format!("{}0", String::from_utf8_lossy(key)),
+        _ => String::from_utf8_lossy(value.unwrap_or_default()).into_owned(),
+    }
 }
 
 fn read_batch(bytes: &[u8], found: &mut Vec<Stored>) -> Result<i64, String> {
@@ -118,7 +127,12 @@ fn read_batch(bytes: &[u8], found: &mut Vec<Stored>) -> Result<i64, String> {
             let record = record.map_err(|error| error.to_string())?;
             if record.key != Some(PADDING) {
                 let (offset, time) = (record.offset, record.timestamp);
-                found.push(Stored { offset, epoch: header.leader_epoch, time, value: text(record.value) });
+                found.push(Stored {
+                    offset,
+                    epoch: header.leader_epoch,
+                    time,
+                    value: text(record.key, record.value),
+                });
             }
         }
     }
@@ -167,7 +181,7 @@ impl<'a> Message<'a> {
             offset: self.offset,
             epoch: -1,
             time,
-            value: text(self.value),
+            value: text(self.key, self.value),
         })
     }
 }
@@ -210,7 +224,8 @@ mod tests {
     #[test]
     fn each_format_is_read_back_without_its_padding_and_its_cut_off_tail() {
         for (version, magic) in [(1, 0), (2, 1), (3, 2)] {
-            let mut bytes = Draft { value: "a", time: 7, padding: 2, producer: None }.bytes(version);
+            let mut bytes =
+                Draft { value: "a", time: 7, padding: 2, is_keyed: false, producer: None }.bytes(version);
             assert_eq!(bytes[MAGIC_AT], magic);
             bytes.extend_from_within(..20);
             assert_eq!(values(&bytes), (vec![(2, "a".to_owned())], Some(3)), "Produce v{version}");

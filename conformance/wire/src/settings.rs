@@ -9,6 +9,7 @@ use highwater_conformance::target::{Fault, Setup};
 #[derive(Debug, Clone, Default)]
 pub(crate) struct ClientSettings {
     pub(crate) batch_padding: u8,
+    pub(crate) keys: bool,
     pub(crate) exact_names: bool,
     pub(crate) auto_create: bool,
     pub(crate) trailing_bytes: u8,
@@ -26,6 +27,7 @@ impl ClientSettings {
         for (key, value) in &setup.config {
             match key.as_str() {
                 "client.batch.padding" => clients.batch_padding = parse(key, value)?,
+                "client.keys" => clients.keys = parse(key, value)?,
                 "client.exact.names" => clients.exact_names = parse(key, value)?,
                 "client.auto.create" => clients.auto_create = parse(key, value)?,
                 "client.trailing.bytes" => clients.trailing_bytes = parse(key, value)?,
