@@ -344,12 +344,17 @@ impl Quorum {
 
     /// An observer of what it took for a static quorum may be counted from now on. Its next fetch has to wait for the flush.
     fn stop_observing(&mut self, now: Instant) {
-        if let Role::Observer(Observer::Following { leader, deadline, .. }) = self.role
-            && self.may_be_counted()
-        {
-            self.effects.retain(|effect| !matches!(effect, Effect::Send { request: Request::Fetch(_), .. }));
-            self.role = Role::Follower(Follower::restarted(leader, None, now, deadline));
+        if !self.may_be_counted() {
+            return;
+        }
+        let waiting = self.effects.len();
+        self.effects.retain(|effect| !matches!(effect, Effect::Send { request: Request::Fetch(_), .. }));
+        if let Role::Observer(Observer::Following { leader, deadline, .. }) = self.role {
+            self.role = Role::Follower(Follower::restarted(leader, self.saved_vote(), now, deadline));
             self.pull(now);
+        } else if self.effects.len() < waiting {
+            // It is a follower already if an earlier upgrade was truncated.
+            self.pull_again(now);
         }
     }
 

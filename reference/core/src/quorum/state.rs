@@ -149,7 +149,9 @@ impl Quorum {
         if voters.count() == 0 && membership.contacts.is_empty() {
             return Err(OpenError::NoVoters);
         }
-        let is_static = membership.history.is_empty() && !config.voters.is_empty();
+        // After an upgrade it may have followed or voted for a new voter, and then lost the upgrade's record. It has none of that epoch then.
+        let may_be_behind = membership.may_be_upgraded && log.last_epoch() < saved.epoch;
+        let is_static = membership.history.is_empty() && !config.voters.is_empty() && !may_be_behind;
         check_saved(&config, is_static.then_some(&voters), &saved, rules)?;
         let snapshot_end = snapshot.map(|snapshot| snapshot.end);
         if log.start() > 0 && snapshot_end.is_none_or(|end| end < log.start()) {
@@ -398,7 +400,9 @@ impl Quorum {
 
     pub(super) fn save_election(&mut self) {
         let mut election = self.election();
-        election.leader = election.leader.filter(|&leader| !self.would_not_start_with(leader));
+        if matches!(self.role, Role::Observer(_)) && self.membership().may_be_upgraded {
+            election.voted = self.saved_vote();
+        }
         let only_heard = election.voted.is_none() && election.leader.is_none();
         let saves = self.rules().durable_vote() && (self.rules().durable_epoch() || !only_heard);
         if election != self.saved && saves {
@@ -411,14 +415,9 @@ impl Quorum {
         }
     }
 
-    /// Whether a saved leader would contradict the static voters at the next start (`kraft/epoch/9`). A broker does not flush its log, so
-    /// it may be back to them.
-    fn would_not_start_with(&self, leader: NodeId) -> bool {
-        let configured = &self.config().voters;
-        self.membership().may_be_upgraded
-            && (!self.is_dynamic() || self.membership().never_votes)
-            && !configured.is_empty()
-            && configured.iter().all(|voter| voter.id != leader)
+    /// The stored vote, if it is of this epoch. An observer has one if it voted before it lost the record of an upgrade.
+    pub(super) fn saved_vote(&self) -> Option<ReplicaKey> {
+        self.saved.voted.filter(|_| self.saved.epoch == self.epoch)
     }
 
     pub(super) fn send(&mut self, to: NodeId, request: Request) {
