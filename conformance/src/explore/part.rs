@@ -58,6 +58,7 @@ pub static PARTS: &[Part] = &[
     Part { id: "search-clusters", about: About::Cluster, generated: None, fuzzed: None },
     Part { id: "search-ensembles", about: About::Ensemble, generated: None, fuzzed: None },
     fuzz!("quorum", Quorum, 3000),
+    fuzz!("voters", Quorum, 1500),
     fuzz!("partition", Cluster, 2000),
     fuzz!("controller", Cluster, 800),
     fuzz!("zab", Ensemble, 4000),

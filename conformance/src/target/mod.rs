@@ -176,7 +176,7 @@ pub trait Builder {
         None
     }
 
-    /// Gives a new core (`quorum`, `partition`, `controller` or `zab`) the random inputs that the seed determines, and judges each step.
+    /// Gives a new core (`quorum`, `voters`, `partition`, `controller` or `zab`) the random inputs that the seed determines, and judges each step.
     ///
     /// # Errors
     /// [`Fault::Violated`] in the form `CLAUSE: FOUND`, with the last inputs on further lines. [`Fault::Unsupported`] by default.

@@ -16,6 +16,7 @@ mod partition;
 mod quorum;
 #[cfg(all(test, feature = "flaws"))]
 mod tests;
+mod voters;
 mod zab;
 
 use std::fmt;
@@ -32,6 +33,7 @@ const SHOWN: usize = 6;
 #[derive(Debug, Clone, Copy, Default)]
 pub(super) struct Cores {
     quorum: highwater_core::quorum::Rules,
+    reconfig: highwater_core::quorum::reconfig::Rules,
     partition: highwater_core::partition::Rules,
     controller: highwater_core::controller::Rules,
     zab: highwater_core::zab::Rules,
@@ -44,6 +46,7 @@ impl Cores {
         use super::flawed;
         Self {
             quorum: flawed(highwater_core::quorum::FLAWS, id),
+            reconfig: flawed(highwater_core::quorum::reconfig::FLAWS, id),
             partition: flawed(highwater_core::partition::FLAWS, id),
             controller: flawed(highwater_core::controller::FLAWS, id),
             zab: flawed(highwater_core::zab::FLAWS, id),
@@ -54,6 +57,7 @@ impl Cores {
     pub(super) fn fuzz(&self, core: &str, seed: u64) -> Option<Result<(), String>> {
         let run = |chance: &mut Chance| match core {
             "quorum" => Some(quorum::run(self.quorum, chance)),
+            "voters" => Some(voters::run(*self, chance)),
             "partition" => Some(partition::run(self.partition, chance)),
             "controller" => Some(controller::run(self.controller, chance)),
             "zab" => Some(zab::run(self.zab, chance)),

@@ -11,6 +11,8 @@ use crate::suite::{Options, Registry, Silent};
 fn cores_pass_and_each_of_their_flaws_is_found() {
     let flaws = [
         ("quorum", quorum::FLAWS.iter().map(|flaw| flaw.id).collect::<Vec<_>>()),
+        // The later flaws are about snapshots and pre-votes, not about who votes.
+        ("voters", quorum::reconfig::FLAWS.iter().map(|flaw| flaw.id).filter(|id| *id < "F18").collect()),
         ("partition", partition::FLAWS.iter().map(|flaw| flaw.id).collect()),
         ("controller", controller::FLAWS.iter().map(|flaw| flaw.id).collect()),
         ("zab", zab::FLAWS.iter().map(|flaw| flaw.id).collect()),
