@@ -215,7 +215,10 @@ impl<D: Disk> Log<D> {
             {
                 self.write_to_active(&bytes[from..to])?;
                 from = to;
-                self.roll(header.base_offset)?;
+                // A gap goes into the new segment. Should a crash leave that empty, the log still ends with a batch.
+                let end = self.view.end();
+                let fits = self.active().base() < end && header.last_offset() - end <= i64::from(i32::MAX);
+                self.roll(if fits { end } else { header.base_offset })?;
             }
             let active = self.active_mut();
             let position = active.size + (to - from) as u64;

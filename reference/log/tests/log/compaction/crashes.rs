@@ -154,3 +154,28 @@ fn epoch_that_began_with_a_removed_batch_survives_a_rebuilt_index() {
     let replica = Replica::open(&replica.disk, 1).expect("opened");
     assert_eq!(replica.log.view().epochs().epoch_at(2), Some(1));
 }
+
+/// Otherwise a reader below the log's end would find no batch, and wait for ever.
+#[test]
+fn follower_that_crashes_as_it_rolls_across_a_gap_ends_with_a_batch() {
+    let mut replica = Replica::with(&["a=1"]);
+    replica.log.flush().expect("flushed");
+    for operations in 0.. {
+        let mut replica = Replica::open(&replica.disk.snapshot(), 1).expect("opened");
+        replica.disk.cut_power_after(operations);
+        let finished = replica.log.append_replicated(&batch(BatchBuilder::new(5, 0), 5, "b=1")).is_ok();
+        for loss in [Loss::Nothing, Loss::Everything] {
+            let disk = replica.disk.snapshot();
+            disk.crash(loss);
+            let recovered = Replica::open(&disk, 1).expect("recovered");
+            let found = (recovered.end(), recovered.shown());
+            assert!(
+                matches!((found.0, found.1.as_str()), (1, "0:a=1") | (6, "0:a=1 5:b=1")),
+                "{loss:?} after {operations}: {found:?}"
+            );
+        }
+        if finished {
+            break;
+        }
+    }
+}
