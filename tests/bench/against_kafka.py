@@ -77,6 +77,8 @@ GOALS = {
     "the same, acks=0: the client's own part": ("ms", None, None),
     "processor time of all nodes a million records, acks=all": ("s", None, None),
     "processor time of all nodes a million records, acks=1": ("s", None, None),
+    "processor time of the producer a million records, acks=all": ("s", None, None),
+    "processor time of the producer a million records, acks=1": ("s", None, None),
     "start to the first acknowledged record": ("s", "at most 0.5", lambda _, ours: ours <= 0.5),
     "memory of a node, idle": ("MB", "at most 40", lambda _, ours: ours <= 40),
     "memory of a node, at half of Kafka's acks=all": ("MB", "at most 80", lambda _, ours: ours <= 80),
@@ -97,6 +99,12 @@ def run(command, seconds=600):
     if done.returncode != 0:
         fail(f"{' '.join(command[:12])}…: {done.stderr[-2000:]}{done.stdout[-2000:]}")
     return done.stdout
+
+
+def tools_processor_s() -> float:
+    """The processor time of the commands that have ended, the start of their JVMs included."""
+    usage = resource.getrusage(resource.RUSAGE_CHILDREN)
+    return usage.ru_utime + usage.ru_stime
 
 
 def tool(name, *options):
@@ -234,10 +242,11 @@ def load(figures):
                 cluster = clusters[name]
                 with Peak(cluster) as peak:
                     for acks, records in RECORDS.items():
-                        before = cluster.processor_s()
+                        before, client = cluster.processor_s(), tools_processor_s()
                         seen.note(f"acks={acks}", produce(cluster, acks, records)[0])
                         spent = cluster.processor_s() - before
                         seen.note(f"processor time of all nodes a million records, acks={acks}", spent * 1e6 / records)
+                        seen.note(f"processor time of the producer a million records, acks={acks}", (tools_processor_s() - client) * 1e6 / records)
                 seen.note("memory of a node, at full load", peak.mb)
         half = half or int(next(iter(figures.values())).of("acks=all") / 2)
         for turn in range(TURNS):

@@ -22,7 +22,8 @@ struct Disk {
 
 impl Observer for Disk {
     fn progress(&self, progress: &Progress) {
-        self.cancel.fetch_or(self.interrupt_at.is_some_and(|at| progress.unique >= at), SeqCst);
+        // No model here is so large. A search that forgets its states would otherwise never end.
+        self.cancel.fetch_or(progress.unique >= self.interrupt_at.unwrap_or(20_000_000), SeqCst);
     }
 
     fn spill_directory(&self) -> Option<&Path> {
