@@ -66,6 +66,7 @@ impl Player {
         let is_dynamic = self.judge.ledger.is_some();
         let mut voters: Vec<Member> =
             nodes.iter().copied().filter(|node| is_dynamic || !self.judge.is_wiped(*node)).collect();
+        let mut may_time_out = nodes.to_vec();
         for attempt in 0..=2 * TIMEOUTS * voters.len() {
             let nodes = &self.able_to_follow(nodes);
             if self.replicate_to(nodes)? {
@@ -78,7 +79,10 @@ impl Player {
                 if states.all(|state| {
                     (state.epoch, state.leader) == (epoch, Some(leader)) && state.role != Role::Candidate
                 }) {
-                    break;
+                    let Some(node) = self.silent_follower(leader, &may_time_out)? else { break };
+                    may_time_out.retain(|other| *other != node);
+                    self.expire(node)?;
+                    continue;
                 }
                 // Observers have to ask for the leader.
                 if is_dynamic && attempt % 2 == 0 {
@@ -106,6 +110,23 @@ impl Player {
         let expected =
             "a leader, and a new record committed on all of them, once the faults have ended".to_owned();
         Err(Broken { invariant: RECOVERY, found: found.join("; "), expected }.into())
+    }
+
+    /// One of `nodes` that is behind and does not fetch. After a lost response, its fetch timeout may be due before its next retry.
+    fn silent_follower(&mut self, leader: Member, nodes: &[Member]) -> Result<Option<Member>, End> {
+        if !self.judge.can(Capability::Pull) {
+            return Ok(None);
+        }
+        let committed = self.up(leader)?.committed;
+        for node in nodes.iter().copied() {
+            if self.up(node)?.committed < committed {
+                self.beat(node)?;
+                if !self.under_way()?.iter().any(|envelope| envelope.from == node) {
+                    return Ok(Some(node));
+                }
+            }
+        }
+        Ok(None)
     }
 
     /// Leaves out a node that is no voter and whose epoch has passed the leader's: it has to wait for the next election (`kraft/voters/10`).
