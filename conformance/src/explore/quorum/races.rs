@@ -85,7 +85,7 @@ impl Challenger<'_> {
             [Extension::LeaderTransfer, Extension::Reconfiguration].map(|one| at.declares(one));
         let (near, far) = others.split_at(self.rng.usize(..others.len()));
         let partition = separate(&[near, &[leader]].concat(), far);
-        Some(match self.rng.u8(..16) {
+        Some(match self.rng.u8(..18) {
             0 => partition,
             1 => [separate(&[leader], &[rival]), vec![race(self.rng.u16(..ELECTION_MS))]].concat(),
             2 => vec![self.moment(), Step::Isolate { node: Who::Node(leader) }],
@@ -101,7 +101,23 @@ impl Challenger<'_> {
                 vec![Step::Pause { node: Who::Node(rival) }, transfer(), race(ELECTION_MS / 2)]
             }
             7 | 8 if changes => [partition, self.change(leader)].concat(),
-            9 | 13.. if changes => self.secede(leader, others, at.voters()?),
+            // The leader drops itself. It alone learns that this is committed, and has one more record than the others.
+            16.. if changes && pauses => {
+                let node = Who::Node(leader);
+                let mut voters: Vec<Member> =
+                    at.voters()?.iter().copied().filter(|voter| *voter != leader).collect();
+                voters.extend(voters.is_empty().then_some(rival));
+                let request = LiveStep::Reconfigure { voters, at: Some(node) }.into();
+                let last = Step::Produce(Produce::proposal(Some(node), vec![String::new()], Fate::Anyhow));
+                let silence = others.iter().map(|other| cut(leader, *other)).collect();
+                [
+                    vec![request, Step::Pause { node }, self.moment()],
+                    silence,
+                    vec![Step::Resume { node }, last],
+                ]
+                .concat()
+            }
+            9 | 13..16 if changes => self.secede(leader, others, at.voters()?),
             10 if changes => {
                 others.iter().map(|node| cut(*node, leader)).chain(self.change(leader)).collect()
             }
