@@ -66,7 +66,7 @@ impl Player {
         let is_dynamic = self.judge.ledger.is_some();
         let mut voters: Vec<Member> =
             nodes.iter().copied().filter(|node| is_dynamic || !self.judge.is_wiped(*node)).collect();
-        let mut may_time_out = nodes.to_vec();
+        let mut may_be_late = nodes.to_vec();
         for attempt in 0..=2 * TIMEOUTS * voters.len() {
             let nodes = &self.able_to_follow(nodes);
             if self.replicate_to(nodes)? {
@@ -79,9 +79,8 @@ impl Player {
                 if states.all(|state| {
                     (state.epoch, state.leader) == (epoch, Some(leader)) && state.role != Role::Candidate
                 }) {
-                    let Some(node) = self.silent_follower(leader, &may_time_out)? else { break };
-                    may_time_out.retain(|other| *other != node);
-                    self.expire(node)?;
+                    let Some(node) = self.late_follower(leader, &may_be_late)? else { break };
+                    may_be_late.retain(|other| *other != node);
                     continue;
                 }
                 // Observers have to ask for the leader.
@@ -112,16 +111,17 @@ impl Player {
         Err(Broken { invariant: RECOVERY, found: found.join("; "), expected }.into())
     }
 
-    /// One of `nodes` that is behind and does not fetch. After a lost response, its fetch timeout may be due before its next retry.
-    fn silent_follower(&mut self, leader: Member, nodes: &[Member]) -> Result<Option<Member>, End> {
+    /// One of `nodes` that is behind, and fetches again after more beats. A beat fires one timer, and those of old requests may come first.
+    fn late_follower(&mut self, leader: Member, nodes: &[Member]) -> Result<Option<Member>, End> {
         if !self.judge.can(Capability::Pull) {
             return Ok(None);
         }
         let committed = self.up(leader)?.committed;
         for node in nodes.iter().copied() {
-            if self.up(node)?.committed < committed {
+            let beats = if self.up(node)?.committed < committed { ROUNDS_MAX } else { 0 };
+            for _ in 0..beats {
                 self.beat(node)?;
-                if !self.under_way()?.iter().any(|envelope| envelope.from == node) {
+                if self.under_way()?.iter().any(|envelope| envelope.from == node) {
                     return Ok(Some(node));
                 }
             }

@@ -124,9 +124,9 @@ fn recovery_waits_for_a_snapshot_that_is_being_fetched() {
     assert_eq!(play(&scenario, &mut Reference::default(), 1).verdict, Verdict::Pass);
 }
 
-/// The recovery cuts n4 off just before its fetch timeout, so it does not repeat the fetch whose response is lost.
+/// n4 loses a response. The timers of its many campaigns are due before it repeats the fetch.
 #[test]
-fn recovery_lets_a_follower_time_out_that_has_lost_a_response() {
+fn recovery_waits_for_a_follower_to_repeat_its_fetch() {
     let text = "title: t\nclauses: kraft/liveness/2\nneeds: voter-changes\nquorum: n1 n2 n3 n4 n5\nobservers: n5\npre-vote: off\njudge: invariants
         campaign n1; isolate n2; campaign n4; campaign n4; campaign n4; campaign n4; heal; campaign n2; settle; snapshot n2";
     let scenario = crate::scenario::read(text).expect("a scenario");
