@@ -9,6 +9,7 @@ use highwater_core::batch::BatchHeader;
 use crate::buffer;
 use crate::disk::{Disk, File, join};
 use crate::index::{Entry, Index, OffsetEntry, TimeEntry};
+use crate::range::Sending;
 use crate::scan::{Scan, ScanError};
 use crate::{Damage, LogError};
 
@@ -20,7 +21,7 @@ pub(crate) const TIME_INDEX: &str = ".timeindex";
 pub(crate) const SIZE_MAX: u64 = i32::MAX as u64;
 
 /// How much is read at a time where a batch is looked for.
-const LOCATE_CHUNK: usize = 4096;
+pub(crate) const LOCATE_CHUNK: usize = 4096;
 /// How much is read at a time where a whole segment is gone through.
 pub(crate) const SCAN_CHUNK: usize = 1 << 20;
 
@@ -30,6 +31,7 @@ pub(crate) struct SegmentFile<D: Disk> {
     pub(crate) base: Offset,
     pub(crate) path: String,
     pub(crate) file: D::File,
+    pub(crate) sending: Sending,
 }
 
 /// A segment.
@@ -212,6 +214,7 @@ impl<D: Disk> Segment<D> {
     /// Forgets what is at and behind `position`, where `offset` is now the end; the indexes grow again. Returns where its last
     /// batch ends, which is before `offset` if that is in a gap.
     pub(crate) fn truncate(&mut self, position: u64, offset: Offset) -> Result<Offset, LogError> {
+        self.log.sending.invalidate();
         let file = &self.log.file;
         file.truncate(position).map_err(LogError::io(&self.log.path, "truncate it"))?;
         file.sync().map_err(LogError::io(&self.log.path, "sync it"))?;
@@ -245,7 +248,7 @@ impl<D: Disk> Segment<D> {
 impl<D: Disk> SegmentFile<D> {
     pub(crate) fn new(base: Offset, path: String, mut file: D::File) -> Arc<Self> {
         file.keep();
-        Arc::new(Self { base, path, file })
+        Arc::new(Self { base, path, file, sending: Sending::default() })
     }
 
     /// The first batch that ends behind `offset`, and its position; looked for from `near` on, which is the position of some batch.

@@ -15,7 +15,7 @@ use highwater_core::controller::Image;
 use highwater_core::partition::{Partition, PartitionError, PartitionFetch, PartitionFetched, Reader, Role};
 use highwater_core::{NO_EPOCH, NodeId, Offset, Token};
 use highwater_log::disk::Disk;
-use highwater_log::records;
+use highwater_log::{FileRange, Records, records};
 
 use crate::broker::Broker;
 use crate::config::NodeConfig;
@@ -24,6 +24,7 @@ use crate::message::{
     ReplicaFetched, TopicPartition,
 };
 use crate::ports::{Fatal, Ports};
+use crate::ranges::FetchRanges;
 use crate::replica::Replica;
 use crate::waiting::{Asker, Reading};
 
@@ -33,6 +34,7 @@ pub(crate) type Answer = (TopicPartition, PartitionFetched, Bytes);
 /// What there is now for a fetch.
 struct Evaluated {
     answers: Vec<FetchedPartition>,
+    ranges: FetchRanges,
     bytes: u64,
     /// There is something to say besides bytes.
     says: bool,
@@ -42,12 +44,25 @@ struct Evaluated {
 pub(crate) struct Room {
     left: usize,
     total: usize,
+    /// Whether large reads may stay in their files.
+    takes_ranges: bool,
+    /// The last partition's records, if they did.
+    range: Option<FileRange>,
 }
 
 impl Room {
     /// For so many.
     pub(crate) fn new(max_bytes: u32) -> Self {
-        Self { left: max_bytes as usize, total: 0 }
+        Self { left: max_bytes as usize, total: 0, takes_ranges: false, range: None }
+    }
+}
+
+impl Evaluated {
+    fn answer(self, ports: &mut Ports, reading: &Reading) {
+        if !self.ranges.is_empty() {
+            ports.ranges.insert(reading.token, self.ranges);
+        }
+        answer(ports, reading, self.answers);
     }
 }
 
@@ -71,7 +86,7 @@ impl<D: Disk> Broker<D> {
             || reading.partitions.is_empty()
             || self.waiting.len() >= config.waiting_requests_max
         {
-            answer(ports, &reading, evaluated.answers);
+            evaluated.answer(ports, &reading);
             return Ok(());
         }
         let mut available = BTreeMap::new();
@@ -140,7 +155,7 @@ impl<D: Disk> Broker<D> {
         }
         let Some(reading) = self.forget_fetch(ports, token) else { return Ok(()) };
         let evaluated = self.evaluate(ports, image, &reading)?;
-        answer(ports, &reading, evaluated.answers);
+        evaluated.answer(ports, &reading);
         Ok(())
     }
 
@@ -163,13 +178,17 @@ impl<D: Disk> Broker<D> {
     fn evaluate(&mut self, ports: &mut Ports, image: &Image, reading: &Reading) -> Result<Evaluated, Fatal> {
         let mut answers = Vec::with_capacity(reading.partitions.len());
         let (mut says, mut room) = (false, Room::new(reading.max_bytes));
+        // Only committed records stay in files: the others are truncated at every change of leader.
+        room.takes_ranges = reading.reader == Reader::Consumer && ports.ranges.contains_key(&reading.token);
+        let mut ranges = Vec::new();
         for part in &reading.partitions {
             let (seen, _) =
                 self.look(ports, image, (reading.reader, reading.leaders_only), part, &mut room)?;
             says |= seen.answer.error.is_some() || seen.answer.diverging.is_some();
+            ranges.extend(room.range.take().map(|range| (answers.len(), range)));
             answers.push(seen);
         }
-        Ok(Evaluated { answers, bytes: room.total as u64, says })
+        Ok(Evaluated { answers, ranges, bytes: room.total as u64, says })
     }
 
     /// What there is to say now of one partition, and whether there are records, for which there may be no room. Of followers it counts what
@@ -194,19 +213,27 @@ impl<D: Disk> Broker<D> {
             && (room.left > 0 || room.total == 0)
         {
             let (from, to, max) = (first.base, last.end, room.left.min(part.max_bytes as usize));
-            bytes = replica
-                .log
-                .read(from, to, max.max(1))
-                .map_err(|error| Fatal::new(format!("reading {}-{}", replica.topic, id.partition), error))?;
+            let read = if room.takes_ranges {
+                replica.log.read_or_range(from, to, max.max(1))
+            } else {
+                replica.log.read(from, to, max.max(1)).map(Records::Bytes)
+            };
+            let failed = |error| Fatal::new(format!("reading {}-{}", replica.topic, id.partition), error);
             // A batch that is larger than what may be sent goes first or not at all: nobody is stuck before it.
-            if bytes.len() > max && room.total > 0 {
-                bytes = Bytes::new();
+            let fits = |size: usize| size <= max || room.total == 0;
+            match read.map_err(failed)? {
+                Records::Bytes(read) if fits(read.len()) => bytes = read,
+                Records::Range(range) if fits(range.remaining()) => room.range = Some(range),
+                _ => {}
             }
         }
-        let sent = records::end(&bytes).unwrap_or(Offset::MIN);
+        let (size, sent) = match &room.range {
+            Some(range) => (range.remaining(), range.end()),
+            None => (bytes.len(), records::end(&bytes).unwrap_or(Offset::MIN)),
+        };
         records::cut(&mut fetched.records, sent);
-        room.left = room.left.saturating_sub(bytes.len());
-        room.total += bytes.len();
+        room.left = room.left.saturating_sub(size);
+        room.total += size;
         let leader = replica.core.state().leader;
         self.drain(ports, id, &Bytes::new())?;
         Ok((FetchedPartition { partition: id, answer: fetched, leader, records: bytes }, has_records))

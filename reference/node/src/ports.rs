@@ -8,6 +8,7 @@ use highwater_core::controller::ControllerResponse;
 use highwater_core::{Dice, Instant, NodeId, Token, quorum};
 
 use crate::message::{ClientResponse, LogId, Output, PeerRequest, PeerResponse};
+use crate::ranges::FetchRanges;
 use crate::timers::{Timer, Timers};
 
 /// Why a node has to stop: its disk failed, or what is on it cannot be. Nothing may be sent after that.
@@ -66,6 +67,8 @@ pub(crate) struct Ports {
     pub(crate) dice: Dice,
     /// All timers but those inside of quorum and controller.
     pub(crate) timers: Timers,
+    /// The fetches that may leave records in files, and what they have left there.
+    pub(crate) ranges: BTreeMap<Token, FetchRanges>,
     outputs: VecDeque<Output>,
     outstanding: BTreeMap<u64, Sent>,
     correlation: u64,
@@ -79,6 +82,7 @@ impl Ports {
             now,
             dice,
             timers: Timers::default(),
+            ranges: BTreeMap::new(),
             outputs: VecDeque::new(),
             outstanding: BTreeMap::new(),
             correlation,

@@ -14,6 +14,7 @@ pub(crate) mod spread;
 
 use std::fmt;
 use std::io;
+use std::os::fd::BorrowedFd;
 
 pub use real::{RealDisk, RealFile};
 pub use simulated::{Failure, Loss, Operation, Operations, SimulatedDisk, SimulatedFile};
@@ -91,6 +92,11 @@ pub trait File: fmt::Debug + Send + Sync + 'static {
     /// Marks the handle as long-lived, and promises that the file is not renamed. A disk that is short of descriptors may then
     /// reopen the file for each use, so it may not be readable once it is removed.
     fn keep(&mut self) {}
+
+    /// The operating system's descriptor, if the handle holds one.
+    fn descriptor(&self) -> Option<BorrowedFd<'_>> {
+        None
+    }
 }
 
 /// The whole of a file; `None` if there is no such file. Refused if it holds more than `size_max` bytes.

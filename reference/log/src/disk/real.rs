@@ -2,6 +2,7 @@
 
 use std::fs;
 use std::io;
+use std::os::fd::{AsFd, BorrowedFd};
 use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -322,6 +323,13 @@ impl File for RealFile {
             Descriptor::Uncounted(_) => Descriptor::Closed,
             kept => kept,
         };
+    }
+
+    fn descriptor(&self) -> Option<BorrowedFd<'_>> {
+        match &self.descriptor {
+            Descriptor::Uncounted(file) | Descriptor::Counted(file) => Some(file.as_fd()),
+            Descriptor::Closed => None,
+        }
     }
 
     fn sync_soon(&self) -> io::Result<()> {

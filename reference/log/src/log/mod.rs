@@ -2,13 +2,13 @@
 
 mod compact;
 mod flush;
+mod read;
 mod recovery;
 mod replay;
 mod swap;
 
 use std::sync::Arc;
 
-use bytes::Bytes;
 use highwater_core::batch::{BatchHeader, Codec, RecordBatch, batches};
 use highwater_core::{Epoch, Extent, LogView, NO_EPOCH, Offset, OutOfOrder};
 
@@ -252,48 +252,6 @@ impl<D: Disk> Log<D> {
         self.sync_directory()?;
         self.segments.push(segment);
         Ok(())
-    }
-
-    /// Whole batches from the one that holds `from` on: as many as end at or before `limit`, and take at most `bytes_max` bytes, though
-    /// at least one. Empty if none ends at or before `limit`.
-    pub fn read(&self, from: Offset, limit: Offset, bytes_max: usize) -> Result<Bytes, LogError> {
-        self.sound()?;
-        let (start, end) = (self.view.start(), self.view.end());
-        if from < start || from > end {
-            return Err(LogError::OutOfRange { offset: from, start, end });
-        }
-        let limit = limit.min(end);
-        if from >= limit {
-            return Ok(Bytes::new());
-        }
-        let after = self.segments.partition_point(|segment| segment.base() <= from);
-        for segment in &self.segments[after.saturating_sub(1)..] {
-            let Some((position, header)) = segment.locate(from)? else { continue };
-            if header.end_offset() > limit {
-                return Ok(Bytes::new());
-            }
-            return segment.log.read(position, &header, segment.size, limit, bytes_max);
-        }
-        Ok(Bytes::new())
-    }
-
-    /// How many bytes the batches from the one that holds `from` to before the one that holds `to` take.
-    pub fn bytes_between(&self, from: Offset, to: Offset) -> Result<u64, LogError> {
-        self.sound()?;
-        Ok(self.position(to)?.saturating_sub(self.position(from)?))
-    }
-
-    /// How many bytes are before the batch that holds `offset`.
-    fn position(&self, offset: Offset) -> Result<u64, LogError> {
-        let mut before = 0;
-        for (index, segment) in self.segments.iter().enumerate() {
-            let is_in = self.segments.get(index + 1).is_none_or(|next| offset < next.base());
-            if is_in && offset < segment.end {
-                return Ok(before + segment.locate(offset)?.map_or(segment.size, |(position, _)| position));
-            }
-            before += segment.size;
-        }
-        Ok(before)
     }
 
     /// Cuts the log at `end`, durably, and says where it ends now: that is before `end` if a batch would have to be torn apart.

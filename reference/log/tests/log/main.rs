@@ -11,6 +11,8 @@ mod model;
 mod operations;
 mod producers;
 mod properties;
+#[cfg(target_os = "linux")]
+mod ranges;
 mod recorded;
 mod recovery;
 mod retention;

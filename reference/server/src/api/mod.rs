@@ -88,6 +88,7 @@ use highwater_wire::messages::FetchRequest;
 use highwater_wire::{Api, Request, Str};
 
 use crate::config::ServerConfig;
+use crate::connection::Files;
 use crate::group::Coordinators;
 use crate::metrics::Metrics;
 use crate::peer::serve;
@@ -234,8 +235,18 @@ impl Client {
 
 /// Begins to answer the request that a frame (without its length) holds.
 pub async fn answer(context: &Arc<Context>, client: &mut Client, frame: Bytes) -> Begun {
+    answer_with(context, client, frame, None).await
+}
+
+/// Like [`answer`]. With `files`, a fetch may queue file ranges there and put placeholders in its response.
+pub(crate) async fn answer_with(
+    context: &Arc<Context>,
+    client: &mut Client,
+    frame: Bytes,
+    files: Option<&Files>,
+) -> Begun {
     match RequestHeader::decode(frame.clone()) {
-        Ok((header, body)) => begin(context, client, header, body).await,
+        Ok((header, body)) => begin_with(context, client, header, body, files).await,
         Err(HeaderError::UnknownVersion { api: Api::ApiVersions, correlation, .. }) => {
             api_versions::unsupported(client.kind, correlation)
         }
@@ -254,6 +265,16 @@ pub async fn answer(context: &Arc<Context>, client: &mut Client, frame: Bytes) -
 
 /// Begins to answer a request.
 pub async fn begin(context: &Arc<Context>, client: &mut Client, header: RequestHeader, body: Bytes) -> Begun {
+    begin_with(context, client, header, body, None).await
+}
+
+async fn begin_with(
+    context: &Arc<Context>,
+    client: &mut Client,
+    header: RequestHeader,
+    body: Bytes,
+    files: Option<&Files>,
+) -> Begun {
     if !is_served(client.kind, header.api) {
         return Begun::Close(format!(
             "{} is not served on the listener {}",
@@ -266,7 +287,9 @@ pub async fn begin(context: &Arc<Context>, client: &mut Client, header: RequestH
         Api::Produce => {
             return produce::begin(context, client, &header, body).await.unwrap_or_else(|refused| refused);
         }
-        Api::Fetch => return fetch(context, client, &header, body).await.unwrap_or_else(|refused| refused),
+        Api::Fetch => {
+            return fetch(context, client, &header, body, files).await.unwrap_or_else(|refused| refused);
+        }
         Api::Metadata => Box::pin(metadata::begin(context, client, &header, body)),
         Api::ListOffsets => Box::pin(list_offsets::begin(context, &header, body)),
         Api::OffsetForLeaderEpoch => Box::pin(offset_for_leader_epoch::begin(context, &header, body)),
@@ -294,6 +317,7 @@ async fn fetch(
     client: &Client,
     header: &RequestHeader,
     body: Bytes,
+    files: Option<&Files>,
 ) -> Result<Begun, Begun> {
     if client.kind == ListenerKind::Controller {
         return serve::quorum(context, header, body).await;
@@ -302,7 +326,7 @@ async fn fetch(
     if translate::fetch::fetcher(&request).is_some() {
         return serve::fetch_as_leader(context, header, request).await;
     }
-    fetch::begin(context, client, header, request).await
+    fetch::begin(context, client, header, request, files.cloned()).await
 }
 
 /// Whether a listener of this kind serves an API.

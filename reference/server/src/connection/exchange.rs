@@ -16,7 +16,7 @@ use tokio::net::tcp::{ReadHalf, WriteHalf};
 use tokio::sync::watch;
 use tokio::time::{Instant, Sleep, sleep_until};
 
-use super::Outgoing;
+use super::{Files, Outgoing};
 use super::{IDLE_QUEUE, PIPELINE_MAX, Stage, UNWRITTEN_MAX, WRITE_TIMEOUT};
 use crate::api::{self, Answer, Begun, Client, Context, Later};
 use crate::runtime::Stopped;
@@ -91,6 +91,7 @@ impl Asked {
 #[derive(Default)]
 struct Answers {
     state: Mutex<State>,
+    files: Files,
 }
 
 #[derive(Default)]
@@ -208,7 +209,7 @@ async fn read(
             };
             answers.room().await;
             let asked = Asked::by(&frame);
-            match api::answer(context, client, frame).await {
+            match api::answer_with(context, client, frame, Some(&answers.files)).await {
                 Begun::Ready(frame) => {
                     asked.answered(context);
                     answers.push(Slot::Ready(frame.pieces));
@@ -271,7 +272,10 @@ impl Writing<'_> {
             }
             let mut slices = [io::IoSlice::new(&[]); SLICES_MAX];
             let count = self.out.chunks_vectored(&mut slices);
-            let written = Pin::new(&mut self.writer).poll_write_vectored(poller, &slices[..count]);
+            let written = match self.answers.files.first_in(&slices[..count]).unwrap_or(count) {
+                0 => self.answers.files.poll_send(poller, self.writer.as_ref()),
+                count => Pin::new(&mut self.writer).poll_write_vectored(poller, &slices[..count]),
+            };
             let mut clock = self.clock.lock().unwrap_or_else(PoisonError::into_inner);
             match written {
                 Poll::Pending => {

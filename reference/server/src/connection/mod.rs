@@ -19,11 +19,13 @@
 //! - Over `max.connections` Kafka closes the connection that was idle for longest, or lets new ones wait; here the new one is closed.
 
 mod exchange;
+mod files;
 mod listener;
 mod outgoing;
 
 use std::time::Duration;
 
+pub(crate) use files::{Files, placeholder};
 pub(crate) use listener::{Gate, listen};
 pub(crate) use outgoing::Outgoing;
 

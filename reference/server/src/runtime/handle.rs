@@ -9,8 +9,8 @@ use std::task::{Context, Poll};
 
 use highwater_core::{Instant, NodeId, Token};
 use highwater_log::disk::RealDisk;
-use highwater_node::Node;
-use highwater_node::message::{ClientRequest, ClientResponse, Input, PeerRequest, PeerResponse};
+use highwater_node::message::{ClientRequest, ClientResponse, Fetch, Input, PeerRequest, PeerResponse};
+use highwater_node::{FetchRanges, Node};
 use tokio::sync::{mpsc, oneshot, watch};
 
 use super::catalog::Catalog;
@@ -33,6 +33,13 @@ pub(super) enum Job {
     Leader { term: Term, token: Token, request: ClientRequest, reply: oneshot::Sender<ClientResponse> },
     /// Take a node's request.
     Peer { token: Token, from: NodeId, request: PeerRequest, reply: oneshot::Sender<PeerResponse> },
+    /// A consumer's fetch. With `in_files`, it may leave records in their files.
+    Fetch {
+        token: Token,
+        fetch: Fetch,
+        in_files: bool,
+        reply: oneshot::Sender<(ClientResponse, FetchRanges)>,
+    },
     /// Look.
     Look(Look),
     /// Call.
@@ -85,6 +92,18 @@ impl NodeHandle {
     /// What the node last published of its metadata.
     pub(crate) fn catalog(&self) -> Catalog {
         *self.catalog.borrow()
+    }
+
+    /// Like [`NodeHandle::submit`], for a fetch. With `in_files`, large reads come back as file ranges.
+    pub(crate) async fn submit_fetch(
+        &self,
+        fetch: Fetch,
+        in_files: bool,
+    ) -> Result<Pending<(ClientResponse, FetchRanges)>, Stopped> {
+        let (reply, answer) = oneshot::channel();
+        let token = self.token();
+        self.send(Job::Fetch { token, fetch, in_files, reply }).await?;
+        Ok(Pending { answer, open: Some((token, self.jobs.clone())) })
     }
 
     /// What the broker leads of `__consumer_offsets`.

@@ -7,8 +7,8 @@ use std::time::{Duration, Instant as Clock};
 
 use highwater_core::{Epoch, Instant, NodeId, Offset, Token};
 use highwater_log::disk::RealDisk;
-use highwater_node::message::{ClientResponse, Input, Output, PeerRequest, PeerResponse};
-use highwater_node::{Node, OpenError};
+use highwater_node::message::{ClientRequest, ClientResponse, Input, Output, PeerRequest, PeerResponse};
+use highwater_node::{FetchRanges, Node, OpenError};
 use rustc_hash::FxHashMap;
 use tokio::sync::{mpsc, oneshot, watch};
 
@@ -41,6 +41,7 @@ pub struct NodeTask {
 #[derive(Default)]
 struct Waiting {
     clients: FxHashMap<Token, oneshot::Sender<ClientResponse>>,
+    fetches: FxHashMap<Token, oneshot::Sender<(ClientResponse, FetchRanges)>>,
     peers: FxHashMap<Token, oneshot::Sender<PeerResponse>>,
 }
 
@@ -175,12 +176,21 @@ impl<P: Peers> Driver<P> {
                 if let Input::Forget { token } = input {
                     self.waiting.clients.remove(&token);
                     self.waiting.peers.remove(&token);
+                    self.waiting.fetches.remove(&token);
+                    self.node.take_ranges(token);
                 }
                 self.node.handle(now, input);
             }
             Job::Client { token, request, reply } => {
                 self.waiting.clients.insert(token, reply);
                 self.node.handle(now, Input::Client { token, request });
+            }
+            Job::Fetch { token, fetch, in_files, reply } => {
+                if in_files {
+                    self.node.allow_ranges(token);
+                }
+                self.waiting.fetches.insert(token, reply);
+                self.node.handle(now, Input::Client { token, request: ClientRequest::Fetch(fetch) });
             }
             Job::Leader { term, token, request, reply } => {
                 if term.holds(&self.node) {
@@ -237,6 +247,8 @@ impl<P: Peers> Driver<P> {
                 Output::Answer { token, response } => {
                     if let Some(reply) = self.waiting.clients.remove(&token) {
                         let _ = reply.send(response);
+                    } else if let Some(reply) = self.waiting.fetches.remove(&token) {
+                        let _ = reply.send((response, self.node.take_ranges(token)));
                     }
                 }
                 Output::Flush(log) => {

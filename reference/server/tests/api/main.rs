@@ -5,6 +5,7 @@ mod compatibility;
 mod configs;
 mod forwarding;
 mod harness;
+mod large_reads;
 mod metadata;
 mod names;
 mod offsets;

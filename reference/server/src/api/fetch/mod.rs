@@ -14,8 +14,9 @@ use std::time::Instant;
 
 use bytes::Bytes;
 use highwater_core::partition::{PartitionError, PartitionFetch};
+use highwater_node::FetchRanges;
 use highwater_node::message::{
-    ClientRequest, ClientResponse, Fetch, FetchPartition, FetchReader, FetchedPartition, TopicPartition,
+    ClientResponse, Fetch, FetchPartition, FetchReader, FetchedPartition, TopicPartition,
 };
 use highwater_wire::header::RequestHeader;
 use highwater_wire::messages::fetch::response::{
@@ -28,6 +29,7 @@ use session::{Key, NO_SESSION, Scope, Wanted};
 pub(crate) use session::Sessions;
 
 use super::{Answer, Begun, Client, Context, Later, answered, cluster, ready};
+use crate::connection::{Files, placeholder};
 use crate::runtime::{Pending, Stopped};
 
 /// From here on topics are named by ids.
@@ -59,6 +61,7 @@ pub(super) async fn begin(
     client: &Client,
     header: &RequestHeader,
     request: FetchRequest,
+    files: Option<Files>,
 ) -> Result<Begun, Begun> {
     let (version, uses_ids) = (header.version, header.version >= IDS_SINCE);
     let reader = match if version >= 15 { request.replica_state.replica_id } else { request.replica_id } {
@@ -95,12 +98,12 @@ pub(super) async fn begin(
         max_bytes: request.max_bytes.clamp(0, bytes_max).unsigned_abs(),
         partitions: asked,
     };
-    let pending = context.node.submit(ClientRequest::Fetch(fetch)).await?;
+    let pending = context.node.submit_fetch(fetch, files.is_some()).await?;
     let (context, listener) = (context.clone(), client.listener.clone());
     let read_committed = request.isolation_level == READ_COMMITTED;
     let open =
         Open { context, read_committed, header: header.clone(), listener, scope: begun.scope, partitions };
-    let later: Later = Box::pin(open.answer(pending));
+    let later: Later = Box::pin(open.answer(pending, files));
     Ok(Begun::Later(later))
 }
 
@@ -134,16 +137,24 @@ fn asked(key: &Key, wanted: &Wanted, topic: Uuid) -> FetchPartition {
 }
 
 impl Open {
-    async fn answer(self, pending: Pending) -> Answer {
-        let fetched = match pending.await {
-            Ok(ClientResponse::Fetch(fetched)) => fetched,
+    async fn answer(self, pending: Pending<(ClientResponse, FetchRanges)>, files: Option<Files>) -> Answer {
+        let (mut fetched, ranges) = match pending.await {
+            Ok((ClientResponse::Fetch(fetched), ranges)) => (fetched, ranges),
             Ok(_) => return Answer::Close("the node returned the wrong type of response".to_owned()),
             Err(stopped) => return stopped.into(),
         };
-        match self.respond(fetched).await {
-            Ok((header, response)) => answered::<FetchRequest>(&header, &response),
-            Err(stopped) => stopped.into(),
+        for (number, (index, range)) in ranges.iter().enumerate() {
+            fetched[*index].records = placeholder(number, range);
         }
+        let (header, response) = match self.respond(fetched).await {
+            Ok(responded) => responded,
+            Err(stopped) => return stopped.into(),
+        };
+        let answer = answered::<FetchRequest>(&header, &response);
+        if let (Some(files), Answer::Frame(frame)) = (files, &answer) {
+            files.extend(ranges.into_iter().map(|(_, range)| Some(range)).collect(), &frame.pieces);
+        }
+        answer
     }
 
     async fn respond(
