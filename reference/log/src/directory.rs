@@ -5,7 +5,8 @@ use highwater_core::{NodeId, Offset, Uuid};
 use crate::disk::{Disk, with_suffix};
 use crate::files::clean_shutdown::{self, CleanShutdown};
 use crate::files::meta_properties::{self, MetaProperties};
-use crate::files::offsets::{self, CLEANER_OFFSETS, HIGH_WATERMARKS, LOG_STARTS, OffsetMap, RECOVERY_POINTS};
+use crate::files::offset_file::OffsetFile;
+use crate::files::offsets::{CLEANER_OFFSETS, HIGH_WATERMARKS, LOG_STARTS, RECOVERY_POINTS};
 use crate::files::partition_metadata;
 use crate::{Damage, Log, LogError, Recorded};
 
@@ -39,11 +40,10 @@ pub struct DataDirectory<D: Disk> {
     disk: D,
     properties: MetaProperties,
     clean: Option<CleanShutdown>,
-    // As last read or written here. Logs lower their own offsets on disk by themselves, so none of these may be written back unread.
-    recovery_points: OffsetMap,
-    log_starts: OffsetMap,
-    high_watermarks: OffsetMap,
-    cleaner_offsets: OffsetMap,
+    recovery_points: OffsetFile,
+    log_starts: OffsetFile,
+    high_watermarks: OffsetFile,
+    cleaner_offsets: OffsetFile,
 }
 
 /// The directory of a partition's log.
@@ -91,9 +91,9 @@ impl<D: Disk> DataDirectory<D> {
             return Err(Damage::new(meta_properties::NAME, "no such file", "this node's file", cure).into());
         };
         check(&properties, cluster_id, node_id)?;
-        let recovery_points = offsets::load(disk, RECOVERY_POINTS)?;
-        let log_starts = offsets::load(disk, LOG_STARTS)?;
-        let high_watermarks = offsets::load(disk, HIGH_WATERMARKS)?;
+        let recovery_points = OffsetFile::load(disk, RECOVERY_POINTS)?;
+        let log_starts = OffsetFile::load(disk, LOG_STARTS)?;
+        let high_watermarks = OffsetFile::load(disk, HIGH_WATERMARKS)?;
         let directory = Self {
             disk: disk.clone(),
             properties,
@@ -101,7 +101,7 @@ impl<D: Disk> DataDirectory<D> {
             recovery_points,
             log_starts,
             high_watermarks,
-            cleaner_offsets: offsets::load(disk, CLEANER_OFFSETS)?,
+            cleaner_offsets: OffsetFile::load(disk, CLEANER_OFFSETS)?,
         };
         directory.partitions()?;
         let clean = clean_shutdown::take(disk)?;
@@ -125,7 +125,7 @@ impl<D: Disk> DataDirectory<D> {
 
     /// What was recorded about the log in the directory `name` when this was opened or last wrote it, for [`Log::open`].
     pub fn recorded(&self, name: &str) -> Recorded {
-        let offset = |map: &OffsetMap| map.get(name).copied().unwrap_or(0);
+        let offset = |file: &OffsetFile| file.get(name).unwrap_or(0);
         Recorded {
             clean: self.clean.is_some(),
             recovery_point: offset(&self.recovery_points),
@@ -137,17 +137,17 @@ impl<D: Disk> DataDirectory<D> {
 
     /// Whether the checkpoint of recovery points names the log in the directory `name`.
     pub fn is_recorded(&self, name: &str) -> bool {
-        self.recovery_points.contains_key(name)
+        self.recovery_points.get(name).is_some()
     }
 
     /// The high watermark that was recorded of the log in the directory `name`; 0 if none was.
     pub fn high_watermark(&self, name: &str) -> Offset {
-        self.high_watermarks.get(name).copied().unwrap_or(0)
+        self.high_watermarks.get(name).unwrap_or(0)
     }
 
     /// How far the log in the directory `name` was recorded to be compacted, for [`Log::resume_compaction`].
     pub fn cleaned_to(&self, name: &str) -> Offset {
-        self.cleaner_offsets.get(name).copied().unwrap_or(0)
+        self.cleaner_offsets.get(name).unwrap_or(0)
     }
 
     /// The logs of partitions that it holds, by name. The metadata log is not among them.
@@ -227,21 +227,10 @@ impl<D: Disk> DataDirectory<D> {
 
     /// Forgets what is recorded about the logs in these directories.
     fn forget(&mut self, names: &[&str]) -> Result<(), LogError> {
-        for (file, offsets) in [
-            (RECOVERY_POINTS, &mut self.recovery_points),
-            (LOG_STARTS, &mut self.log_starts),
-            (HIGH_WATERMARKS, &mut self.high_watermarks),
-            (CLEANER_OFFSETS, &mut self.cleaner_offsets),
-        ] {
-            if names.iter().any(|name| offsets.contains_key(*name)) {
-                *offsets = offsets::load(&self.disk, file)?;
-                names.iter().for_each(|name| {
-                    offsets.remove(*name);
-                });
-                offsets::save(&self.disk, file, offsets)?;
-            }
-        }
-        Ok(())
+        let Self { disk, recovery_points, log_starts, high_watermarks, cleaner_offsets, .. } = self;
+        [recovery_points, log_starts, high_watermarks, cleaner_offsets]
+            .into_iter()
+            .try_for_each(|file| file.forget(disk, names))
     }
 
     /// Records how far these logs are flushed and compacted, where they start, and their high watermarks. Others stay as they were.
@@ -249,15 +238,21 @@ impl<D: Disk> DataDirectory<D> {
         &mut self,
         logs: impl IntoIterator<Item = (&'l Log<D>, Offset)>,
     ) -> Result<(), LogError> {
-        let mut logs: Vec<_> = logs.into_iter().collect();
-        // Starts first: a log that starts behind its recovery point is fine, the other way round it is not.
-        self.log_starts = record(&self.disk, LOG_STARTS, &logs, |log, _| log.view().start())?;
-        self.high_watermarks =
-            record(&self.disk, HIGH_WATERMARKS, &logs, |_, high_watermark| high_watermark)?;
-        self.recovery_points = record(&self.disk, RECOVERY_POINTS, &logs, |log, _| log.view().flushed())?;
-        logs.retain(|(log, _)| log.cleaned_to() > 0);
-        if !logs.is_empty() {
-            self.cleaner_offsets = record(&self.disk, CLEANER_OFFSETS, &logs, |log, _| log.cleaned_to())?;
+        let (mut starts, mut high_watermarks, mut flushed, mut cleaned) = (vec![], vec![], vec![], vec![]);
+        let mut logs: Vec<_> = logs.into_iter().map(|(log, offset)| (log.directory(), log, offset)).collect();
+        logs.sort_by_key(|(name, ..)| *name);
+        for (name, log, high_watermark) in logs {
+            starts.push((name, log.view().start()));
+            high_watermarks.push((name, high_watermark));
+            flushed.push((name, log.view().flushed()));
+            cleaned.extend((log.cleaned_to() > 0).then(|| (name, log.cleaned_to())));
+        }
+        // Starts go first: a log may start after its recovery point, but not the other way round.
+        self.log_starts.record(&self.disk, &starts)?;
+        self.high_watermarks.record(&self.disk, &high_watermarks)?;
+        self.recovery_points.record(&self.disk, &flushed)?;
+        if !cleaned.is_empty() {
+            self.cleaner_offsets.record(&self.disk, &cleaned)?;
         }
         Ok(())
     }
@@ -266,35 +261,6 @@ impl<D: Disk> DataDirectory<D> {
     pub fn close(self, broker_epoch: Option<i64>) -> Result<(), LogError> {
         clean_shutdown::note(&self.disk, CleanShutdown { broker_epoch })
     }
-}
-
-/// Records an offset of each of these logs in one of the files, which is left alone if it says so already.
-fn record<D: Disk>(
-    disk: &D,
-    file: &str,
-    logs: &[(&Log<D>, Offset)],
-    of: impl Fn(&Log<D>, Offset) -> Offset,
-) -> Result<OffsetMap, LogError> {
-    // Logs lower their own offsets in the file: what was written last may not be what it says.
-    let mut offsets = offsets::load(disk, file)?;
-    let mut changed = false;
-    for (log, high_watermark) in logs {
-        let offset = of(log, *high_watermark);
-        match offsets.get_mut(log.directory()) {
-            Some(recorded) => {
-                changed |= *recorded != offset;
-                *recorded = offset;
-            }
-            None => {
-                changed = true;
-                offsets.insert(log.directory().to_owned(), offset);
-            }
-        }
-    }
-    if changed {
-        offsets::save(disk, file, &offsets)?;
-    }
-    Ok(offsets)
 }
 
 pub(crate) fn check(found: &MetaProperties, cluster_id: &str, node_id: NodeId) -> Result<(), LogError> {

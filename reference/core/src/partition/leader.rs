@@ -1,8 +1,8 @@
 //! The leader: what it knows of its followers, how it commits, and which ISR it asks for.
 
-use alloc::collections::VecDeque;
 use alloc::vec::Vec;
 
+use super::produces::{Produces, WaitingProduce};
 use super::proposal::{Proposal, Standing};
 use super::replica::{Position, Replica};
 use super::{
@@ -23,7 +23,7 @@ pub(super) struct Leader {
     pub(super) epoch_start: Offset,
     pub(super) followers: Vec<Progress>,
     pub(super) proposal: Option<Proposal>,
-    pub(super) produces: VecDeque<WaitingProduce>,
+    pub(super) produces: Produces,
     /// Until when the high watermark is held back for a follower that is about to join.
     held_until: Option<Instant>,
 }
@@ -53,18 +53,9 @@ pub(super) struct Fetched {
     pub(super) broker_epoch: i64,
 }
 
-/// A producer that waits for the high watermark.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
-pub(super) struct WaitingProduce {
-    pub(super) token: Token,
-    pub(super) base: Offset,
-    pub(super) end: Offset,
-    pub(super) deadline: Instant,
-}
-
 impl Leader {
     /// Begins to lead in the epoch of the metadata: the epoch starts at the log's end, and followers are unknown.
-    pub(super) fn new(replica: &mut Replica, now: Instant, produces: VecDeque<WaitingProduce>) -> Self {
+    pub(super) fn new(replica: &mut Replica, now: Instant, produces: Produces) -> Self {
         let mut leader = Self {
             epoch_start: replica.log.end(),
             followers: Vec::new(),
@@ -100,7 +91,7 @@ impl Leader {
 
     /// Ends the reign: who waits for an acknowledgement will not get one here.
     pub(super) fn resign(self, replica: &mut Replica) {
-        for waiting in self.produces {
+        for waiting in self.produces.iter() {
             let result = Err(PartitionError::NotLeaderOrFollower);
             replica.emit(Effect::Produced { token: waiting.token, result });
         }
@@ -127,8 +118,7 @@ impl Leader {
                 replica.emit(Effect::Produced { token: waiting.token, result: Ok(waiting.base) });
             }
             Acks::All => {
-                let place = self.produces.partition_point(|other| other.end <= waiting.end);
-                self.produces.insert(place, waiting);
+                self.produces.insert(waiting);
                 self.answer_produces(replica);
             }
         }
@@ -152,7 +142,7 @@ impl Leader {
         match acks {
             Acks::None => {}
             Acks::Leader => replica.emit(Effect::Produced { token, result: Ok(base) }),
-            Acks::All => self.produces.push_back(WaitingProduce { token, base, end, deadline }),
+            Acks::All => self.produces.insert(WaitingProduce { token, base, end, deadline }),
         }
         replica.wake_to_log_end();
         self.advance_high_watermark(replica, now);
@@ -202,10 +192,7 @@ impl Leader {
     }
 
     fn answer_produces(&mut self, replica: &mut Replica) {
-        while let Some(waiting) = self.produces.front().copied()
-            && waiting.end <= replica.high_watermark
-        {
-            self.produces.pop_front();
+        while let Some(waiting) = self.produces.pop_committed(replica.high_watermark) {
             let enough = self.maximal_isr_len(replica) >= replica.min_isr();
             let result =
                 if enough { Ok(waiting.base) } else { Err(PartitionError::NotEnoughReplicasAfterAppend) };
@@ -427,7 +414,7 @@ impl Leader {
 
     /// When anything is due.
     pub(super) fn deadline(&self, replica: &Replica) -> Option<Instant> {
-        let produce = self.produces.iter().map(|waiting| waiting.deadline).min();
+        let produce = self.produces.deadline();
         let alter = match &self.proposal {
             Some(proposal) => proposal.retries_at(),
             None => {

@@ -83,6 +83,7 @@ mod follower;
 mod leader;
 mod message;
 mod pace;
+mod produces;
 mod proposal;
 mod replica;
 mod rules;
@@ -99,8 +100,9 @@ pub use rules::*;
 use crate::{Epoch, Extent, Instant, LogView, NodeId, Offset, Token};
 
 use follower::Follower;
-use leader::{Leader, WaitingProduce};
+use leader::Leader;
 use pace::Pace;
+use produces::{Produces, WaitingProduce};
 use replica::{Broker, Replica, WaitingFetch};
 
 /// What a replica is told once.
@@ -235,7 +237,7 @@ impl Partition {
             (role, Some(leader)) => {
                 self.leave(role);
                 if leader == me {
-                    Current::Leader(Leader::new(&mut self.replica, now, VecDeque::new()))
+                    Current::Leader(Leader::new(&mut self.replica, now, Produces::default()))
                 } else {
                     Current::Follower(Follower::new(&mut self.replica, leader, before.leader))
                 }

@@ -1,6 +1,6 @@
 //! The text format of Kafka's checkpoint files: a version, a count, and a line for each entry.
 
-use std::fmt::Write as _;
+use std::fmt::{Display, Write as _};
 
 /// The only version there is.
 const VERSION: &str = "0";
@@ -28,8 +28,8 @@ pub(super) fn parse(bytes: &[u8]) -> Result<Vec<&str>, String> {
 }
 
 /// The file with these entries.
-pub(super) fn format(entries: impl ExactSizeIterator<Item = String>) -> Vec<u8> {
-    let mut text = format!("{VERSION}\n{}\n", entries.len());
+pub(super) fn format(count: usize, entries: impl Iterator<Item = impl Display>) -> Vec<u8> {
+    let mut text = format!("{VERSION}\n{count}\n");
     for entry in entries {
         let _ = writeln!(text, "{entry}");
     }

@@ -26,7 +26,8 @@ pub fn decode(bytes: &[u8]) -> Result<EpochCache, String> {
 
 /// The bytes of the file.
 pub fn encode(epochs: &EpochCache) -> Vec<u8> {
-    checkpoint::format(epochs.starts().iter().map(|entry| format!("{} {}", entry.epoch, entry.start)))
+    let starts = epochs.starts();
+    checkpoint::format(starts.len(), starts.iter().map(|entry| format!("{} {}", entry.epoch, entry.start)))
 }
 
 /// What is saved of a log: its epochs, and before them that of the record before its start, if that is known.

@@ -20,6 +20,7 @@ pub mod clean_shutdown;
 pub mod epochs;
 pub mod log_directories;
 pub mod meta_properties;
+pub(crate) mod offset_file;
 pub mod offsets;
 pub mod partition_metadata;
 pub mod producers;

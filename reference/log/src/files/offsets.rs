@@ -1,6 +1,7 @@
 //! The offset checkpoints of a data directory: an offset for each log, by the name of its directory.
 
 use std::collections::BTreeMap;
+use std::fmt;
 
 use highwater_core::Offset;
 
@@ -41,18 +42,35 @@ pub fn decode(bytes: &[u8]) -> Result<OffsetMap, String> {
 
 /// The bytes of such a file. Names that are no topic and partition are left out.
 pub fn encode(offsets: &OffsetMap) -> Vec<u8> {
-    let line = |(name, offset): (&String, &Offset)| {
-        let (topic, partition) = name.rsplit_once('-')?;
-        Some(format!("{topic} {partition} {offset}"))
-    };
-    let lines: Vec<String> = offsets.iter().filter_map(line).collect();
-    checkpoint::format(lines.into_iter())
+    let entries = || offsets.iter().filter_map(|(name, offset)| Some((name.rsplit_once('-')?, offset)));
+    let lines = entries().map(|((topic, partition), offset)| Line { topic, partition, offset: *offset });
+    checkpoint::format(entries().count(), lines)
+}
+
+struct Line<'a> {
+    topic: &'a str,
+    partition: &'a str,
+    offset: Offset,
+}
+
+impl fmt::Display for Line<'_> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{} {} {}", self.topic, self.partition, self.offset)
+    }
 }
 
 /// Reads one of these files; empty if it is not there.
 pub fn load<D: Disk>(disk: &D, name: &str) -> Result<OffsetMap, LogError> {
+    parse(name, &read(disk, name)?)
+}
+
+pub(super) fn read<D: Disk>(disk: &D, name: &str) -> Result<Vec<u8>, LogError> {
     let bytes = read_whole(disk, name, checkpoint::SIZE_MAX).map_err(LogError::io(name, "read it"))?;
-    decode(&bytes.unwrap_or_default()).map_err(|found| {
+    Ok(bytes.unwrap_or_default())
+}
+
+pub(super) fn parse(name: &str, bytes: &[u8]) -> Result<OffsetMap, LogError> {
+    decode(bytes).map_err(|found| {
         let cure = match name {
             CLEANER_OFFSETS => "Remove it: compaction then begins at the start of each log.",
             _ => "Remove it: recovery then scans each log from its last segment, and high watermarks are recomputed.",
@@ -68,7 +86,12 @@ pub fn save<D: Disk>(disk: &D, name: &str, offsets: &OffsetMap) -> Result<(), Lo
 
 /// Lowers the offset of one log, if it is above `offset`.
 pub(crate) fn lower<D: Disk>(disk: &D, name: &str, log: &str, offset: Offset) -> Result<(), LogError> {
-    let mut offsets = load(disk, name)?;
+    let bytes = read(disk, name)?;
+    // Most calls change nothing, and a search is far cheaper than parsing the entries of all logs.
+    if find(&bytes, log).is_some_and(|recorded| recorded <= offset) {
+        return Ok(());
+    }
+    let mut offsets = parse(name, &bytes)?;
     match offsets.get_mut(log) {
         Some(recorded) if *recorded > offset => {
             *recorded = offset;
@@ -76,4 +99,11 @@ pub(crate) fn lower<D: Disk>(disk: &D, name: &str, log: &str, offset: Offset) ->
         }
         _ => Ok(()),
     }
+}
+
+/// The offset of one log, if its line is spelled as [`encode`] writes it.
+fn find(bytes: &[u8], log: &str) -> Option<Offset> {
+    let (topic, partition) = log.rsplit_once('-')?;
+    let (_, rest) = std::str::from_utf8(bytes).ok()?.split_once(&format!("\n{topic} {partition} "))?;
+    rest.lines().next()?.parse().ok()
 }

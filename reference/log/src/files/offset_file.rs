@@ -1,0 +1,72 @@
+//! An offset checkpoint that a data directory keeps in memory, so that it is not parsed again every few seconds.
+
+use highwater_core::Offset;
+
+use super::offsets::{self, OffsetMap};
+use crate::LogError;
+use crate::disk::{Disk, replace};
+
+/// One checkpoint file, as last read or written here.
+///
+/// Logs lower their own offsets on disk, so the file is compared with `bytes` before every change.
+#[derive(Debug)]
+pub(crate) struct OffsetFile {
+    name: &'static str,
+    offsets: OffsetMap,
+    bytes: Vec<u8>,
+}
+
+impl OffsetFile {
+    pub(crate) fn load<D: Disk>(disk: &D, name: &'static str) -> Result<Self, LogError> {
+        let mut file = Self { name, offsets: OffsetMap::new(), bytes: Vec::new() };
+        file.refresh(disk)?;
+        Ok(file)
+    }
+
+    pub(crate) fn get(&self, log: &str) -> Option<Offset> {
+        self.offsets.get(log).copied()
+    }
+
+    /// Records these offsets, which must be sorted by the log's name. Writes the file only if that changes it.
+    pub(crate) fn record<D: Disk>(&mut self, disk: &D, sorted: &[(&str, Offset)]) -> Result<(), LogError> {
+        self.refresh(disk)?;
+        let (mut changed, mut new) = (false, Vec::new());
+        let mut recorded = self.offsets.iter_mut().peekable();
+        for &(log, offset) in sorted {
+            while recorded.next_if(|(name, _)| name.as_str() < log).is_some() {}
+            match recorded.peek_mut() {
+                Some((name, old)) if *name == log => changed |= std::mem::replace(*old, offset) != offset,
+                _ => new.push((log.to_owned(), offset)),
+            }
+        }
+        changed |= !new.is_empty();
+        self.offsets.extend(new);
+        if changed { self.save(disk) } else { Ok(()) }
+    }
+
+    /// Removes the entries of these logs.
+    pub(crate) fn forget<D: Disk>(&mut self, disk: &D, logs: &[&str]) -> Result<(), LogError> {
+        if !logs.iter().any(|log| self.offsets.contains_key(*log)) {
+            return Ok(());
+        }
+        self.refresh(disk)?;
+        for log in logs {
+            self.offsets.remove(*log);
+        }
+        self.save(disk)
+    }
+
+    fn refresh<D: Disk>(&mut self, disk: &D) -> Result<(), LogError> {
+        let bytes = offsets::read(disk, self.name)?;
+        if bytes != self.bytes {
+            self.offsets = offsets::parse(self.name, &bytes)?;
+            self.bytes = bytes;
+        }
+        Ok(())
+    }
+
+    fn save<D: Disk>(&mut self, disk: &D) -> Result<(), LogError> {
+        self.bytes = offsets::encode(&self.offsets);
+        replace(disk, self.name, &self.bytes).map_err(LogError::io(self.name, "replace it"))
+    }
+}
