@@ -1,8 +1,9 @@
-//! The reference's cores under the checker, to the end, with all that is claimed of them.
+//! Exhaustively model-checks the reference's cores against all their properties.
 //!
-//! `cargo run --release -p highwater-conformance-cores --example cores -- [quorum|partition|zab] [NAME=NUMBER…]`: bounds by name, `threads`,
-//! `seconds` and `mebibytes` (limits, past which it gives up), `symmetry=0`. Exit 0 if all holds, 1 if not, 2 if asked for something
-//! there is not, 3 if it gave up.
+//! Usage: `cargo run --release -p highwater-conformance-cores --example cores -- [quorum|partition|zab]
+//! [NAME=NUMBER…]`. A name is a bound, `threads`, `seconds` or `mebibytes` (limits at which the search gives up), or `symmetry`
+//! (0 disables it). Exits with 0 if all properties hold, 1 if not, 2 on an invalid argument, and 3 if the
+//! search gave up.
 #![expect(clippy::print_stdout, clippy::print_stderr, reason = "it reports to a terminal")]
 
 use std::fmt::Display;
@@ -68,7 +69,7 @@ fn check_zab(arguments: &[String]) -> Result<Verdict, String> {
     Ok(outcome.verdict)
 }
 
-/// Takes each `NAME=NUMBER`: bounds, from these on, and options.
+/// Parses `NAME=NUMBER` arguments into search options and overrides of `bounds`.
 fn read<B: NamedBounds>(arguments: &[String], mut bounds: B) -> Result<(B, Options<'static>), String> {
     let mut options = Options { threads: 2, stop: Stop::FirstViolation, ..Options::default() };
     for argument in arguments {

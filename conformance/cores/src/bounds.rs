@@ -1,39 +1,39 @@
-//! Bounds of a model of cores, by name.
+//! Named bounds for the models of the cores.
 
 use std::fmt;
 
 /// One bound of `B`.
 pub struct Bound<B> {
-    /// Its name: `pre-vote`.
+    /// The bound's name, such as `pre-vote`.
     pub name: &'static str,
-    /// Where it stands.
+    /// Accessor for the bound's field.
     pub of: fn(&mut B) -> &mut u8,
-    /// The least that it may be.
+    /// The minimum value.
     pub min: u8,
-    /// The most that it may be, given the bounds that stand before it.
+    /// The maximum value, given the bounds listed before this one.
     pub max: fn(&B) -> u8,
 }
 
-/// Bounds whose names a [table](NamedBounds::TABLE) lists.
+/// Bounds whose names are listed in a [table](NamedBounds::TABLE).
 pub trait NamedBounds: Copy + fmt::Display + 'static {
-    /// All of them, in the order of reports.
+    /// All bounds, in report order.
     const TABLE: &'static [Bound<Self>];
 
-    /// The bound of this name.
+    /// Looks up a bound by name.
     fn named(&mut self, name: &str) -> Option<&mut u8> {
         let bound = Self::TABLE.iter().find(|bound| bound.name == name)?;
         Some((bound.of)(self))
     }
 
-    /// Each name with its value.
+    /// Returns each bound's name and value.
     fn values(mut self) -> impl Iterator<Item = (&'static str, u8)> {
         Self::TABLE.iter().map(move |bound| (bound.name, *(bound.of)(&mut self)))
     }
 
-    /// Whether states have room for all that may happen.
+    /// Checks that the state representation has room for everything these bounds allow.
     ///
     /// # Errors
-    /// Which bound is too large or too small, and what it may be.
+    /// Names the bound that is out of range, and its valid range.
     fn admit(&self) -> Result<(), String> {
         for (bound, (name, value)) in Self::TABLE.iter().zip(self.values()) {
             let (min, max) = (bound.min, (bound.max)(self));
@@ -44,10 +44,10 @@ pub trait NamedBounds: Copy + fmt::Display + 'static {
         Ok(())
     }
 
-    /// Writes each as `NAME=NUMBER`.
+    /// Writes each bound as `NAME=NUMBER`.
     ///
     /// # Errors
-    /// Those of the formatter.
+    /// If the formatter fails.
     fn write(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         for (index, (name, value)) in self.values().enumerate() {
             write!(f, "{}{name}={value}", if index == 0 { "" } else { " " })?;

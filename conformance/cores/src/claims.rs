@@ -1,9 +1,10 @@
-//! A model's claims of itself, asked of its picture of cores: what does not hold is marked in the state of the cores.
+//! Checks a model's own properties on the model state that the cores map to (their picture). Violations are
+//! flagged in the cores' state.
 
 use highwater_model::check::{Claim, ClaimKind, Predicate, Spec};
 use stateright::Model;
 
-/// A safety claim of the model.
+/// A safety property of the model.
 pub(super) struct Held<M: Spec> {
     name: &'static str,
     clause: &'static str,
@@ -11,7 +12,7 @@ pub(super) struct Held<M: Spec> {
     holds: Predicate<M>,
 }
 
-/// The safety claims of the model, one bit each, of which there are so many.
+/// Returns the model's safety properties. Each takes one of the `bits` available bits.
 pub(super) fn of_model<M: Spec>(model: &M, bits: usize) -> Vec<Held<M>> {
     let safety = |claim: Claim<M>| match claim.kind {
         ClaimKind::Always(holds) => {
@@ -24,24 +25,24 @@ pub(super) fn of_model<M: Spec>(model: &M, bits: usize) -> Vec<Held<M>> {
     claims
 }
 
-/// Which of the model's claims do not hold of a picture.
+/// Returns a bitmask of the model's properties that `picture` violates.
 pub(super) fn broken<M: Spec>(model: &M, claims: &[Held<M>], picture: &M::State) -> u16 {
     let broken = |(bit, claim): (usize, &Held<M>)| u16::from(!(claim.holds)(model, picture)) << bit;
     claims.iter().enumerate().map(broken).sum()
 }
 
-/// A state that is marked with what does not hold of it.
+/// A state that records which properties it violates.
 pub(super) trait Marked {
-    /// One bit for each claim that does not hold.
+    /// One bit per violated property.
     fn broken(&self) -> u16;
 }
 
-/// Whether the claim with this bit holds in a state.
+/// Whether the property with this bit holds in `state`.
 pub(super) fn holds<C: Model<State: Marked>, const BIT: usize>(_: &C, state: &C::State) -> bool {
     state.broken() >> BIT & 1 == 0
 }
 
-/// [`holds`] by bit, as far as models have claims.
+/// [`holds`] for each bit that a model's properties may use.
 const fn holds_by_bit<C: Model<State: Marked>>() -> [Predicate<C>; 12] {
     [
         holds::<C, 0>,
@@ -59,7 +60,7 @@ const fn holds_by_bit<C: Model<State: Marked>>() -> [Predicate<C>; 12] {
     ]
 }
 
-/// The model's claims as claims of the cores.
+/// Converts the model's properties into properties of the cores.
 pub(super) fn of_cores<C: Model<State: Marked>, M: Spec>(claims: &[Held<M>]) -> Vec<Claim<C>> {
     let claim =
         |(held, holds): (&Held<M>, Predicate<C>)| Claim::always(held.name, held.clause, held.summary, holds);

@@ -1,12 +1,14 @@
-//! Values by the hash of their content, shared by all threads of a search.
+//! Interns values by content hash, shared across all search threads.
 //!
-//! A search wants states of a few words that can be copied; a core is neither. So a core is kept once, in an
-//! [`Interner`], and states name it by the 64-bit hash of what it is: the same name in every run and at any number of threads,
-//! hence the same fingerprints, counts and counterexamples. Two values with one hash would be a wrong answer: each value that
-//! is found under its hash is compared, and a difference ends the program.
+//! The search needs small `Copy` states, and a core is neither small nor `Copy`. Each core is therefore
+//! stored once in an [`Interner`], and states refer to it by its 64-bit content hash, called its name. Names
+//! are the same in every run and for any thread count, so fingerprints, counts and counterexamples are too. A
+//! hash collision would give a wrong result, so every hit is compared with the stored value and a mismatch
+//! panics.
 //!
-//! A [`Table`] never forgets and never moves what it holds, so that a look takes no lock. It grows by levels, each eight times as
-//! large as the one before: a key goes to the first free slot of its few in the first level that has one.
+//! A [`Table`] never removes or moves entries, so lookups take no lock. It grows by adding levels, each eight
+//! times the size of the previous one. A key goes into the first free slot of its probe window, in the first
+//! level that has one.
 
 use std::array;
 use std::fmt::Debug;
@@ -16,18 +18,18 @@ use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 
 use highwater_model::check::fingerprint;
 
-/// Slots of a level in which a key may lie.
+/// Number of slots probed per level.
 const WINDOW: usize = 4;
-/// The logarithm of the number of slots of the first level.
+/// Log2 of the number of slots in the first level.
 const FIRST_BITS: u32 = 16;
-/// By how much it grows from level to level.
+/// Log2 of the growth factor between levels.
 const STEP_BITS: u32 = 3;
-/// Levels; the last has more slots than any memory.
+/// Number of levels. The last has more slots than would fit in memory.
 const LEVELS: usize = 7;
 
 type Slots<K, V> = Box<[OnceLock<(K, V)>]>;
 
-/// A map that only grows, for many readers and writers.
+/// A concurrent, insert-only map.
 pub(crate) struct Table<K, V> {
     levels: [OnceLock<Slots<K, V>>; LEVELS],
     len: AtomicUsize,
@@ -38,17 +40,17 @@ impl<K: Eq, V> Table<K, V> {
         Self { levels: array::from_fn(|_| OnceLock::new()), len: AtomicUsize::new(0) }
     }
 
-    /// How many keys it holds.
+    /// The number of keys.
     pub(crate) fn len(&self) -> usize {
         self.len.load(Relaxed)
     }
 
-    /// What is kept under `key`. `hash` must be well mixed, and the same for the same key.
+    /// Returns the value for `key`. `hash` must be well mixed, and equal for equal keys.
     pub(crate) fn get(&self, hash: u64, key: &K) -> Option<&V> {
         for level in &self.levels {
             let slots = level.get()?;
             for slot in window(slots, hash) {
-                // Slots fill from the front and never empty: nothing lies behind a free one.
+                // Slots fill in order and are never cleared, so an empty slot ends the search.
                 let (known, value) = slot.get()?;
                 if known == key {
                     return Some(value);
@@ -58,7 +60,8 @@ impl<K: Eq, V> Table<K, V> {
         None
     }
 
-    /// Keeps `value` under `key`, unless something is kept there: then that, and `value` back.
+    /// Inserts `value` unless `key` is present. Returns the stored value, plus `value` if it was not
+    /// inserted.
     pub(crate) fn insert(&self, hash: u64, key: K, value: V) -> (&V, Option<V>) {
         let mut entry = (key, value);
         for (level, bits) in self.levels.iter().zip((FIRST_BITS..).step_by(STEP_BITS as usize)) {
@@ -83,13 +86,13 @@ impl<K: Eq, V> Table<K, V> {
     }
 }
 
-/// The slots of a level in which a key of this hash may lie.
+/// Returns the slots of a level that may hold a key with this hash.
 fn window<T>(slots: &[T], hash: u64) -> impl Iterator<Item = &T> {
     let mask = slots.len() - 1;
     (0..WINDOW).map(move |probe| &slots[(hash as usize).wrapping_add(probe) & mask])
 }
 
-/// Values by the hash of their content; never 0, which is free to stand for none.
+/// Stores values by content hash. The hash is never 0, so 0 can stand for "none".
 pub(crate) struct Interner<T> {
     table: Table<u64, Box<T>>,
 }
@@ -99,12 +102,12 @@ impl<T: Hash + Eq + Debug> Interner<T> {
         Self { table: Table::new() }
     }
 
-    /// How many values it holds.
+    /// The number of values.
     pub(crate) fn len(&self) -> usize {
         self.table.len()
     }
 
-    /// The name of `value`.
+    /// Interns `value` and returns its name.
     pub(crate) fn name(&self, value: T) -> u64 {
         let name = fingerprint(&value);
         match self.table.get(name, &name) {
@@ -118,7 +121,7 @@ impl<T: Hash + Eq + Debug> Interner<T> {
         name
     }
 
-    /// The value of this name, which must have come from [`Interner::name`].
+    /// Returns the value for `name`, which must have come from [`Interner::name`].
     pub(crate) fn value(&self, name: u64) -> &T {
         self.table.get(name, &name).expect("every name was given to a value")
     }
@@ -128,7 +131,7 @@ fn same<T: Eq + Debug>(known: &T, value: &T) {
     assert!(known == value, "two values have one hash: {known:?} and {value:?}");
 }
 
-/// Makes what is kept together with what follows from it equal by this field alone.
+/// Implements equality and hashing by a single field, for types whose other fields are derived from it.
 macro_rules! equal_by {
     ($kept:ty, $field:ident) => {
         impl PartialEq for $kept {
@@ -148,7 +151,7 @@ macro_rules! equal_by {
 }
 pub(crate) use equal_by;
 
-/// What a function gave for pairs of names, so that it is asked once for each.
+/// Memoizes a function over pairs of names.
 pub(crate) struct Memo<V> {
     table: Table<(u64, u64), V>,
 }
@@ -158,17 +161,17 @@ impl<V> Memo<V> {
         Self { table: Table::new() }
     }
 
-    /// How many pairs it knows.
+    /// The number of cached pairs.
     pub(crate) fn len(&self) -> usize {
         self.table.len()
     }
 
-    /// What is known of `pair`.
+    /// Returns the cached result for `pair`.
     pub(crate) fn get(&self, pair: (u64, u64)) -> Option<&V> {
         self.table.get(mix(pair), &pair)
     }
 
-    /// What `function` gives for `pair`, which must always be the same.
+    /// Returns the result for `pair`, calling `function` on a miss. `function` must be deterministic.
     pub(crate) fn get_or(&self, pair: (u64, u64), function: impl FnOnce() -> V) -> &V {
         let hash = mix(pair);
         match self.table.get(hash, &pair) {

@@ -1,12 +1,12 @@
-//! The reference's cores under the checker: what ships is what is checked.
+//! Model-checks the reference's cores, so the code that ships is the code that is checked.
 //!
 //! | cores | model |
 //! |---|---|
 //! | [`quorum`] | [`kraft`](highwater_model::kraft) |
 //! | [`partition`], with the controller | [`isr`](highwater_model::isr) |
-//! | [`zab`] | [`zab`](highwater_model::zab), of which only the claims are asked |
+//! | [`zab`] | [`zab`](highwater_model::zab), for its properties only |
 //!
-//! The models know nothing of the reference, and the reference nothing of them: only the crates of `conformance` know both.
+//! The models and the reference do not depend on each other. Only the `conformance` crates use both.
 
 pub mod bounds;
 mod claims;

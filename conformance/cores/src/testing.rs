@@ -1,10 +1,10 @@
-//! What the tests of both models of cores hold them to.
+//! Assertions shared by the tests of the core models.
 
 use std::fmt::Debug;
 
 use highwater_model::check::{ClaimVerdict, Outcome, Spec, Verdict};
 
-/// Holds a whole search to its end without a fault, its count of states and its depth.
+/// Asserts that a search completed without violations, with this state count and depth.
 pub(super) fn assert_holds<M: Spec>(outcome: &Outcome<M>, bounds: impl Debug, unique: u64, depth: u32) {
     let failed = outcome.claims.iter().filter(|claim| claim.verdict != ClaimVerdict::Holds);
     let failed: Vec<_> = failed.map(|claim| claim.name).collect();
@@ -12,25 +12,25 @@ pub(super) fn assert_holds<M: Spec>(outcome: &Outcome<M>, bounds: impl Debug, un
     assert_eq!((outcome.unique, outcome.depth), (unique, depth), "{bounds:?}");
 }
 
-/// What any number of threads has to count the same.
+/// Returns the counts that must not depend on the number of threads.
 pub(super) fn counts<M: Spec>(outcome: &Outcome<M>) -> (u64, u64, u32, u64) {
     (outcome.unique, outcome.generated, outcome.depth, outcome.terminal)
 }
 
-/// Of flaws of cores.
+/// Helpers for testing flawed cores.
 #[cfg(feature = "flaws")]
 pub(super) mod flaws {
     use highwater_core::Flaw;
     use highwater_model::check::{Options, Spec, Stop, search};
 
-    /// The rules with this flaw.
+    /// Returns the rules with flaw `id` applied.
     pub(crate) fn changed<R: Default>(flaws: &[Flaw<R>], id: &str) -> R {
         let mut rules = R::default();
         (flaws.iter().find(|flaw| flaw.id == id).expect("a flaw of the core").change)(&mut rules);
         rules
     }
 
-    /// In how many steps each of these claims breaks.
+    /// Returns the number of steps it takes to violate each of these properties.
     pub(crate) fn breaks<M: Spec, const CLAIMS: usize>(
         model: &M,
         claims: [&'static str; CLAIMS],

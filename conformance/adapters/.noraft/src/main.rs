@@ -1,4 +1,4 @@
-//! noraft at the message level, made from the starter of `highwater conformance init`.
+//! A message-level adapter for noraft, based on the `highwater conformance init` starter.
 
 #[path = "../../../starters/rust/protocol.rs"]
 mod protocol;
@@ -22,20 +22,20 @@ const CAPABILITIES: &[&str] = &[
     "eager-appends",
 ];
 
-/// A voter: what it has on disk, and its node while it is up.
+/// A voter's durable state, plus its node while it is running.
 struct Voter {
     term: Term,
     voted: Option<NodeId>,
     log: Log,
     node: Option<Node>,
-    /// The last leader that it heard, and in which term. The library does not keep that.
+    /// The last leader it heard from, and the term. The library does not track this.
     heard: Option<(Term, NodeId)>,
 }
 
 #[derive(Default)]
 struct Adapter {
     voters: BTreeMap<NodeId, Voter>,
-    /// The library replicates positions, and leaves the records to its user.
+    /// Record values by position. The library replicates only positions and leaves the records to its user.
     values: BTreeMap<LogPosition, String>,
     in_flight: BTreeMap<u64, (NodeId, Message)>,
     last_id: u64,
@@ -130,7 +130,7 @@ impl Adapter {
         Ok(())
     }
 
-    /// Carries out the actions of each node: it persists, and then sends.
+    /// Runs each node's pending actions, persisting before sending.
     fn collect(&mut self) {
         let mut sent = Vec::new();
         for voter in self.voters.values_mut() {
@@ -152,7 +152,7 @@ impl Adapter {
             }
         }
         for (to, mut message) in sent {
-            // The library allows this, and the suite can then stop between two entries.
+            // The library allows truncating a message, which lets the suite stop between two entries.
             if let Message::AppendEntriesCall { entries, .. } = &mut message {
                 entries.truncate(1);
             }

@@ -1,4 +1,4 @@
-//! A node's storage: what was written, and how much of it was flushed. A crash loses the rest.
+//! A node's storage. It tracks which writes have been flushed, and a crash loses the rest.
 
 use std::cell::{Cell, RefCell};
 use std::collections::VecDeque;
@@ -8,13 +8,13 @@ use raft::{Error, GetEntriesContext, RaftState, Ready, Storage, StorageError};
 
 /// One change to the storage.
 pub enum Write {
-    /// Replaces the log from the first of these on.
+    /// Overwrites the log, starting at the first of these entries.
     Entries(Vec<Entry>),
     HardState(HardState),
     Commit(u64),
-    /// A leader's snapshot replaces the log.
+    /// Replaces the log with a leader's snapshot.
     Install(Snapshot),
-    /// The node's own snapshot replaces the entries that it covers, except for this many.
+    /// Replaces the entries covered by the node's own snapshot, keeping this many trailing entries.
     Compact(Snapshot, u64),
 }
 
@@ -22,13 +22,13 @@ pub enum Write {
 struct Content {
     hard_state: HardState,
     snapshot: Snapshot,
-    /// Index and term of the entry before the first.
+    /// Index and term of the entry just before the first one in `entries`.
     base: (u64, u64),
     entries: Vec<Entry>,
 }
 
 impl Content {
-    /// Where the entry with this index is in `entries`.
+    /// Returns the position in `entries` of the entry with this index.
     fn place(&self, index: u64) -> usize {
         index.checked_sub(self.base.0 + 1).expect("an index after the compacted entries") as usize
     }
@@ -70,18 +70,18 @@ impl Content {
 pub struct Disk {
     written: Content,
     flushed: Content,
-    /// The writes that are not flushed, with their numbers.
+    /// Unflushed writes, with their sequence numbers.
     journal: VecDeque<(u64, Write)>,
     writes: u64,
-    /// Every read of this many is postponed, if the library allows that. 0 is none.
+    /// Defers every Nth read where the library allows it. 0 disables this.
     pub slow_reads: u64,
     reads: Cell<u64>,
-    /// The postponed reads of entries, of which the library has to be told.
+    /// Deferred entry reads that the library must be notified about.
     pub fetches: RefCell<Vec<GetEntriesContext>>,
 }
 
 impl Disk {
-    /// Empty storage for a node of this group.
+    /// Creates empty storage for a node in a group with these voters.
     pub fn new(voters: Vec<u64>) -> Self {
         let mut blank = Content::default();
         blank.snapshot.mut_metadata().mut_conf_state().voters = voters;
@@ -94,7 +94,7 @@ impl Disk {
         self.journal.push_back((self.writes, write));
     }
 
-    /// Writes what a `Ready` has to be kept. Returns the number of the last write.
+    /// Writes the state that a `Ready` needs persisted. Returns the sequence number of the last write.
     pub fn save(&mut self, ready: &Ready) -> u64 {
         if !ready.snapshot().is_empty() {
             self.write(Write::Install(ready.snapshot().clone()));
@@ -108,13 +108,13 @@ impl Disk {
         self.writes
     }
 
-    /// Flushes the writes up to this number.
+    /// Flushes all writes up to this sequence number.
     pub fn flush(&mut self, last: u64) {
         let count = self.journal.partition_point(|(number, _)| *number <= last);
         self.journal.drain(..count).for_each(|(_, write)| self.flushed.change(&write));
     }
 
-    /// What was not flushed is lost.
+    /// Discards unflushed writes.
     pub fn crash(&mut self) {
         self.written = self.flushed.clone();
         self.journal.clear();

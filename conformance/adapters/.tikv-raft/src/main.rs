@@ -1,24 +1,27 @@
-//! tikv's `raft` under Highwater's conformance suite: an adapter that speaks `specs/adapter.md`, version 1.
+//! Conformance adapter for tikv's `raft`. It implements version 1 of `specs/adapter.md`.
 //!
 //! | act | in the library |
 //! |---|---|
-//! | `expire` | `RawNode::campaign`; a leader has no such timer, for its `check_quorum` is off |
-//! | `beat` | `RawNode::ping` of a leader: heartbeats; a follower waits |
-//! | `append` | `RawNode::propose`, of a leader alone |
+//! | `expire` | `RawNode::campaign`; a leader has no such timer because `check_quorum` is off |
+//! | `beat` | `RawNode::ping`, which sends heartbeats on a leader; a follower waits |
+//! | `append` | `RawNode::propose`, on a leader only |
 //! | `deliver` | `RawNode::step` |
 //! | `view` | the state of `RawNode::raft`, and the disk |
 //!
-//! After each act every `Ready` is dealt with as the library demands: entries and hard state are written, flushed if `must_sync` says so, and
-//! only then what has to wait is sent. There is no clock, and nothing depends on chance.
+//! After each act, every `Ready` is handled as the library requires. Entries and hard state are written, and
+//! flushed if `must_sync` is set, before the messages that depend on them are sent. There is no clock and no
+//! randomness.
 //!
-//! With the argument `production` it is set up as TiKV does it: `pre_vote`, `check_quorum` with its leases, and many entries in a message. A leader's
-//! `expire` is then an election timeout of ticks.
+//! The `production` argument selects TiKV's configuration: `pre_vote`, `check_quorum` with its leases, and
+//! multiple entries per message. `expire` on a leader then ticks it for one election timeout.
 //!
-//! After `build-live` the nodes run by their own ticks, in simulated time ([`live`]). The seed chooses the library's options, and whether the group
-//! uses snapshots, asynchronous writes, leadership transfers and membership changes. With the argument `lease-reads`, reads use
-//! `ReadOnlyOption::LeaseBased`, and the suite finds stale ones.
+//! After `build-live`, the nodes run on their own ticks in simulated time ([`live`]). The seed picks the
+//! library's options and whether the group uses snapshots, asynchronous writes, leadership transfers and
+//! membership changes. With the `lease-reads` argument, reads use `ReadOnlyOption::LeaseBased` and the suite
+//! finds stale reads.
 //!
-//! It does not use `request_snapshot`, priorities or group commit. It has no `wipe`: a blank disk under an old id is not allowed.
+//! The adapter does not use `request_snapshot`, priorities or group commit. It does not support `wipe`,
+//! because reusing an id with a blank disk is not allowed.
 
 mod disk;
 mod live;

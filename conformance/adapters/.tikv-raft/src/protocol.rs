@@ -1,9 +1,9 @@
-//! The lines: requests as they come, answers as they go.
+//! Requests and responses of the line protocol.
 
 use serde::{Deserialize, Serialize};
 use serde_json::Value as Json;
 
-/// A request. Which fields there are depends on the act.
+/// A request. The act determines which fields are present.
 #[derive(Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub struct Request {
@@ -34,29 +34,29 @@ pub struct Request {
     pub within_ms: u64,
 }
 
-/// Why an act was not done.
+/// The reason an act failed.
 #[derive(Debug, Serialize)]
 pub struct Failure {
     kind: &'static str,
     message: String,
 }
 
-/// The system has no such thing.
+/// The system does not support the act.
 pub fn unsupported(message: impl Into<String>) -> Failure {
     Failure { kind: "unsupported", message: message.into() }
 }
 
-/// Nothing happened.
+/// The act had no effect.
 pub fn refused(message: impl Into<String>) -> Failure {
     Failure { kind: "refused", message: message.into() }
 }
 
-/// It may have happened, or may still happen.
+/// The act may have taken effect, or still may.
 pub fn in_doubt(message: String) -> Failure {
     Failure { kind: "in-doubt", message }
 }
 
-/// The library's id of a node.
+/// Converts a node name to the library's id.
 pub fn id_of(name: &str) -> Result<u64, Failure> {
     let id = name.strip_prefix('n').and_then(|digits| digits.parse().ok());
     id.filter(|id| *id != 0).ok_or_else(|| refused(format!("found {name:?}, expected the name of a node")))
@@ -67,7 +67,7 @@ pub fn broken(error: raft::Error) -> Failure {
     Failure { kind: "broken", message: error.to_string() }
 }
 
-/// An answer.
+/// A response.
 #[derive(Serialize)]
 #[serde(untagged)]
 pub enum Answer {

@@ -1,4 +1,4 @@
-//! The nodes, and what is under way between them.
+//! The nodes and the messages in flight between them.
 
 use std::collections::BTreeMap;
 
@@ -41,14 +41,14 @@ pub struct World {
     lease_reads: bool,
     pre_vote: bool,
     nodes: BTreeMap<u64, Node>,
-    /// What is under way, by id: oldest first.
+    /// In-flight messages by id, oldest first.
     mail: BTreeMap<u64, Message>,
     last: u64,
-    /// Gets the acts after `build-live`.
+    /// Handles all acts after `build-live`.
     live: Option<Group>,
 }
 
-/// A node is up, or down with its disk.
+/// A running node, or the disk of a stopped one.
 enum Node {
     Up(Box<RawNode<Disk>>),
     Down(Box<Disk>),
@@ -59,7 +59,7 @@ impl World {
         Self { production, lease_reads, ..Self::default() }
     }
 
-    /// Does what is asked.
+    /// Handles a request.
     pub fn act(&mut self, request: &Request) -> Result<Json, Failure> {
         match request.act.as_str() {
             "hello" => {
@@ -80,7 +80,7 @@ impl World {
         Ok(Json::Null)
     }
 
-    /// The acts of the message level.
+    /// Handles the message-level acts.
     fn drive(&mut self, request: &Request) -> Result<Json, Failure> {
         match request.act.as_str() {
             "kill" => self.end(&request.node, false)?,
@@ -122,13 +122,13 @@ impl World {
         Ok(())
     }
 
-    /// A node comes up over a disk.
+    /// Starts a node on `disk`.
     fn open(&mut self, id: u64, disk: Disk) -> Result<(), Failure> {
         let config = Config {
             id,
             pre_vote: self.pre_vote,
             check_quorum: self.production,
-            // 0 is one entry a message.
+            // 0 means one entry per message.
             max_size_per_msg: if self.production { 1 << 20 } else { 0 },
             ..Config::default()
         };
@@ -204,7 +204,7 @@ impl World {
         self.carry_out(id)
     }
 
-    /// Deals with all that the library has ready, in the order that it demands.
+    /// Handles every pending `Ready` in the order the library requires.
     fn carry_out(&mut self, id: u64) -> Result<(), Failure> {
         let Some(Node::Up(node)) = self.nodes.get_mut(&id) else { return Ok(()) };
         let mut sent = Vec::new();
@@ -222,7 +222,7 @@ impl World {
                 node.mut_store().write(Write::Commit(commit));
             }
             sent.extend(light.take_messages());
-            // There is no state machine: what is committed is applied by being seen.
+            // There is no state machine, so entries count as applied once they are seen to be committed.
             node.advance_apply();
         }
         for message in sent {

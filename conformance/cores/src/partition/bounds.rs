@@ -1,4 +1,4 @@
-//! How large the model of partition cores is.
+//! Bounds for the model of the partition cores.
 
 use std::fmt;
 
@@ -8,33 +8,33 @@ use crate::bounds::{Bound, NamedBounds};
 
 use super::state::FETCHES_MAX;
 
-/// How large the model is. Switches are 0 or 1.
+/// The size of the model. Flags are 0 or 1.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Bounds {
     /// Replicas, 2 or 3.
     pub replicas: u8,
-    /// Leader epochs in which somebody leads, the first included.
+    /// Leader epochs that have a leader, including the first.
     pub epochs: u8,
     /// Records that producers send.
     pub records: u8,
-    /// Fetches and answers in flight at a time.
+    /// Fetch requests and responses in flight at once.
     pub messages: u8,
-    /// Changes of leader, ISR or ELR by the controller.
+    /// Leader, ISR or ELR changes made by the controller.
     pub changes: u8,
-    /// Brokers that stop, cleanly or not.
+    /// Broker shutdowns, clean or unclean.
     pub crashes: u8,
-    /// AlterPartition requests or answers that are lost.
+    /// Lost AlterPartition requests or responses.
     pub losses: u8,
-    /// `min.insync.replicas`; fewer replicas than that crash uncleanly at a time.
+    /// `min.insync.replicas`. Fewer replicas than this crash uncleanly at a time.
     pub min_isr: u8,
-    /// Whether a running broker that was fenced stays so until a step of its own.
+    /// Whether unfencing a running broker takes a separate step.
     pub unfence: u8,
-    /// Whether driver and network are thrifty, which leaves out behaviours that others stand for.
+    /// Whether the driver and network skip behaviours that are covered by other behaviours.
     pub thrift: u8,
 }
 
 impl Bounds {
-    /// Those that continuous integration exhausts.
+    /// The bounds that CI searches exhaustively.
     pub const DEFAULT: Self = Self {
         replicas: 3,
         epochs: 2,

@@ -1,5 +1,5 @@
-//! What is claimed of the cores: what the model claims of itself, asked of the model's picture of them; that each step of theirs is one of
-//! the model's; and what the model cannot say.
+//! Properties of the cores: the model's own properties, checked on the model state the cores map to,
+//! refinement of the model by every step, and properties the model cannot express.
 
 use highwater_core::partition::{PartitionError, Role};
 use highwater_model::check::Claim;
@@ -12,14 +12,14 @@ use super::state::State;
 use super::{Bounds, PartitionCores};
 use crate::claims::{self, Held, Marked, holds};
 
-/// What went wrong in a step that the model has no mark for.
+/// Violations in a step that the model's state cannot record.
 #[derive(Debug, Clone, Copy, Default)]
 pub(super) struct Wrongs {
-    /// The step is none of the model's.
+    /// The step matches no model step.
     pub(super) strays: bool,
-    /// A leader's high watermark fell.
+    /// A leader's high watermark decreased.
     pub(super) high_watermark_back: bool,
-    /// A producer was told that a value is safe that nobody with enough of an ISR has committed.
+    /// A producer got an acknowledgement for a value that no leader with a large enough ISR has committed.
     pub(super) promised_too_soon: bool,
 }
 
@@ -33,12 +33,12 @@ impl Marked for State {
     }
 }
 
-/// The safety claims of the model.
+/// Returns the model's safety properties.
 pub(super) fn of_model(isr: &Isr) -> Vec<Held<Isr>> {
     claims::of_model(isr, PROMISED_TOO_SOON)
 }
 
-/// Which of the model's claims do not hold of a picture, and what else went wrong.
+/// Returns a bitmask of the model's properties that `picture` violates, combined with `wrongs`.
 pub(super) fn broken(isr: &Isr, claims: &[Held<Isr>], picture: &isr::State, wrongs: Wrongs) -> u16 {
     claims::broken(isr, claims, picture)
         | u16::from(wrongs.strays) << STRAYS
@@ -46,7 +46,7 @@ pub(super) fn broken(isr: &Isr, claims: &[Held<Isr>], picture: &isr::State, wron
         | u16::from(wrongs.promised_too_soon) << PROMISED_TOO_SOON
 }
 
-/// Everything that is claimed.
+/// Returns all properties.
 pub(super) fn claims(model: &[Held<Isr>], bounds: &Bounds) -> Vec<Claim<PartitionCores>> {
     let mut claims = claims::of_cores(model);
     claims.push(Claim::always(
@@ -72,7 +72,8 @@ pub(super) fn claims(model: &[Held<Isr>], bounds: &Bounds) -> Vec<Claim<Partitio
     claims
 }
 
-/// What must happen somewhere lest the claims hold of nothing, as far as the bounds leave room for it.
+/// Returns the witnesses that show the properties do not hold vacuously, limited to those reachable within
+/// the bounds.
 fn witnesses(bounds: &Bounds) -> Vec<Claim<PartitionCores>> {
     let mut witnesses = Vec::new();
     if bounds.changes > 0 {

@@ -1,10 +1,11 @@
-//! The real controller, one decision at a time.
+//! Runs the real controller one decision at a time.
 //!
-//! A controller counts broker epochs by offsets of its log and knows sessions by time, so that no two of its states would
-//! ever be the same. What it decides by, though, is its image. So a [`Register`] keeps what the image says of this partition and its
-//! brokers. For each decision an image is made of it, and a controller that has just been elected takes over with that image, is told
-//! one thing, has its records committed at once, and leaves an image of which the next register is read. Broker epochs are
-//! counted from 1 in a register; a controller only asks whether two of them are equal.
+//! A controller uses log offsets as broker epochs and tracks sessions by time, so no two of its states would
+//! ever be equal. Its decisions depend only on its image, though. A [`Register`] therefore holds the part of
+//! the image that covers this partition and its brokers. For each decision, a newly elected controller starts
+//! with an image built from the register, handles one request and has its records committed immediately. The
+//! next register is read from the resulting image. A register numbers broker epochs from 1, which is safe
+//! because the controller only compares them for equality.
 
 use std::collections::BTreeMap;
 
@@ -22,50 +23,50 @@ use super::replica::{NOW, id_of};
 const TOPIC: Uuid = Uuid(0x7001);
 /// KIP-966's feature.
 const ELIGIBLE_LEADER_REPLICAS: &str = "eligible.leader.replicas.version";
-/// Where a controller's epoch begins: above all broker epochs of a register.
+/// Start offset of a controller's epoch. It is above every broker epoch in a register.
 const START: Offset = 1000;
 
-/// What the controllers have decided so far, of one partition and its brokers.
+/// The controllers' decisions so far about one partition and its brokers.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub(crate) struct Register {
     pub(crate) partition: PartitionState,
-    /// By index.
+    /// Brokers by index.
     pub(crate) brokers: Vec<Standing>,
-    /// The partition epoch at which its leader epoch began.
+    /// The partition epoch at which the current leader epoch began.
     pub(crate) since: i32,
 }
 
-/// How a broker stands.
+/// A broker's registration state.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub(crate) struct Standing {
-    /// Its broker epoch, from 1.
+    /// The broker epoch, starting at 1.
     pub(crate) epoch: u8,
-    /// It is fenced.
+    /// Whether the broker is fenced.
     pub(crate) fenced: bool,
 }
 
-/// What a controller is told.
+/// An input to the controller.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Request<'a> {
-    /// The session of the broker with this index has ended.
+    /// The session of the broker with this index has expired.
     Expire(u8),
     /// A heartbeat.
     Heartbeat(u8),
     /// A broker registers.
     Register {
-        /// Its index.
+        /// The broker's index.
         broker: u8,
         /// Whether it was shut down cleanly.
         clean: bool,
     },
-    /// The preferred replica shall lead.
+    /// Elect the preferred replica.
     Prefer,
-    /// A leader asks for another ISR.
+    /// A leader requests an ISR change.
     Alter(&'a AlterPartition),
 }
 
 impl Request<'_> {
-    /// A small number of its own, above 0; `None` for what a message says.
+    /// Returns a small, unique, non-zero id for the request, or `None` if it comes from a message.
     pub(crate) fn number(self) -> Option<u64> {
         Some(match self {
             Self::Prefer => 1,
@@ -77,17 +78,17 @@ impl Request<'_> {
     }
 }
 
-/// What came of it.
+/// The outcome of a decision.
 #[derive(Debug)]
 pub(crate) struct Decided {
     pub(crate) register: Register,
-    /// To a leader that asked.
+    /// The response to a leader's AlterPartition request.
     pub(crate) altered: Option<AlterPartitionResult>,
-    /// Whether a request that can be refused was not.
+    /// Whether the request was accepted, for requests that can be rejected.
     pub(crate) accepted: bool,
 }
 
-/// What every controller of a search has in common.
+/// Settings shared by every controller in a search.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Office {
     pub(crate) replicas: u8,
@@ -96,7 +97,7 @@ pub(crate) struct Office {
 }
 
 impl Office {
-    /// As the model begins: the first replica leads, all are in the ISR.
+    /// Returns the model's initial state: the first replica leads and all replicas are in the ISR.
     pub(crate) fn first(&self) -> Register {
         let all: Vec<_> = (0..self.replicas).map(id_of).collect();
         Register {
@@ -115,7 +116,7 @@ impl Office {
         }
     }
 
-    /// What a controller that takes over with this register decides.
+    /// Starts a controller from `register` and returns its decision on `request`.
     pub(crate) fn decide(&self, register: &Register, request: Request<'_>) -> Decided {
         let image = image(register);
         let mut controller = Controller::open(self.config(), self.rules, image, START, Dice::new(0), NOW);
@@ -182,7 +183,7 @@ impl Office {
     }
 }
 
-/// The image that says what a register says.
+/// Builds the image that corresponds to `register`.
 fn image(register: &Register) -> Image {
     let mut image = Image::default();
     let mut apply = |record: MetadataRecord| {
@@ -228,7 +229,7 @@ fn image(register: &Register) -> Image {
     image
 }
 
-/// What a process says as it registers.
+/// Builds a broker's registration request.
 fn registration(broker: u8, previous: u8, clean: bool) -> RegisterBroker {
     let features = [
         (MetadataVersion::FEATURE, (MetadataVersion::LOWEST.0, MetadataVersion::HIGHEST.0)),
@@ -254,11 +255,11 @@ fn directory(broker: u8) -> Uuid {
     Uuid(0x2_0000 + u128::from(broker))
 }
 
-/// Commits what was decided, at once; the answer.
+/// Immediately commits the controller's records and returns its response.
 fn commit(controller: &mut Controller) -> Option<ControllerResponse> {
     let mut end = START + 1;
     let mut answer = None;
-    // What changes nothing is answered once the start of the epoch is committed.
+    // A request that changes nothing is answered once the start of the epoch is committed.
     controller.committed(NOW, end);
     while let Some(effect) = controller.poll() {
         match effect {
@@ -274,7 +275,7 @@ fn commit(controller: &mut Controller) -> Option<ControllerResponse> {
     answer
 }
 
-/// What an image says, with broker epochs counted on from those of `before`.
+/// Reads a register from `image`, continuing the broker epoch numbering of `before`.
 fn read(image: &Image, before: &Register) -> Register {
     let partition = sorted(image.partition(TOPIC, 0).expect("nobody deletes it").clone());
     let standing = |(index, before): (u8, &Standing)| {
@@ -287,7 +288,7 @@ fn read(image: &Image, before: &Register) -> Register {
     Register { partition, brokers: (0..).zip(&before.brokers).map(standing).collect(), since }
 }
 
-/// The order of an ISR says nothing.
+/// Sorts the ISR, whose order is irrelevant.
 fn sorted(mut partition: PartitionState) -> PartitionState {
     partition.isr.sort_unstable();
     partition

@@ -1,41 +1,46 @@
-//! The map from the cores to the model [`isr`]: what they look like in it, and which steps of it theirs are.
+//! The refinement mapping from the cores to the [`isr`] model, for both states and steps.
 //!
-//! **The picture.** [`PartitionCores::picture`] says what a state looks like in the model: of each replica its log, high watermark, epoch, role
-//! and whether it runs, of a leader also committed and proposed ISR, partition epoch, epoch start, and what it knows of its followers; of the
-//! controller all that the model's register holds; and the history. Messages are not in it: one comes in when it arrives, and had to be one
-//! of the model's when it was sent. Both are compared whole, nothing is left out.
+//! **States.** [`PartitionCores::picture`] maps a state to a model state, its picture. This covers each
+//! replica's log, high watermark, epoch, role and whether it is running; a leader's committed and proposed
+//! ISR, partition epoch, epoch start and view of its followers; everything in the model's controller
+//! register; and the history variables. Messages are not mapped. Each is injected when it arrives, and was
+//! checked against the model's message when it was sent. States and messages are both compared in full.
 //!
-//! Kafka's controller begins a leader epoch when a partition loses its leader, the model's only when it gets one. So the model counts those in
-//! which somebody leads.
+//! Kafka's controller starts a new leader epoch when a partition loses its leader, but the model's does so
+//! only when it gains one. The model therefore counts only epochs that have a leader.
 //!
-//! **The walk.** For each step of the cores, [`PartitionCores::refines`] takes steps of the model, by its own `next_state`, from the picture
-//! before, and has to arrive at the picture after. The model is the literal one, without its reductions on loss and learning. Which steps:
+//! **Steps.** For each step of the cores, [`PartitionCores::refines`] starts from the picture of the old
+//! state, takes model steps with the model's own `next_state`, and must reach the picture of the new state.
+//! It uses the literal model, without the reductions for loss and learning. Steps map as follows:
 //!
 //! | the cores | the model |
 //! |---|---|
-//! | a producer's record | produce |
-//! | a fetch leaves | fetch, whose message must be the same; nothing has happened but that |
-//! | a fetch arrives and is served | handle-fetch, whose answer must be the same; then expand, if the leader proposes |
-//! | an answer arrives and changes its receiver | handle-response |
-//! | a member has been behind for too long | shrink |
-//! | AlterPartition arrives | handle-alter if the controller takes it, and if it finds a member that is not eligible, which uses up a partition epoch in both |
-//! | its answer arrives: the new state; a member is not eligible | learn; handle-refusal |
-//! | metadata are learned | learn |
-//! | a session ends | fence, with whom the controller elects; unfence and elect, if the broker is heard of in the same step |
-//! | a heartbeat | unfence; elect, if nobody leads and it may |
-//! | the preferred replica is to lead | elect |
-//! | a broker stops, starts | shut-down, crash; restart, and elect as above |
-//! | anything else, and what changes nothing | none |
+//! | a record is produced | produce |
+//! | a fetch is sent | fetch, which must send the same message and change nothing else |
+//! | a fetch arrives and is served | handle-fetch, which must send the same response; then expand, if the leader proposes |
+//! | a response arrives and changes its receiver | handle-response |
+//! | a member lags for too long | shrink |
+//! | AlterPartition arrives | handle-alter, if the controller accepts it or finds an ineligible member, which uses up a partition epoch in both |
+//! | its response arrives with the new state; with an ineligible member | learn; handle-refusal |
+//! | a broker learns metadata | learn |
+//! | a session expires | fence, with the successor the controller elects; then unfence and elect, if the broker heartbeats in the same step |
+//! | a heartbeat | unfence; then elect, if there is no leader and the broker is eligible |
+//! | a preferred leader election | elect |
+//! | a broker stops; starts | shut-down or crash; restart, then elect as above |
+//! | anything else, and steps that change nothing | none |
 //!
-//! **Where the relation is wider than the model.** So it is this that is shown, and no more:
-//! - A broker may learn that nobody leads. In the model it learns nothing then, and leads or follows on; here it is one that has learned
-//!   nothing since its start.
-//! - The answer to AlterPartition may be older than the newest metadata. In the model a broker learns the newest; here learn is taken
-//!   with the controller as the answer has it.
-//! - A leader may propose what the controller would refuse since the partition has changed; the model leaves that out. Here it proposes as if
-//!   its metadata were the newest. A proposal may be lost, and made again: the model's waits.
-//! - An answer that says why there are no records, and refusals of AlterPartition other than for eligibility, say nothing in the model.
-//! - A fetch may leave that teaches nobody anything, and messages may be any number: the walk begins with what it needs.
+//! **Where the mapping allows more than the model.** Refinement is shown only up to these differences:
+//! - A broker may learn that there is no leader. In the model it learns nothing and keeps leading or
+//!   following. Here it maps to a broker that has learned nothing since it started.
+//! - An AlterPartition response may be older than the latest metadata. In the model a broker always learns
+//!   the latest. Here the learn step uses the controller state in the response.
+//! - A leader may make a proposal that the controller would reject because the partition has changed, which
+//!   the model omits. Here it proposes as if its metadata were the latest. A proposal may also be lost and
+//!   retried, while in the model it just waits.
+//! - Fetch error responses, and AlterPartition rejections for reasons other than eligibility, have no effect
+//!   in the model.
+//! - A fetch may be sent even if nobody learns anything from it, and any number of messages may be in flight.
+//!   The model steps start with just the message they need.
 
 use highwater_core::Epoch;
 use highwater_core::partition::{
@@ -56,7 +61,7 @@ use super::state::{LED_BY_NOBODY, LED_BY_SOMEBODY, State};
 use super::step::{Action, Course};
 use super::{Bounds, PartitionCores};
 
-/// The model, with bounds that are never the reason for a refusal.
+/// Builds the model with bounds large enough never to disable a step.
 pub(super) fn isr(bounds: &Bounds) -> Isr {
     let bounds = isr::Bounds {
         nodes: bounds.replicas,
@@ -73,21 +78,21 @@ pub(super) fn isr(bounds: &Bounds) -> Isr {
     Isr::new(bounds, Rules::default()).literally()
 }
 
-/// What the members of an ISR look like in the model.
+/// Converts ISR members to the model's bitmask.
 fn mask(members: impl IntoIterator<Item = highwater_core::NodeId>) -> u8 {
     members.into_iter().fold(0, |mask, member| mask | 1 << index_of(member))
 }
 
-/// A broker epoch that somebody states, or does not.
+/// Converts a broker epoch for the model, or returns 0 if none was given.
 fn stated(epoch: i64) -> u8 {
     u8::try_from(epoch).unwrap_or(0)
 }
 
-/// Why a step is none of the model's.
+/// The reason a step matches no model step.
 pub(super) type Refusal = &'static str;
 
 impl State {
-    /// A record with its epoch as the model counts it.
+    /// Converts a record's epoch to the model's numbering.
     fn record(&self, record: u8) -> u8 {
         if record == 0 { 0 } else { self.epoch(epoch_of(record).into()) << 4 | record & 0xf }
     }
@@ -96,7 +101,7 @@ impl State {
         log.map(|record| self.record(record))
     }
 
-    /// What a replica looks like in the model.
+    /// Maps a replica to a model node.
     fn node(&self, replica: &Replica) -> Node {
         let mut node: Node = bytemuck::Zeroable::zeroed();
         node.log = self.log(&replica.log);
@@ -105,7 +110,7 @@ impl State {
         let Some(core) = &replica.core else { return node };
         node.status |= UP;
         match core.role() {
-            // Of a partition that nobody leads a broker knows nothing in the model.
+            // In the model, a broker knows nothing about a leaderless partition.
             Role::Unassigned | Role::Leaderless => {}
             Role::Follower { .. } => node.epoch = self.epoch(core.leader_epoch()),
             Role::Leader => self.leading(core, &mut node),
@@ -128,7 +133,7 @@ impl State {
         }
     }
 
-    /// What a partition looks like in the model's register of the controller, the rest of which is `known`.
+    /// Maps a partition into the model's controller register, taking the other fields from `known`.
     fn partition(&self, known: Controller, partition: &PartitionState) -> Controller {
         Controller {
             epoch: self.epoch(partition.leader_epoch),
@@ -140,7 +145,7 @@ impl State {
         }
     }
 
-    /// What a register looks like in the model; `nodes` tell which epochs somebody remembers.
+    /// Maps a register to the model's controller. `nodes` determines which epochs are still remembered.
     fn controller(&self, register: &Register, nodes: &[Node]) -> Controller {
         let mut known: Controller = bytemuck::Zeroable::zeroed();
         for (index, broker) in register.brokers.iter().enumerate() {
@@ -201,14 +206,14 @@ impl State {
         message
     }
 
-    /// A leader epoch as the model counts it, where the model has it.
+    /// Whether the epoch had a leader, and so exists in the model.
     fn is_led(&self, epoch: Epoch) -> bool {
         usize::try_from(epoch).is_ok_and(|epoch| self.leaders[epoch] != LED_BY_NOBODY)
     }
 }
 
 impl PartitionCores {
-    /// What a state looks like in the model: no messages, which come in as they are needed.
+    /// Maps a state to a model state. Messages are omitted and injected when needed.
     pub(super) fn picture(&self, state: &State) -> isr::State {
         let mut picture: isr::State = bytemuck::Zeroable::zeroed();
         for replica in self.all(state) {
@@ -223,7 +228,7 @@ impl PartitionCores {
         picture
     }
 
-    /// Whether a step of the cores is one of the model's, a short fixed row of them, or none.
+    /// Checks that a step of the cores maps to one model step, a short fixed sequence of them, or none.
     pub(super) fn refines(
         &self,
         before: &State,
@@ -268,7 +273,7 @@ impl PartitionCores {
         walk.reached(after)
     }
 
-    /// What the arrival of a message does to its receiver.
+    /// Replays the effect of a message's arrival on its receiver.
     fn arrives(
         &self,
         walk: &mut Walk<'_>,
@@ -310,15 +315,15 @@ impl PartitionCores {
     }
 }
 
-/// A walk through the model along a step of the cores.
+/// The path through the model for one step of the cores.
 struct Walk<'a> {
     isr: &'a Isr,
-    /// The state of the cores after the step, which knows how the model counts epochs.
+    /// The cores' state after the step, used to convert epochs to the model's numbering.
     state: &'a State,
     at: isr::State,
-    /// What the model's leader answered to the fetch that arrived.
+    /// The model leader's response to the fetch that arrived.
     answer: Option<ModelMessage>,
-    /// What the model's leader asked the controller for.
+    /// The model leader's request to the controller.
     proposed: Option<ModelMessage>,
 }
 
@@ -327,7 +332,7 @@ impl Walk<'_> {
         &self.at.nodes[usize::from(index)]
     }
 
-    /// One step of the model, which must be enabled.
+    /// Takes a model step, which must be enabled.
     fn take(&mut self, action: ModelAction, otherwise: Refusal) -> Result<(), Refusal> {
         let mut enabled = Vec::new();
         self.isr.actions(&self.at, &mut enabled);
@@ -338,14 +343,15 @@ impl Walk<'_> {
         Ok(())
     }
 
-    /// One step of the model, of which all that its guard asks is known to hold, or is no more than thrift.
+    /// Takes a model step without checking its guard. Each guard condition is known to hold or is only a
+    /// reduction.
     fn force(&mut self, action: ModelAction) {
         if let Some(next) = self.isr.next_state(&self.at, action) {
             self.at = next;
         }
     }
 
-    /// Lets a message of the model arrive that was sent before.
+    /// Delivers a previously sent message in the model.
     fn inject(
         &mut self,
         message: ModelMessage,
@@ -357,14 +363,14 @@ impl Walk<'_> {
         self.take(action(0), otherwise)
     }
 
-    /// The one message in flight, which is taken out.
+    /// Removes and returns the only message in flight.
     fn sent(&mut self) -> Option<ModelMessage> {
         let sent = self.at.messages[0];
         self.at.messages = bytemuck::Zeroable::zeroed();
         (sent.kind() != isr::state::EMPTY).then_some(sent)
     }
 
-    /// What happens at a replica without a message.
+    /// Replays a local event at a replica.
     fn happen(&mut self, index: u8, event: Event, after: &Node) -> Result<(), Refusal> {
         match event {
             Event::Produce(_) => self.take(
@@ -385,10 +391,10 @@ impl Walk<'_> {
         }
     }
 
-    /// A broker learns what the controller has decided, or had.
+    /// Replays a broker learning a current or earlier controller decision.
     fn learn(&mut self, index: u8, partition: &PartitionState, after: &Node) -> Result<(), Refusal> {
         if self.node(index) == after {
-            // It is told of brokers, or of what it knows.
+            // The update is only about brokers, or repeats what the broker already knows.
             return Ok(());
         }
         if !self.state.is_led(partition.leader_epoch) {
@@ -406,7 +412,7 @@ impl Walk<'_> {
         Ok(())
     }
 
-    /// Who led an epoch that nobody believes in any more is forgotten, as after each step of the model.
+    /// Forgets the leaders of epochs that no node is in any more, as the model does after each step.
     fn forget_leaders(&mut self) {
         for epoch in 1..self.at.controller.epoch {
             if self.at.nodes.iter().all(|node| node.epoch != epoch) {
@@ -426,7 +432,8 @@ impl Walk<'_> {
         Ok(())
     }
 
-    /// A leader may ask for another ISR, by what it knows; the controller may know better.
+    /// Replays an ISR proposal, if any. It is based on the leader's view, which may be behind the
+    /// controller's.
     fn propose(&mut self, leader: u8, after: &Node) -> Result<(), Refusal> {
         let node = *self.node(leader);
         if after.pending() == node.pending() || after.pending() == 0 {
@@ -451,7 +458,7 @@ impl Walk<'_> {
         Ok(())
     }
 
-    /// The controller has decided something, and its register is `after`.
+    /// Replays a controller decision that leaves its register as `after`.
     fn decide(&mut self, request: Request<'_>, after: Controller) -> Result<(), Refusal> {
         match request {
             Request::Expire(node) => {
@@ -464,7 +471,7 @@ impl Walk<'_> {
             Request::Heartbeat(node) if self.at.controller.fenced & !after.fenced & 1 << node != 0 => {
                 self.take(ModelAction::Unfence { node }, "a broker that is not running is unfenced")?;
             }
-            // Registration is part of the start.
+            // Registration is part of the restart step.
             Request::Heartbeat(_) | Request::Alter(_) | Request::Register { .. } | Request::Prefer => {}
         }
         if after.epoch > self.at.controller.epoch {
@@ -473,7 +480,8 @@ impl Walk<'_> {
         Ok(())
     }
 
-    /// The controller has decided on a proposal; its register is `after`, and what it answers may be an error.
+    /// Replays the controller's decision on a proposal. `after` is the new register, and `error` the
+    /// rejection, if any.
     fn altered(
         &mut self,
         asked: &AlterPartition,
@@ -507,7 +515,7 @@ impl Walk<'_> {
         }
     }
 
-    /// A leader hears that a member that it proposed is not eligible.
+    /// Replays a leader learning that a member it proposed is ineligible.
     fn hear_refusal(&mut self, leader: u8, asked: &AlterPartition) -> Result<(), Refusal> {
         let refusal = self.state.alter(REFUSED, asked);
         let node = self.node(leader);
@@ -523,7 +531,7 @@ impl Walk<'_> {
         )
     }
 
-    /// What a replica says.
+    /// Checks a message sent by a replica against the model.
     fn say(&mut self, index: u8, message: &Message, after: &Node) -> Result<(), Refusal> {
         match &message.body {
             Body::Fetch { broker_epoch, fetch } => {
@@ -561,7 +569,7 @@ impl Walk<'_> {
         }
     }
 
-    /// Whether the walk has led to `after`.
+    /// Checks that the model steps ended in `after`.
     fn reached(&self, after: &isr::State) -> Result<(), Refusal> {
         for (at, is) in self.at.nodes.iter().zip(&after.nodes) {
             if (at.status, at.epoch) != (is.status, is.epoch) {

@@ -1,4 +1,4 @@
-//! What is on its way between replicas and controller.
+//! Messages between the replicas and the controller.
 
 use std::fmt;
 
@@ -11,7 +11,7 @@ use highwater_model::isr::state::{epoch_of, value_of};
 /// The index that stands for the controller.
 pub(crate) const CONTROLLER: u8 = highwater_model::isr::state::NOBODY;
 
-/// A message. Replicas are indices, 0 and up.
+/// A message. Replicas are identified by zero-based index.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub(crate) struct Message {
     pub(crate) from: u8,
@@ -20,56 +20,56 @@ pub(crate) struct Message {
     pub(crate) body: Body,
 }
 
-/// What a message says.
+/// A message's content.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub(crate) enum Body {
-    /// A follower asks.
+    /// A follower's fetch request.
     Fetch {
-        /// The broker epoch of who asks.
+        /// The sender's broker epoch.
         broker_epoch: u8,
-        /// What.
+        /// The request.
         fetch: PartitionFetch,
     },
-    /// The answer, on the connection of the process that asked.
+    /// A fetch response, sent on the connection of the process that made the request.
     Fetched {
-        /// What was asked.
+        /// The request.
         asked: PartitionFetch,
-        /// The answer.
+        /// The response.
         answer: PartitionFetched,
-        /// The record that came with it; 0 for none.
+        /// The record in the response, or 0 for none.
         record: u8,
     },
-    /// A leader asks for another ISR.
+    /// A leader's request to change the ISR.
     Alter(AlterPartition),
-    /// What came of it.
+    /// The response to an ISR change request.
     Altered {
-        /// What was asked.
+        /// The request.
         asked: AlterPartition,
-        /// The answer.
+        /// The response.
         result: AlterPartitionResult,
     },
 }
 
 impl Message {
-    /// Whether it is a fetch or the answer to one, which take room.
+    /// Whether this is a fetch request or response. Only those count against the message bound.
     pub(crate) fn takes_room(&self) -> bool {
         matches!(self.body, Body::Fetch { .. } | Body::Fetched { .. })
     }
 }
 
-/// `x@2`: value and leader epoch.
+/// Formats a record as value and leader epoch: `x@2`.
 pub(crate) fn record_name(record: u8) -> String {
     let value = ["x", "y", "z", "w"][usize::from(value_of(record))];
     format!("{value}@{}", epoch_of(record))
 }
 
-/// `{n1,n2}`.
+/// Formats a set as `{n1,n2}`.
 pub(crate) fn set_name(members: &[NodeId]) -> String {
     let names: Vec<String> = members.iter().map(NodeId::to_string).collect();
     format!("{{{}}}", names.join(","))
 }
 
-/// A partition as metadata tell it.
+/// Formats a partition's metadata.
 pub(crate) fn partition_name(state: &PartitionState) -> String {
     let leader = state.leader.map_or("nobody".to_owned(), |leader| leader.to_string());
     let mut name = format!(
@@ -125,7 +125,7 @@ impl fmt::Display for Message {
     }
 }
 
-/// `@2` after an offset: the epoch of the record before it.
+/// Formats the epoch of the record before an offset, as a suffix such as `@2`.
 struct At(Epoch);
 
 impl fmt::Display for At {

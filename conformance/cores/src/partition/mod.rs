@@ -1,60 +1,74 @@
-//! Partition cores under the checker: the replicas of one partition, their logs, their controller and the network, as one model.
+//! Model-checks the partition cores. The replicas of one partition, their logs, their controller and the
+//! network form one model.
 //!
-//! What runs here are the partition core and the controller as they ship. A driver of a few lines carries out what a partition core wants
-//! (`replica.rs`) and keeps its log. The search decides when messages arrive, metadata are learned, sessions end, brokers stop. Every step is
-//! held to the model [`isr`](highwater_model::isr): it has to be a step of it, a short fixed row of steps, or none (`map.rs`); and
-//! what the model claims of itself is asked of the cores' picture in it, whether or not the steps were the model's.
+//! This runs the production partition core and controller. A small driver (`replica.rs`) applies a partition
+//! core's effects and holds its log. The search decides when messages arrive, metadata is learned, sessions
+//! expire and brokers stop. Every step must refine the [`isr`](highwater_model::isr) model by mapping to one
+//! model step, a short fixed sequence of them, or none (`map.rs`). The model's own properties are checked on
+//! the mapped state, whether or not the steps refine it.
 //!
 //! # The controller
-//! It is the real one, one decision at a time (`controller.rs`). Its state would never repeat: broker epochs are offsets of
-//! its log, sessions end by time. So between decisions there is only what its image says of this partition and its brokers, with broker epochs
-//! counted from 1. For each decision a controller is opened with such an image, elected, told one thing (a session ended, a registration, a
-//! heartbeat, AlterPartition, ElectLeaders), and its records are committed at once. This shows its decisions. It does **not** show
-//! what a controller adds to them: records that are decided and not yet committed, what is taken back when it loses its leadership, answers that
-//! wait, sessions by time, several partitions, controlled shutdown, unclean elections.
+//! The real controller runs one decision at a time (`controller.rs`). Its full state would never repeat,
+//! because broker epochs are log offsets and sessions expire by time. Between decisions, only the part of its
+//! image that covers this partition and its brokers is kept, with broker epochs numbered from 1. For each
+//! decision a controller is opened on that image, elected and given one input (a session expiry, a
+//! registration, a heartbeat, AlterPartition or ElectLeaders), and its records are committed immediately.
+//! This checks its decisions. It does **not** check the rest of the controller: uncommitted records, rollback
+//! on loss of leadership, deferred responses, timed sessions, multiple partitions, controlled shutdown or
+//! unclean elections.
 //!
-//! # How cores become states
-//! - A replica is kept once, under the hash of what it is, and so are messages and what the controller has decided. A state is a handful of such
-//!   hashes. What something does to a replica or to the controller is worked out once and remembered.
-//! - Time stands still: `now` is 0, the wait for a replica that is about to join is off, lag and retries happen when the search says so.
-//! - Replicas are not interchangeable, since the controller prefers those that stand first: there is no symmetry.
+//! # State representation
+//! - Replicas, messages and controller decisions are interned by content hash, and a state is a handful of
+//!   these hashes. The effect of each input on a replica or the controller is computed once and memoized.
+//! - Time is frozen. `now` is 0, waiting for a replica that is about to join is disabled, and the search
+//!   triggers lag and retries.
+//! - There is no symmetry reduction. Replicas are not interchangeable, because the controller prefers those
+//!   listed first.
 //!
-//! # What can happen
-//! - **Messages**: fetches and answers are in flight, a few at a time, arrive in any order, late or never. A follower asks once at a time in
-//!   each leader epoch and incarnation; so what arrives late is of an older one. AlterPartition and what came of it are in flight as
-//!   well; their loss, which the leader is told of, is bounded. A copy of an AlterPartition that was refused for a member may come
-//!   late, as long as it is not refused for ever. Answers bring one record each.
-//! - **Metadata**: a broker learns what is newest, when it likes; a leader also what an answer to AlterPartition says, newest or not.
-//! - **Brokers** shut down cleanly, or crash and keep any prefix of their log (with fewer than `min.insync.replicas` such at a time); they
-//!   come back by registering, once they were fenced. The controller fences anybody at any time, and is asked to let the preferred replica
-//!   lead. A producer with `acks=all` that is refused for a small ISR is followed by one with `acks=1`.
-//! - **Flushes** are done at once: nothing rests on them.
+//! # Possible events
+//! - **Messages.** A few fetch requests and responses can be in flight at once, and arrive in any order, late
+//!   or never. A follower has one outstanding fetch per leader epoch and incarnation, so a late message
+//!   belongs to an older one. AlterPartition requests and responses are also in flight. A bounded number of
+//!   them are lost, and the leader is notified. A duplicate of an AlterPartition that was rejected because of
+//!   a member may arrive late, unless it would be rejected forever. Each fetch response carries one record.
+//! - **Metadata.** A broker learns the latest metadata at any time. A leader also learns from AlterPartition
+//!   responses, which may be stale.
+//! - **Brokers** shut down cleanly, or crash and keep any prefix of their log (fewer than
+//!   `min.insync.replicas` of them at a time). Once fenced, they come back by registering. The controller may
+//!   fence any broker at any time, and receives requests to elect the preferred replica. A write with
+//!   `acks=all` that is rejected because the ISR is too small is followed by one with `acks=1`.
+//! - **Flushes** complete immediately, since nothing depends on them.
 //!
 //! # Thrift
-//! What [`Bounds::thrift`] leaves out, others stand for. As with the model's own reductions this is argued, and tested only as far as small
-//! bounds go without it.
-//! - A fetch is sent only if its arrival or the answer would change something at that moment.
-//! - A proposal that the controller refuses because the partition has changed is dropped: its leader waits for metadata either way.
-//! - Who follows is told no ISR, which it does not look at, and of a leader epoch only once.
-//! - A leader is told of brokers together with its partition, and else only if one of them may join now: to hear late that one must not is as
-//!   good as not to hear it.
-//! - A follower whose leader leads no more learns at once whom to follow, as in the model.
-//! - A broker that is fenced while it runs is heard of in the same step (`unfence=0`).
+//! [`Bounds::thrift`] skips behaviours that are covered by others. As with the model's own reductions, this
+//! rests on argument and is tested only at bounds small enough to search without it.
+//! - A fetch is sent only if the request or its response would change something right now.
+//! - A proposal that the controller rejects because the partition has changed is dropped. Its leader waits
+//!   for metadata either way.
+//! - Followers are not sent the ISR, which they do not read, and learn of each leader epoch only once.
+//! - A leader gets broker updates along with partition updates, and otherwise only if a broker has become
+//!   able to join. Learning late that a broker must not join is equivalent to never learning it.
+//! - A follower whose leader has stepped down learns the new leader immediately, as in the model.
+//! - A broker that is fenced while running heartbeats in the same step (`unfence=0`).
 //!
-//! Without thrift, messages that can never make a difference again are still dropped, by the model's rules.
+//! Even without `thrift`, messages that can no longer have any effect are dropped, following the model's
+//! rules.
 //!
-//! # How far it goes
-//! [`Bounds::DEFAULT`] are 7,354,167 states, 45 deep; with a third leader epoch and a lost proposal, without crashes
-//! (`epochs=3 crashes=0 losses=1`), 2,363,886, 41 deep. Both hold. Smaller ones are in `tests.rs`.
+//! # Coverage
+//! [`Bounds::DEFAULT`] gives 7,354,167 states at depth 45. With a third leader epoch, a lost proposal and no
+//! crashes (`epochs=3 crashes=0 losses=1`) there are 2,363,886 at depth 41. All properties hold in both.
+//! Smaller bounds are in `tests.rs`.
 //!
-//! # What it found
-//! - No step of the correct cores that the model does not have, but for those that `map.rs` lists.
-//! - Flaws of the partition core and of the controller's decisions break the map, and the same claims as in the model (`tests.rs`).
-//!   Some take a longer way than there: the controller chooses the first replica that may lead, the model any.
+//! # Findings
+//! - Every step of the correct cores exists in the model, apart from the exceptions listed in `map.rs`.
+//! - Flaws in the partition core and in the controller's decisions break refinement, and violate the same
+//!   properties as in the model (`tests.rs`). Some need a longer trace here, because the controller picks the
+//!   first eligible replica while the model picks any.
 //!
-//! # What is not modelled
-//! Unclean elections and recovery (KIP-704); metadata between what a broker knows and the newest; reassignment; retention and log starts;
-//! fetches that wait; consumers that fetch (what they may read is the high watermark); answers of several records; liveness.
+//! # Not modelled
+//! Unclean elections and recovery (KIP-704), metadata versions between a broker's current one and the latest,
+//! reassignment, retention and log start offsets, waiting fetches, consumer fetches (the high watermark
+//! stands for what they may read), responses with multiple records, and liveness.
 
 mod bounds;
 mod claims;
@@ -98,14 +112,16 @@ pub struct PartitionCores {
     messages: Interner<Message>,
     reactions: Memo<Reaction>,
     decisions: Memo<Decision>,
-    /// Whether leaders refuse fetches of another epoch, and whether followers ignore answers of another.
+    /// Whether leaders reject fetches from another epoch, and whether followers ignore responses from another
+    /// epoch.
     fences: (bool, bool),
-    /// Whether a follower whose leader leads no more learns at once who does.
+    /// Whether a follower immediately learns the new leader when its own steps down.
     follows_at_once: bool,
 }
 
 impl PartitionCores {
-    /// The cores of these rules, within bounds that [`NamedBounds::admit`](super::bounds::NamedBounds::admit) admits.
+    /// Creates cores with these rules. `bounds` must pass
+    /// [`NamedBounds::admit`](super::bounds::NamedBounds::admit).
     pub fn new(bounds: Bounds, rules: Rules, controller_rules: ControllerRules) -> Self {
         let isr = map::isr(&bounds);
         Self {
@@ -124,7 +140,8 @@ impl PartitionCores {
         }
     }
 
-    /// How many different replicas, messages, steps of a core, states of the controller and decisions were met so far.
+    /// Returns the number of distinct replicas, messages, core steps, controller states and decisions seen so
+    /// far.
     pub fn met(&self) -> [usize; 5] {
         [
             self.replicas.len(),
@@ -194,7 +211,7 @@ impl Spec for PartitionCores {
     }
 
     fn may_end(&self, state: &State) -> bool {
-        // Where a leader is gone and the bounds leave no way to replace it.
+        // A run may end when the leader is gone and the bounds do not allow replacing it.
         let partition = &self.register(state).partition;
         partition.partition_epoch >= i32::from(self.bounds.changes)
             || state.epoch(partition.leader_epoch) >= self.bounds.epochs

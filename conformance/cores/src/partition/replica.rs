@@ -21,8 +21,8 @@ pub(crate) type Log = [u8; RECORDS_MAX];
 
 /// A replica.
 ///
-/// - `core` is there while its broker runs; then `checkpoint` is 0 and `clean` is not set.
-/// - `core.log()` has the shape of `log`.
+/// - `core` is present while the broker is running, in which case `checkpoint` is 0 and `clean` is false.
+/// - `core.log()` has the same shape as `log`.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub(crate) struct Replica {
     pub(crate) index: u8,
@@ -38,14 +38,14 @@ pub(crate) struct Replica {
     pub(crate) told: Vec<Standing>,
 }
 
-/// What can happen to a replica, apart from messages and metadata.
+/// A replica's local events, which exclude messages and metadata.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub enum Event {
-    /// A producer's record of this value arrives.
+    /// A producer sends a record with this value.
     Produce(u8),
-    /// A follower asks for records.
+    /// A follower sends a fetch.
     Fetch,
-    /// The member of the ISR with this index has been behind for too long.
+    /// The ISR member with this index has lagged for too long.
     Lag(u8),
     /// A proposal with an unknown outcome is retried.
     Retry,
@@ -60,7 +60,7 @@ pub enum Event {
     Start,
 }
 
-/// What every replica of a search has in common.
+/// Settings shared by every replica in a search.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Group {
     pub(crate) min_isr: u8,
@@ -103,7 +103,7 @@ pub(crate) fn index_of(id: NodeId) -> u8 {
     u8::try_from(id.0 - 1).expect("ids are those of a few replicas")
 }
 
-/// An offset as the model counts it.
+/// Narrows an offset to the model's type.
 pub(crate) fn small(offset: Offset) -> u8 {
     u8::try_from(offset).expect("logs are bounded, and no offset is negative")
 }
@@ -113,7 +113,7 @@ pub(crate) fn len(log: &Log) -> u8 {
     log.iter().take_while(|record| **record != 0).count() as u8
 }
 
-/// The values in a log below an offset, a mask.
+/// Returns a bitmask of the values in `log` below `offset`.
 pub(crate) fn values_below(log: &Log, offset: u8) -> u8 {
     log.iter()
         .take(offset.into())
@@ -121,7 +121,7 @@ pub(crate) fn values_below(log: &Log, offset: u8) -> u8 {
         .fold(0, |mask, record| mask | 1 << value_of(*record))
 }
 
-/// A log without what is at and after `end`.
+/// Returns `log` truncated at `end`.
 pub(crate) fn prefix(log: &Log, end: u8) -> Log {
     let mut kept = *log;
     kept[usize::from(end)..].fill(0);
@@ -129,7 +129,7 @@ pub(crate) fn prefix(log: &Log, end: u8) -> Log {
 }
 
 impl Replica {
-    /// Whether it runs and leads by its metadata.
+    /// Whether the replica is running and is the leader according to its own metadata.
     pub(crate) fn leads(&self) -> bool {
         self.role() == Some(Role::Leader)
     }
@@ -144,7 +144,7 @@ impl Replica {
         self.core.as_ref().map_or(self.checkpoint, |core| small(core.high_watermark()))
     }
 
-    /// The leader epoch that it knows; [`NO_EPOCH`] for none.
+    /// Its current leader epoch, or [`NO_EPOCH`].
     pub(crate) fn epoch(&self) -> Epoch {
         self.core.as_ref().map_or(NO_EPOCH, Partition::leader_epoch)
     }

@@ -1,51 +1,54 @@
-//! The replicas, their controller, what is on its way between them, and the history that claims need, in a few words.
+//! The compact search state: replicas, controller, in-flight messages and the history that the properties
+//! need.
 
 use bytemuck::{Pod, Zeroable};
 use highwater_model::isr::state::NODES_MAX;
 use highwater_model::slots;
 
-/// The most fetches and answers that can be in flight.
+/// Maximum number of fetch requests and responses in flight.
 pub(super) const FETCHES_MAX: usize = 3;
-/// The most messages: a fetch each, and a replica has one proposal at a time.
+/// Maximum number of messages: the fetches, plus one proposal per replica.
 const MESSAGES_MAX: usize = FETCHES_MAX + NODES_MAX;
-/// The most leader epochs, with those in which nobody leads.
+/// Maximum number of leader epochs, including leaderless ones.
 const EPOCHS_MAX: usize = 8;
 
-/// [`State::leaders`]: nobody led.
+/// In [`State::leaders`], an epoch with no leader.
 pub(super) const LED_BY_NOBODY: u8 = 4;
-/// [`State::leaders`]: somebody led, and nobody who would remember is left.
+/// In [`State::leaders`], an epoch whose leader no replica remembers any more.
 pub(super) const LED_BY_SOMEBODY: u8 = 5;
 
-/// The whole partition at one moment. Replicas, controller and messages are names: hashes of what they are.
+/// The state of the whole partition. Replicas, the controller and messages are stored as names (content
+/// hashes).
 ///
-/// - `messages` is sorted, so that the order of sending makes no difference.
-/// - History is of the same kind as the model's, and kept by the search itself: no core knows it.
+/// - `messages` is sorted, so send order does not matter.
+/// - The history variables mirror the model's. The search maintains them, and no core sees them.
 #[derive(Debug, Clone, Copy, Eq, Pod, Zeroable)]
 #[repr(C)]
 pub struct State {
     /// The replicas. Those beyond the bound are 0.
     pub replicas: [u64; NODES_MAX],
-    /// What the controller has decided.
+    /// The controller's register.
     pub controller: u64,
     /// Messages in flight, largest name first, then empty slots.
     pub messages: [u64; MESSAGES_MAX],
-    /// History: who led each leader epoch, one more than the index of the replica; 4: nobody; 5: forgotten; 0: not yet.
+    /// History: the leader of each epoch, as replica index plus one. 4 means no leader, 5 forgotten, 0 not
+    /// started.
     pub leaders: [u8; EPOCHS_MAX],
-    /// One bit for each claim that does not hold here, none of which is history.
+    /// One bit per property violated in this state. This is not history.
     pub broken: u16,
-    /// Values produced so far; the next value.
+    /// Number of values produced so far, which is also the next value.
     pub produced: u8,
-    /// History: values that are safe, since a leader with enough of an ISR has committed them; a mask.
+    /// History: bitmask of the values that are safe because a leader with a large enough ISR committed them.
     pub acknowledged: u8,
-    /// History: values that a consumer may have read, a mask.
+    /// History: bitmask of the values that a consumer may have read.
     pub exposed: u8,
-    /// History: what went wrong in a step and what was seen in one, as the model marks it.
+    /// History: the model's ghost flags for violations and events observed in a step.
     pub stain: u8,
-    /// History: replicas that crashed uncleanly and have not been back in the ISR since, a mask.
+    /// History: bitmask of the replicas that crashed uncleanly and have not rejoined the ISR.
     pub unclean: u8,
     /// Brokers stopped so far.
     pub crashes: u8,
-    /// AlterPartition requests and answers lost so far.
+    /// AlterPartition requests and responses lost so far.
     pub losses: u8,
     /// Always 0.
     pub padding: [u8; 7],
@@ -59,17 +62,18 @@ impl State {
         slots::filled(self.messages)
     }
 
-    /// Puts `message` in flight; one that is in flight already is there once. There must be room.
+    /// Puts `message` in flight, unless it already is. There must be a free slot.
     pub(crate) fn send(&mut self, message: u64) {
         slots::put(&mut self.messages, message);
     }
 
-    /// Takes `message` out of flight.
+    /// Removes `message` from the network.
     pub(crate) fn take(&mut self, message: u64) {
         slots::take(&mut self.messages, message);
     }
 
-    /// The leader epoch as the model counts it: only those in which somebody leads, from 1; none is 0.
+    /// Converts a leader epoch to the model's numbering, which starts at 1 and skips leaderless epochs. 0
+    /// means none.
     pub(super) fn epoch(&self, epoch: i32) -> u8 {
         let begun = usize::try_from(epoch + 1).unwrap_or(0);
         self.leaders.iter().take(begun).filter(|leader| **leader != LED_BY_NOBODY).count() as u8

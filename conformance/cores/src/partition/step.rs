@@ -1,4 +1,4 @@
-//! What can happen, and what it does.
+//! The actions and their effects.
 
 use highwater_core::partition::{AlterPartitionResult, PartitionError, Role, Timer};
 use highwater_model::isr::state::{
@@ -13,46 +13,47 @@ use super::message::{Body, CONTROLLER, Message};
 use super::replica::{Event, Outcome, Replica, id_of, index_of, len, values_below};
 use super::state::{LED_BY_NOBODY, LED_BY_SOMEBODY, State};
 
-/// One step of one replica, of the controller or of fate.
+/// One step of a replica, the controller or the environment.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Action {
-    /// Something happens at a replica.
+    /// A local event at a replica.
     At {
         /// The replica's index.
         replica: u8,
-        /// What.
+        /// The event.
         event: Event,
     },
-    /// A broker learns what the controller has decided.
+    /// A broker learns the controller's latest decisions.
     Learn {
         /// The replica's index.
         replica: u8,
     },
-    /// The session of a broker ends.
+    /// A broker's session expires.
     Fence {
         /// The replica's index.
         broker: u8,
     },
-    /// A fenced broker is heard of.
+    /// A fenced broker sends a heartbeat.
     Unfence {
         /// The replica's index.
         broker: u8,
     },
-    /// The controller is asked to let the preferred replica lead.
+    /// The controller is asked to elect the preferred replica.
     Prefer,
     /// A message arrives.
     Arrive {
-        /// Its name.
+        /// The message's name.
         message: u64,
     },
     /// A message is lost.
     Lose {
-        /// Its name.
+        /// The message's name.
         message: u64,
     },
 }
 
-/// What a step did to one replica: its new name, the names of the messages that it sent, and whom it promised that a value is safe.
+/// The effect of a step on one replica: its new name, the names of the messages it sent, and the values it
+/// acknowledged.
 #[derive(Debug)]
 pub(crate) struct Reaction {
     pub(crate) replica: u64,
@@ -60,27 +61,27 @@ pub(crate) struct Reaction {
     pub(crate) promised: u8,
 }
 
-/// What the controller decided.
+/// A controller decision.
 #[derive(Debug)]
 pub(crate) struct Decision {
-    /// The register after it.
+    /// The resulting register.
     pub(crate) register: u64,
     pub(crate) altered: Option<AlterPartitionResult>,
     pub(crate) accepted: bool,
 }
 
-/// What happened in a step.
+/// A record of what happened in a step.
 #[derive(Default)]
 pub(crate) struct Course<'a> {
-    /// Who acted, and what it did.
+    /// The replica that acted, and its reaction.
     pub(crate) reaction: Option<(u8, &'a Reaction)>,
-    /// What the controller was told, and the register after each.
+    /// The controller's inputs, each with the resulting register.
     pub(crate) decisions: Vec<(Request<'a>, u64)>,
-    /// Who learned at once whom to follow.
+    /// The followers that immediately learned their new leader.
     pub(crate) followed: Vec<u8>,
 }
 
-/// The names of the kinds of action.
+/// The names of the action kinds.
 pub(super) const KINDS: &[&str] = &[
     "produce",
     "fetch",
@@ -97,7 +98,7 @@ pub(super) const KINDS: &[&str] = &[
     "lose",
 ];
 
-/// What sets a memory of a lost message apart from one of its arrival.
+/// Distinguishes the memo key for a message's loss from the key for its arrival.
 const LOST: u64 = 0x6c6f_7374;
 
 impl Action {
@@ -124,7 +125,7 @@ impl Action {
 }
 
 impl PartitionCores {
-    /// Every action that is enabled.
+    /// Collects all enabled actions.
     pub(super) fn enabled(&self, state: &State, actions: &mut Vec<Action>) {
         let taken = state.in_flight().filter(|message| self.messages.value(*message).takes_room()).count();
         let free = usize::from(self.bounds.messages) - taken;
@@ -138,9 +139,10 @@ impl PartitionCores {
             actions.push(Action::Arrive { message });
             let body = &self.messages.value(message).body;
             let may_lose = match body {
-                // What stays in flight for ever is as good as lost: loss is a step only where it makes room.
+                // A message that stays in flight forever is effectively lost, so loss is a step only when it
+                // frees a slot.
                 Body::Fetch { .. } | Body::Fetched { .. } => free == 0,
-                // Of this somebody takes note.
+                // The leader notices this kind of loss.
                 Body::Alter(_) | Body::Altered { .. } => state.losses < self.bounds.losses,
             };
             if may_lose {
@@ -170,7 +172,7 @@ impl PartitionCores {
                 match timer {
                     Timer::Lag(follower) => add(Event::Lag(index_of(follower))),
                     Timer::AlterPartition => add(Event::Retry),
-                    // What a producer makes of it is the producer's affair.
+                    // Handling a timeout is up to the producer.
                     Timer::Produce(_) => {}
                 }
             }
@@ -195,7 +197,8 @@ impl PartitionCores {
         }
     }
 
-    /// Whether the leader waits to hear of an ISR with this replica, which is refused while it is fenced.
+    /// Whether the leader's pending proposal includes this replica. It is rejected while the replica is
+    /// fenced.
     fn is_proposed(&self, state: &State, index: u8) -> bool {
         let leader =
             self.register(state).partition.leader.map(|leader| self.replica(state, index_of(leader)));
@@ -203,7 +206,7 @@ impl PartitionCores {
         proposal.is_some_and(|asked| asked.isr.iter().any(|(member, _)| *member == id_of(index)))
     }
 
-    /// Whether there is news: of a leader epoch or, for who leads, of its ISR or of brokers.
+    /// Whether there is a newer leader epoch to learn or, for a leader, a newer ISR or broker state.
     fn may_learn(&self, state: &State, replica: &Replica) -> bool {
         let register = self.register(state);
         let partition = &register.partition;
@@ -215,7 +218,7 @@ impl PartitionCores {
             let name = state.replicas[usize::from(replica.index)];
             return self.learned(name, state.controller).replica != name;
         }
-        // To hear late that somebody must not join is as good as not to hear it.
+        // Learning late that a broker must not join is equivalent to never learning it.
         let joins = |(index, (told, is)): (u8, (&Standing, &Standing))| {
             told != is && !is.fenced && !core.isr().contains(&id_of(index))
         };
@@ -223,13 +226,13 @@ impl PartitionCores {
             || (0..).zip(replica.told.iter().zip(&register.brokers)).any(joins)
     }
 
-    /// Whether the leadership can go back to the preferred replica.
+    /// Whether leadership can return to the preferred replica.
     fn may_prefer(&self, state: &State) -> bool {
         let has_leader = self.register(state).partition.leader.is_some();
         has_leader && self.decide(state.controller, Request::Prefer, 0).register != state.controller
     }
 
-    /// A follower asks once at a time, and only if something would come of it.
+    /// A follower has one fetch outstanding at a time, and sends it only if it would have an effect.
     fn may_fetch(&self, state: &State, replica: &Replica) -> bool {
         let Some(position) = replica.position() else { return false };
         let own = |message: &Message| match &message.body {
@@ -257,19 +260,19 @@ impl PartitionCores {
         }
     }
 
-    /// Whether the arrival of an answer would change its receiver.
+    /// Whether delivering this response would change its receiver.
     fn is_news(&self, state: &State, message: u64) -> bool {
         let to = state.replicas[usize::from(self.messages.value(message).to)];
         self.arrive(to, message).replica != to
     }
 
-    /// Whether the process that waits for an answer is still there. Nobody else would get it.
+    /// Whether the process waiting for this response is still running. No other process would receive it.
     fn answers(&self, state: &State, message: u64) -> bool {
         let message = self.messages.value(message);
         matches!(message.body, Body::Fetched { .. }) && self.replica(state, message.to).core.is_some()
     }
 
-    /// The state after `action`, or `None` where that changes nothing or goes beyond the bounds.
+    /// Returns the state after `action`, or `None` if it changes nothing or exceeds the bounds.
     pub(super) fn step(&self, before: &State, action: Action) -> Option<State> {
         let mut state = State { broken: 0, ..*before };
         let course = self.run(&mut state, action);
@@ -287,7 +290,7 @@ impl PartitionCores {
         (state != *before).then_some(state)
     }
 
-    /// Does what `action` says, and what follows from it at once.
+    /// Applies `action` and its immediate consequences.
     pub(super) fn run(&self, state: &mut State, action: Action) -> Course<'_> {
         let mut course = self.act(state, action);
         self.tidy(state);
@@ -305,7 +308,7 @@ impl PartitionCores {
         course
     }
 
-    /// Whether a follower can do nothing but learn of a newer leader epoch, in which it follows.
+    /// Whether a follower's only possible step is to learn of a newer leader epoch in which it is a follower.
     fn is_forsaken(&self, state: &State, index: u8) -> bool {
         let replica = self.replica(state, index);
         let partition = &self.register(state).partition;
@@ -373,7 +376,8 @@ impl PartitionCores {
                 if let Body::Alter(asked) = &arrived.body {
                     let decision = self.tell(state, &mut course, Request::Alter(asked), message);
                     self.answer(state, arrived, decision);
-                    // Who is not answered asks again, so a copy may be under way. One that is refused for ever is dropped.
+                    // A leader that gets no response retries, so a duplicate may be in flight. It is dropped
+                    // if it would be rejected forever.
                     let ineligible = Err(PartitionError::IneligibleReplica);
                     if decision.altered.as_ref() == Some(&ineligible) && state.messages.contains(&0) {
                         state.send(message);
@@ -401,7 +405,7 @@ impl PartitionCores {
         course
     }
 
-    /// Tells the controller something.
+    /// Passes a request to the controller.
     fn tell<'a>(
         &'a self,
         state: &mut State,
@@ -433,7 +437,7 @@ impl PartitionCores {
         decision
     }
 
-    /// The controller's answer to a proposal, if the process that asked is there.
+    /// Sends the controller's response to a proposal, if the requesting process is still running.
     fn answer(&self, state: &mut State, asked: &Message, decision: &Decision) {
         if let (Body::Alter(asked_for), Some(result)) = (&asked.body, &decision.altered)
             && self.awaits(state, asked.from, asked)
@@ -443,7 +447,7 @@ impl PartitionCores {
         }
     }
 
-    /// Whether a leader still waits for what comes of this proposal.
+    /// Whether the leader is still waiting for the result of this proposal.
     fn awaits(&self, state: &State, leader: u8, message: &Message) -> bool {
         let (Body::Alter(asked) | Body::Altered { asked, .. }) = &message.body else { return false };
         let core = &self.replica(state, leader).core;
@@ -460,7 +464,7 @@ impl PartitionCores {
         }
     }
 
-    /// Ends a process: what was on its way to it is gone.
+    /// Stops a process and drops the messages in flight to it.
     fn stop(&self, state: &mut State, index: u8) {
         state.crashes += 1;
         for message in state.messages {
@@ -470,7 +474,7 @@ impl PartitionCores {
         }
     }
 
-    /// Keeps the history that no core knows; what went wrong that the model has no mark for.
+    /// Updates the history variables. Returns the violations that the model's state cannot record.
     fn note(&self, before: &State, action: Action, course: &Course<'_>, state: &mut State) -> Wrongs {
         let mut wrongs = Wrongs::default();
         let stopped = matches!(action, Action::At { event: Event::ShutDown | Event::Crash { .. }, .. });
@@ -508,14 +512,14 @@ impl PartitionCores {
         wrongs
     }
 
-    /// Drops what can never make a difference again, so that states which behave alike are one.
+    /// Drops anything that can no longer have an effect, so that equivalent states merge.
     fn tidy(&self, state: &mut State) {
         for message in state.messages {
             if message != 0 && self.is_dead(state, message) {
                 state.take(message);
             }
         }
-        // The model never forgets who led last.
+        // The model never forgets the most recent leader.
         let is_led = |leader: &u8| (1..LED_BY_NOBODY).contains(leader);
         let newest = state.leaders.iter().rposition(is_led).unwrap_or(0);
         let replicas = state.replicas.iter().take(self.bounds.replicas.into());
@@ -527,7 +531,7 @@ impl PartitionCores {
         }
     }
 
-    /// Whether a message can never make a difference again: epochs do not go back.
+    /// Whether a message can no longer have any effect, given that epochs never decrease.
     fn is_dead(&self, state: &State, name: u64) -> bool {
         let message = self.messages.value(name);
         let (fetches_fenced, answers_fenced) = self.fences;
@@ -543,7 +547,7 @@ impl PartitionCores {
             (Body::Fetched { .. }, Some(receiver)) => answers_fenced && changes_nothing(receiver),
             (Body::Altered { .. }, Some(receiver)) => changes_nothing(receiver),
             (Body::Alter(asked), _) => {
-                // It says that there are newer metadata, for which the leader waits anyway.
+                // The rejection only signals newer metadata, which the leader is waiting for anyway.
                 let thrifty = self.bounds.is_thrifty() || !self.awaits(state, message.from, message);
                 let decision = self.decide(state.controller, Request::Alter(asked), name);
                 let refused = matches!(&decision.altered, Some(Err(error)) if *error != PartitionError::IneligibleReplica);
@@ -564,12 +568,13 @@ impl PartitionCores {
         self.replicas.value(state.replicas[usize::from(replica)])
     }
 
-    /// What the controller has decided so far.
+    /// The controller's current register.
     pub(crate) fn register(&self, state: &State) -> &Register {
         self.registers.value(state.controller)
     }
 
-    /// What the controller decides with a register. `message` is the name of what brought the request.
+    /// Returns the controller's decision from `register`. `message` names the message that carried the
+    /// request.
     pub(crate) fn decide(&self, register: u64, request: Request<'_>, message: u64) -> &Decision {
         self.decisions.get_or((register, request.number().unwrap_or(message)), || {
             let decided = self.office.decide(self.registers.value(register), request);
@@ -581,28 +586,28 @@ impl PartitionCores {
         })
     }
 
-    /// What `event` does to the replica of this name.
+    /// Returns the named replica's reaction to `event`.
     pub(crate) fn happen(&self, replica: u64, event: Event) -> &Reaction {
         self.reactions.get_or((replica, event.number()), || {
             self.reaction(self.group.happen(self.replicas.value(replica), event))
         })
     }
 
-    /// What the register of this name tells a replica.
+    /// Returns a replica's reaction to learning the named register.
     pub(crate) fn learned(&self, replica: u64, register: u64) -> &Reaction {
         self.reactions.get_or((replica, register), || {
             self.reaction(self.group.learn(self.replicas.value(replica), self.registers.value(register)))
         })
     }
 
-    /// What the arrival of a message does to its receiver.
+    /// Returns a replica's reaction to receiving `message`.
     pub(crate) fn arrive(&self, replica: u64, message: u64) -> &Reaction {
         self.reactions.get_or((replica, message), || {
             self.reaction(self.group.hear(self.replicas.value(replica), self.messages.value(message)))
         })
     }
 
-    /// What the loss of a proposal, or of what came of it, does to its leader.
+    /// Returns a leader's reaction to the loss of its proposal or the response.
     fn missed(&self, replica: u64, message: u64) -> &Reaction {
         self.reactions.get_or((replica, message ^ LOST), || {
             self.reaction(self.group.miss(self.replicas.value(replica), self.messages.value(message)))
@@ -618,7 +623,7 @@ impl PartitionCores {
     }
 }
 
-/// Whether it changes the partition that a broker is fenced.
+/// Whether fencing this broker would change the partition.
 fn matters(register: &Register, index: u8) -> bool {
     let partition = &register.partition;
     let id = id_of(index);

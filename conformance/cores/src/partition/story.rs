@@ -1,4 +1,4 @@
-//! A walk through the cores as a story: lanes as the model draws them, events as they happened.
+//! Renders a trace of the cores as a story, with the model's lanes and the cores' actual events.
 
 use highwater_model::check::Walk;
 use highwater_model::trace::{Event as StoryEvent, Lane, LaneView, Mark, Storyboard};
@@ -69,7 +69,7 @@ impl PartitionCores {
         (self.lane(message.from), self.lane(message.to), message.to_string())
     }
 
-    /// What sets a step off.
+    /// Adds the event that triggered a step.
     fn tell_cause(&self, action: Action, events: &mut Vec<StoryEvent>) {
         match action {
             Action::At { replica, event } => {
@@ -135,7 +135,7 @@ impl PartitionCores {
         }
     }
 
-    /// A state for reading: what each replica is, what the controller has decided, and what is on its way.
+    /// Formats a state for display: the replicas, the controller's register and the messages in flight.
     pub fn text(&self, state: &State) -> Vec<String> {
         let replicas = self.all(state).map(|replica| {
             let log: Vec<String> =
@@ -161,7 +161,7 @@ impl PartitionCores {
     }
 }
 
-/// What a step did to a replica.
+/// Describes how a step changed a replica.
 fn changes(was: &Replica, is: &Replica) -> Vec<(Mark, String)> {
     let mut changes = Vec::new();
     if is.core.is_some() && (was.role(), was.epoch()) != (is.role(), is.epoch()) {

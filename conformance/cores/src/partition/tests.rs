@@ -4,7 +4,7 @@ use stateright::{Checker, Model};
 use super::*;
 use crate::testing;
 
-/// A little of everything but faults.
+/// Small bounds that cover everything except faults.
 const SMALL: Bounds =
     Bounds { epochs: 1, records: 1, messages: 1, changes: 1, crashes: 0, losses: 0, ..Bounds::DEFAULT };
 
@@ -72,22 +72,22 @@ mod flaws {
     use super::*;
     use crate::testing::flaws::{breaks, changed};
 
-    /// The least bounds at which something happens.
+    /// The smallest useful bounds.
     const LEAST: Bounds = Bounds { records: 1, messages: 1, crashes: 0, losses: 0, ..Bounds::DEFAULT };
 
-    /// Holds cores to the steps in which a step is none of the model's, and a claim of the model's breaks.
+    /// Asserts how many steps it takes to break refinement, and to violate the model's property `claim`.
     fn assert_broken(cores: &PartitionCores, id: &str, refines: usize, claim: &'static str, steps: usize) {
         assert_eq!(breaks(cores, ["refines-isr", claim]), [Some(refines), Some(steps)], "{id} {claim}");
     }
 
-    /// Holds a flaw of the partition core to what it must break.
+    /// Asserts that a partition core flaw causes the expected violations.
     fn assert_breaks(id: &str, bounds: Bounds, refines: usize, claim: &'static str, steps: usize) {
         let rules = changed(partition::FLAWS, id);
         let model = PartitionCores::new(bounds, rules, ControllerRules::default());
         assert_broken(&model, id, refines, claim, steps);
     }
 
-    /// Holds a flaw of the controller to what it must break.
+    /// Asserts that a controller flaw causes the expected violations.
     fn assert_controller_breaks(id: &str, bounds: Bounds, refines: usize, claim: &'static str, steps: usize) {
         let rules = changed(controller::FLAWS, id);
         let model = PartitionCores::new(bounds, Rules::default(), rules);

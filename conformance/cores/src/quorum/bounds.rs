@@ -1,4 +1,4 @@
-//! How large the model of quorum cores is.
+//! Bounds for the model of the quorum cores.
 
 use std::fmt;
 
@@ -8,37 +8,37 @@ use crate::bounds::{Bound, NamedBounds};
 
 use super::state::{MESSAGES_MAX, VOTERS_MAX};
 
-/// How large the model is. Switches are 0 or 1.
+/// The size of the model. Flags are 0 or 1.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Bounds {
     /// Voters, 2 to 4.
     pub voters: u8,
-    /// The last epoch that anyone campaigns for.
+    /// The highest epoch that a voter campaigns in.
     pub epochs: u8,
     /// Client records.
     pub records: u8,
-    /// Fetches and answers in flight at a time.
+    /// Fetch requests and responses in flight at once.
     pub messages: u8,
-    /// Restarts, with or without the loss of what was not flushed.
+    /// Restarts, with or without loss of unflushed data.
     pub restarts: u8,
-    /// Leaders that resign.
+    /// Leader resignations.
     pub resignations: u8,
-    /// Messages that arrive and stay in flight.
+    /// Messages that are delivered but also stay in flight.
     pub duplicates: u8,
-    /// Restarts, resignations and duplicates together.
+    /// Total restarts, resignations and duplicates.
     pub faults: u8,
     /// Disks lost.
     pub wipes: u8,
-    /// Whether voters ask for the promise of votes before they campaign (KIP-996).
+    /// Whether voters run a pre-vote before campaigning (KIP-996).
     pub pre_vote: u8,
-    /// Whether voters without a leader ask one another who leads.
+    /// Whether voters without a leader ask each other who the leader is.
     pub search: u8,
-    /// Whether driver and network are thrifty, which leaves out behaviours that others stand for.
+    /// Whether the driver and network skip behaviours that are covered by other behaviours.
     pub thrift: u8,
 }
 
 impl Bounds {
-    /// Those that continuous integration exhausts.
+    /// The bounds that CI searches exhaustively.
     pub const DEFAULT: Self = Self {
         voters: 3,
         epochs: 3,

@@ -1,5 +1,5 @@
-//! What is claimed of the cores: what the model claims of itself, asked of the model's picture of them, and that each step of
-//! theirs is one of the model's.
+//! Properties of the cores: the model's own properties, checked on the model state the cores map to, and
+//! refinement of the model by every step.
 
 use highwater_core::quorum::{Request, RoleName};
 use highwater_model::check::Claim;
@@ -10,7 +10,7 @@ use super::state::State;
 use super::{Bounds, QuorumCores};
 use crate::claims::{self, Held, Marked, holds};
 
-/// The bit of [`State::broken`] that says that a step is none of the model's.
+/// The bit of [`State::broken`] that is set when a step matches no model step.
 const REFINES: usize = 15;
 
 impl Marked for State {
@@ -19,17 +19,18 @@ impl Marked for State {
     }
 }
 
-/// The safety claims of the model.
+/// Returns the model's safety properties.
 pub(super) fn of_model(kraft: &Kraft) -> Vec<Held<Kraft>> {
     claims::of_model(kraft, REFINES)
 }
 
-/// Which of the model's claims do not hold of a picture, and whether the step to it was one of the model's.
+/// Returns a bitmask of the model's properties that `picture` violates, plus a bit if the last step failed
+/// refinement.
 pub(super) fn broken(kraft: &Kraft, claims: &[Held<Kraft>], picture: &kraft::State, refines: bool) -> u16 {
     claims::broken(kraft, claims, picture) | u16::from(!refines) << REFINES
 }
 
-/// Everything that is claimed.
+/// Returns all properties.
 pub(super) fn claims(model: &[Held<Kraft>], bounds: &Bounds) -> Vec<Claim<QuorumCores>> {
     let mut claims = claims::of_cores(model);
     claims.push(Claim::always(
@@ -42,7 +43,8 @@ pub(super) fn claims(model: &[Held<Kraft>], bounds: &Bounds) -> Vec<Claim<Quorum
     claims
 }
 
-/// What must happen somewhere lest the claims hold of nothing, as far as the bounds leave room for it.
+/// Returns the witnesses that show the properties do not hold vacuously, limited to those reachable within
+/// the bounds.
 fn witnesses(bounds: &Bounds) -> Vec<Claim<QuorumCores>> {
     let mut witnesses = vec![
         Claim::sometimes(

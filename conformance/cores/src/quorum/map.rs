@@ -1,41 +1,48 @@
-//! The map from the cores to the model [`kraft`]: what they look like in it, and which steps of it theirs are.
+//! The refinement mapping from the cores to the [`kraft`] model, for both states and steps.
 //!
-//! **The picture.** [`picture`] says what a voter looks like in the model: its log, epoch, vote, role, leader, high watermark, flush point, and
-//! what a leader or candidate has counted. A state's picture is that of its voters and the history, without messages: a message comes in when
-//! it arrives, and had to be one of the model's when it was sent.
+//! **States.** [`picture`] maps a voter to a model node: its log, epoch, vote, role, leader, high watermark,
+//! flush point, and a leader's or candidate's tally. A state's picture consists of its voters and the history
+//! variables. Messages are not mapped. Each is injected when it arrives, and was checked against the model's
+//! message when it was sent.
 //!
-//! **The walk.** For each step of the cores, [`QuorumCores::refines`] takes steps of the model, by its own `next_state`, from the picture before,
-//! and has to arrive at the picture after. Which ones:
+//! **Steps.** For each step of the cores, [`QuorumCores::refines`] starts from the picture of the old state,
+//! takes model steps with the model's own `next_state`, and must reach the picture of the new state. Steps
+//! map as follows:
 //!
 //! | the cores | the model |
 //! |---|---|
-//! | a timer, or a flush that a campaign waited for, begins an epoch | fetch timeout or election timeout |
-//! | a timer makes a leader resign; it is told to | resign |
-//! | a client's record | append |
-//! | a stop and a start | restart, with or without the loss of the tail; wipe |
+//! | a timer, or a flush that a campaign was waiting for, starts an epoch | fetch timeout or election timeout |
+//! | a leader resigns, on a timer or on request | resign |
+//! | a client appends a record | append |
+//! | a stop and a start | restart, with or without losing the tail; wipe |
 //! | a vote request arrives | vote request |
-//! | BeginQuorumEpoch, or any answer that names the leader, arrives | begin-quorum-epoch |
-//! | a fetch leaves | fetch |
-//! | a fetch, an answer with records or a divergence, a vote arrives | deliver |
-//! | a leader's flush is done | the delivery, once more, of a fetch that was counted before |
-//! | anything else, and what changes nothing at its receiver | none |
+//! | BeginQuorumEpoch, or any response that names the leader, arrives | begin-quorum-epoch |
+//! | a fetch is sent | fetch |
+//! | a fetch, a response with records or a divergence, or a vote arrives | deliver |
+//! | a leader's flush completes | redelivery of a fetch that was already counted |
+//! | anything else, and messages that do not change their receiver | none |
 //!
-//! **What must be sent.** A vote only as the model gives it; a fetch only from the end of a log that is flushed; an answer to a fetch only as the
-//! model's leader gives it at that moment, if its receiver would take it; requests that last only by who is what they say; and every answer
-//! carries its sender's epoch and a leader that was elected.
+//! **Checks on sent messages.** A vote is granted only if the model grants it. A fetch starts at the end of a
+//! fully flushed log. A fetch response that its receiver would accept equals the one the model's leader would
+//! send at that moment. A persistent request matches its sender's actual state. Every response carries its
+//! sender's epoch, and names only a leader that was elected.
 //!
-//! **Where the relation is wider than the model.** So it is this that is shown, and no more:
-//! - A disk may be flushed at any time; the model flushes when it must. Of flush points only "at least" is shown. A leader counts itself for
-//!   what is on disk ([`LeaderFlush::InItsOwnTime`]), where the model's flushes as it counts.
-//! - A voter may hear of an epoch from any message that carries it, and then has not voted in it. In the model all news of epochs come with vote
-//!   requests, announcements and rejections.
-//! - Vote requests of any campaign may arrive, in the model those of each candidate's last.
-//! - Answers without news are sent; messages may be any number, and arrive any number of times: the walk begins with as many of
-//!   them in flight as it needs.
-//! - With pre-votes: whoever asks for promises is what it was before, and a candidate that gives up for it is one that gets no more votes.
-//! - With pre-votes or searches: a follower may ask for records once more that it has by then.
+//! **Where the mapping allows more than the model.** Refinement is shown only up to these differences:
+//! - A disk may be flushed at any time, while the model flushes only when it must. The model's flush points
+//!   are checked only as lower bounds. A leader counts itself only for what is on disk
+//!   ([`LeaderFlush::InItsOwnTime`]), while the model's leader flushes as it counts.
+//! - A voter may learn of an epoch from any message that carries it, and has then not voted in it. In the
+//!   model, epochs spread only through vote requests, announcements and rejections.
+//! - Vote requests from any campaign may arrive. In the model, only those from each candidate's latest
+//!   campaign do.
+//! - Responses with no new information are sent. Any number of messages may be in flight, and each may arrive
+//!   any number of times. The model steps start with whatever messages they need in flight.
+//! - With pre-vote, a prospective voter maps to its previous role. A candidate that falls back to pre-vote
+//!   maps to a candidate that gets no more votes.
+//! - With pre-vote or leader discovery, a follower may refetch records that it has since received.
 //!
-//! A voter whose disk was lost takes no part any more, whatever it does: nothing is shown of it but that.
+//! A voter that has lost its disk is treated as no longer participating, whatever it does. Nothing else about
+//! it is checked.
 
 use highwater_core::quorum::{FetchRequest, FetchResponse, Request, Response, RoleName, VoteResponse};
 use highwater_core::{Epoch, NodeId};
@@ -52,13 +59,13 @@ use super::state::State;
 use super::step::{Action, Reaction};
 use super::voter::{Event, Voter, id_of, index_of, small, small_epoch};
 
-/// The model, with bounds that are never the reason for a refusal.
+/// Builds the model with bounds large enough never to disable a step.
 pub(super) fn kraft(voters: u8) -> Kraft {
     let bounds = Bounds::widest(voters);
     Kraft::new(bounds, Rules { leader_flush: LeaderFlush::InItsOwnTime, ..Rules::default() })
 }
 
-/// What a voter looks like in the model.
+/// Maps a voter to a model node.
 pub(super) fn picture(voter: &Voter, voters: u8) -> Node {
     let core = &voter.core;
     let own = voter.index + 1;
@@ -67,14 +74,14 @@ pub(super) fn picture(voter: &Voter, voters: u8) -> Node {
     let voted = election.voted.map_or(NOBODY, |candidate| id(candidate.id));
     let leader = election.leader.map_or(NOBODY, id);
     let (role, leader, voted) = match core.role() {
-        // Who gave up a candidacy by asking for promises is a candidate that gets no more votes.
+        // A candidate that fell back to pre-vote maps to a candidate that gets no more votes.
         RoleName::Voted if voted == own => (role::CANDIDATE, NOBODY, own),
         RoleName::Unattached | RoleName::Voted => (role::UNATTACHED, NOBODY, voted),
         RoleName::Candidate => (role::CANDIDATE, NOBODY, own),
         RoleName::Leader => (role::LEADER, own, own),
         RoleName::Follower => (role::FOLLOWER, leader, NOBODY),
         RoleName::Resigned => (role::RESIGNED, own, own),
-        // Asking for promises changes nothing: it is what it was before.
+        // A pre-vote changes nothing, so the voter maps to its previous role.
         RoleName::Prospective if leader == own => (role::RESIGNED, own, own),
         RoleName::Prospective if leader != NOBODY => (role::FOLLOWER, leader, NOBODY),
         RoleName::Prospective if voted == own => (role::CANDIDATE, NOBODY, own),
@@ -101,7 +108,8 @@ pub(super) fn picture(voter: &Voter, voters: u8) -> Node {
     node
 }
 
-/// What a message looks like in the model, which has no room for those that last or say nothing new.
+/// Maps a message to the model. Returns `None` for persistent or uninformative messages, which the model does
+/// not represent.
 fn picture_of_message(message: &Message) -> Option<ModelMessage> {
     let ends = Fields { from: message.from.into(), to: message.to.into(), ..Fields::default() };
     let fields = match &message.body {
@@ -154,11 +162,11 @@ fn fetched_fields(
     })
 }
 
-/// Why a step is none of the model's.
+/// The reason a step matches no model step.
 pub(super) type Refusal = &'static str;
 
 impl QuorumCores {
-    /// What a state looks like in the model: no messages, which come in as they are needed.
+    /// Maps a state to a model state. Messages are omitted and injected when needed.
     pub(super) fn picture(&self, state: &State) -> kraft::State {
         let mut picture: kraft::State = bytemuck::Zeroable::zeroed();
         for voter in 0..usize::from(self.bounds.voters) {
@@ -173,7 +181,7 @@ impl QuorumCores {
         picture
     }
 
-    /// Whether a step of the cores is one of the model's, a short fixed row of them, or none.
+    /// Checks that a step of the cores maps to one model step, a short fixed sequence of them, or none.
     pub(super) fn refines(
         &self,
         before: &State,
@@ -217,11 +225,11 @@ impl QuorumCores {
     }
 }
 
-/// A walk through the model along a step of the cores.
+/// The path through the model for one step of the cores.
 struct Walk<'a> {
     kraft: &'a Kraft,
     at: kraft::State,
-    /// Whether voters look for a leader, or come back to one that they doubted.
+    /// Whether voters can search for a leader, or return to one after a pre-vote.
     may_repeat: bool,
 }
 
@@ -230,7 +238,7 @@ impl Walk<'_> {
         &self.at.nodes[usize::from(voter)]
     }
 
-    /// One step of the model, which must be enabled.
+    /// Takes a model step, which must be enabled.
     fn take(&mut self, action: ModelAction, otherwise: Refusal) -> Result<(), Refusal> {
         let mut enabled = Vec::new();
         self.kraft.actions(&self.at, &mut enabled);
@@ -241,14 +249,15 @@ impl Walk<'_> {
         Ok(())
     }
 
-    /// One step of the model, of which all that its guard asks is known to hold, or is no more than thrift.
+    /// Takes a model step without checking its guard. Each guard condition is known to hold or is only a
+    /// reduction.
     fn force(&mut self, action: ModelAction) {
         if let Some(next) = self.kraft.next_state(&self.at, action) {
             self.at = next;
         }
     }
 
-    /// Delivers a message of the model that was sent before. What comes of it is in flight then.
+    /// Delivers a previously sent message in the model. Any resulting messages are left in flight.
     fn deliver(&mut self, message: ModelMessage) {
         self.at.messages = Default::default();
         self.at.send(message);
@@ -260,7 +269,7 @@ impl Walk<'_> {
         self.at.in_flight().any(|other| other == message)
     }
 
-    /// What happens at a voter without a message.
+    /// Replays a local event at a voter.
     fn happen(&mut self, voter: u8, event: Event, after: &Node) -> Result<(), Refusal> {
         match event {
             Event::Expire(_) if self.node(voter).leads() && after.role == role::RESIGNED => self.take(
@@ -276,11 +285,11 @@ impl Walk<'_> {
             }
             Event::Restart { kept, lost } => {
                 if self.node(voter).role != role::GONE {
-                    // What a crash takes was not flushed, and what it leaves may have been.
+                    // Records lost in the crash were not flushed, and those that survived may have been.
                     let node = &mut self.at.nodes[usize::from(voter)];
                     node.flushed = node.flushed.max(kept);
                     self.force(ModelAction::Restart { node: voter, lost });
-                    // One that loses nothing but the high watermark is left out of the model.
+                    // The model omits a restart that loses only the high watermark.
                     let node = &mut self.at.nodes[usize::from(voter)];
                     node.high_watermark = 0;
                     node.flushed = node.log.len();
@@ -292,7 +301,8 @@ impl Walk<'_> {
         }
     }
 
-    /// What may follow from anything: a flush is done, and then a leader counts again; a voter campaigns.
+    /// Replays what any step can trigger: a flush completing, after which a leader recounts, and a voter
+    /// campaigning.
     fn settle(&mut self, voter: u8, after: &Node) -> Result<(), Refusal> {
         let node = &mut self.at.nodes[usize::from(voter)];
         if after.flushed > node.flushed && after.log == node.log {
@@ -310,7 +320,7 @@ impl Walk<'_> {
         self.take(action, "a leader campaigns")
     }
 
-    /// A leader whose flush point has moved counts again: some fetch that it has counted arrives once more.
+    /// Makes a leader recount after its flush point moves, by redelivering a fetch it has already counted.
     fn recount(&mut self, voter: u8) {
         let leader = *self.node(voter);
         let furthest = (0..).zip(&self.at.nodes).map(|(other, _)| (leader.progress.get(other), other)).max();
@@ -327,17 +337,17 @@ impl Walk<'_> {
         }
     }
 
-    /// What the arrival of a message does to its receiver.
+    /// Replays the effect of a message's arrival on its receiver.
     fn arrive(&mut self, message: &Message, after: &Node) -> Result<(), Refusal> {
         let to = message.to;
         if self.node(to) == after {
-            // What changes nothing is as good as lost.
+            // A message that changes nothing is effectively lost.
             return Ok(());
         }
         match &message.body {
             Body::Request(Request::Vote(vote)) if !vote.pre_vote => {
                 let (voter, candidate) = (to, message.from);
-                // Requests of any campaign may arrive, not only of the last.
+                // Requests from any campaign may arrive, not just the latest.
                 let asking = &mut self.at.nodes[usize::from(candidate)];
                 let asked = (asking.asked, asking.asked_last, asking.asked_end);
                 (asking.asked, asking.asked_last, asking.asked_end) =
@@ -380,7 +390,7 @@ impl Walk<'_> {
         }
     }
 
-    /// A voter hears of an epoch that a message carries.
+    /// Replays a voter learning of an epoch from a message.
     fn hear(&mut self, voter: u8, epoch: Epoch, after: &Node) -> Result<(), Refusal> {
         let epoch = small_epoch(epoch);
         if epoch <= self.node(voter).ballot.epoch || after.ballot.epoch < epoch {
@@ -395,7 +405,7 @@ impl Walk<'_> {
         Ok(())
     }
 
-    /// A voter learns of an epoch and its leader.
+    /// Replays a voter learning of an epoch and its leader.
     fn learn(
         &mut self,
         voter: u8,
@@ -416,7 +426,7 @@ impl Walk<'_> {
         Ok(())
     }
 
-    /// What a voter says in a message that passes.
+    /// Checks a transient message sent by a voter against the model.
     fn say(&mut self, voter: u8, message: &Message) -> Result<(), Refusal> {
         match &message.body {
             Body::Request(Request::Fetch(_)) => self.say_fetch(voter, message),
@@ -444,7 +454,8 @@ impl Walk<'_> {
         }
     }
 
-    /// An answer carries its sender's epoch, and a leader of it only if that was elected.
+    /// Checks that a response carries its sender's epoch, and that any leader it names was elected in that
+    /// epoch.
     fn told(&self, voter: u8, epoch: Epoch, leader: Option<NodeId>) -> Result<(), Refusal> {
         if self.node(voter).role == role::GONE {
             return Ok(());
@@ -459,7 +470,7 @@ impl Walk<'_> {
         Ok(())
     }
 
-    /// A fetch: from the end of the log, all of which is flushed.
+    /// Checks that a fetch starts at the end of a fully flushed log.
     fn say_fetch(&mut self, voter: u8, message: &Message) -> Result<(), Refusal> {
         let node = *self.node(voter);
         let said = picture_of_message(message).expect("the model has fetches").fields();
@@ -467,7 +478,8 @@ impl Walk<'_> {
         if node.role == role::GONE {
             return Ok(());
         }
-        // Whoever finds its leader by an answer with records asks that leader for the same ones before it takes them.
+        // A voter that discovers its leader from a response with records requests the same records again
+        // before appending them.
         let passed = self.may_repeat
             && said.offset < end.offset
             && node.log.prefix(said.offset).last_epoch() == said.last
@@ -491,7 +503,7 @@ impl Walk<'_> {
         Ok(())
     }
 
-    /// An answer to a fetch: what the model's leader would say to it now, or nothing new.
+    /// Checks that a fetch response matches what the model's leader would send now, or carries nothing new.
     fn say_records(&mut self, voter: u8, message: &Message) -> Result<(), Refusal> {
         let Some(said) = picture_of_message(message) else { return Ok(()) };
         let Body::Answer { request, .. } = &message.body else { return Ok(()) };
@@ -512,14 +524,15 @@ impl Walk<'_> {
         Ok(())
     }
 
-    /// Whether a voter would take an answer now: those that it would not, the model does not send.
+    /// Whether a voter would accept this response now. The model does not send responses that would be
+    /// ignored.
     fn expects(&self, voter: u8, answer: ModelMessage) -> bool {
         let mut after = Self { ..*self };
         after.deliver(answer);
         after.node(voter) != self.node(voter)
     }
 
-    /// Whether the walk has led to `after`. A disk may always hold more than it must.
+    /// Checks that the model steps ended in `after`. Flushing more than the model requires is always allowed.
     fn reached(&self, after: &kraft::State) -> Result<(), Refusal> {
         for (at, is) in self.at.nodes.iter().zip(&after.nodes) {
             let voted = |node: &Node| if node.role == role::FOLLOWER { NOBODY } else { node.ballot.voted };
@@ -548,7 +561,7 @@ impl Walk<'_> {
         if self.at.stain != after.stain {
             return Err("the recorded violations differ");
         }
-        // The model forgets epochs that all have left.
+        // The model forgets epochs that every voter has left.
         let known = |epoch: &u8| self.at.leaders.get(*epoch) != NOBODY;
         if (1..=7).filter(known).any(|epoch| self.at.leaders.get(epoch) != after.leaders.get(epoch)) {
             return Err("the elected leaders differ");
@@ -557,7 +570,7 @@ impl Walk<'_> {
     }
 }
 
-/// A request that lasts says what its sender is.
+/// Checks that a persistent request matches its sender's state.
 fn lasting(node: &Node, voter: u8, message: &Message) -> Result<(), Refusal> {
     let current = small_epoch(message.epoch()) == node.ballot.epoch;
     match &message.body {

@@ -1,4 +1,4 @@
-//! What is on its way from one voter to another.
+//! Messages between voters.
 
 use std::fmt;
 
@@ -6,7 +6,7 @@ use highwater_core::quorum::{FetchRequest, FetchResponse, Request, Response};
 use highwater_core::{Epoch, NO_EPOCH};
 use highwater_model::kraft::state::{Log, record_epoch, record_value};
 
-/// A message. Voters are indices, 0 and up.
+/// A message. Voters are identified by zero-based index.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub(crate) struct Message {
     pub(crate) from: u8,
@@ -14,31 +14,31 @@ pub(crate) struct Message {
     pub(crate) body: Body,
 }
 
-/// What a message says.
+/// A message's content.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub(crate) enum Body {
     /// A request.
     Request(Request),
-    /// An answer, with what it answers.
+    /// A response, with its request.
     Answer {
-        /// What was asked.
+        /// The request.
         request: Request,
-        /// The answer.
+        /// The response.
         response: Response,
-        /// The records that came with it.
+        /// The records in the response.
         records: Log,
     },
 }
 
 impl Message {
-    /// Whether it is one that its sender says to everybody, again and again: it stays on its way for as long as it can matter,
-    /// and takes no room.
+    /// Whether this is a persistent request, one that its sender broadcasts repeatedly. It stays in flight
+    /// for as long as it can matter, and does not count against the message bound.
     pub(crate) fn lasts(&self) -> bool {
         let once = matches!(&self.body, Body::Request(Request::Fetch(_) | Request::FetchSnapshot(_)));
         matches!(self.body, Body::Request(_)) && !once
     }
 
-    /// Whether it is an answer that only says that there is a later epoch.
+    /// Whether this is a response that only reports a later epoch.
     pub(crate) fn is_refusal(&self) -> bool {
         let Body::Answer { response, .. } = &self.body else { return false };
         match response {
@@ -49,8 +49,8 @@ impl Message {
         }
     }
 
-    /// Whether it is an answer that tells its receiver nothing that a request that lasts does not: who leads, that a vote was not
-    /// given, that an announcement was heard.
+    /// Whether this is a response that adds nothing to the persistent requests: it only names the leader,
+    /// denies a vote or acknowledges an announcement.
     pub(crate) fn is_idle(&self) -> bool {
         let Body::Answer { response, .. } = &self.body else { return false };
         let (says_more, epoch) = match response {
@@ -62,7 +62,7 @@ impl Message {
         !says_more && epoch <= self.epoch()
     }
 
-    /// The fetch that it is, or is the answer to, and whose.
+    /// Returns the fetcher and the fetch request, if this is a fetch or its response.
     pub(crate) fn fetch(&self) -> Option<(u8, &FetchRequest)> {
         match &self.body {
             Body::Request(Request::Fetch(fetch)) => Some((self.from, fetch)),
@@ -71,12 +71,12 @@ impl Message {
         }
     }
 
-    /// Whether it is an answer.
+    /// Whether this is a response.
     pub(crate) fn is_answer(&self) -> bool {
         matches!(self.body, Body::Answer { .. })
     }
 
-    /// The epoch in which the exchange that it belongs to began.
+    /// The epoch of the request that started this exchange.
     pub(crate) fn epoch(&self) -> Epoch {
         let (Body::Request(request) | Body::Answer { request, .. }) = &self.body;
         match request {
@@ -161,13 +161,13 @@ fn failure(f: &mut fmt::Formatter<'_>, error: Option<impl fmt::Debug>) -> fmt::R
     error.map_or(Ok(()), |error| write!(f, " error={error:?}"))
 }
 
-/// `x@2`: value and epoch.
+/// Formats a record as value and epoch: `x@2`.
 pub(crate) fn record_name(record: u8) -> String {
     let value = ["LC", "x", "y", "z"][usize::from(record_value(record))];
     format!("{value}@{}", record_epoch(record))
 }
 
-/// `@2` after an offset: the epoch of the record before it.
+/// Formats the epoch of the record before an offset, as a suffix such as `@2`.
 struct At(Epoch);
 
 impl fmt::Display for At {
@@ -176,7 +176,7 @@ impl fmt::Display for At {
     }
 }
 
-/// A leader, where one is named.
+/// Formats the leader, if there is one.
 struct Led(Option<highwater_core::NodeId>);
 
 impl fmt::Display for Led {
@@ -185,7 +185,7 @@ impl fmt::Display for Led {
     }
 }
 
-/// A high watermark, known or not.
+/// Formats a high watermark that may be unknown.
 struct Known(Option<highwater_core::Offset>);
 
 impl fmt::Display for Known {

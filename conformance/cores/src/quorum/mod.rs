@@ -1,55 +1,64 @@
-//! Quorum cores under the checker: several of them, their disks and the network between them, as one model.
+//! Model-checks the quorum cores. Several cores, their disks and the network between them form one model.
 //!
-//! What runs here is the core as it ships. A driver of a few lines (`voter.rs`) carries out what it wants, keeps its log and
-//! its election state, and may lose what was not flushed. The search decides when messages arrive, timers run out, flushes
-//! end, voters stop. Every step is held to the model [`kraft`](highwater_model::kraft): it has to be a step of it, a short
-//! fixed row of steps, or none (`map.rs`); and what the model claims of itself is asked of the cores directly, so that
-//! their safety does not hang on the map.
+//! This runs the production core. A small driver (`voter.rs`) applies its effects, holds its log and election
+//! state, and may lose unflushed data. The search decides when messages arrive, timers fire, flushes complete
+//! and voters stop. Every step must refine the [`kraft`](highwater_model::kraft) model by mapping to one
+//! model step, a short fixed sequence of them, or none (`map.rs`). The model's own properties are checked
+//! directly on the cores, so their safety does not depend on that mapping.
 //!
-//! # How cores become states
-//! - A core with its disk is kept once, under the hash of what it is, and so is a message. A state is a handful of such hashes. What an
-//!   event does to a core is worked out once and remembered: the cores run some ten thousand times while millions of
-//!   states are visited.
-//! - Time stands still, and timers run out when the search says so ([`Config::timeless`](highwater_core::quorum::Config::timeless)):
-//!   neither deadlines nor dice get into a state.
-//! - Voters that differ only by name are one state, as long as nothing prefers the smaller id (`symmetry.rs`).
+//! # State representation
+//! - Messages, and cores with their disks, are interned by content hash, and a state is a handful of these
+//!   hashes. The effect of each event on a core is computed once and memoized, so the cores run on the order
+//!   of ten thousand times while millions of states are visited.
+//! - Time is frozen and the search fires the timers
+//!   ([`Config::timeless`](highwater_core::quorum::Config::timeless)), so states contain no deadlines or RNG
+//!   state.
+//! - States that differ only in voter ids are merged, as long as nothing prefers the smaller id
+//!   (`symmetry.rs`).
 //!
-//! # What can happen
-//! - **Messages**: fetches and all answers are in flight, a few at a time, arrive in any order, late or never, and a bounded
-//!   number twice. Votes, announcements and resignations last: once sent, they may arrive at any time, again and again.
-//! - **Disk**: a flush is an event of its own. A crash keeps any number of records from the flush point on.
-//! - **Timers** of every kind; those that make a leader resign count as resignations, which are bounded.
-//! - **Answers** bring one record each.
+//! # Possible events
+//! - **Messages.** A few fetches and responses can be in flight at once. They arrive in any order, late or
+//!   never, and a bounded number arrive twice. Vote requests, announcements and resignations are persistent:
+//!   once sent, they may arrive at any time and any number of times.
+//! - **Disk.** A flush is a separate event. A crash keeps any number of records beyond the flush point.
+//! - **Timers** of every kind fire. Those that make a leader resign count against the bound on resignations.
+//! - **Fetch responses** carry one record each.
 //!
 //! # Thrift
-//! What [`Bounds::thrift`] leaves out, others stand for. As with the model's own reductions this is argued, and tested only as far as small
-//! bounds go without it.
-//! - Answers that say no more than requests that last do (who leads, that a vote was not given, that an announcement was heard) are lost;
-//!   those that say that there is a later epoch arrive at once.
-//! - A follower's fetch waits with its sender until its arrival would change something, and is asked anew at once when it or its answer is
-//!   gone. A leader holds no fetch: it answers at once, and an answer that changes nothing is lost.
-//! - A leader repeats its announcement at once to whoever was silent, which only adds what lasts anyway.
-//! - A flush whose end changes nothing but the flush point does not end: a crash may leave what it wrote. Once nothing can be
-//!   lost any more, a flush is done at once.
-//! - A restart that loses nothing but the high watermark is left out: to learn it late is the same.
-//! - What can never matter again is dropped, by the model's own rules.
+//! [`Bounds::thrift`] skips behaviours that are covered by others. As with the model's own reductions, this
+//! rests on argument and is tested only at bounds small enough to search without it.
+//! - Responses that add nothing to the persistent requests (they only name the leader, deny a vote or
+//!   acknowledge an announcement) are lost. Those that report a later epoch arrive immediately.
+//! - A follower holds its fetch until its arrival would change something, and reissues it as soon as the
+//!   request or response is gone. A leader never holds a fetch. It responds immediately, and a response that
+//!   changes nothing is lost.
+//! - A leader immediately repeats its announcement to voters that were silent, which only adds requests that
+//!   are persistent anyway.
+//! - A flush that would change only the flush point never completes, since a crash may keep what it wrote.
+//!   Once no more data can be lost, flushes complete immediately.
+//! - A restart that loses only the high watermark is omitted, because it is equivalent to learning the high
+//!   watermark late.
+//! - Anything that can no longer have an effect is dropped, following the model's own rules.
 //!
 //! # Figures
-//! The default bounds (3 voters, 3 epochs, 2 records, 2 messages in flight, a restart with or without loss): 28,977,380 orbits of
-//! 131,484,725 states generated, depth 75; the model has 11,593,630 states there, of which some 2 million are orbits. About 115 CPU
-//! seconds; 236 s on two cores that had seven other things to do.
+//! The default bounds (3 voters, 3 epochs, 2 records, 2 messages in flight, one restart with or without loss)
+//! give 28,977,380 orbits from 131,484,725 generated states, at depth 75. At those bounds the model has
+//! 11,593,630 states in about 2 million orbits. The search takes about 115 CPU seconds, and took 236 s on two
+//! cores shared with seven other jobs.
 //!
-//! # What it found
-//! - No step of the correct core that the model does not have, within the bounds that `.ci/run` exhausts.
-//! - Each flaw of the model that the core has breaks the map, and a claim of the model, in as many steps as there, but for A15 (17 for 20) and A20
-//!   (10 for 9).
-//! - A voter that finds its leader by an answer with records (to a search, or coming back from a pre-vote) asks that leader for the same
-//!   records before it takes them: one fetch too many, and harmless.
-//! - A campaign that waits for a flush keeps waiting when a later epoch is heard of, and begins in that one at once.
+//! # Findings
+//! - Every step of the correct core exists in the model, within the bounds that `.ci/run` searches
+//!   exhaustively.
+//! - Each model flaw that the core also has breaks refinement and violates a property of the model. It takes
+//!   as many steps as in the model, except for A15 (17 instead of 20) and A20 (10 instead of 9).
+//! - A voter that discovers its leader from a response with records (while searching, or returning from a
+//!   pre-vote) requests the same records again before appending them. The extra fetch is harmless.
+//! - A campaign that is waiting for a flush keeps waiting when the voter learns of a later epoch, and then
+//!   starts immediately in that epoch.
 //!
-//! # What is not modelled
-//! Snapshots; observers, other than a voter whose disk was lost; changes of the voter set; answers of several records; time, and so
-//! that a leader resigns only for want of fetches; torn writes; liveness.
+//! # Not modelled
+//! Snapshots, observers (other than a voter that lost its disk), voter set changes, responses with multiple
+//! records, time (and hence that a leader resigns only when fetches stop), torn writes, and liveness.
 
 mod bounds;
 mod claims;
@@ -91,20 +100,20 @@ pub struct QuorumCores {
     voters: Interner<Kept>,
     messages: Interner<Message>,
     sets: Interner<Vec<u64>>,
-    /// Of voters whose flushes take time, and of those whose flushes are done at once.
+    /// Memoized reactions with deferred flushes, and with immediate flushes.
     reactions: [Memo<Box<Reaction>>; 2],
     renamed_voters: Memo<u64>,
     renamed_messages: Memo<u64>,
     renamed_sets: Memo<u64>,
 }
 
-/// A voter, what follows from it, and where it first came from.
+/// A voter, with derived data and how it was first reached.
 #[derive(Debug)]
 struct Kept {
     voter: Voter,
-    /// What it looks like in the model.
+    /// The corresponding model node.
     picture: Node,
-    /// The same without names.
+    /// The model node with voter ids left out.
     signature: u64,
     origin: Origin,
 }
@@ -112,7 +121,8 @@ struct Kept {
 equal_by!(Kept, voter);
 
 impl QuorumCores {
-    /// The cores of these rules, within bounds that [`NamedBounds::admit`](super::bounds::NamedBounds::admit) admits.
+    /// Creates cores with these rules. `bounds` must pass
+    /// [`NamedBounds::admit`](super::bounds::NamedBounds::admit).
     pub fn new(bounds: Bounds, rules: Rules) -> Self {
         let kraft = map::kraft(bounds.voters);
         Self {
@@ -136,7 +146,7 @@ impl QuorumCores {
         }
     }
 
-    /// How many different voters, messages and reactions of a core were met so far.
+    /// Returns the number of distinct voters, messages and core reactions seen so far.
     pub fn met(&self) -> (usize, usize, usize) {
         (self.voters.len(), self.messages.len(), self.reactions.iter().map(Memo::len).sum())
     }
@@ -146,7 +156,7 @@ impl QuorumCores {
         (0..self.bounds.voters).map(|voter| self.voter(state, voter))
     }
 
-    /// Those of them that lead.
+    /// The voters that are leaders.
     fn leaders<'a>(&'a self, state: &'a State) -> impl Iterator<Item = &'a Voter> {
         self.all(state).filter(|voter| voter.core.role() == RoleName::Leader)
     }
@@ -204,7 +214,7 @@ impl Spec for QuorumCores {
     }
 
     fn may_end(&self, state: &State) -> bool {
-        // Elections go on for ever in the protocol; here they end with the last epoch.
+        // The protocol holds elections forever, but here they stop at the last epoch.
         (0..self.bounds.voters)
             .any(|voter| self.voter(state, voter).core.epoch() >= i32::from(self.bounds.epochs))
     }

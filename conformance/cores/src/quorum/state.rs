@@ -1,18 +1,18 @@
-//! The voters, what is on its way between them, and the history that claims need, in a few words.
+//! The compact search state: voters, in-flight messages and the history that the properties need.
 
 use bytemuck::{Pod, Zeroable};
 use highwater_model::kraft::state::{Leaders, Log};
 use highwater_model::slots;
 
-/// The most voters that a [`State`] has room for.
+/// Maximum number of voters in a [`State`].
 pub(super) const VOTERS_MAX: usize = 4;
-/// The most messages that can be in flight.
+/// Maximum number of messages in flight.
 pub(super) const MESSAGES_MAX: usize = 4;
 
-/// The whole quorum at one moment. Voters and messages are names: hashes of what they are.
+/// The state of the whole quorum. Voters and messages are stored as names (content hashes).
 ///
-/// - `messages` is sorted, so that the order of sending makes no difference.
-/// - History is of the same kind as the model's, and kept by the search itself: no core knows it.
+/// - `messages` is sorted, so send order does not matter.
+/// - The history variables mirror the model's. The search maintains them, and no core sees them.
 #[derive(Debug, Clone, Copy, Eq, Pod, Zeroable)]
 #[repr(C)]
 pub struct State {
@@ -20,17 +20,17 @@ pub struct State {
     pub voters: [u64; VOTERS_MAX],
     /// Messages in flight, largest name first, then empty slots.
     pub messages: [u64; MESSAGES_MAX],
-    /// The set of requests that last.
+    /// The set of persistent requests.
     pub lasting: u64,
-    /// History: the longest log that any leader's high watermark ever passed.
+    /// History: the longest log that any leader's high watermark has covered.
     pub committed: Log,
-    /// History: who was elected first in each epoch.
+    /// History: the first leader elected in each epoch.
     pub leaders: Leaders,
-    /// One bit for each claim that does not hold here, none of which is history.
+    /// One bit per property violated in this state. This is not history.
     pub broken: u16,
-    /// History: the largest epoch whose leader made `committed` grow.
+    /// History: the highest epoch whose leader extended `committed`.
     pub committed_in: u8,
-    /// History: what went wrong in a step, as the model marks it.
+    /// History: the model's ghost flags for violations in a step.
     pub stain: u8,
     /// Client records so far.
     pub produced: u8,
@@ -38,7 +38,7 @@ pub struct State {
     pub restarts: u8,
     /// Messages duplicated so far.
     pub duplicates: u8,
-    /// Leaders resigned so far.
+    /// Leader resignations so far.
     pub resignations: u8,
     /// One bit for each voter whose disk was lost.
     pub wiped: u8,
@@ -59,12 +59,12 @@ impl State {
         slots::filled(self.messages)
     }
 
-    /// Puts `message` in flight; one that is in flight already is there once. There must be room.
+    /// Puts `message` in flight, unless it already is. There must be a free slot.
     pub(crate) fn send(&mut self, message: u64) {
         slots::put(&mut self.messages, message);
     }
 
-    /// Takes `message` out of flight.
+    /// Removes `message` from the network.
     pub(crate) fn take(&mut self, message: u64) {
         slots::take(&mut self.messages, message);
     }

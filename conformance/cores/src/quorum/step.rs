@@ -1,4 +1,4 @@
-//! What can happen, and what it does.
+//! The actions and their effects.
 
 use highwater_core::quorum::{Quorum, Request, RoleName, Timer};
 use highwater_model::kraft::state::{LOG_MAX, Node, stain};
@@ -10,47 +10,47 @@ use super::symmetry::Origin;
 use super::voter::{Event, Group, Said, Voter};
 use super::{Kept, QuorumCores, claims};
 
-/// One step of one voter, or of fate.
+/// One step of a voter or the environment.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Action {
-    /// Something happens at a voter.
+    /// A local event at a voter.
     At {
         /// The voter's index.
         voter: u8,
-        /// What.
+        /// The event.
         event: Event,
-        /// A bit for each thing it says that takes room: whether there is room for it. The rest is lost.
+        /// One bit per transient message sent, set if it gets a slot. The others are lost.
         kept: u8,
     },
     /// A message arrives.
     Arrive {
-        /// Its name.
+        /// The message's name.
         message: u64,
         /// Whether a copy of it stays in flight.
         copied: bool,
-        /// As above.
+        /// Same as `kept` above.
         kept: u8,
     },
     /// A message is lost.
     Lose {
-        /// Its name.
+        /// The message's name.
         message: u64,
     },
 }
 
-/// What a step did to one voter: its new name, and the names of the messages that it sent.
+/// The effect of a step on one voter: its new name and the names of the messages it sent.
 #[derive(Debug)]
 pub(crate) struct Reaction {
     pub(crate) voter: u64,
-    /// Those that last.
+    /// Persistent requests.
     pub(crate) lasting: Vec<u64>,
-    /// Those that take room.
+    /// Transient messages, which each need a slot.
     pub(crate) passing: Vec<u64>,
-    /// Refusals that say that there is a later epoch, which arrive at once.
+    /// Rejections that report a later epoch. These arrive immediately.
     pub(crate) refusals: Vec<u64>,
 }
 
-/// The names of the kinds of action.
+/// The names of the action kinds.
 pub(super) const KINDS: &[&str] = &[
     "election-timer",
     "fetch-timer",
@@ -97,7 +97,7 @@ impl Action {
 }
 
 impl QuorumCores {
-    /// Every action that is enabled.
+    /// Collects all enabled actions.
     pub(super) fn enabled(&self, state: &State, actions: &mut Vec<Action>) {
         let bounds = &self.bounds;
         let free = usize::from(bounds.messages) - state.in_flight().count();
@@ -105,7 +105,7 @@ impl QuorumCores {
         if self.flushes_at_once(state, None)
             && let Some(voter) = (0..bounds.voters).find(|voter| self.may_flush(state, *voter))
         {
-            // What was being flushed when something could still be lost is done first.
+            // First complete any flush that started while data could still be lost.
             let passing = self.happen(state, voter, Event::Flushed).passing.len();
             choices(passing, free, |kept| actions.push(Action::At { voter, event: Event::Flushed, kept }));
             return;
@@ -114,7 +114,7 @@ impl QuorumCores {
             let at = self.voter(state, voter);
             let mut add = |event| {
                 let reaction = self.happen(state, voter, event);
-                // A campaign that waited for a flush is one all the same.
+                // A campaign that was waiting for a flush is also subject to the epoch bound.
                 if self.voters.value(reaction.voter).voter.core.epoch() > i32::from(bounds.epochs) {
                     return;
                 }
@@ -142,7 +142,7 @@ impl QuorumCores {
                 }
                 let all = Event::Restart { kept: at.log.len(), lost: false };
                 let again = self.voters.value(self.happen(state, voter, all).voter).picture;
-                // One that loses nothing but the high watermark is as good as none: to learn it late is the same.
+                // A restart that loses only the high watermark is equivalent to learning it late, so skip it.
                 let blank = |node: &Node| Node { high_watermark: 0, flushed: 0, ..*node };
                 if !bounds.is_thrifty() || blank(&self.kept(state, voter).picture) != blank(&again) {
                     add(all);
@@ -161,7 +161,8 @@ impl QuorumCores {
             if may_copy {
                 choices(passing, free, |kept| actions.push(Action::Arrive { message, copied: true, kept }));
             }
-            // What stays in flight for ever is as good as lost: loss is a step only where it makes room.
+            // A message that stays in flight forever is effectively lost, so loss is a step only when it
+            // frees a slot.
             if free == 0 {
                 actions.push(Action::Lose { message });
             }
@@ -172,28 +173,28 @@ impl QuorumCores {
         }
     }
 
-    /// Whether the bounds let a timer run out.
+    /// Whether the bounds allow this timer to fire.
     fn may_expire(&self, state: &State, voter: u8, timer: Timer) -> bool {
         let at = self.voter(state, voter);
         let last = at.core.epoch() >= i32::from(self.bounds.epochs);
         match timer {
             Timer::Election | Timer::Fetch => !last,
-            // As good as being told to.
+            // Equivalent to being asked to resign.
             Timer::CheckQuorum => {
                 state.faults() < self.bounds.faults && state.resignations < self.bounds.resignations
             }
             Timer::Retry => match at.core.role() {
                 RoleName::Unattached | RoleName::Voted | RoleName::Observer => self.bounds.search > 0,
-                // What they would ask again lasts, or is asked again at once.
+                // The request they would retry is either persistent or reissued immediately.
                 _ => !self.bounds.is_thrifty(),
             },
             Timer::Hold => !self.bounds.is_thrifty(),
-            // Runs out by itself: see the driver.
+            // The driver fires this one itself.
             Timer::Beat => !self.bounds.is_thrifty(),
         }
     }
 
-    /// Whether a voter's outstanding fetch, or the answer, is on its way.
+    /// Whether a voter's outstanding fetch, or its response, is in flight.
     fn is_exchanging(&self, state: &State, voter: u8) -> bool {
         let core = &self.voter(state, voter).core;
         state.in_flight().any(|message| {
@@ -205,7 +206,7 @@ impl QuorumCores {
         })
     }
 
-    /// Whether a flush is under way whose end the bounds let happen.
+    /// Whether a flush is in progress and the bounds allow it to complete.
     fn may_flush(&self, state: &State, voter: u8) -> bool {
         self.voter(state, voter).flushing.is_some() && {
             let after = self.happen(state, voter, Event::Flushed).voter;
@@ -213,7 +214,8 @@ impl QuorumCores {
         }
     }
 
-    /// Whether anything but the flush point changes when a flush is done. Where not, a crash that keeps what was flushed says as much.
+    /// Whether completing the flush changes more than the flush point. If not, a crash that keeps those
+    /// records covers the same behaviour.
     fn flush_matters(&self, state: &State, voter: u8) -> bool {
         let reaction = self.happen(state, voter, Event::Flushed);
         let after = self.voters.value(reaction.voter);
@@ -225,8 +227,8 @@ impl QuorumCores {
             || !reaction.lasting.is_empty()
     }
 
-    /// Whether the fetch that waits at a voter would change what its receiver looks like, or bring an answer that changes what the
-    /// voter does.
+    /// Whether a voter's held fetch would change the receiver's picture, or produce a response that affects
+    /// the voter.
     fn would_matter(&self, state: &State, voter: u8) -> bool {
         let sent = self.happen(state, voter, Event::Transmit);
         let fetch = sent.passing[0];
@@ -236,18 +238,18 @@ impl QuorumCores {
             || served.passing.iter().any(|answer| self.is_news(state, *answer))
     }
 
-    /// Whether two voters look different in the model.
+    /// Whether two voters map to different model nodes.
     fn looks_other(&self, left: u64, right: u64) -> bool {
         left != right && self.voters.value(left).picture != self.voters.value(right).picture
     }
 
-    /// Whether the arrival of a message would change what its receiver looks like.
+    /// Whether delivering this message would change its receiver's picture.
     fn is_news(&self, state: &State, message: u64) -> bool {
         let to = self.messages.value(message).to;
         self.looks_other(state.voters[usize::from(to)], self.arrive(state, message).voter)
     }
 
-    /// The state after `action`, or `None` where that changes nothing.
+    /// Returns the state after `action`, or `None` if it changes nothing.
     pub(super) fn step(&self, before: &State, action: Action) -> Option<State> {
         let mut state = State { broken: 0, ..*before };
         let reaction = match action {
@@ -296,7 +298,7 @@ impl QuorumCores {
         (state != *before).then_some(state)
     }
 
-    /// Keeps the history that no core knows.
+    /// Updates the history variables.
     fn note(&self, before: &State, action: Action, state: &mut State) {
         let restarted = matches!(action, Action::At { event: Event::Restart { .. }, .. });
         if matches!(action, Action::At { event: Event::Wipe, .. }) {
@@ -332,7 +334,7 @@ impl QuorumCores {
         }
     }
 
-    /// Drops what can never make a difference again, so that states which behave alike are one.
+    /// Drops anything that can no longer have an effect, so that equivalent states merge.
     fn tidy(&self, before: &State, state: &mut State) {
         if !self.bounds.is_thrifty() {
             return;
@@ -344,7 +346,7 @@ impl QuorumCores {
         }
         for voter in 0..self.bounds.voters {
             let at = self.voter(state, voter);
-            // Whose exchange has come to nothing asks again at once.
+            // A voter whose fetch or response is gone retries immediately.
             if at.core.is_fetching() && at.waiting.is_none() && !self.is_exchanging(state, voter) {
                 let again = self.happen(state, voter, Event::Expire(Timer::Retry));
                 state.voters[usize::from(voter)] = again.voter;
@@ -373,7 +375,7 @@ impl QuorumCores {
         })
     }
 
-    /// Whether a message can never make a difference again: epochs do not go back.
+    /// Whether a message can no longer have any effect, given that epochs never decrease.
     fn is_dead(&self, state: &State, name: u64) -> bool {
         let message = self.messages.value(name);
         let epoch = message.epoch();
@@ -381,17 +383,18 @@ impl QuorumCores {
         let changes_nothing = || self.arrive(state, name).voter == state.voters[usize::from(message.to)];
         let past = receiver.epoch() > epoch;
         match &message.body {
-            // Who does not campaign any more brings others forward, at most; who does has to hear of later epochs.
+            // A request from a finished campaign can at most advance the receiver's epoch. An active
+            // campaigner must still learn of later epochs.
             Body::Request(Request::Vote(_)) => {
                 let campaigns = sender.epoch() == epoch
                     && matches!(sender.role(), RoleName::Candidate | RoleName::Prospective);
                 !campaigns && receiver.epoch() >= epoch
             }
-            // The news of a later epoch comes by the requests of who campaigned for it.
+            // A later epoch is learned from the requests of the voter that campaigned in it.
             Body::Request(_) => {
                 past || receiver.epoch() == epoch && !is_leading(receiver) && changes_nothing()
             }
-            // A voter does not ask again for what it was answered once.
+            // A voter does not repeat a request that has been answered.
             Body::Answer { .. } => receiver.epoch() >= epoch && changes_nothing(),
         }
     }
@@ -405,27 +408,27 @@ impl QuorumCores {
         &self.voters.value(state.voters[usize::from(voter)]).voter
     }
 
-    /// Whether flushes are done at once: where nothing will be lost any more, nobody can tell how long they take.
+    /// Whether flushes complete immediately. Once no more data can be lost, their duration is unobservable.
     fn flushes_at_once(&self, state: &State, event: Option<Event>) -> bool {
         let restarts = state.restarts + u8::from(matches!(event, Some(Event::Restart { .. })));
         let may_lose = restarts < self.bounds.restarts && state.faults() < self.bounds.faults;
         self.bounds.is_thrifty() && !may_lose
     }
 
-    /// What `event` does to a voter.
+    /// Returns a voter's reaction to `event`.
     pub(crate) fn happen(&self, state: &State, voter: u8, event: Event) -> &Reaction {
         let at_once = self.flushes_at_once(state, Some(event));
         self.happened(state.voters[usize::from(voter)], event, at_once)
     }
 
-    /// What the arrival of `message` does to its receiver.
+    /// Returns the receiver's reaction to `message`.
     pub(crate) fn arrive(&self, state: &State, message: u64) -> &Reaction {
         let to = self.messages.value(message).to;
         let at_once = self.flushes_at_once(state, None);
         self.arrived(state.voters[usize::from(to)], message, at_once)
     }
 
-    /// What `event` does to the voter of this name.
+    /// Returns the named voter's reaction to `event`.
     pub(super) fn happened(&self, voter: u64, event: Event, at_once: bool) -> &Reaction {
         self.reactions[usize::from(at_once)].get_or((voter, event.number()), || {
             let group = Group { flushes_at_once: at_once, ..self.group };
@@ -434,7 +437,7 @@ impl QuorumCores {
         })
     }
 
-    /// What the arrival of `message` does to the voter of this name.
+    /// Returns the named voter's reaction to `message`.
     pub(super) fn arrived(&self, voter: u64, message: u64, at_once: bool) -> &Reaction {
         self.reactions[usize::from(at_once)].get_or((voter, message), || {
             let group = Group { flushes_at_once: at_once, ..self.group };
@@ -465,7 +468,7 @@ impl QuorumCores {
         Reaction { voter: self.keep(after, origin), lasting, passing, refusals }
     }
 
-    /// What a voter said, on its way.
+    /// Converts a voter's output into a message.
     fn message(&self, from: u8, said: Said) -> Message {
         match said {
             Said::Ask { to, request } => Message { from, to, body: Body::Request(request) },
@@ -503,7 +506,7 @@ fn is_leading(core: &Quorum) -> bool {
     core.role() == RoleName::Leader
 }
 
-/// Every choice of what finds room: all of it, or as much as there is room for.
+/// Enumerates the choices of which messages get a slot: all of them, or as many as fit.
 fn choices(passing: usize, free: usize, mut choose: impl FnMut(u8)) {
     let all = (1u8 << passing) - 1;
     if passing <= free {

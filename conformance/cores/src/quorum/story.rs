@@ -1,4 +1,4 @@
-//! A walk through the cores as a story: lanes as the model draws them, events as they happened.
+//! Renders a trace of the cores as a story, with the model's lanes and the cores' actual events.
 
 use highwater_model::check::Walk;
 use highwater_model::trace::{Event as StoryEvent, Lane, LaneView, Mark, Storyboard};
@@ -89,7 +89,7 @@ impl QuorumCores {
         }
     }
 
-    /// A state for reading: what each voter is, and what is on its way.
+    /// Formats a state for display: the voters and the messages in flight.
     pub fn text(&self, state: &State) -> Vec<String> {
         let voters = self.all(state).map(|voter| {
             let log: Vec<String> = voter.log.records().map(record_name).collect();
@@ -113,7 +113,7 @@ impl QuorumCores {
     }
 }
 
-/// What sets a step off.
+/// Describes the event that triggered a step.
 fn happened(event: Event) -> (Mark, String) {
     match event {
         Event::Expire(timer) => (Mark::Timeout, format!("timer: {timer:?}")),
@@ -129,7 +129,7 @@ fn happened(event: Event) -> (Mark, String) {
     }
 }
 
-/// What a step did to a voter.
+/// Describes how a step changed a voter.
 fn changes(was: &Voter, is: &Voter) -> Vec<(Mark, String)> {
     use highwater_core::quorum::RoleName;
     let mut changes = Vec::new();

@@ -1,9 +1,9 @@
-//! Voters differ only by name: the representative of all states that are alike but for the names.
+//! Symmetry reduction: picks one representative for all states that differ only in voter ids.
 //!
-//! A core cannot be renamed from outside. But each voter came from another one by something that happened to it, in the end from
-//! one that had just started: renamed, it is what the renamed voter becomes when the same, renamed, happens to that. So every
-//! voter is remembered together with where it first came from, and what names change is found by going there. This takes
-//! for granted that a core treats all names alike; the tests compare with the search that knows nothing of symmetry.
+//! A core cannot be renamed from outside. However, every voter was reached from a newly started one by a
+//! sequence of events, and replaying the renamed events on the renamed initial voter gives the renamed voter.
+//! Each voter is therefore stored with its origin, and renaming follows that chain. This assumes that a core
+//! treats all ids alike, which the tests check against a search without symmetry.
 
 use highwater_core::NodeId;
 use highwater_core::quorum::{ReplicaKey, Request, Response};
@@ -16,32 +16,32 @@ use super::message::{Body, Message};
 use super::state::{State, VOTERS_MAX};
 use super::voter::{Event, id_of, index_of, key_of};
 
-/// Where a voter came from.
+/// How a voter state was first reached.
 #[derive(Debug, Clone, Copy)]
 pub(super) enum Origin {
     /// It started for the first time.
     Started,
-    /// Something happened to this voter.
+    /// A local event happened at this voter.
     Happened {
-        /// Its name.
+        /// The voter's name.
         voter: u64,
-        /// What.
+        /// The event.
         event: Event,
-        /// Whether flushes are done at once.
+        /// Whether flushes complete immediately.
         at_once: bool,
     },
     /// A message arrived at this voter.
     Arrived {
-        /// Its name.
+        /// The voter's name.
         voter: u64,
         /// The message's name.
         message: u64,
-        /// Whether flushes are done at once.
+        /// Whether flushes complete immediately.
         at_once: bool,
     },
 }
 
-/// Everything about a voter's picture that names nobody.
+/// Packs the parts of a voter's picture that do not depend on voter ids.
 pub(super) fn signature(node: &Node, index: u8) -> u64 {
     let relative = |voter: u8| match voter {
         NOBODY => 0,
@@ -64,10 +64,10 @@ pub(super) fn signature(node: &Node, index: u8) -> u64 {
 }
 
 impl QuorumCores {
-    /// The representative of the orbit of `state`: voters in falling order of their signatures, and among ties the arrangement whose
-    /// words are least.
+    /// Returns the representative of `state`'s orbit. Voters are sorted by descending signature, and ties go
+    /// to the arrangement with the smallest words.
     pub(super) fn representative(&self, state: &State) -> State {
-        // A leader that resigns, and a voter that looks for one, prefer the smaller id where all else is equal.
+        // A resigning leader, and a voter searching for a leader, break ties by the smaller id.
         if self.bounds.resignations > 0 || self.bounds.search > 0 {
             return *state;
         }
@@ -100,7 +100,7 @@ impl QuorumCores {
         (0..orders.len()).map(move |order| self.arrange(state, order))
     }
 
-    /// The same state under other names: the order with this index in [`ORDERS`] gives each voter its index.
+    /// Renames a state. The permutation `order` in [`ORDERS`] gives each voter its new index.
     fn arrange(&self, state: &State, order: usize) -> State {
         if order == 0 {
             return *state;
@@ -136,12 +136,12 @@ impl QuorumCores {
         arranged
     }
 
-    /// A voter under another name.
+    /// Renames a voter.
     fn rename(&self, voter: u64, order: usize) -> u64 {
         if let Some(renamed) = self.renamed_voters.get((voter, order as u64)) {
             return *renamed;
         }
-        // The way back to a voter that is renamed already, or that had just started.
+        // Follow the origins back to a voter that is already renamed, or is newly started.
         let mut way = vec![voter];
         let mut renamed = loop {
             let last = *way.last().expect("never empty");

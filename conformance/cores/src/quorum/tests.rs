@@ -6,7 +6,7 @@ use stateright::{Checker, Model};
 use super::*;
 use crate::testing;
 
-/// A little of everything but faults.
+/// Small bounds that cover everything except faults.
 const SMALL: Bounds = Bounds { epochs: 2, records: 1, restarts: 0, faults: 0, ..Bounds::DEFAULT };
 
 fn check(bounds: Bounds, threads: usize, symmetry: bool) -> Outcome<QuorumCores> {
@@ -14,7 +14,7 @@ fn check(bounds: Bounds, threads: usize, symmetry: bool) -> Outcome<QuorumCores>
     search(&model, &Options { threads, symmetry, ..Options::default() })
 }
 
-/// Every state that is reachable.
+/// Returns all reachable states.
 fn reachable(model: &QuorumCores) -> Vec<State> {
     let mut found = model.init_states();
     let mut seen: HashSet<State> = found.iter().copied().collect();
@@ -131,10 +131,10 @@ mod flaws {
     use super::*;
     use crate::testing::flaws::{breaks, changed};
 
-    /// The least bounds at which something happens.
+    /// The smallest useful bounds.
     const LEAST: Bounds = Bounds { epochs: 2, records: 0, restarts: 0, faults: 1, ..Bounds::DEFAULT };
 
-    /// Holds a flaw to what it must break: in how many steps a step is none of the model's, and a claim of the model's breaks.
+    /// Asserts how many steps a flaw takes to break refinement, and to violate the model's property `claim`.
     fn assert_breaks(id: &str, bounds: Bounds, refines: usize, claim: &'static str, steps: usize) {
         let model = QuorumCores::new(bounds, changed(FLAWS, id));
         assert_eq!(breaks(&model, ["refines-kraft", claim]), [Some(refines), Some(steps)], "{id} {claim}");

@@ -23,48 +23,48 @@ pub(crate) struct Voter {
     pub(crate) core: Quorum,
     pub(crate) election: ElectionState,
     pub(crate) log: Log,
-    /// Records below survive a crash.
+    /// Records below this offset survive a crash.
     pub(crate) flushed: u8,
     /// The end offset of the flush in progress.
     pub(crate) flushing: Option<u8>,
     /// A fetch that has not been sent yet, with its receiver.
     pub(crate) waiting: Option<(u8, Request)>,
-    /// The directory that holds the log; another one once the disk was lost.
+    /// The directory that holds the log. It changes when the disk is lost.
     pub(crate) directory: u8,
 }
 
-/// What can happen to a voter, apart from messages.
+/// A voter's local events, which exclude messages.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub enum Event {
     /// A timer fires.
     Expire(Timer),
     /// The flush in progress completes.
     Flushed,
-    /// The fetch that waits is sent.
+    /// The held fetch is sent.
     Transmit,
-    /// A client's record of this value arrives.
+    /// A client sends a record with this value.
     Append(u8),
     /// The leader resigns.
     Resign,
-    /// It stops and starts again, with this many records.
+    /// The voter restarts.
     Restart {
         /// The number of records that survive: at least the flushed ones.
         kept: u8,
         /// Whether any are lost.
         lost: bool,
     },
-    /// It comes back with a blank disk.
+    /// The voter restarts with a blank disk.
     Wipe,
 }
 
-/// What every voter of a search has in common.
+/// Settings shared by every voter in a search.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Group {
     pub(crate) voters: u8,
     pub(crate) pre_vote: bool,
-    /// Whether the driver is thrifty: see [`Bounds::thrift`](super::Bounds::thrift).
+    /// Whether the driver applies the reductions of [`Bounds::thrift`](super::Bounds::thrift).
     pub(crate) thrift: bool,
-    /// Whether a flush is done at once.
+    /// Whether flushes complete immediately.
     pub(crate) flushes_at_once: bool,
     pub(crate) rules: Rules,
 }
@@ -94,17 +94,17 @@ pub(crate) fn index_of(id: NodeId) -> u8 {
     u8::try_from(id.0 - 1).expect("ids are those of a few voters")
 }
 
-/// The key of a voter on its first directory, its second, …
+/// Returns a voter's key for the given directory number.
 pub(crate) fn key_of(index: u8, directory: u8) -> ReplicaKey {
     ReplicaKey { id: id_of(index), directory: Uuid(0x100 + u128::from(index) * 0x10 + u128::from(directory)) }
 }
 
-/// The epoch as the model counts it, in which none is 0.
+/// Converts an epoch to the model's numbering, where 0 means none.
 pub(crate) fn small_epoch(epoch: Epoch) -> u8 {
     u8::try_from(epoch.max(0)).expect("epochs are bounded")
 }
 
-/// An offset as the model counts it.
+/// Narrows an offset to the model's type.
 pub(crate) fn small(offset: i64) -> u8 {
     u8::try_from(offset).expect("logs are bounded, and no offset is negative")
 }
@@ -266,7 +266,7 @@ impl Voter {
                 }
             }
         }
-        // Clones compare equal whatever the queue of effects once held.
+        // Clones compare equal regardless of what the effect queue held earlier.
         debug_assert_eq!(small(self.core.log().end()), self.log.len(), "the core knows the log's end");
         said
     }

@@ -1,4 +1,4 @@
-//! How large the model of Zab cores is.
+//! Bounds for the model of the Zab cores.
 
 use std::fmt;
 
@@ -6,25 +6,25 @@ use highwater_model::zab::state::SERVERS_MAX;
 
 use crate::bounds::{Bound, NamedBounds};
 
-/// How large the model is.
+/// The size of the model.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Bounds {
-    /// Servers, all of which vote: 2 or 3.
+    /// Number of servers, 2 or 3. All are voters.
     pub servers: u8,
-    /// The last epoch that anyone proposes.
+    /// The highest epoch that a server proposes.
     pub epochs: u8,
-    /// Transactions, of all epochs together.
+    /// Total transactions across all epochs.
     pub transactions: u8,
-    /// Transactions that an epoch's counter has room for.
+    /// Transactions that fit in an epoch's counter.
     pub counter: u8,
-    /// Crashes that lose some of what was not flushed.
+    /// Crashes that lose some unflushed data.
     pub restarts: u8,
-    /// Snapshots that are sent where the missing transactions would have done.
+    /// Snapshots sent when sending the missing transactions would have been enough.
     pub snapshots: u8,
 }
 
 impl Bounds {
-    /// Those that continuous integration exhausts.
+    /// The bounds that CI searches exhaustively.
     pub const DEFAULT: Self =
         Self { servers: 3, epochs: 2, transactions: 1, counter: 3, restarts: 1, snapshots: 0 };
 }

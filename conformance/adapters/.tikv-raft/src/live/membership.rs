@@ -1,4 +1,5 @@
-//! Membership changes: those that the suite asks for, and until then the adapter's own, in a group of four that always keeps three voters.
+//! Membership changes. Until the suite requests one, the adapter makes its own in groups of four, always
+//! keeping three voters.
 
 use std::collections::BTreeSet;
 
@@ -13,8 +14,9 @@ use raft::{GetEntriesContext, RawNode};
 use super::settings::Dice;
 use crate::disk::Disk;
 
-/// Proposes a change to the `members` that the leader has applied. The library has to drop it if another is pending.
-/// With `restores`, the changes only lead back to all nodes as voters. Returns nothing if there is none to propose.
+/// Proposes a change to `members`, the configuration the leader has applied. The library must drop it if
+/// another change is pending. With `restores`, changes only move towards making every node a voter. Returns
+/// `None` if there is nothing to propose.
 pub fn propose(
     leader: &mut RawNode<Disk>,
     members: &ConfState,
@@ -40,7 +42,8 @@ pub fn propose(
     Some(submit(leader, changes, dice))
 }
 
-/// Proposes the next change towards these voters, with all other nodes as learners. Returns nothing if there is none to propose.
+/// Proposes the next change towards `voters`, with all other nodes as learners. Returns `None` if there is
+/// nothing to propose.
 pub fn towards(
     leader: &mut RawNode<Disk>,
     members: &ConfState,
@@ -87,7 +90,8 @@ fn submit(
     leader.propose_conf_change(Vec::new(), change)
 }
 
-/// Applies an entry with a change, and returns the new members. Panics if they are not the ones that it asks for.
+/// Applies a membership change entry and returns the new members. Panics if they differ from what the entry
+/// requested.
 pub fn apply(node: &mut RawNode<Disk>, before: &ConfState, entry: &Entry) -> ConfState {
     let (after, changes, is_joint) = if entry.entry_type == EntryType::EntryConfChange {
         let change = ConfChange::parse_from_bytes(&entry.data).expect("a change");
@@ -118,7 +122,7 @@ pub fn apply(node: &mut RawNode<Disk>, before: &ConfState, entry: &Entry) -> Con
     after
 }
 
-/// How many changes the node's log has after the index `applied`, up to `last`.
+/// Counts the membership changes in the node's log after index `applied`, up to `last`.
 pub fn count(node: &RawNode<Disk>, applied: u64, last: u64) -> usize {
     let log = &node.raft.raft_log;
     let first = log.first_index().max(applied + 1);

@@ -1,4 +1,5 @@
-//! The live level: a group that runs by its own ticks, in simulated time, over a network that delays, loses and repeats messages.
+//! The live level: a group driven by its own ticks in simulated time, over a network that delays, drops and
+//! duplicates messages.
 
 mod membership;
 mod replica;
@@ -16,13 +17,14 @@ use replica::{RECORD, Replica, TICK_MS};
 use settings::{Dice, Settings};
 
 const STRAGGLER_MS: u64 = 500;
-/// For how long after a fault leadership may be transferred.
+/// How long after a fault leadership transfers may happen.
 const TRANSFERS_MS: u64 = 300;
-/// For how long after a fault there are stalls and new membership changes. Without an end, a slow group might never commit.
+/// How long stalls and new membership changes continue after a fault. If they never stopped, a slow group
+/// might never commit.
 const HARDSHIP_MS: u64 = 10_000;
-/// The reboots of a group end, so that it can make progress.
+/// Caps a group's reboots so that it can make progress.
 const REBOOTS_MAX: u64 = 15;
-/// A read that has no answer is sent again after this long, and at once to a new leader.
+/// Retry interval for unanswered reads. A read is also retried immediately when the leader changes.
 const READ_RETRY_MS: u64 = 40;
 
 pub struct Group {
@@ -33,18 +35,18 @@ pub struct Group {
     up: BTreeMap<u64, Replica>,
     down: BTreeMap<u64, Disk>,
     cuts: BTreeSet<(u64, u64)>,
-    /// Messages and their senders, by time of arrival and number.
+    /// In-flight messages and their senders, keyed by arrival time and sequence number.
     network: BTreeMap<(u64, u64), (u64, Message)>,
-    /// When the last message on each link arrives. Only stragglers and copies are overtaken.
+    /// Arrival time of the last message on each link. Only stragglers and duplicates are reordered.
     arrivals: BTreeMap<(u64, u64), u64>,
-    /// Numbers messages and reads.
+    /// Sequence counter for messages and reads.
     count: u64,
     /// How many more entries bursts may add. Without a limit, a slow follower could not catch up in time.
     burst_budget: u64,
     reboots_left: u64,
     /// When the last fault began or ended.
     last_fault: u64,
-    /// When the last straggler and stall are over, once `steady` has been asked.
+    /// When the last straggler and stall will have ended. Set by the first `steady` request.
     steady_from: Option<u64>,
 }
 
@@ -119,7 +121,7 @@ impl Group {
     fn reconfigure(&mut self, id: u64, voters: &[String]) -> Result<(), Failure> {
         let voters = voters.iter().map(|name| id_of(name)).collect::<Result<Vec<u64>, Failure>>()?;
         self.settings.change_rate = 0;
-        // Without this, a learner with a later term than the leader's never tells anybody of it.
+        // Otherwise a learner whose term is higher than the leader's never reports that term.
         self.settings.config.check_quorum = true;
         self.up.values_mut().for_each(|replica| replica.node.raft.check_quorum = true);
         let replica = self.up.get_mut(&id).filter(|replica| replica.node.raft.state == StateRole::Leader);
@@ -183,7 +185,7 @@ impl Group {
         };
         submit(entrance, &[&[RECORD], value.as_bytes()].concat())
             .map_err(|error| refused(error.to_string()))?;
-        // They would use up the limit on uncommitted bytes before a forwarded record arrives.
+        // A burst would exhaust the uncommitted-bytes limit before a forwarded record arrives.
         let burst = if entrance == id { burst } else { 0 };
         self.burst_budget -= if burst % 4 == 3 {
             // A client's batch is one proposal with several entries.
@@ -208,7 +210,7 @@ impl Group {
         Err(in_doubt(format!("n{id} has not applied it")))
     }
 
-    /// A follower that can reach this leader, or else the leader.
+    /// Returns a follower that can reach `leader`, or `leader` itself if there is none.
     fn follower_of(&self, leader: u64) -> u64 {
         let follows = |(id, one): &(&u64, &Replica)| {
             **id != leader
@@ -243,7 +245,7 @@ impl Group {
         Err(in_doubt(format!("n{id} has not reached a read index")))
     }
 
-    /// A millisecond passes.
+    /// Advances the simulation by one millisecond.
     fn step(&mut self) {
         self.now += 1;
         self.settings.relents = self.now >= self.last_fault + HARDSHIP_MS;
@@ -285,17 +287,17 @@ impl Group {
             self.end(id, true).and_then(|()| self.start(id)).expect("a node that starts on its own storage");
         }
         for message in messages {
-            // A defect of the library: `batch_append` may add entries to an empty message that is for another index.
+            // Library bug: `batch_append` may add entries to an empty message meant for a different index.
             let is_misplaced = |first: &Entry| {
                 message.msg_type == MessageType::MsgAppend && first.index != message.index + 1
             };
             if self.settings.config.batch_append && message.entries.first().is_some_and(is_misplaced) {
                 continue;
             }
-            // Snapshots are large and have a connection of their own, so they are often late or sent again.
+            // Snapshots are large and use a separate connection, so they are often delayed or resent.
             let is_snapshot = message.msg_type == MessageType::MsgSnapshot;
             let rate = |usual: u64| if is_snapshot { usual.min(2) } else { usual };
-            // The library needs every read request to be unique, and would append a repeated proposal twice.
+            // The library requires unique read requests, and would append a duplicated proposal twice.
             if !matches!(message.msg_type, MessageType::MsgReadIndex | MessageType::MsgPropose)
                 && self.dice.one_in(rate(self.settings.duplicate_rate))
             {

@@ -1,6 +1,6 @@
-//! A running node: the loop that an application puts around `RawNode`, and its state machine.
+//! A running node: the application loop around `RawNode`, and its state machine.
 //!
-//! It panics where the library breaks the contract of its interface, as an application would.
+//! Like a real application, it panics if the library breaks its API contract.
 
 use std::collections::{BTreeSet, VecDeque};
 
@@ -12,7 +12,7 @@ use super::membership;
 use super::settings::{Dice, Settings};
 use crate::disk::{Disk, Write};
 
-/// The first byte of an entry with one of the suite's records. The state machine ignores other entries.
+/// First byte of entries that carry a record from the suite. The state machine ignores other entries.
 pub const RECORD: u8 = b'r';
 pub const TICK_MS: u64 = 10;
 
@@ -20,7 +20,7 @@ pub const TICK_MS: u64 = 10;
 struct Flush {
     due: u64,
     ready: u64,
-    /// The last write to flush, if the library asks for that.
+    /// The last write to flush, if the library requires a sync.
     sync: Option<u64>,
     messages: Vec<Message>,
 }
@@ -29,7 +29,7 @@ pub struct Replica {
     pub node: RawNode<Disk>,
     pub inbox: Vec<Message>,
     pub is_paused: bool,
-    /// Role and term, as the last `Ready` told them.
+    /// Role and term as reported by the last `Ready`.
     pub leads: bool,
     pub term: u64,
     pub reads: Vec<ReadState>,
@@ -37,11 +37,11 @@ pub struct Replica {
     pub applied: u64,
     pub members: ConfState,
     flushes: VecDeque<Flush>,
-    /// Committed entries, and when each is applied.
+    /// Committed entries, each with the time at which to apply it.
     committed: VecDeque<(u64, Entry)>,
     next_tick: u64,
     next_ready: u64,
-    /// The election timeout in ticks. The library would draw it without a seed.
+    /// The election timeout in ticks. The library would pick it with an unseeded RNG.
     timeout: usize,
 }
 
@@ -53,7 +53,7 @@ impl Replica {
         settings: &Settings,
         dice: &mut Dice,
     ) -> raft::Result<Self> {
-        // The library takes all that it finds to be persistent.
+        // The library assumes that everything it finds in storage is durable.
         disk.flush(u64::MAX);
         disk.fetches.get_mut().clear();
         disk.slow_reads = settings.slow_read_rate;
@@ -88,7 +88,7 @@ impl Replica {
             if message.msg_type == MessageType::MsgTimeoutNow && self.must_not_campaign() {
                 continue;
             }
-            // Such as an answer from a node that was removed. Raft tolerates the loss of any message.
+            // Ignore errors, such as a response from a removed node. Raft tolerates the loss of any message.
             self.node.step(message).ok();
         }
         for context in self.node.store().fetches.take() {
@@ -122,7 +122,7 @@ impl Replica {
         }
     }
 
-    /// Whether `run` has something to do that no call to the library has caused.
+    /// Whether `run` has work to do other than that triggered by a call into the library.
     pub fn is_due(&self, now: u64) -> bool {
         !self.inbox.is_empty()
             || now >= self.next_tick
@@ -131,14 +131,15 @@ impl Replica {
             || self.committed.front().is_some_and(|(due, _)| *due <= now)
     }
 
-    /// Whether all nodes are voters here, and no change is pending.
+    /// Whether this node sees all nodes as voters, with no change pending.
     pub fn has_only_voters(&self, all: &[u64]) -> bool {
         self.members.voters.len() == all.len()
             && self.members.voters_outgoing.is_empty()
             && self.pending_changes() == 0
     }
 
-    /// A defect of the library: a follower that has become the only voter wins at once, and panics if it has unpersisted entries.
+    /// Library bug: a follower that has become the only voter wins immediately, and panics if it has
+    /// unpersisted entries.
     fn must_not_campaign(&self) -> bool {
         let raft = &self.node.raft;
         raft.state != StateRole::Leader
@@ -174,11 +175,12 @@ impl Replica {
         }
         if self.node.raft.state == StateRole::Leader && dice.one_in(settings.change_rate) {
             let pending = self.pending_changes();
-            // A change that the limit on uncommitted bytes has refused counts as pending until the next entry is applied.
+            // A change rejected by the uncommitted-bytes limit counts as pending until the next entry is
+            // applied.
             let is_idle =
                 self.applied == self.node.raft.raft_log.last_index() && !self.node.raft.has_pending_conf();
             let restores = settings.is_steady || settings.relents;
-            // A leader may drop a proposal. Another follows.
+            // The leader may drop this proposal. Another one will follow.
             let proposed = membership::propose(&mut self.node, &self.members, all, restores, dice);
             if is_idle && proposed == Some(Ok(())) {
                 assert_eq!(
@@ -231,7 +233,7 @@ impl Replica {
             let due = now + sync.map_or(0, |_| settings.duration(settings.flush_time, dice));
             self.flushes.push_back(Flush { due, ready: ready.number(), sync, messages });
             self.node.advance_append_async(ready);
-            // The library must not be ticked between a snapshot and its application, so the node waits for the disk.
+            // The library must not be ticked between receiving and applying a snapshot, so wait for the disk.
             self.finish_flushes(if has_snapshot { u64::MAX } else { now }, sent);
         }
         if has_snapshot {
@@ -249,7 +251,7 @@ impl Replica {
         }
     }
 
-    /// Flushes what is due, and returns the number of the last such `Ready`.
+    /// Completes the flushes that are due and returns the number of the last `Ready` flushed.
     fn persist(&mut self, now: u64, sent: &mut Vec<Message>) -> Option<u64> {
         let count = self.flushes.iter().take_while(|flush| flush.due <= now).count();
         let mut last = None;
@@ -285,7 +287,8 @@ impl Replica {
             }
         }
         self.node.advance_apply_to(self.applied);
-        // The library leaves this to the application. A leader that stays on as a learner beside a single voter would serve stale reads.
+        // The library leaves stepping down to the application. A learner that kept leading alongside a single
+        // voter would serve stale reads.
         let raft = &mut self.node.raft;
         if raft.state == StateRole::Leader && !raft.promotable() {
             raft.become_follower(raft.term, INVALID_ID);

@@ -1,4 +1,4 @@
-//! The library's options and the behaviour of disks and network, drawn anew for each group.
+//! Library options and disk and network behaviour, randomized for each group.
 
 use raft::{Config, NO_LIMIT};
 
@@ -15,7 +15,7 @@ impl Dice {
         (mixed ^ (mixed >> 31)) % bound
     }
 
-    /// Never, for 0.
+    /// Returns true with probability 1/`count`, or never if `count` is 0.
     pub fn one_in(&mut self, count: u64) -> bool {
         count > 0 && self.below(count) == 0
     }
@@ -25,57 +25,58 @@ impl Dice {
     }
 }
 
-/// Times are upper bounds in milliseconds. Rates are "one in this many", and 0 is never.
+/// Times are upper bounds in milliseconds. A rate of N means one in N, and 0 means never.
 pub struct Settings {
     pub config: Config,
     pub latency: u64,
     pub loss_rate: u64,
     pub duplicate_rate: u64,
-    /// Of messages that arrive several election timeouts late.
+    /// Rate of messages that arrive several election timeouts late.
     pub straggler_rate: u64,
-    /// Of lost messages that are reported with `report_unreachable`.
+    /// Rate of lost messages that are reported with `report_unreachable`.
     pub report_rate: u64,
-    /// With 0, a `Ready` is persisted before it is advanced.
+    /// If 0, each `Ready` is persisted before it is advanced.
     pub flush_time: u64,
-    /// Of the `Ready`s of an asynchronous node that are persisted at once all the same.
+    /// Rate of `Ready`s that an asynchronous node persists synchronously anyway.
     pub sync_rate: u64,
     /// How long a node collects messages and proposals before it takes the next `Ready`.
     pub ready_time: u64,
     pub apply_time: u64,
-    /// Of flushes, and of batches to apply, that take several election timeouts.
+    /// Rate of flushes and apply batches that take several election timeouts.
     pub stall_rate: u64,
-    /// Of the moments at which a node has sent messages while it has unflushed writes: it crashes and starts at once.
+    /// Rate at which a node crashes and restarts right after sending messages while it has unflushed writes.
     pub reboot_rate: u64,
     pub slow_read_rate: u64,
     /// A snapshot is taken after this many entries.
     pub snapshot_interval: u64,
-    /// How many entries that a snapshot covers stay in the log.
+    /// Number of entries kept in the log even though a snapshot covers them.
     pub trailing: u64,
-    /// The least and the most bytes added to an entry.
+    /// Minimum and maximum padding bytes per entry.
     pub padding: (u64, u64),
-    /// Of proposals that a follower forwards.
+    /// Rate of proposals forwarded by a follower.
     pub forward_rate: u64,
-    /// Of proposals that come with a burst of other clients' entries.
+    /// Rate of proposals accompanied by a burst of other clients' entries.
     pub burst_rate: u64,
-    /// Of the milliseconds soon after a fault with a leadership transfer. Later ones would cure a stalled group.
+    /// Rate of leadership transfers per millisecond, shortly after a fault. Later transfers would unstick a
+    /// stalled group.
     pub transfer_rate: u64,
-    /// Of ticks at which a follower's window of messages is resized.
+    /// Rate of ticks that resize a follower's in-flight window.
     pub resize_rate: u64,
-    /// Of a leader's ticks with a membership change.
+    /// Rate of leader ticks that propose a membership change.
     pub change_rate: u64,
     pub is_steady: bool,
-    /// Whether stalls and new membership changes pause, since the last fault is long ago.
+    /// Whether stalls and new membership changes are paused because the last fault was long ago.
     pub relents: bool,
 }
 
 impl Settings {
-    /// How long a flush or an application takes that usually takes at most `usual`.
+    /// Picks the duration of a flush or apply that normally takes at most `usual`.
     pub fn duration(&self, usual: u64, dice: &mut Dice) -> u64 {
         let most = if dice.one_in(self.stall_rate) && !self.relents { STALL_MS } else { usual };
         dice.below(most + 1)
     }
 
-    /// No more faults or delays. Membership changes go on, so that all nodes become voters again.
+    /// Stops all faults and delays. Membership changes continue until all nodes are voters again.
     pub fn make_steady(&mut self) {
         self.is_steady = true;
         self.latency = 1;
@@ -91,13 +92,15 @@ impl Settings {
     }
 
     pub fn draw(dice: &mut Dice, nodes: usize, production: bool) -> Self {
-        // The suite expects progress of any majority of the nodes. Of four, that holds a majority of any three voters.
+        // The suite expects any majority of nodes to make progress. With four nodes, such a majority includes
+        // a majority of any three voters.
         let change_rate = if nodes == 4 { dice.pick(&[0, 4, 10, 25]) } else { 0 };
         let max_size_per_msg = dice.pick(&[0, 40, 100, 1 << 20]);
         let config = Config {
             election_tick: 10,
             heartbeat_tick: dice.pick(&[1, 2, 3]),
-            // Without these two, nodes that disagree about the members may never learn each other's terms.
+            // Without these two options, nodes that disagree on membership may never learn each other's
+            // terms.
             pre_vote: dice.one_in(2) || production || change_rate > 0,
             check_quorum: dice.one_in(2) || production || change_rate > 0,
             max_size_per_msg,
