@@ -1,4 +1,4 @@
-//! What it costs to judge a history of clients, by the number of records.
+//! Measures the cost of checking a client history as the number of records grows.
 //!
 //! `cargo run --release -p highwater-conformance --example history -- [RECORDS…]`
 #![expect(clippy::print_stdout, reason = "it reports to a terminal")]

@@ -1,29 +1,35 @@
-//! A counterexample of the model `kraft` as a scenario: so the question "has my system this bug, too?" has an answer.
+//! Converts a counterexample of the `kraft` model into a scenario, to test whether another system has the
+//! same bug.
 //!
-//! The model's walk is told in steps of the [language](crate::scenario), action by action, while it is played on the model itself: what a step
-//! leaves under way decides how the next action is said. What comes of it is a plain scenario that only invariants judge (`judge: invariants`): on a system without
-//! the bug some of its steps make no sense, and are passed over and reported.
+//! The model's trace is translated action by action into the [scenario language](crate::scenario) and played
+//! on the model itself. The messages that a step leaves in flight determine how the next action is
+//! translated. The result is a plain scenario that is checked only by invariants (`judge: invariants`). On a
+//! system without the bug some steps do not apply, and are skipped and reported.
 //!
-//! # How actions are said
+//! # How actions are translated
 //! | action | step |
 //! |---|---|
-//! | a timeout, or the word that a leader resigned | `expire` |
-//! | a vote request arrives; one that is used again leaves a copy | `deliver vote`, `copy vote` before it |
-//! | an announcement arrives | `bring announcement`: the leader says it again where the first is gone |
-//! | a fetch is sent and arrives while its sender does nothing else | `bring position` |
-//! | a fetch is sent, and arrives after more has happened | `beat`, and `deliver position` then |
-//! | a message arrives, arrives twice, is lost | `deliver`, `copy` before it, `drop` |
+//! | a timeout, or notice that a leader resigned | `expire` |
+//! | a vote request arrives; one that is reused leaves a copy | `deliver vote`, preceded by `copy vote` |
+//! | an announcement arrives | `bring announcement`; the leader resends it if the first is gone |
+//! | a fetch is sent and arrives before its sender does anything else | `bring position` |
+//! | a fetch is sent and arrives after other events | `beat`, and later `deliver position` |
+//! | a message arrives, arrives twice, is lost | `deliver`, preceded by `copy`, `drop` |
 //! | a record is appended, a leader resigns | `append`, `resign` |
-//! | a restart, with or without the loss of a tail; a lost disk | `kill` or `crash`, and `start`; `wipe`, each not before the node does something again |
-//! | a tail is written that a crash takes | `hold flush` before it, for systems that would flush it at once |
+//! | a restart, with or without losing a tail; a lost disk | `kill` or `crash`, then `start`; `wipe`. Each is deferred until the node next acts |
+//! | a tail is written and later lost in a crash | preceded by `hold flush`, for systems that would flush it immediately |
 //!
-//! # What it is worth
-//! Only what was played is written: [`of_kraft`] fails if the scenario does not break on the model, with the same rules, the invariant that the claim stands for.
+//! # Guarantee
+//! Every scenario is played before it is returned. [`of_kraft`] fails unless the scenario, on the model with
+//! the same rules, violates the invariant that corresponds to the property.
 //!
-//! # What is not here
-//! Other models: `raft` is no target of the suite, and partitions and ZooKeeper have no steps that say one message. Coarser grains. Liveness. Claims
-//! that the suite does not judge ([`JUDGED`]). A message that outlives the connection of its sender (E09): in scenarios both end together. A fetch that
-//! arrives after its sender has gone on to a later epoch (E41): where the model is driven as a target, it comes to nothing.
+//! # Not supported
+//! - Other models. `raft` is not a suite target, and partitions and ZooKeeper have no steps for individual
+//!   messages.
+//! - Coarser granularities, liveness, and properties that the suite does not check (see [`JUDGED`]).
+//! - A message that outlives its sender's connection (E09). In scenarios both end together.
+//! - A fetch that arrives after its sender has moved to a later epoch (E41). It has no effect when the model
+//!   is driven as a target.
 
 use std::collections::BTreeMap;
 
@@ -38,7 +44,7 @@ use crate::play::{Failure, Played, Verdict, play};
 use crate::scenario::{self, Judge, Kind, Line, Member, Post, Scenario, Step, Who};
 use crate::target::model::KraftModel;
 
-/// The clauses that the suite judges after each step, and a claim of the model stands for.
+/// The clauses that the suite checks after each step and that correspond to a property of the model.
 pub const JUDGED: [&str; 6] = [
     "kraft/safety/1",
     "kraft/safety/2",
@@ -48,15 +54,16 @@ pub const JUDGED: [&str; 6] = [
     "kraft/safety/7",
 ];
 
-/// The grain of `kraft` in which a message lives no longer than its connection, as in scenarios: what cannot be said in the fine grain may be said in this.
+/// The `kraft` granularity in which messages do not outlive their connection, as in scenarios. A
+/// counterexample that cannot be translated at the fine granularity may translate at this one.
 pub const GRAIN: &str = "connections";
 
-/// The scenario of a counterexample of `kraft` under `rules`.
+/// Converts a counterexample of `kraft` under `rules` into a scenario.
 ///
 /// # Errors
-/// What cannot be said, or that what is said breaks nothing on the model.
+/// If the counterexample cannot be translated, or the translation violates nothing on the model.
 pub fn of_kraft(run: &RunReport, rules: Rules) -> Result<Scenario, String> {
-    // A node that goes down takes messages with it. It may help to let it go late, or at once.
+    // A node that goes down takes messages with it, so try stopping it both late and immediately.
     let breaks = |patient| -> Result<Result<(Scenario, String), Verdict>, String> {
         let (scenario, played) = said(run, rules, patient)?;
         Ok(match played.verdict {
@@ -70,7 +77,7 @@ pub fn of_kraft(run: &RunReport, rules: Rules) -> Result<Scenario, String> {
     };
     match found {
         Ok((mut scenario, clause)) => {
-            // The suite may see it earlier, and by another invariant.
+            // The suite may detect the bug earlier, through a different invariant.
             if !scenario.clauses.contains(&clause) {
                 scenario.clauses.push(clause);
             }
@@ -82,7 +89,7 @@ pub fn of_kraft(run: &RunReport, rules: Rules) -> Result<Scenario, String> {
     }
 }
 
-/// The rules that a request switches.
+/// Returns the rules that `switch` selects.
 ///
 /// # Errors
 /// If there is no flaw, rule or control of that name.
@@ -109,11 +116,12 @@ pub fn rules_of(switch: &Switch) -> Result<Rules, String> {
     Ok(rules)
 }
 
-/// The scenario of what a request finds: of the claim that it names, or of the first that its flaw breaks and that can be said; in the grain that
-/// it names, or in the first in which it can be said.
+/// Searches for a counterexample and converts it into a scenario. Uses the property named in the request, or
+/// else the first translatable one that its flaw violates. Uses the named granularity, or else the first at
+/// which translation succeeds.
 ///
 /// # Errors
-/// The reason why the first cannot be said.
+/// The reason the first attempt could not be translated.
 pub fn seek(request: &Request, options: &Options<'_>) -> Result<Scenario, String> {
     let rules = rules_of(&request.switch)?;
     let entry = find(Kraft::NAME).map_err(|error| error.0)?;
@@ -152,7 +160,7 @@ pub fn seek(request: &Request, options: &Options<'_>) -> Result<Scenario, String
     Err(first.unwrap_or_else(|| "it violates no property that the suite checks after each step".to_owned()))
 }
 
-/// A counterexample as far as it can be said, and as it was played on the model.
+/// Translates as much of a counterexample as possible and plays it on the model.
 fn said(run: &RunReport, rules: Rules, patient: bool) -> Result<(Scenario, Played), String> {
     let story = run.counterexample.as_ref().ok_or("the search found no counterexample")?;
     if run.model != Kraft::NAME {
@@ -193,7 +201,7 @@ fn said(run: &RunReport, rules: Rules, patient: bool) -> Result<(Scenario, Playe
     Ok((scenario, played))
 }
 
-/// The model that was searched.
+/// Rebuilds the model that was searched.
 fn model_of(run: &RunReport, rules: Rules) -> Result<Kraft, String> {
     let mut bounds = Kraft::bounds_at(highwater_model::family::Scale::Default);
     for bound in Kraft::bound_table() {
@@ -207,14 +215,14 @@ fn model_of(run: &RunReport, rules: Rules) -> Result<Kraft, String> {
     Ok(Kraft::new(bounds, rules))
 }
 
-/// An action, and the states around it.
+/// An action with the states before and after it.
 struct Taken {
     action: Action,
     before: State,
     after: State,
 }
 
-/// The actions of a walk, of which a report has the states.
+/// Recovers a trace's actions from the states in a report.
 fn walk(kraft: &Kraft, run: &RunReport) -> Result<Vec<Taken>, String> {
     let story = run.counterexample.as_ref().ok_or("the search found no counterexample")?;
     let state = |value: &serde_json::Value| {
@@ -239,14 +247,14 @@ fn walk(kraft: &Kraft, run: &RunReport) -> Result<Vec<Taken>, String> {
     Ok(walk)
 }
 
-/// Says a walk in steps.
+/// Translates a trace into scenario steps.
 struct Teller<'a> {
     walk: &'a [Taken],
-    /// What a node is yet to suffer, once it does something again.
+    /// Pending faults, each applied when its node next acts.
     owed: BTreeMap<u8, Blow>,
-    /// Whether it is not before then.
+    /// Whether faults are deferred until then.
     patient: bool,
-    /// All that was said.
+    /// The steps so far.
     said: Vec<Step>,
 }
 
@@ -311,7 +319,7 @@ impl<'a> Teller<'a> {
                 }
                 let post = Post { kind: Kind::Vote, from: member(candidate), to: member(voter) };
                 self.on(voter, Step::Bring(post));
-                // The model's candidate hears of a later epoch at once.
+                // In the model, the candidate learns of a later epoch immediately.
                 if asked < before.nodes[usize::from(voter)].ballot.epoch {
                     self.on(candidate, deliver(Kind::VoteAnswer, voter, candidate));
                 }
@@ -321,7 +329,7 @@ impl<'a> Teller<'a> {
                 let post = Post { kind: Kind::Announcement, from: member(leader), to: member(voter) };
                 self.on(voter, Step::Bring(post));
             }
-            // One that arrives before its sender does anything else is said where it arrives.
+            // A fetch that arrives before its sender does anything else is translated at its arrival.
             Action::Fetch { node } if self.arrival(place, node).is_some() => {}
             Action::Fetch { node } => self.on(node, Step::Beat { node: member(node) }),
             Action::Deliver { message } => {
@@ -349,16 +357,17 @@ impl<'a> Teller<'a> {
                 self.owed.insert(node, Blow::Wipe);
                 self.pay();
             }
-            // Of liveness alone.
+            // Only relevant to liveness.
             Action::Stabilise { .. } => {}
         }
     }
 
-    /// A message arrives: the latest on its way, unless it is a copy or another one is.
+    /// Returns the step that delivers a message. It takes the latest one in flight, unless this is a copy or
+    /// another is the latest.
     fn arrives(&self, place: usize, message: Message) -> Step {
         let post = post_of(&message.fields());
         let on_its_way = |other: &Message| post_of(&other.fields()) == post;
-        // A copy is held back, so that nothing overtakes it.
+        // A copy is held back so that nothing overtakes it.
         let copied = |message: &Message| {
             self.walk[..place].iter().any(|taken| taken.action == Action::Duplicate { message: *message })
         };
@@ -382,13 +391,13 @@ impl<'a> Teller<'a> {
         }
     }
 
-    /// A step of a node, behind what it is yet to suffer.
+    /// Adds a step at a node, after any pending fault.
     fn on(&mut self, node: u8, step: Step) {
         self.owe(node);
         self.said.push(step);
     }
 
-    /// What a node is yet to suffer happens now.
+    /// Applies a node's pending fault now.
     fn owe(&mut self, node: u8) {
         let who = Who::Node(member(node));
         match self.owed.remove(&node) {
@@ -407,7 +416,7 @@ impl<'a> Teller<'a> {
         }
     }
 
-    /// Where the fetch that is sent at `place` arrives, if its sender does nothing before.
+    /// Returns where the fetch sent at `place` arrives, provided its sender does nothing before then.
     fn arrival(&self, place: usize, node: u8) -> Option<usize> {
         let Taken { before, after, .. } = &self.walk[place];
         let before: Vec<Message> = before.in_flight().collect();
@@ -426,7 +435,7 @@ impl<'a> Teller<'a> {
         None
     }
 
-    /// Before a tail is written that a crash takes.
+    /// Holds flushes before writing a tail that a later crash loses.
     fn hold_flushes(&mut self, place: usize) {
         let Taken { before, after, .. } = &self.walk[place];
         for index in 0..before.nodes.len() {

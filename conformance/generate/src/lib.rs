@@ -10,7 +10,7 @@ mod walk;
 
 use highwater_conformance::explore::set::Set;
 
-/// Makes the scenario set of one model. The same source always gives the same set.
+/// Generates the scenario set for one model. The same source always gives the same set.
 pub type Generator = fn() -> Result<Set, String>;
 
 /// Each model with its generator.

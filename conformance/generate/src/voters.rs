@@ -1,4 +1,5 @@
-//! Tests from the model `kraft-voters`: a shortest walk to each transition class, for each size of quorum.
+//! Generates tests from the `kraft-voters` model: a shortest path to each transition class, for each quorum
+//! size.
 
 use std::collections::BTreeSet;
 
@@ -16,10 +17,10 @@ use stateright::Model;
 
 use crate::walk::{Transition, shortest_walks};
 
-/// Nodes, first voters, and how many disks may be lost.
+/// Number of nodes, initial voters and disks that may be lost.
 const SHAPES: [(u8, u8, u8); 8] =
     [(2, 1, 0), (2, 2, 0), (3, 1, 0), (3, 2, 0), (3, 3, 0), (3, 3, 1), (4, 3, 0), (4, 4, 0)];
-/// The search of one shape stops at this many states.
+/// State limit for the search of one shape.
 const STATES_MAX: usize = 150_000;
 
 type Walk = [Transition<State, Action>];
@@ -78,7 +79,7 @@ fn named((node, before, after, restarted): Change) -> Vec<String> {
     classes(&standing(before), &standing(after), restarted)
 }
 
-/// The steps that make a target follow a walk.
+/// Returns the steps that make a target follow a path.
 fn steps(nodes: u8, walk: &Walk) -> Vec<Step> {
     let mut steps = Vec::new();
     // The nodes that have found the leader of an epoch.
@@ -151,7 +152,7 @@ fn steps(nodes: u8, walk: &Walk) -> Vec<Step> {
                 steps.push(Step::Wipe { node: Who::Node(member(node)) });
             }
             Action::Snapshot(node) => steps.push(VoterStep::Snapshot(member(node)).into()),
-            // The bounds have no records and no timers.
+            // These bounds allow no records and no timers.
             _ => {}
         }
     }

@@ -1,4 +1,4 @@
-//! Shortest walks through a model's state graph.
+//! Shortest paths through a model's state graph.
 
 use std::hash::Hash;
 
@@ -13,9 +13,10 @@ pub(crate) struct Transition<S, A> {
     pub(crate) after: S,
 }
 
-/// A shortest walk to each step that `is_new` accepts, breadth first over at most `states_max` states.
+/// Returns a shortest path to each step that `is_new` accepts, searching at most `states_max` states breadth
+/// first.
 ///
-/// `enabled` lists the actions to try. Of the states with one `representative`, only the first is continued.
+/// `enabled` lists the actions to try. Only the first state with a given `representative` is expanded.
 pub(crate) fn shortest_walks<M: Model<State: Copy + Eq + Hash, Action: Copy>>(
     model: &M,
     states_max: usize,

@@ -1,4 +1,4 @@
-//! Traces held to the model `kraft`.
+//! Validates traces against the `kraft` model.
 
 use std::collections::BTreeSet;
 
@@ -13,20 +13,20 @@ use super::{Admission, Glimpse, Seen, Trace};
 use crate::scenario::{Member, Role, Value};
 use crate::target::Entry;
 
-/// So many states at once are followed at most.
+/// Maximum number of states tracked at once.
 const STATES_MAX: usize = 100_000;
-/// So many steps of the model a step of a node takes at most.
+/// Maximum number of model steps per node step.
 const STEPS_MAX: usize = 3;
-/// Of what would have been possible so many are told.
+/// Maximum number of possible alternatives to report.
 const TOLD_MAX: usize = 8;
 
-/// Messages under way at a time, and messages that arrive twice: from what suffices mostly to all that the model has room for.
+/// Limits on in-flight and duplicated messages, from what is usually enough up to the model's capacity.
 const LENIENCE: [(u8, u8); 4] = [(2, 0), (3, 0), (4, 1), (4, 60)];
 
-/// Whether a trace is a behaviour of the model with these rules.
+/// Checks whether a trace is a behaviour of the model with these rules.
 ///
-/// It is followed with few messages under way first, then with more: what is admitted with few is admitted, and only what fails with all that the model has room
-/// for is refused.
+/// It tries low message limits first, then higher ones. A trace is admitted as soon as one attempt succeeds,
+/// and refused only if it fails at the model's full capacity.
 pub(super) fn admit(trace: &Trace, rules: Rules) -> Admission {
     let incomplete = |admitted, because: String| Admission::Incomplete { admitted, because };
     if trace.pre_vote {
@@ -47,7 +47,7 @@ pub(super) fn admit(trace: &Trace, rules: Rules) -> Admission {
     let mut last = None;
     for (messages, duplicates) in LENIENCE {
         match walk(trace, rules, messages, duplicates) {
-            // With more there are only more states.
+            // Higher limits would only add states.
             judged @ (Admission::Incomplete { .. } | Admission::Admitted { .. }) => return judged,
             refused @ Admission::Refused { .. } => last = Some(refused),
         }
@@ -55,7 +55,7 @@ pub(super) fn admit(trace: &Trace, rules: Rules) -> Admission {
     last.unwrap_or_else(|| incomplete(0, "nothing was tried".to_owned()))
 }
 
-/// Whether all events are there, and of voters.
+/// Checks that no events are missing and that all come from voters.
 fn complete(trace: &Trace) -> Result<(), (usize, String)> {
     let mut numbers = vec![0; trace.quorum.len()];
     for (at, event) in trace.events.iter().enumerate() {
@@ -74,7 +74,7 @@ fn complete(trace: &Trace) -> Result<(), (usize, String)> {
                 ),
             ));
         }
-        // One that has just come back on a blank disk is in the model, and does nothing there.
+        // The model does cover a node that has just restarted on a blank disk, but that node does nothing.
         let follows = |glimpse: &Glimpse| {
             glimpse.role == Some(Role::Observer) && glimpse.epoch.is_some_and(|epoch| epoch > 0)
         };
@@ -110,21 +110,21 @@ enum Followed {
     Beyond(String),
 }
 
-/// A set of nodes, a bit for the index of each.
+/// A bitmask of node indices.
 type Nodes = u8;
 
 struct Follower {
     kraft: Kraft,
     members: Vec<Member>,
-    /// Nodes of which nothing is seen.
+    /// Nodes that are not observed.
     unseen: Nodes,
     down: Nodes,
-    /// The clients' values in the order in which they were first seen.
+    /// Client values in order of first appearance.
     values: Vec<Value>,
     states: States,
 }
 
-/// Different states, in the order in which they were found. They are told apart by their fingerprints, as in any search of a model.
+/// Distinct states in discovery order, deduplicated by fingerprint as in any model search.
 #[derive(Clone, Default)]
 struct States {
     all: Vec<State>,
@@ -185,7 +185,8 @@ impl Follower {
         let Some(reachable) = self.silence() else {
             return Followed::Beyond(format!("more than {STATES_MAX} states fit what was seen so far"));
         };
-        // The states of each number of steps, and whether one that ends here has started or lost its disk by now.
+        // Take the restart or wipe first, if the event has one, then collect the states that fit after each
+        // number of steps.
         let mut ends = States::default();
         let mut frontier = match seen {
             Seen::Started(_) => self.after(
@@ -196,7 +197,8 @@ impl Follower {
             Seen::Up(_) | Seen::Down => reachable,
         };
         if let Seen::Started(_) = seen {
-            // A restart that takes nothing but the high watermark is none in the model: to learn that late is the same.
+            // The model omits a restart that loses only the high watermark, since that is equivalent to
+            // learning it late.
             frontier.extend(self.states.iter().map(|state| {
                 let mut state = *state;
                 state.nodes[node].high_watermark = 0;
@@ -224,7 +226,7 @@ impl Follower {
         Followed::On
     }
 
-    /// Gives the values of a log their numbers.
+    /// Assigns numbers to the values in a log.
     fn take_note(&mut self, glimpse: &Glimpse) -> Result<(), String> {
         if glimpse.epoch.is_some_and(|epoch| epoch > 7) {
             return Err("the model has room for seven epochs".to_owned());
@@ -244,7 +246,7 @@ impl Follower {
         Ok(())
     }
 
-    /// All states that whatever nobody sees leads to.
+    /// Returns all states reachable through unobserved steps.
     fn silence(&self) -> Option<States> {
         let mut found = self.states.clone();
         let mut actions = Vec::new();
@@ -266,7 +268,7 @@ impl Follower {
         Some(found)
     }
 
-    /// The nodes that are seen to be different after a step.
+    /// Returns the nodes that a step visibly changed.
     fn shown(&self, before: &State, after: &State) -> Nodes {
         let mut shown = 0;
         for node in 0..self.members.len() {
@@ -293,7 +295,7 @@ impl Follower {
         found
     }
 
-    /// The states after one more step that only this node shows.
+    /// Returns the states after one more step that is visible only at `node`.
     fn steps_of(&self, states: &States, node: usize) -> States {
         let mut found = States::default();
         let mut actions = Vec::new();
@@ -345,7 +347,7 @@ impl Follower {
         }
     }
 
-    /// What a node could be like after its next step.
+    /// Describes the states that a node could be in after its next step.
     fn possible(&self, node: usize) -> Vec<String> {
         let Some(reachable) = self.silence() else { return Vec::new() };
         let here = reachable.iter().map(|state| state.nodes[node]);
@@ -361,14 +363,14 @@ impl Follower {
     }
 }
 
-/// Without the counts of faults, which only bound the model: states that differ in nothing else are one.
+/// Clears the fault counters, which only bound the model, so that otherwise equal states merge.
 fn uncounted(state: State) -> State {
     State { restarts: 0, resignations: 0, duplicates: 0, ..state }
 }
 
-/// Whether two look the same from outside.
+/// Whether two nodes look the same from outside.
 fn looks_same(one: &Node, other: &Node) -> bool {
-    // Who leads no more, or not yet, looks the same whatever it was.
+    // A resigned leader is indistinguishable from an unattached voter.
     let role = |node: &Node| if node.role == role::RESIGNED { role::UNATTACHED } else { node.role };
     one.log == other.log
         && one.high_watermark == other.high_watermark
@@ -376,7 +378,7 @@ fn looks_same(one: &Node, other: &Node) -> bool {
         && role(one) == role(other)
 }
 
-/// The node that acts, if any: a message is its receiver's.
+/// Returns the node that acts, if any. For a message, that is the receiver.
 fn actor(action: Action) -> Nodes {
     match action {
         Action::FetchTimeout { node }

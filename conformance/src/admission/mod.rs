@@ -1,15 +1,18 @@
-//! Whether what was seen of a running system is a behaviour of the model.
+//! Trace validation: checks whether the observed behaviour of a running system is a behaviour of the model.
 //!
-//! A trace ([`Trace`]) is a row of events: what a node is like after a step, and what the step came of. Events are made after what they tell is
-//! persistent, one a step. Of each event anything may be missing, and of a quorum whole nodes: what is not said may be anything.
+//! A [`Trace`] is a sequence of events, each giving a node's state after a step and the step's cause. There
+//! is one event per step, emitted after the state it reports is durable. Any part of an event may be omitted,
+//! and so may entire nodes. Anything omitted is unconstrained.
 //!
-//! The model is followed in all states at once that fit what was seen so far. An event is admitted if from one of them a step of its node, or a short row of
-//! steps, leads to what the event says, while all else that is seen stays as it is; between events, whatever nobody sees may
-//! happen. If none fits, the trace is no behaviour of the model, and the first event that does not fit is named together with what would have been
-//! possible there.
+//! The validator tracks every model state that is consistent with the trace so far. An event is admitted if,
+//! from one of those states, one step or a short sequence of steps by its node leads to the reported state
+//! without changing anything else that is observed. Unobserved steps may happen between events. If no state
+//! fits, the trace is not a behaviour of the model, and the first such event is reported along with what was
+//! possible at that point.
 //!
-//! That search has the bounds of the model [`kraft`](highwater_model::kraft): four voters, three clients' records, seven epochs, no pre-vote, no
-//! leaders that push. All other traces are held to the same clauses by [`stream`], in one pass. See `specs/traces.md`.
+//! This search is limited by the bounds of the [`kraft`](highwater_model::kraft) model: four voters, three
+//! client records, seven epochs, no pre-vote and no push replication. [`stream`] checks all other traces
+//! against the same clauses in a single pass. See `specs/traces.md`.
 
 mod kraft;
 #[cfg(test)]
@@ -31,7 +34,8 @@ pub use highwater_conformance_trace as stream;
 /// The model's states are searched for traces of up to this many events. Longer ones go to [`stream`] first.
 pub const MODEL_EVENTS_MAX: usize = 256;
 
-/// Whether a trace is a behaviour of the model with these rules. Rules other than the default are judged only within the model's bounds.
+/// Checks whether a trace is a behaviour of the model with these rules. Non-default rules are checked only
+/// within the model's bounds.
 pub fn admit(trace: &Trace, rules: Rules) -> Admission {
     if rules != Rules::default() {
         return kraft::admit(trace, rules);
@@ -44,28 +48,28 @@ pub fn admit(trace: &Trace, rules: Rules) -> Admission {
         matches!(&unbounded, Admission::Refused { event, .. } if matches!(event.seen, Seen::Started(_)));
     match kraft::admit(trace, rules) {
         Admission::Incomplete { .. } => unbounded,
-        // The search also takes a restart for no step at all, and does not see what it loses.
+        // The search can treat a restart as no step at all, and then misses what the restart loses.
         Admission::Admitted { .. } if refuses_a_start => unbounded,
         judged => judged,
     }
 }
 
-/// What was seen of a quorum.
+/// The observed behaviour of a quorum.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "kebab-case", deny_unknown_fields)]
 pub struct Trace {
-    /// The voters, blank at the beginning.
+    /// The voters, which all start blank.
     pub quorum: Vec<Member>,
-    /// Whether candidates asked for the promise of votes first.
+    /// Whether candidates ran a pre-vote first.
     #[serde(default)]
     pub pre_vote: bool,
-    /// Whether leaders send records to followers, rather than these fetch them.
+    /// Whether leaders push records to followers, instead of followers fetching them.
     #[serde(default)]
     pub push: bool,
-    /// Which of them were watched; all, if left out. Of the others nothing is known.
+    /// The voters that were observed, or all if omitted. Nothing is known about the others.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub watched: Option<Vec<Member>>,
-    /// What happened, in an order that is possible.
+    /// The events, in an order in which they could have happened.
     pub events: Vec<Event>,
 }
 
@@ -73,18 +77,18 @@ pub struct Trace {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "kebab-case", deny_unknown_fields)]
 pub struct Event {
-    /// Which node.
+    /// The node that took the step.
     pub node: Member,
-    /// Which step of that node: 1 and up, without gaps.
+    /// The step's sequence number at that node, from 1 and without gaps.
     pub number: u64,
-    /// What it came of, for people.
+    /// The step's cause, for human readers only.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub cause: Option<Cause>,
-    /// What the node is like afterwards.
+    /// The node's state after the step.
     pub seen: Seen,
 }
 
-/// What a step came of.
+/// The cause of a step.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "kebab-case")]
 pub enum Cause {
@@ -92,31 +96,31 @@ pub enum Cause {
     Message {
         /// Its kind.
         kind: Kind,
-        /// Who sent it.
+        /// Its sender.
         from: Member,
     },
-    /// An election timer ran out.
+    /// An election timer fired.
     Timer,
-    /// Anything else: a client, an operator, time.
+    /// Anything else, such as a client, an operator or the passage of time.
     Other,
 }
 
-/// What is known of a node.
+/// The observed state of a node.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "kebab-case", deny_unknown_fields)]
 pub enum Seen {
-    /// It is down.
+    /// The node is down.
     Down,
-    /// It came up again, and is like that.
+    /// The node restarted and is in this state.
     Started(Glimpse),
-    /// It lost its disk, and is on a blank one.
+    /// The node lost its disk and has a blank one.
     Wiped,
-    /// It is up, and like that.
+    /// The node is up and in this state.
     Up(Glimpse),
 }
 
 impl Seen {
-    /// Whether a node can be like that of which this is the last event.
+    /// Whether `view` is consistent with this being the node's last event.
     fn fits(&self, view: Option<&NodeView>) -> bool {
         match (self, view) {
             (Self::Down, view) => view.is_none(),
@@ -127,11 +131,11 @@ impl Seen {
     }
 }
 
-/// Part of what a node is like. What is left out may be anything.
+/// A partial view of a node's state. Omitted fields are unconstrained.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "kebab-case", deny_unknown_fields)]
 pub struct Glimpse {
-    /// What it is.
+    /// Its role.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub role: Option<Role>,
     /// Its epoch.
@@ -140,13 +144,13 @@ pub struct Glimpse {
     /// Its log, from offset 0.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub log: Option<Vec<Entry>>,
-    /// Its high watermark; 0 if it knows none.
+    /// Its high watermark, or 0 if unknown.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub high_watermark: Option<u64>,
 }
 
 impl Glimpse {
-    /// Whether two can be of the same node at the same moment.
+    /// Whether both could describe the same node at the same moment.
     fn fits(&self, other: &Self) -> bool {
         fn agree<T: PartialEq>(one: Option<&T>, other: Option<&T>) -> bool {
             one.is_none() || other.is_none() || one == other
@@ -169,29 +173,29 @@ impl From<&NodeView> for Glimpse {
     }
 }
 
-/// What is said of a trace.
+/// The verdict on a trace.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(tag = "verdict", rename_all = "kebab-case")]
 pub enum Admission {
-    /// It is a behaviour of the model.
+    /// The trace is a behaviour of the model.
     Admitted {
-        /// In how many states the model may be at the end.
+        /// The number of states that the model may end in.
         states: usize,
     },
-    /// It is none.
+    /// The trace is not a behaviour of the model.
     Refused {
-        /// The place of the first event that does not fit, from 0.
+        /// The zero-based index of the first event that does not fit.
         at: usize,
         /// That event.
         event: Event,
-        /// What that node could have been like instead.
+        /// The states that the node could have been in instead.
         possible: Vec<String>,
     },
-    /// It was not judged to the end.
+    /// The trace could not be checked to the end.
     Incomplete {
-        /// How many events fit.
+        /// The number of events that fit.
         admitted: usize,
-        /// Why it went no further.
+        /// Why checking stopped.
         because: String,
     },
 }
@@ -254,7 +258,7 @@ impl fmt::Display for Glimpse {
     }
 }
 
-/// What a node is like that was never up before.
+/// The view of a node that has never run.
 fn blank() -> NodeView {
     let (epoch, log_start, committed) = (0, 0, 0);
     NodeView {
@@ -268,13 +272,14 @@ fn blank() -> NodeView {
     }
 }
 
-/// What a node that is seen like this was before its first step. In a quorum whose voters change, some start as observers.
+/// Infers a node's view before its first step from `view`. In a quorum with voter changes, some nodes start
+/// as observers.
 fn initial(view: Option<&NodeView>) -> Option<NodeView> {
     let observes = view.is_some_and(|view| view.role == Role::Observer);
     Some(NodeView { role: if observes { Role::Observer } else { Role::Unattached }, ..blank() })
 }
 
-/// Writes down what happens, step by step.
+/// Records a trace step by step.
 #[derive(Debug, Clone, Default)]
 pub struct Recorder {
     last: BTreeMap<Member, Option<NodeView>>,
@@ -283,7 +288,7 @@ pub struct Recorder {
 }
 
 impl Recorder {
-    /// Notes what has changed since the last time.
+    /// Records the changes since the last call.
     pub fn note(&mut self, views: &BTreeMap<Member, Option<NodeView>>, cause: &Cause) {
         for (node, view) in views {
             let last = self.last.entry(*node).or_insert_with(|| initial(view.as_ref()));
@@ -300,26 +305,27 @@ impl Recorder {
         }
     }
 
-    /// Notes that a node lost its disk, and is on a blank one.
+    /// Records that a node lost its disk and has a blank one.
     pub fn wiped(&mut self, node: Member, view: Option<NodeView>) {
         self.push(node, None, Seen::Wiped);
         self.last.insert(node, view);
     }
 
-    /// What happened.
+    /// Returns the recorded events.
     pub fn events(self) -> Vec<Event> {
         self.events
     }
 
-    /// What happened since this was last asked.
+    /// Takes the events recorded since the last call.
     pub fn take(&mut self) -> Vec<Event> {
         std::mem::take(&mut self.events)
     }
 
-    /// Notes what the nodes wrote down themselves, and looks whether it can be: a node's steps are numbered without gaps, and after the last it is as it is seen to be.
+    /// Records events reported by the nodes themselves. Checks that each node's steps are numbered without
+    /// gaps, and that its last event matches its current view.
     ///
     /// # Errors
-    /// What was found, and what was expected.
+    /// What was found and what was expected.
     pub fn told(
         &mut self,
         events: Vec<Event>,

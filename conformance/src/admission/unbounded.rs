@@ -1,4 +1,4 @@
-//! A [`Trace`] held to the rules of [`stream`], which have no bounds.
+//! Checks a [`Trace`] against the unbounded rules in [`stream`].
 
 use super::stream::{self, NodeName, Verdict};
 use super::{Admission, Glimpse, Seen, Trace};

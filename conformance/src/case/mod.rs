@@ -1,14 +1,14 @@
-//! The cases: scenarios under ids that stay.
+//! The test cases: scenarios with stable ids.
 //!
-//! Each is a file `cases/ID.scenario`. An id is that of the catalogue of requirements: KE elections, KH commits and high watermarks, KP pre-vote, KS snapshots,
-//! KV voter changes, DT divergence and
-//! truncation, FE fencing, IC and IU elections from the in-sync replicas, LV libraries that run their own timers, PA acknowledgements, CF controllers,
-//! CL what clients rely on, ZE
-//! elections through a coordination service, ZB the ensemble of its servers, RQ and ZR requests of Kafka's and ZooKeeper's clients.
+//! Each is a file `cases/ID.scenario`. Ids come from the requirements catalogue: KE elections, KH commits and
+//! high watermarks, KP pre-vote, KS snapshots, KV voter changes, DT divergence and truncation, FE fencing, IC
+//! and IU elections from the in-sync replicas, LV libraries that run their own timers, PA acknowledgements,
+//! CF controllers, CL client guarantees, ZE elections through a coordination service, ZB the service's
+//! ensemble, RQ and ZR Kafka and ZooKeeper client requests.
 
 use crate::scenario::{ParseError, Scenario, parse};
 
-/// A case as it is written.
+/// The source text of a case.
 #[derive(Debug, Clone, Copy)]
 pub struct Source {
     /// Its id, such as `KH-01`.
@@ -23,7 +23,7 @@ macro_rules! sources {
     };
 }
 
-/// All cases, in the order of their ids.
+/// All cases, sorted by id.
 pub static SOURCES: &[Source] = sources![
     "CF-01", "CF-02", "CF-03", "CF-05", "CF-07", "CF-11", "CL-01", "CL-01b", "CL-02", "CL-02b", "CL-03",
     "CL-03b", "CL-04", "CL-05", "CL-05b", "CL-06", "CL-06b", "CL-07", "CL-07b", "CL-08", "DT-01", "DT-01b",
@@ -57,14 +57,14 @@ pub static SOURCES: &[Source] = sources![
 pub struct Case {
     /// Its id.
     pub id: &'static str,
-    /// What it is.
+    /// Its parsed scenario.
     pub scenario: Scenario,
 }
 
-/// All cases, in the order of their ids.
+/// Returns all cases, sorted by id.
 ///
 /// # Errors
-/// The first that cannot be read, by its id. Of those in this crate all can: a test sees to it.
+/// The id and error of the first case that fails to parse. A test ensures that all cases in this crate parse.
 pub fn cases() -> Result<Vec<Case>, (&'static str, ParseError)> {
     let read = |source: &Source| {
         parse(source.text)

@@ -1,4 +1,4 @@
-//! Every flaw of the model: written, and played on the model and on the reference.
+//! Translates every flaw of the model into a scenario, and plays it on the model and the reference.
 
 use super::*;
 
@@ -13,8 +13,9 @@ fn fails(scenario: &Scenario, builder: &mut dyn crate::target::Builder) -> bool 
     matches!(verdict, Verdict::Fail(_))
 }
 
-/// Flaws that cannot be written: E01 and E08 break liveness alone, and E09 needs a message that outlives the connection of its sender. E41 needs a fetch of
-/// a voter that has gone on to a later epoch since, which comes to nothing where the model is driven as a target.
+/// Flaws that cannot be translated. E01 and E08 break only liveness. E09 needs a message that outlives its
+/// sender's connection. E41 needs a fetch from a voter that has since moved to a later epoch, which has no
+/// effect when the model is driven as a target.
 const UNSAID: [&str; 4] = ["E01", "E08", "E09", "E41"];
 
 #[test]
@@ -37,8 +38,9 @@ fn flaw_that_is_written_fails_on_the_model_with_it_and_passes_without() {
     assert_eq!(unsaid, UNSAID);
 }
 
-/// Of those that are written, these pass on the reference with the flaw. E02: it takes no record before the one that begins the epoch is committed, and the model does. E06:
-/// answers have numbers in the library that the target runs, so that none is taken twice.
+/// Two translated flaws still pass on the flawed reference. E02: unlike the model, the reference accepts no
+/// records until the epoch's first record is committed. E06: the library that the target runs numbers its
+/// responses, so none is processed twice.
 #[cfg(feature = "flaws")]
 #[test]
 fn flaw_that_is_written_fails_on_the_reference_with_it_and_passes_without() {

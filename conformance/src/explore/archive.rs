@@ -1,7 +1,8 @@
-//! The shortest known way to each abstract state and transition class, and the choice of where to go on from.
+//! Tracks the shortest known path to each abstract state and transition class, and chooses where the search
+//! continues.
 //!
-//! A schedule that reaches something new is kept. New schedules replay a kept one up to a rarely seen state, and then continue at random,
-//! or disturb it at one point and play the rest.
+//! A schedule that reaches something new is kept. A new schedule replays a kept one up to a rarely seen state
+//! and then continues at random, or perturbs it at one point and plays the rest.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -12,25 +13,25 @@ use rustc_hash::FxHashMap;
 use super::domain::{Extend, Job, Run, hash, scenario};
 use crate::scenario::{Scenario, Step};
 
-/// Longer schedules are not continued: replaying them costs more than they find.
+/// Longer schedules are not extended, because replaying them costs more than they find.
 const STEPS_MAX: usize = 120;
-/// Bounds the memory of a long search. Beyond it, a new state takes the place of an old one.
+/// Bounds the memory of a long search. Beyond this, each new state evicts an old one.
 const STATES_MAX: usize = 200_000;
 /// The rarest of this many random goals is chosen.
 const TOURNAMENT: usize = 4;
 
 struct Schedule {
-    /// Counts up in the order of play.
+    /// Sequence number, in play order.
     number: usize,
     head: Arc<Scenario>,
     steps: Vec<Step>,
 }
 
-/// A state or a class that was reached.
+/// A state or class that was reached.
 struct Goal {
     key: u64,
     schedule: Arc<Schedule>,
-    /// How many of the schedule's steps reach it.
+    /// The number of the schedule's steps needed to reach it.
     steps: usize,
     /// How often it was reached or chosen.
     visits: u64,
@@ -74,7 +75,7 @@ impl Goals {
     }
 }
 
-/// What a search has reached.
+/// The states and classes that a search has reached.
 #[derive(Default)]
 pub struct Archive {
     states: Goals,
@@ -96,12 +97,12 @@ impl Archive {
         }
     }
 
-    /// How many abstract states are known.
+    /// The number of known abstract states.
     pub fn states(&self) -> usize {
         self.states.list.len()
     }
 
-    /// The next schedule to try. `starts` must not be empty.
+    /// Returns the next schedule to try. `starts` must not be empty.
     pub fn job(&mut self, starts: &[Job], rng: &mut Rng) -> Job {
         let dice = rng.u64(..);
         let goal = match rng.u8(..10) {
@@ -128,7 +129,8 @@ impl Archive {
         }
     }
 
-    /// At most `limit` schedules worth keeping: first those that are the way to most classes, then to most states.
+    /// Returns up to `limit` schedules worth keeping, ranked by the number of classes they reach, then by the
+    /// number of states.
     pub fn best(&self, limit: usize) -> Vec<Scenario> {
         let mut kept: BTreeMap<usize, (usize, usize, &Schedule)> = BTreeMap::new();
         for (goals, weight) in [(&self.classes, STEPS_MAX), (&self.states, 1)] {

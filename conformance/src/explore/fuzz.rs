@@ -13,7 +13,8 @@ use crate::report::{CaseReport, Verdict};
 use crate::target::Fault;
 
 impl Runner<'_> {
-    /// Fuzzes one core on all threads. Of the runs that fail it reports the first, so the threads do not change the result.
+    /// Fuzzes one core on all threads. Reports the lowest-numbered failing run, so the result does not depend
+    /// on the threads.
     pub(super) fn fuzz(&self, part: &Part, core: &str, runs: usize) -> Result<CaseReport, String> {
         let (began, first) = (Instant::now(), Rng::with_seed(self.options.seed).u64(..));
         let (next, end) = (AtomicUsize::new(0), AtomicUsize::new(runs));

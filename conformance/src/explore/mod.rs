@@ -38,15 +38,15 @@ use crate::suite::{self, Known, Options, Silent, Target};
 pub struct Plan {
     /// All by default.
     pub parts: Vec<Part>,
-    /// Search until this time is used. Without it, a fixed number of schedules is played.
+    /// Search for this long. If unset, a fixed number of schedules is played.
     pub time: Option<Duration>,
-    /// How many schedules each search plays, in place of its default.
+    /// Overrides the number of schedules that each search plays.
     pub schedules: Option<usize>,
     /// Schedules from an earlier search, which are played first.
     pub corpus: Vec<Scenario>,
-    /// How many plays shrinking a failure may take.
+    /// Maximum number of runs spent shrinking a failure.
     pub shrink_runs: u32,
-    /// Failures that end only their own schedule.
+    /// Known failures, which end only their own schedule.
     pub known: Known,
 }
 
@@ -68,7 +68,7 @@ impl Default for Plan {
     }
 }
 
-/// What a plan came to.
+/// The result of a plan.
 #[derive(Debug, Clone, Default)]
 #[non_exhaustive]
 pub struct Explored {
@@ -76,7 +76,7 @@ pub struct Explored {
     pub cases: Vec<CaseReport>,
     /// One for each model whose tests were played.
     pub coverage: Vec<Coverage>,
-    /// Schedules to give to the next search.
+    /// Schedules to seed the next search with.
     pub corpus: Vec<Scenario>,
 }
 
@@ -88,12 +88,12 @@ pub struct Coverage {
     pub model: &'static str,
     /// The classes that were seen.
     pub reached: BTreeSet<String>,
-    /// The others.
+    /// The classes that were not seen.
     pub missed: BTreeSet<String>,
 }
 
 impl Explored {
-    /// The report of the written cases, with these parts added.
+    /// Adds these parts to the report of the written cases.
     pub fn added_to(&self, report: Report) -> Report {
         let Report { target, flaw, seed, strict, mut cases, .. } = report;
         cases.extend(self.cases.iter().cloned());
@@ -101,10 +101,10 @@ impl Explored {
     }
 }
 
-/// The default run, for a test: the written cases, the generated tests and a short search.
+/// Runs the default suite from a test: the written cases, the generated tests and a short search.
 ///
 /// # Errors
-/// The terminal report, unless the run holds.
+/// The terminal report, if the run does not hold.
 pub fn conforms(target: &Target) -> Result<Report, String> {
     let options = Options::default();
     let written = suite::run(target, &suite::all()?, &options, &Silent)?;

@@ -5,16 +5,17 @@ use super::set::Set;
 use super::{cluster, ensemble, quorum, voters};
 use crate::scenario::About;
 
-/// The tests generated from one model, the search of one kind of system, or the fuzzing of one core. A report shows each part as one case.
+/// One model's generated tests, the search of one kind of system, or the fuzzing of one core. A report shows
+/// each part as one case.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Part {
     /// Such as `generated-kraft` or `search-quorums`.
     pub id: &'static str,
-    /// The kind of system that it plays on.
+    /// The kind of system that it runs on.
     pub about: About,
     /// The model, and the text of its scenario set.
     generated: Option<(&'static str, &'static str)>,
-    /// The core that it fuzzes, and in how many runs.
+    /// The core that it fuzzes, and the number of runs.
     pub(super) fuzzed: Option<(&'static str, usize)>,
 }
 
@@ -43,7 +44,7 @@ macro_rules! fuzz {
 /// The live search of a library that runs in simulated time.
 pub(super) const SEARCH_LIVE: &str = "search-live";
 
-/// All parts, in the order of a report.
+/// All parts, in report order.
 pub static PARTS: &[Part] = &[
     generated!("kraft", Quorum),
     generated!("raft", Quorum),
@@ -80,7 +81,7 @@ impl Part {
         self.id.ends_with("-voters")
     }
 
-    /// Parts of one kind share a domain, and what they have reached.
+    /// Parts of the same kind share a domain and their coverage.
     pub(super) fn kind(&self) -> Kind {
         Kind { about: self.about, is_dynamic: self.is_dynamic() }
     }
@@ -90,7 +91,7 @@ impl Part {
         self.generated.map(|(model, _)| model)
     }
 
-    /// Its generated tests; an empty set for other parts.
+    /// Returns its generated tests, or an empty set for other parts.
     ///
     /// # Errors
     /// If the built-in file cannot be parsed, which a test rules out.
@@ -100,7 +101,7 @@ impl Part {
     }
 }
 
-/// The domain of a kind of system.
+/// Returns the search domain for a kind of system.
 pub fn domain_of(about: About) -> &'static dyn Domain {
     match about {
         About::Quorum => &quorum::Quorums,

@@ -1,4 +1,4 @@
-//! Plays jobs on several threads, each with its own builder, and returns the results in the order of the jobs.
+//! Plays jobs on several threads, each with its own builder, and returns the results in job order.
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -15,12 +15,12 @@ use crate::target::Builder;
 pub(super) struct Pool<'a> {
     jobs: Sender<(usize, Job, Instant)>,
     runs: Receiver<(usize, Job, Option<Run>)>,
-    /// The place of the first job in this batch that failed.
+    /// The index of the first failed job in this batch.
     failed: &'a AtomicUsize,
     pub(super) known: &'a Known,
 }
 
-/// Starts the threads, lends them to `search`, and ends them.
+/// Starts the threads, passes them to `search`, and stops them afterwards.
 pub(super) fn with<T>(
     domain: &dyn Domain,
     target: &Target,
@@ -57,7 +57,7 @@ pub(super) fn with<T>(
     })
 }
 
-/// The failure of a run, unless it is a known one.
+/// Returns a run's failure, unless it is a known one.
 pub(super) fn new_failure<'a>(run: &'a Run, known: &Known) -> Option<&'a Failure> {
     match &run.verdict {
         Verdict::Fail(failure) if known.matching(failure).is_none() => Some(failure),
@@ -65,7 +65,7 @@ pub(super) fn new_failure<'a>(run: &'a Run, known: &Known) -> Option<&'a Failure
     }
 }
 
-/// A builder that broke or panicked is not used again.
+/// A builder that broke or panicked is not reused.
 fn play(
     domain: &dyn Domain,
     target: &Target,
@@ -89,7 +89,7 @@ fn play(
 }
 
 impl Pool<'_> {
-    /// Plays the jobs up to the first that fails. None begins after the deadline or an interrupt.
+    /// Plays the jobs up to the first failure. No job starts after the deadline or an interrupt.
     pub(super) fn play(&self, jobs: Vec<Job>, deadline: Instant) -> Vec<(Job, Run)> {
         self.failed.store(usize::MAX, Ordering::Relaxed);
         let mut results = vec![None; jobs.len()];

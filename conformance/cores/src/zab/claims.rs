@@ -1,4 +1,4 @@
-//! What is claimed of the cores: what the model claims of itself, asked of the model's picture of them.
+//! Properties of the cores: the model's own properties, checked on the model state the cores map to.
 
 use highwater_core::zab::{Packet, Reason, RoleName};
 use highwater_model::check::Claim;
@@ -16,7 +16,7 @@ impl Marked for State {
     }
 }
 
-/// The model of which the claims are. It only has to know how many servers there are.
+/// Builds the model that supplies the properties. Only its server count matters.
 pub(super) fn model(bounds: &Bounds) -> Zab {
     let bounds = ModelBounds {
         servers: bounds.servers,
@@ -31,26 +31,27 @@ pub(super) fn model(bounds: &Bounds) -> Zab {
     Zab::new(bounds, zab::Rules::default())
 }
 
-/// Everything that is claimed.
+/// Returns all properties.
 pub(super) fn claims(model: &[Held<Zab>], bounds: &Bounds) -> Vec<Claim<ZabCores>> {
     let mut claims = claims::of_cores(model);
     claims.extend(witnesses(bounds));
     claims
 }
 
-/// Whether one of the servers is so.
+/// Whether any server satisfies `is_so`.
 fn any(model: &ZabCores, state: &State, is_so: impl Fn(&Server) -> bool) -> bool {
     model.all(state).any(is_so)
 }
 
-/// Whether a packet like this is about to arrive at a learner.
+/// Whether the next packet for any learner satisfies `is_it`.
 fn is_next(model: &ZabCores, state: &State, is_it: impl Fn(&Packet) -> bool) -> bool {
     (0..model.bounds.servers)
         .filter_map(|learner| model.line(state, learner))
         .any(|line| line.down.first().is_some_and(|message| is_it(&model.messages.value(*message).packet)))
 }
 
-/// What must happen somewhere lest the claims hold of nothing, as far as the bounds leave room for it.
+/// Returns the witnesses that show the properties do not hold vacuously, limited to those reachable within
+/// the bounds.
 fn witnesses(bounds: &Bounds) -> Vec<Claim<ZabCores>> {
     let mut witnesses = vec![Claim::sometimes(
         "leader-of-the-last-epoch",

@@ -1,9 +1,11 @@
-//! Elections. Servers that look for a leader tell each other all that they know, and decide, in one step.
+//! Elections. Looking servers exchange all their notifications and decide in a single step.
 //!
-//! Fast leader election by itself is a matter of votes, and the model exhausts it in a grain of its own (`full-election`); here it is who leads
-//! whom that counts, and what becomes of histories. So the notifications among some servers arrive, those to and from the others are
-//! lost, and whoever has a vote that a quorum shares has waited long enough for a greater one. Who has not found a leader by then goes on
-//! looking, as if it had heard nothing: it will hear it all again. In the same way one server hears from those that have a leader.
+//! The model already checks fast leader election exhaustively at its own granularity (`full-election`). What
+//! matters here is who ends up leading whom, and what happens to their histories. So notifications within a
+//! subset of the servers are delivered, all others are lost, and a server whose vote has a quorum stops
+//! waiting for a better one. A server that has not found a leader by then keeps looking as if it had heard
+//! nothing, since it will receive it all again. A single server hears from the servers that already have a
+//! leader in the same way.
 
 use std::collections::VecDeque;
 
@@ -12,18 +14,18 @@ use highwater_core::zab::{Notification, RoleName, ServerState, Timer, Vote};
 
 use super::server::{Ensemble, Said, Server};
 
-/// A server, and what it says to its leader and its learners.
+/// A server and the messages it sends to its leader or learners.
 pub(super) type Spoken = (Server, Vec<Said>);
 
-/// Far more notifications than servers that hear all of them need.
+/// Far more notifications than an election needs when all are delivered.
 const TOLD_MAX: u32 = 1_000;
 
-/// Whether a server looks for a leader.
+/// Whether the server is looking for a leader.
 pub(super) fn looks(server: &Server) -> bool {
     server.core.role() == RoleName::Looking
 }
 
-/// Lets servers that look for a leader hold an election; gives those that have found one.
+/// Runs an election among looking servers and returns those that found a leader.
 pub(super) fn elect(ensemble: &Ensemble, servers: &[&Server]) -> Vec<Spoken> {
     let mut servers: Vec<Spoken> = servers.iter().map(|server| ((*server).clone(), Vec::new())).collect();
     let mut post = VecDeque::new();
@@ -54,9 +56,9 @@ fn take(spoken: &mut Spoken, said: Vec<Said>, post: &mut VecDeque<(u8, u8, Notif
     }
 }
 
-/// What a server that has a leader, or leads, tells whoever looks for one.
+/// Returns the notification that a leader, or a server with a leader, sends to looking servers.
 pub(super) fn answer(ensemble: &Ensemble, server: &Server) -> Option<Notification> {
-    // It is asked by one that wants what it has, which it does not doubt.
+    // Ask with a vote for the server's current leader, so the request does not make it doubt that leader.
     let vote = Vote { epoch: 0, zxid: Zxid::ZERO, leader: server.core.leader()? };
     let asked = Notification { state: ServerState::Looking, vote: Some(vote), round: server.core.round() };
     let from = (server.index + 1) % ensemble.servers;
@@ -67,7 +69,8 @@ pub(super) fn answer(ensemble: &Ensemble, server: &Server) -> Option<Notificatio
     })
 }
 
-/// Tells a server that looks for a leader what those say that have one; gives it if it has found one by that.
+/// Delivers notifications from servers that have a leader to a looking server. Returns the server if it found
+/// a leader.
 pub(super) fn join(ensemble: &Ensemble, server: &Server, answers: &[(u8, Notification)]) -> Option<Spoken> {
     let mut server = server.clone();
     let mut links = Vec::new();

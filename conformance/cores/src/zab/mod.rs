@@ -1,30 +1,35 @@
-//! Zab cores under the checker: several of them, their disks and the links between them, as one model.
+//! Model-checks the Zab cores. Several cores, their disks and the links between them form one model.
 //!
-//! What runs here is the core as it ships. A driver of a few lines (`server.rs`) carries out what it wants, keeps its log, its snapshot and
-//! its epochs, and may lose what was not flushed. The search decides when packets arrive, links break, leaders lose patience, flushes end, servers
-//! crash, and who takes part in an election. What the model [`zab`](highwater_model::zab) claims of itself is asked of the cores.
+//! This runs the production core. A small driver (`server.rs`) applies its effects, holds its log, snapshot
+//! and epochs, and may lose unflushed data. The search decides when packets arrive, links break, leaders time
+//! out, flushes complete and servers crash, and who takes part in an election. The properties of the
+//! [`zab`](highwater_model::zab) model are checked on the cores.
 //!
-//! # What can happen
-//! - **Elections**: any servers that look for a leader hold one, in one step, and one that looks may hear of the leader that there is (`meeting.rs`). Who is
-//!   elected, and whom the others follow, is the core's decision.
-//! - **Links**: packets arrive one by one, in order. A link may break at any time, and takes with it what is under way; both ends
-//!   notice at once, for the reason that the model gives.
-//! - **Disk**: a flush is an event of its own. A crash keeps any number of transactions from the flush point on. Where nothing can be lost
-//!   any more a flush is done at once.
-//! - **Snapshots**: a leader's log may not reach back, a bounded number of times.
+//! # Possible events
+//! - **Elections.** Any set of looking servers can hold an election in one step, and a single looking server
+//!   may learn of an existing leader (`meeting.rs`). The core decides who is elected and whom the others
+//!   follow.
+//! - **Links.** Packets arrive one at a time, in order. A link may break at any time, dropping the packets in
+//!   flight. Both ends notice immediately, for the reason given in the model.
+//! - **Disk.** A flush is a separate event. A crash keeps any number of transactions beyond the flush point.
+//!   Once no more data can be lost, flushes complete immediately.
+//! - **Snapshots.** A bounded number of times, a leader's log does not go back far enough for a learner.
 //!
-//! # How cores become states
-//! As with the cores of the [quorum](super::quorum): each server is kept once, under the hash of what it is, and what an event does to it is worked out
-//! once. Time stands still, and the rounds of elections are all the first. A packet that changes nothing arrives at once.
+//! # State representation
+//! As with the [quorum](super::quorum) cores, servers are interned by content hash and the effect of each
+//! event is computed once. Time is frozen, and every election is in round 1. A packet that changes nothing
+//! arrives immediately.
 //!
-//! # Why not step by step
-//! The cores of the quorum and of partitions are held to their models step by step, these only to what the model claims. Both have the same
-//! protocol in another order: the model logs what a learner lacks in one step at NEWLEADER, as ZooKeeper does, the core as it comes; the core's leader sends
-//! what is not yet committed before NEWLEADER, the model's after it. A relation that is wide enough for both would show little that the claims do not.
+//! # Why there is no refinement check
+//! The quorum and partition cores are checked against their models step by step, but these only against the
+//! model's properties. The model and the core run the same protocol in a different order. The model logs a
+//! learner's missing transactions in one step at NEWLEADER, as ZooKeeper does, while the core logs them as
+//! they arrive. The core's leader sends uncommitted transactions before NEWLEADER, and the model's after it.
+//! A mapping loose enough to cover both would show little beyond the properties.
 //!
-//! # What is not modelled
-//! Observers; links of which one end notices later than the other that they are broken; elections in which votes are lost halfway (the model's grain
-//! `full-election` has them, and simulated ensembles); time, and so liveness.
+//! # Not modelled
+//! Observers, one end noticing a broken link later than the other, votes lost partway through an election
+//! (the model's `full-election` granularity and simulated ensembles cover that), and time and hence liveness.
 
 mod bounds;
 mod claims;
@@ -61,38 +66,40 @@ pub struct ZabCores {
     servers: Interner<Kept>,
     messages: Interner<Message>,
     lines: Interner<Line>,
-    /// Servers that hold an election.
+    /// Sets of servers that hold an election.
     sets: Interner<Vec<u64>>,
-    /// What a server that looks for a leader hears from those that have one.
+    /// The notifications that a looking server gets from servers with a leader.
     answers: Interner<Vec<(u8, Notification)>>,
-    /// Of servers whose flushes take time, and whose flushes are done at once; then the same of leaders whose log does not reach back.
+    /// Memoized reactions with deferred and with immediate flushes, then the same two for leaders that must
+    /// send a snapshot.
     reactions: [Memo<Box<Reaction>>; 4],
     meetings: [Memo<Vec<(u8, Reaction)>>; 2],
 }
 
-/// A server, and what follows from it.
+/// A server with its derived data.
 #[derive(Debug)]
 struct Kept {
     server: Server,
-    /// What it looks like in the model.
+    /// The corresponding server in the model.
     picture: Picture,
-    /// What it tells whoever looks for a leader, if it has one.
+    /// Its notification to looking servers, if it has a leader.
     answer: Option<Notification>,
 }
 
 equal_by!(Kept, server);
 
-/// A learner's link, and the packets that are under way on it.
+/// A learner's link and the packets in flight on it.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 struct Line {
-    /// To whom.
+    /// The server at the other end.
     to: u8,
     up: Vec<u64>,
     down: Vec<u64>,
 }
 
 impl ZabCores {
-    /// The cores of these rules, within bounds that [`NamedBounds::admit`](super::bounds::NamedBounds::admit) admits.
+    /// Creates cores with these rules. `bounds` must pass
+    /// [`NamedBounds::admit`](super::bounds::NamedBounds::admit).
     pub fn new(bounds: Bounds, rules: Rules) -> Self {
         let zab = claims::model(&bounds);
         let Bounds { servers, counter, .. } = bounds;
@@ -111,7 +118,7 @@ impl ZabCores {
         }
     }
 
-    /// How many different servers, packets and reactions of a core were met so far.
+    /// Returns the number of distinct servers, packets and core reactions seen so far.
     pub fn met(&self) -> (usize, usize, usize) {
         (self.servers.len(), self.messages.len(), self.reactions.iter().map(Memo::len).sum())
     }
@@ -137,7 +144,7 @@ impl ZabCores {
         self.servers.name(Kept { server, picture, answer })
     }
 
-    /// What a state looks like in the model, as far as its claims go.
+    /// Maps a state to a model state, filling in only what the properties read.
     fn picture(&self, state: &State) -> highwater_model::zab::State {
         let mut picture: highwater_model::zab::State = bytemuck::Zeroable::zeroed();
         for (server, name) in picture.servers.iter_mut().zip(state.servers).take(self.bounds.servers.into()) {
@@ -190,13 +197,13 @@ impl Spec for ZabCores {
         claims::claims(&self.model_claims, &self.bounds)
     }
 
-    /// The greater id wins an election where all else is equal: servers are not alike.
+    /// Servers are not symmetric, because the higher id wins a tied election.
     fn canonical(&self, state: &State) -> State {
         *state
     }
 
     fn may_end(&self, state: &State) -> bool {
-        // Elections go on for ever in the protocol; here they end with the last epoch.
+        // The protocol holds elections forever, but here they stop at the last epoch.
         self.all(state).any(|server| server.epochs.accepted >= self.bounds.epochs.into())
     }
 }

@@ -1,4 +1,4 @@
-//! One server: the core as it ships, its disk, and a driver that carries out what the core wants.
+//! One server: the production core, its disk, and the driver that applies the core's effects.
 
 use highwater_core::zab::{
     Config, Effect, Epochs, History as Shape, Input, Link, Notification, Packet, Reason, RoleName, Rules,
@@ -7,80 +7,80 @@ use highwater_core::zab::{
 use highwater_core::{Instant, ServerId, Zxid};
 use highwater_model::zab::state::{History, Zxid as SmallZxid, counter_of, epoch_of, zxid};
 
-/// The only moment there is: whoever is to lose patience does so when the search says it.
+/// The clock is frozen. The search decides when a timeout fires.
 const NOW: Instant = Instant(0);
 
-/// After all that a log could hold: a leader whose log begins there has no transactions to send.
+/// A zxid beyond any log. A leader whose log starts here has no transactions to send.
 const BEYOND_ALL: Zxid = Zxid { epoch: u32::MAX, counter: u32::MAX };
 
 /// A server.
 ///
-/// - `log` as far as `flushed`, and `epochs`, are on disk; all else goes with the process.
-/// - The first `snapshot` transactions are in a snapshot, of which the core knows only where it ends.
+/// - `epochs`, and `log` up to `flushed`, are on disk. A crash loses everything else.
+/// - The first `snapshot` transactions are in a snapshot. The core knows only where it ends.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub(crate) struct Server {
-    /// The index of the server: a core's hash leaves out who it is.
+    /// The server's index, which a core's hash omits.
     pub(crate) index: u8,
     pub(crate) core: Zab,
     pub(crate) epochs: Epochs,
     pub(crate) log: History,
-    /// So many transactions survive a crash.
+    /// The number of transactions that survive a crash.
     pub(crate) flushed: u8,
     pub(crate) snapshot: u8,
-    /// The flush that is under way.
+    /// The flush in progress.
     pub(crate) flushing: Option<(Zxid, u32)>,
-    /// Of a leader: the epoch that it has proposed; 0 before.
+    /// The epoch that a leader has proposed, or 0 until it does.
     pub(crate) proposed: u8,
 }
 
-/// A packet on a link. The number of a link is the index of the learner.
+/// A packet on a link. Links are numbered by their learner's index.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub(crate) struct Message {
     pub(crate) link: u8,
     pub(crate) packet: Packet,
-    /// What is in the snapshot that comes with it.
+    /// The contents of the snapshot sent with the packet.
     pub(crate) state: History,
 }
 
-/// What can happen to a server, apart from packets and elections.
+/// A server's local events, which exclude packets and elections.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub enum Event {
-    /// The flush under way is done.
+    /// The flush in progress completes.
     Flushed,
     /// A client's request becomes a transaction.
     Append,
-    /// A leader loses patience.
+    /// A leader times out.
     Resign,
-    /// Its process ends and starts again, with so many transactions.
+    /// The process restarts.
     Restart {
-        /// At least those that are flushed.
+        /// The number of transactions that survive, including all flushed ones.
         kept: u8,
     },
-    /// The link to the server that it takes for its leader stands.
+    /// The link to its presumed leader is established.
     Connected {
-        /// To whom.
+        /// The leader's index.
         to: u8,
     },
-    /// A link is gone.
+    /// A link breaks.
     Broken {
-        /// Which.
+        /// The link's number.
         link: u8,
     },
 }
 
-/// What every server of a search has in common, and how it is to do what it does.
+/// Settings shared by every server in a search, and options for the driver.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Ensemble {
     pub(crate) servers: u8,
     pub(crate) counter: u8,
     pub(crate) rules: Rules,
-    /// Whether a flush is done at once.
+    /// Whether flushes complete immediately.
     pub(crate) flushes_at_once: bool,
-    /// Whether a leader's log does not reach back to what a learner lacks.
+    /// Whether a leader's log lacks the transactions that a learner is missing.
     pub(crate) sends_snapshot: bool,
 }
 
-/// What a server says.
+/// A server's output.
 #[derive(Debug)]
 pub(crate) enum Said {
     Send(Message),
@@ -90,7 +90,7 @@ pub(crate) enum Said {
 }
 
 impl Event {
-    /// A small number of its own, above 0.
+    /// A small positive number that identifies the event.
     pub(crate) fn number(self) -> u64 {
         match self {
             Self::Flushed => 1,
@@ -113,12 +113,12 @@ pub(crate) fn index_of(id: ServerId) -> u8 {
     id.0 - 1
 }
 
-/// An epoch as the model has it.
+/// Narrows an epoch to the model's type.
 pub(crate) fn small_epoch(epoch: u32) -> u8 {
     u8::try_from(epoch).expect("epochs are bounded")
 }
 
-/// A zxid as the model has it.
+/// Narrows a zxid to the model's type.
 pub(crate) fn small(large: Zxid) -> SmallZxid {
     zxid(small_epoch(large.epoch), u8::try_from(large.counter).expect("counters are bounded"))
 }
@@ -127,22 +127,22 @@ fn large(small: SmallZxid) -> Zxid {
     Zxid { epoch: epoch_of(small).into(), counter: counter_of(small).into() }
 }
 
-/// How many transactions of a log are at or before a zxid.
+/// Counts the transactions in `log` up to and including `through`.
 fn count_through(log: History, through: Zxid) -> u8 {
     log.truncated(small(through)).len()
 }
 
 impl Ensemble {
-    /// A server that was never started before.
+    /// Returns a server at its first start.
     pub(crate) fn first(&self, index: u8) -> Server {
         self.open(index, Epochs::default(), History::default(), 0).0
     }
 
-    /// A server as it starts over what is on its disk.
+    /// Starts a server from its disk.
     fn open(&self, index: u8, epochs: Epochs, log: History, snapshot: u8) -> (Server, Vec<Said>) {
         let mut config = Config::new(id_of(index), (0..self.servers).map(id_of).collect());
         config.counter_max = self.counter.into();
-        // Rounds would tell states apart that differ in nothing else.
+        // Round numbers would distinguish otherwise identical states.
         config.round_max = 1;
         let base = large(log.prefix(snapshot).last());
         let mut shape = Shape::empty_from(base);
@@ -158,7 +158,7 @@ impl Ensemble {
         (server, said)
     }
 
-    /// The server after `event`, and what it said.
+    /// Returns the server after `event`, and its output.
     pub(crate) fn happen(&self, server: &Server, event: Event) -> (Server, Vec<Said>) {
         let mut after = server.clone();
         match event {
@@ -181,7 +181,7 @@ impl Ensemble {
         (after, said)
     }
 
-    /// The server after a packet arrived, and what it said.
+    /// Returns the server after a packet arrives, and its output.
     pub(crate) fn hear(&self, server: &Server, message: &Message) -> (Server, Vec<Said>) {
         let mut after = server.clone();
         if self.sends_snapshot {
@@ -194,19 +194,19 @@ impl Ensemble {
         (after, said)
     }
 
-    /// The server after a notification came, and what it said.
+    /// Delivers a notification to the server and returns its output.
     pub(crate) fn notified(&self, server: &mut Server, from: u8, notification: Notification) -> Vec<Said> {
         server.core.handle(NOW, Input::Notification { from: id_of(from), notification });
         self.carry_out(server, History::default())
     }
 
-    /// Lets a timer of an election run out.
+    /// Fires an election timer.
     pub(crate) fn expire(&self, server: &mut Server, timer: Timer) -> Vec<Said> {
         server.core.expire(NOW, timer);
         self.carry_out(server, History::default())
     }
 
-    /// Carries out what the core wants. `arrived` is what is in the snapshot that came with what is being handled.
+    /// Applies the core's effects. `arrived` is the snapshot that came with the packet being handled.
     fn carry_out(&self, server: &mut Server, arrived: History) -> Vec<Said> {
         let mut said = server.carry_out(arrived);
         while self.flushes_at_once && server.flush() {
@@ -220,12 +220,12 @@ impl Ensemble {
 }
 
 impl Server {
-    /// Whether it was elected, and has not given up since.
+    /// Whether it was elected and has not stepped down since.
     pub(crate) fn leads(&self) -> bool {
         matches!(self.core.role(), RoleName::Elected | RoleName::Leading)
     }
 
-    /// How many transactions it has applied.
+    /// The number of transactions it has applied.
     pub(crate) fn delivered(&self) -> u8 {
         count_through(self.log, self.core.committed())
     }
@@ -236,7 +236,7 @@ impl Server {
         }
     }
 
-    /// Finishes the flush that is under way, if one is.
+    /// Completes the flush in progress, if there is one.
     fn flush(&mut self) -> bool {
         let Some((through, turn)) = self.flushing.take() else { return false };
         self.flushed = self.flushed.max(count_through(self.log, through));
@@ -275,7 +275,7 @@ impl Server {
                     said.push(Said::Send(Message { link: number(link), packet, state }));
                 }
                 Effect::Close { link, reason } => said.push(Said::Close { link: number(link), reason }),
-                // What a client would see of it the search sees by itself.
+                // These only matter to clients. The search observes them directly.
                 Effect::Committed { .. }
                 | Effect::Lead { .. }
                 | Effect::Unlead { .. }

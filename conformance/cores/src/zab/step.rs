@@ -1,4 +1,4 @@
-//! What can happen, and what it does.
+//! The actions and their effects.
 
 use highwater_core::zab::{Packet, Reason, RoleName};
 use highwater_model::zab::state::{HISTORY_MAX, phase, stain};
@@ -9,31 +9,31 @@ use super::state::State;
 use super::{Kept, Line, ZabCores};
 use crate::claims;
 
-/// One step of one server, of a link, of an election, or of fate. Servers are indices, 0 and up.
+/// One step of a server, a link, an election or the environment. Servers are identified by zero-based index.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Action {
-    /// Something happens at a server.
+    /// A local event at a server.
     At {
-        /// Which.
+        /// The server's index.
         server: u8,
-        /// What.
+        /// The event.
         event: Event,
     },
-    /// Servers that look for a leader elect one; or a single one finds that which there is.
+    /// Looking servers elect a leader, or a single one finds the existing leader.
     Meet {
-        /// A bit for each.
+        /// Bitmask of the participants.
         set: u8,
     },
-    /// The next packet from its leader arrives at a learner.
+    /// A learner receives the next packet from its leader.
     Down {
         /// The learner.
         learner: u8,
     },
-    /// The next packet from a learner arrives at its leader.
+    /// A leader receives the next packet from a learner.
     Up {
         /// The learner.
         learner: u8,
-        /// Whether the leader's log does not reach back to what the learner lacks.
+        /// Whether the leader's log lacks the transactions that the learner is missing.
         snapshot: bool,
     },
     /// The link between a learner and its leader breaks.
@@ -43,18 +43,18 @@ pub enum Action {
     },
 }
 
-/// What a step did to one server: its new name, and what it said.
+/// The effect of a step on one server: its new name and its output.
 #[derive(Debug)]
 pub(super) struct Reaction {
     pub(super) server: u64,
-    /// Links with the names of the packets that go on them, in order.
+    /// The packets sent, in order, as link and packet name.
     pub(super) sent: Vec<(u8, u64)>,
     pub(super) closed: Vec<(u8, Reason)>,
-    /// To whom it wants a link.
+    /// The server it wants to connect to.
     pub(super) connects: Option<u8>,
 }
 
-/// The names of the kinds of action.
+/// The names of the action kinds.
 pub(super) const KINDS: &[&str] =
     &["flushed", "append", "resign", "restart", "meet", "down", "up", "up-for-a-snapshot", "break"];
 
@@ -79,14 +79,14 @@ impl Action {
 }
 
 impl ZabCores {
-    /// Every action that is enabled.
+    /// Collects all enabled actions.
     pub(super) fn enabled(&self, state: &State, actions: &mut Vec<Action>) {
         let bounds = &self.bounds;
         let at = |server: u8| self.server(state, server);
         if self.flushes_at_once(state)
             && let Some(server) = (0..bounds.servers).find(|server| at(*server).flushing.is_some())
         {
-            // What was being flushed when something could still be lost is done first.
+            // First complete any flush that started while data could still be lost.
             actions.push(Action::At { server, event: Event::Flushed });
             return;
         }
@@ -96,7 +96,7 @@ impl ZabCores {
             }
             let changed = self.meeting(state, set);
             let changed = || changed.iter().map(|(_, reaction)| &self.servers.value(reaction.server).server);
-            // Who is elected proposes an epoch beyond those that it hears of.
+            // The elected server proposes an epoch higher than any it hears of.
             let elects = changed().any(|server| server.core.role() == RoleName::Elected);
             let accepted = changed().map(latest_epoch).max().unwrap_or(0);
             if changed().next().is_some() && accepted + u8::from(elects) <= bounds.epochs {
@@ -143,7 +143,7 @@ impl ZabCores {
         }
     }
 
-    /// The state after `action`, or `None` where that changes nothing.
+    /// Returns the state after `action`, or `None` if it changes nothing.
     pub(super) fn step(&self, before: &State, action: Action) -> Option<State> {
         let mut state = State { broken: 0, ..*before };
         match action {
@@ -187,7 +187,7 @@ impl ZabCores {
         (state != *before).then_some(state)
     }
 
-    /// What a server did, and what follows from it at once.
+    /// Applies a server's reaction and its immediate consequences.
     fn react(&self, state: &mut State, server: u8, reaction: &Reaction) {
         state.servers[usize::from(server)] = reaction.server;
         for &(link, message) in &reaction.sent {
@@ -204,7 +204,7 @@ impl ZabCores {
         }
     }
 
-    /// A link is gone, and what was under way on it. `by` whom it was closed does not hear of it.
+    /// Breaks a link and drops its packets. The server that closed it, `by`, is not notified.
     fn cut(&self, state: &mut State, link: u8, by: Option<u8>) {
         let Some(to) = self.line(state, link).map(|line| line.to) else { return };
         state.links[usize::from(link)] = 0;
@@ -215,7 +215,7 @@ impl ZabCores {
         }
     }
 
-    /// Every link of a server whose process has ended.
+    /// Breaks every link of a server whose process has ended.
     fn cut_all(&self, state: &mut State, server: u8) {
         for link in 0..self.bounds.servers {
             if self.line(state, link).is_some_and(|line| link == server || line.to == server) {
@@ -229,7 +229,7 @@ impl ZabCores {
         self.react(state, learner, self.happen(state, learner, Event::Connected { to }));
     }
 
-    /// Changes what is on a link, if there is one.
+    /// Modifies a link's packets, if the link exists.
     fn change(&self, state: &mut State, link: u8, change: impl FnOnce(&mut Line)) {
         if let Some(line) = self.line(state, link) {
             let mut line = line.clone();
@@ -244,7 +244,7 @@ impl ZabCores {
         taken
     }
 
-    /// Lets packets arrive at once that change nothing and bring no answer, so that states which behave alike are one.
+    /// Immediately delivers packets that change nothing and get no response, so that equivalent states merge.
     fn tidy(&self, state: &mut State) {
         for learner in 0..self.bounds.servers {
             while let Some(line) = self.line(state, learner) {
@@ -265,7 +265,7 @@ impl ZabCores {
         }
     }
 
-    /// Keeps the history that no core knows.
+    /// Updates the history variables.
     fn note(&self, before: &State, action: Action, state: &mut State) {
         for server in 0..self.bounds.servers {
             let index = usize::from(server);
@@ -313,13 +313,13 @@ impl ZabCores {
         &self.kept(state, server).server
     }
 
-    /// The link of a server as a learner.
+    /// The server's link as a learner.
     pub(super) fn line(&self, state: &State, learner: u8) -> Option<&Line> {
         let name = state.links[usize::from(learner)];
         (name != 0).then(|| self.lines.value(name))
     }
 
-    /// Where nothing will be lost any more, nobody can tell how long a flush takes.
+    /// Once no more data can be lost, the duration of a flush is unobservable.
     fn flushes_at_once(&self, state: &State) -> bool {
         state.restarts >= self.bounds.restarts
     }
@@ -328,7 +328,7 @@ impl ZabCores {
         Ensemble { flushes_at_once, sends_snapshot, ..self.ensemble }
     }
 
-    /// What `event` does to a server.
+    /// Returns a server's reaction to `event`.
     pub(super) fn happen(&self, state: &State, server: u8, event: Event) -> &Reaction {
         let crashes = matches!(event, Event::Restart { .. });
         let at_once = state.restarts + u8::from(crashes) >= self.bounds.restarts;
@@ -339,7 +339,7 @@ impl ZabCores {
         })
     }
 
-    /// What the arrival of a packet does to a server.
+    /// Returns a server's reaction to a packet.
     pub(super) fn arrive(&self, state: &State, server: u8, message: u64, snapshot: bool) -> &Reaction {
         let at_once = self.flushes_at_once(state);
         let name = state.servers[usize::from(server)];
@@ -350,7 +350,8 @@ impl ZabCores {
         })
     }
 
-    /// Whom an election among these servers gives a leader; of a single one, whom those that have a leader tell of it.
+    /// Returns the servers that find a leader in an election among `set`. A set of one instead hears from the
+    /// servers that have a leader.
     pub(super) fn meeting(&self, state: &State, set: u8) -> &[(u8, Reaction)] {
         let at_once = self.flushes_at_once(state);
         let ensemble = self.ensemble(at_once, false);
@@ -384,7 +385,7 @@ impl ZabCores {
                 Said::Send(message) => sent.push((message.link, self.messages.name(message))),
                 Said::Close { link, reason } => closed.push((link, reason)),
                 Said::Connect { to } => connects = Some(to),
-                // Lost: those that matter are told anew.
+                // Dropped. Those that matter are sent again.
                 Said::Notify { .. } => {}
             }
         }
@@ -392,17 +393,17 @@ impl ZabCores {
     }
 }
 
-/// The servers of a set.
+/// Returns the server indices in a bitmask.
 pub(super) fn members(set: u8) -> impl Iterator<Item = u8> {
     (0..u8::BITS as u8).filter(move |server| set >> server & 1 == 1)
 }
 
-/// The latest epoch that a server has to do with.
+/// The highest epoch that a server has accepted or proposed.
 fn latest_epoch(server: &Server) -> u8 {
     super::server::small_epoch(server.epochs.accepted).max(server.proposed)
 }
 
-/// What a server is doing, as the model names it.
+/// Maps a server's role to the model's phase.
 pub(super) fn phase_of(server: &Server) -> u8 {
     match server.core.role() {
         RoleName::Looking => phase::LOOKING,

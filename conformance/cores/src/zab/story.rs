@@ -1,4 +1,4 @@
-//! A walk through the cores as a story: lanes as the model draws them, events as they happened.
+//! Renders a trace of the cores as a story, with the model's lanes and the cores' actual events.
 
 use highwater_core::zab::{Packet, RoleName};
 use highwater_model::check::Walk;
@@ -16,7 +16,7 @@ impl Storyboard for ZabCores {
 
     fn view(&self, state: &State) -> Vec<LaneView> {
         let views = self.zab.view(&self.picture(state)).into_iter();
-        // The model knows more of learners than a core tells.
+        // The model tracks more about learners than a core exposes.
         let named = |(view, server): (LaneView, &Server)| LaneView { role: role_name(server), ..view };
         views.zip(self.all(state)).map(named).collect()
     }
@@ -63,7 +63,7 @@ impl Storyboard for ZabCores {
 }
 
 impl ZabCores {
-    /// A state for reading: what each server is, and what is on its way.
+    /// Formats a state for display: the servers and the packets in flight.
     pub fn text(&self, state: &State) -> Vec<String> {
         let servers = self.all(state).map(|server| {
             let log: Vec<String> = server
@@ -103,7 +103,7 @@ fn role_name(server: &Server) -> String {
     format!("{:?}", server.core.role()).to_lowercase()
 }
 
-/// What sets a step off.
+/// Describes the event that triggered a step.
 fn happened(event: Event) -> (Mark, String) {
     match event {
         Event::Flushed => (Mark::Plain, "completes a flush".to_owned()),
@@ -115,7 +115,7 @@ fn happened(event: Event) -> (Mark, String) {
     }
 }
 
-/// What a step did to a server.
+/// Describes how a step changed a server.
 fn changes(was: &Server, is: &Server) -> Vec<(Mark, String)> {
     let mut changes = Vec::new();
     if was.core.role() != is.core.role() {
@@ -150,7 +150,7 @@ fn changes(was: &Server, is: &Server) -> Vec<(Mark, String)> {
     changes
 }
 
-/// The name of a packet as ZooKeeper has it, with what it says.
+/// Formats a packet with its ZooKeeper name and its fields.
 fn packet_text(message: &Message) -> String {
     match message.packet {
         Packet::LearnerInfo { accepted, .. } => format!("FOLLOWERINFO accepted={accepted}"),

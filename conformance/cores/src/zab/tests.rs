@@ -4,10 +4,10 @@ use stateright::{Checker, Model};
 use super::*;
 use crate::testing;
 
-/// A little of everything but faults.
+/// Small bounds that cover everything except faults.
 const SMALL: Bounds = Bounds { restarts: 0, ..Bounds::DEFAULT };
 
-/// Two servers, to which everything happens.
+/// Two servers, with every kind of event.
 const TWO: Bounds = Bounds { servers: 2, epochs: 3, transactions: 3, restarts: 1, snapshots: 1, counter: 3 };
 
 fn check(bounds: Bounds, threads: usize) -> Outcome<ZabCores> {
@@ -54,7 +54,7 @@ mod flaws {
     use super::*;
     use crate::testing::flaws::{breaks, changed};
 
-    /// Holds a flaw to the claim that it must break, in how many steps.
+    /// Asserts that a flaw violates `claim` in exactly `steps` steps.
     fn assert_breaks(id: &str, bounds: Bounds, claim: &'static str, steps: usize) {
         let model = ZabCores::new(bounds, changed(FLAWS, id));
         assert_eq!(breaks(&model, [claim]), [Some(steps)], "{id} {claim}");

@@ -1,7 +1,7 @@
-//! Tests from the models `zab`, `zk-election` and `zk-controller`.
+//! Generates tests from the `zab`, `zk-election` and `zk-controller` models.
 //!
-//! Each model is wrapped as a [`Graph`] whose edges carry scenario steps and transition classes. A test is a tour: it goes by a shortest
-//! way to the nearest class that is not covered yet, and on from there.
+//! Each model is wrapped as a [`Graph`] whose edges carry scenario steps and transition classes. A test is a
+//! tour that repeatedly takes a shortest path to the nearest uncovered class.
 
 mod votes;
 mod zab;
@@ -42,7 +42,7 @@ struct Edge<S> {
 trait Graph {
     type State: Clone + Hash;
 
-    /// The transitions from a state that scenario steps can bring about.
+    /// Returns the transitions from a state that scenario steps can trigger.
     fn edges(&self, from: &Self::State) -> Result<Vec<Edge<Self::State>>, String>;
 }
 
@@ -58,8 +58,8 @@ fn scenario(servers: u8, text: &str) -> Result<Scenario, String> {
     parse(&text).map_err(|error| format!("{error} in\n{text}"))
 }
 
-/// Searches breadth first through at most `limit` states, and returns a shortest walk to each of the first `wanted` classes that are not
-/// `covered`.
+/// Searches at most `limit` states breadth first, and returns a shortest path to each of the first `wanted`
+/// classes not in `covered`.
 fn walks<G: Graph>(
     graph: &G,
     start: &G::State,
@@ -69,7 +69,7 @@ fn walks<G: Graph>(
 ) -> Result<Vec<Edge<G::State>>, String> {
     let (mut covered, mut found) = (covered.clone(), Vec::new());
     let mut seen = FxHashSet::from_iter([fingerprint(start)]);
-    // Each state with the place of its parent.
+    // Each state with the index of its parent.
     let mut tree = vec![(0, Edge { to: start.clone(), steps: Vec::new(), classes: Vec::new() })];
     let mut at = 0;
     while at < tree.len().min(limit) && found.len() < wanted {
@@ -101,10 +101,10 @@ fn tours<G: Graph>(
     servers: u8,
     prelude: &str,
 ) -> Result<Vec<Test>, String> {
-    /// A tour ends when no new class is within so many states.
+    /// A tour ends when there is no new class within this many states.
     const NEARBY: usize = 300;
     let (mut covered, mut tests) = (BTreeSet::new(), Vec::new());
-    // The longest first: they cover the others on their way.
+    // Take the longest first, since they cover the others along the way.
     for mut tour in walks(graph, start, &covered, limit, usize::MAX)?.into_iter().rev() {
         if tour.classes.iter().all(|class| covered.contains(class)) {
             continue;

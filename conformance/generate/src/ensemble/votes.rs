@@ -1,4 +1,5 @@
-//! Fast leader election, as one server sees it: the others are down, and the notifications that the model sends it are forged.
+//! Fast leader election from one server's point of view. The others are down, and the notifications that the
+//! model sends it are forged.
 
 use highwater_conformance::scenario::{Member, State as Says};
 use highwater_conformance::target::ensemble::{Notice, Transition};
@@ -9,10 +10,10 @@ use stateright::Model;
 use super::zab::{BOUNDS, peer};
 use super::{Edge, Graph, Test, enabled, scenario, walks};
 
-/// The index of `n2`, which has a smaller and a greater neighbour.
+/// The index of `n2`, which has peers with both a lower and a higher id.
 const HEARER: usize = 1;
 const PRELUDE: &str = "create c1 /a x anyhow; crash n1; kill n3";
-/// For each of the model's initial states.
+/// State limit for each of the model's initial states.
 const STATES_MAX: usize = 2_000;
 
 struct Votes(Zab);
@@ -32,7 +33,7 @@ pub(super) fn tests() -> Result<Vec<Test>, String> {
     Ok(tests)
 }
 
-/// What a server would tell the hearer now, as a step and as a class.
+/// Returns the notification that `from` would now send to [`HEARER`], as a step and a class.
 fn notification(state: &State, from: usize) -> (String, String) {
     let (sender, hearer) = (peer(state, from, false), peer(state, HEARER, false));
     let leader = Member(state.servers[from].ballot.vote());

@@ -1,7 +1,7 @@
 //! Discovery, synchronisation and broadcast.
 //!
-//! A real server does not wait for its turn. So the packets that the model has in flight are held, and a server that is looking in the
-//! model is paused or down until the model lets it meet a leader.
+//! Real servers do not wait for their turn, so the scenario holds the packets that are in flight in the
+//! model. A server that is looking in the model stays paused or down until the model has it find a leader.
 
 use highwater_conformance::scenario::{Kind, Member};
 use highwater_conformance::target::ensemble::{Peer, Transition, ZabView};
@@ -51,7 +51,8 @@ pub(super) fn tests() -> Result<Vec<Test>, String> {
     Ok(tests)
 }
 
-/// How a scenario begins: the last server leads, and one committed transaction stands for the clients' sessions.
+/// Returns a scenario's initial state. The last server leads, and one committed transaction stands in for the
+/// client sessions.
 fn established(model: &Zab, last: u8) -> State {
     let mut state = model.init_states()[0];
     loop {
@@ -84,7 +85,7 @@ pub(super) fn peer(state: &State, at: usize, restarted: bool) -> Peer {
     Peer { node: Member(at as u8 + 1), zab, serves, observes: false, restarted }
 }
 
-/// The packet that arrives in an action. Of a synchronisation it is the first.
+/// Returns the packet that an action delivers. For a synchronisation, this is the first packet.
 fn arriving(state: &State, action: Action) -> Option<Packet> {
     let down = |kind, learner: u8| (kind, state.leader_of(learner.into()), learner.into());
     let up = |kind, learner: u8| (kind, learner.into(), state.leader_of(learner.into()));
@@ -122,9 +123,9 @@ fn is_playable(state: &State, action: Action) -> bool {
     let learners = |leader: usize| state.learners(leader).count();
     match action {
         Action::Elect { leader, follower } => vote(leader) > vote(follower),
-        // A leader without learners soon gives up by itself: that is `GiveUp`.
+        // A leader with no learners soon steps down by itself, which `GiveUp` covers.
         Action::Disconnect { learner } => learners(state.leader_of(learner.into())) > 1,
-        // In the model a proposal waits for UPTODATE. On a connection it would go ahead of it.
+        // In the model a proposal waits for UPTODATE, but on a real connection it would be sent first.
         Action::Propose { leader } => {
             state.learners(leader.into()).all(|at| state.servers[at].phase != phase::READY)
         }
@@ -167,7 +168,7 @@ impl Graph for Zab {
 }
 
 impl Edge<Staged> {
-    /// Adds the steps of an action, other than the arrival of its packet.
+    /// Adds the steps for an action, except for delivering its packet.
     fn act(&mut self, before: &State, action: Action, held: &[Packet]) {
         let ended = match action {
             Action::Elect { leader, follower } | Action::Join { leader, follower } => {
@@ -214,7 +215,7 @@ impl Edge<Staged> {
         }
     }
 
-    /// An election takes time. It is over when the learner's first packet has come.
+    /// An election takes time. It is over once the learner's first packet arrives.
     fn register(&mut self, before: &State, leader: usize, learner: usize) {
         let mut elected = *before;
         (elected.servers[leader].leader, elected.servers[learner].leader) =

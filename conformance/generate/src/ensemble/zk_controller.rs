@@ -1,6 +1,7 @@
-//! Kafka's controller election as the coordination service sees it: clients make the writes that the model's brokers make.
+//! Kafka's controller election as seen by the coordination service. Clients make the same writes as the
+//! model's brokers.
 //!
-//! Reads, watches and requests between brokers have no steps. They shape the walk, and are not played.
+//! Reads, watches and requests between brokers have no steps. They shape the path but are not played.
 
 use highwater_conformance::explore::ensemble::clients::Brokers;
 use highwater_conformance::scenario::Step;
@@ -27,7 +28,7 @@ create c1 /brokers/1 ephemeral; create c2 /brokers/2 ephemeral";
 #[derive(Clone, Hash)]
 pub(super) struct Staged {
     model: State,
-    /// Whether each broker has crashed. Its next life is another client, so that the old session lingers.
+    /// Whether each broker has crashed. It restarts as a different client, so that the old session lingers.
     crashed: [bool; BROKERS_MAX],
     classes: Brokers,
 }
@@ -39,7 +40,7 @@ pub(super) fn tests() -> Result<Vec<Test>, String> {
     tours(&model, &start, STATES_MAX, 3, PRELUDE)
 }
 
-/// The step for an action, and the refusal that the model expects.
+/// Returns the step for an action, and the error that the model expects.
 fn request(Staged { model: state, crashed, .. }: &Staged, action: Action) -> Option<(String, &'static str)> {
     let client = |broker: u8| format!("c{}", broker + if crashed[usize::from(broker)] { 11 } else { 1 });
     let (epoch, stored) = (state.epoch, state.partitions[0].unpack().version);
@@ -85,7 +86,7 @@ impl Graph for ZkController {
             let mut edge =
                 Edge { to: Staged { model, ..from.clone() }, steps: Vec::new(), classes: Vec::new() };
             match action {
-                // To the service a pause is a lost connection.
+                // To the service, a pause looks like a lost connection.
                 Action::Pause { .. } => continue,
                 Action::Crash { broker } if from.crashed[usize::from(broker)] => continue,
                 Action::Crash { broker } => edge.to.crashed[usize::from(broker)] = true,

@@ -1,4 +1,5 @@
-//! Candidates. An edge is what a scenario does to one of them, followed by all that they then do by themselves.
+//! Election candidates. An edge is one scenario step applied to a candidate, followed by everything the
+//! candidates then do on their own.
 
 use std::collections::BTreeMap;
 
@@ -25,7 +26,7 @@ struct Election {
 struct Staged {
     model: State,
     offers: [bool; CANDIDATES_MAX],
-    /// Whose messages of one kind, or of all, do not arrive.
+    /// The candidate whose messages are blocked, and which kind (`None` for all).
     stalled: Option<(u8, Option<Call>)>,
     classes: Candidates,
 }
@@ -49,7 +50,7 @@ pub(super) fn tests() -> Result<Vec<Test>, String> {
 }
 
 impl Election {
-    /// Lets everybody do what they do unasked.
+    /// Runs every action that the candidates take on their own.
     fn settle(&self, staged: &mut Staged) {
         let Staged { model: state, offers, stalled, .. } = staged;
         let is_natural = |action: &Action| match *action {
@@ -70,7 +71,7 @@ impl Election {
         }
     }
 
-    /// What can be done to a candidate, with the model's actions for it.
+    /// Returns the steps that can be applied to a candidate, each with its model actions.
     fn choices(&self, from: &Staged, client: u8) -> Vec<(Step, Vec<Action>)> {
         let (name, phase) = (Client(client + 1), from.model.clients[usize::from(client)].phase);
         let (node, letter) = (Who::Client(name), |kind| Letter { kind, client: name });
@@ -152,7 +153,8 @@ impl Graph for Election {
                 if !matches!(step, Step::Kill { .. }) {
                     self.settle(&mut to);
                 }
-                // Classes without a stall are left to tests that every target can play. A held request matters once it is sent.
+                // Leave classes without a stall to the tests that every target can play. A held request only
+                // counts once it is sent.
                 let is_sent = |(stalled, _): (u8, _)| to.offers[usize::from(stalled)];
                 let counts = !self.stalls || from.stalled.is_some_and(is_sent);
                 let classes = to.classes.class(&step, &standings).filter(|_| counts).into_iter().collect();

@@ -1,4 +1,4 @@
-//! The transition classes of a step of the model.
+//! Assigns transition classes to the model's steps.
 
 use std::cmp::Ordering;
 

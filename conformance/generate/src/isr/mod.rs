@@ -1,4 +1,4 @@
-//! Tests from the model `isr`: a shortest walk to each transition class, for each number of replicas.
+//! Generates tests from the `isr` model: a shortest path to each transition class, for each replica count.
 
 mod label;
 mod translate;
@@ -16,10 +16,11 @@ use stateright::Model;
 
 use crate::walk::shortest_walks;
 
-/// Replicas, `min.insync.replicas`, and whether elections may be unclean. The model has room for three replicas.
+/// Replica count, `min.insync.replicas`, and whether elections may be unclean. The model supports up to three
+/// replicas.
 const SHAPES: [(u8, u8, bool); 7] =
     [(3, 2, false), (2, 2, false), (2, 1, false), (2, 1, true), (3, 3, false), (3, 1, false), (1, 1, false)];
-/// The search of one shape stops at this many states.
+/// State limit for the search of one shape.
 const STATES_MAX: usize = 300_000;
 
 type Transition = crate::walk::Transition<State, Action>;
@@ -55,7 +56,7 @@ pub(crate) fn generate() -> Result<Set, String> {
         all.classes.extend(set.classes);
         for mut scenario in set.scenarios {
             scenario.title.clear();
-            // Walks that differ only in what no step controls give the same scenario.
+            // Paths that differ only in things no step controls give the same scenario.
             if !all.scenarios.contains(&scenario) {
                 all.scenarios.push(scenario);
             }
@@ -67,7 +68,8 @@ pub(crate) fn generate() -> Result<Set, String> {
     Ok(all)
 }
 
-/// Whether steps can bring an action about. The model's controller elects any candidate; Kafka's elects the first.
+/// Whether scenario steps can trigger an action. The model's controller elects any candidate, but Kafka's
+/// elects the first.
 fn can_be_caused(state: &State, action: Action, enabled: &[Action]) -> bool {
     let election = enabled.iter().find(|it| matches!(it, Action::Elect { .. }));
     match (action, election) {
@@ -76,13 +78,13 @@ fn can_be_caused(state: &State, action: Action, enabled: &[Action]) -> bool {
         (Action::Fence { node, successor }, _) => {
             !(0..successor).any(|successor| enabled.contains(&Action::Fence { node, successor }))
         }
-        // Nothing is flushed, so a machine loses all of its log and a process none.
+        // Nothing is flushed, so a machine crash loses the whole log and a process crash none of it.
         (Action::Crash { node, keep }, _) => keep == 0 || keep == state.nodes[usize::from(node)].leo(),
         _ => true,
     }
 }
 
-/// A shortest walk to each class, breadth first.
+/// Finds a shortest path to each class by breadth-first search.
 fn walks(model: &Isr) -> Vec<Vec<Transition>> {
     let enabled = |state: &State, actions: &mut Vec<Action>| {
         let mut all = Vec::new();

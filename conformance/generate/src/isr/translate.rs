@@ -1,7 +1,8 @@
-//! Turns a walk of the model into steps.
+//! Translates a path through the model into scenario steps.
 //!
-//! In a cluster, fetches, proposals and metadata move by themselves. So a walk is cut into phases, each of one action that a step must
-//! cause and those that follow it unaided. Links that a phase does not use are cut, and messages that outlast it are held back.
+//! In a real cluster, fetches, proposals and metadata flow on their own. A path is therefore split into
+//! phases, each made of one action that a step must trigger and the actions that follow automatically. Links
+//! that a phase does not use are cut, and messages still in flight at its end are held.
 
 use std::collections::BTreeSet;
 
@@ -22,13 +23,14 @@ struct Script {
     held: Vec<Message>,
 }
 
-/// The steps for a cluster of these replicas and one controller.
+/// Returns the steps for a cluster with `replicas` replicas and one controller.
 pub(super) fn steps(replicas: u8, walk: &[Transition]) -> Vec<Step> {
     let mut script = Script { replicas, steps: Vec::new(), cut: Links::new(), held: Vec::new() };
     for phase in walk.chunk_by(|_, next| !needs_cause(next)) {
         script.phase(phase);
     }
-    // A last write makes the player demand convergence, and shows damage that needs a record.
+    // A final write makes the player require convergence, and exposes damage that only shows with a new
+    // record.
     script.steps.push(produce(None, Acks::All, 0));
     script.steps
 }
@@ -75,7 +77,7 @@ impl Script {
             let Some(post) = self.post(message) else { continue };
             self.held.push(message);
             if !late.contains(&message) {
-                // A leader repeats its proposal, and the repeats must not overtake it within a session.
+                // A leader retries its proposal, and the retries must not overtake it within a session.
                 let count = if post.kind == Kind::AlterPartition { 3 } else { 1 };
                 self.steps.extend(vec![Step::Hold(post); count]);
             }
@@ -109,7 +111,7 @@ impl Script {
         self.steps.extend(steps);
     }
 
-    /// The links whose messages would take the cluster off the walk.
+    /// Returns the links whose messages would take the cluster off the path.
     fn unused_links(&self, phase: &[Transition], last: &Transition) -> Links {
         let (decided, controller, mut links) = (&last.after.controller, self.member(NOBODY), Links::new());
         let sent = |kinds: &[u8], from, to| {
@@ -130,7 +132,7 @@ impl Script {
                 if theirs.log != own.log && !sent(&[RECORDS, DIVERGING], node, other) {
                     links.insert((self.member(node), self.member(other)));
                 }
-                // A member that has nothing new to tell may go on fetching.
+                // A member whose fetches carry no new information may keep fetching.
                 let dropped = own.pending() != 0 && own.pending() >> other & 1 == 0;
                 let is_news = dropped || decided.isr >> other & 1 == 0 || own.high_watermark < theirs.leo();
                 if is_news && !sent(&[FETCH], other, node) {

@@ -1,7 +1,8 @@
-//! The model `kraft`, message by message, with pre-vote (KIP-996) on top.
+//! Drives the `kraft` model message by message, with pre-vote (KIP-996) layered on top.
 //!
-//! Votes, logs and commits change only by actions of the model. This layer adds what the model leaves out: the refusals, which tell of an
-//! epoch and its leader, and a round of pre-votes that has to be won before the model's timeout action is taken.
+//! Votes, logs and commits change only through the model's actions. This layer adds what the model omits:
+//! rejections, which report an epoch and its leader, and a pre-vote round that must be won before the model's
+//! timeout action is taken.
 
 use std::collections::BTreeSet;
 
@@ -43,7 +44,7 @@ impl Builder for KraftModel {
     }
 }
 
-/// What a message says. All tell of their sender's epoch, leader and log end.
+/// A message's content. Every message carries its sender's epoch, leader and log end.
 #[derive(Clone, Copy)]
 struct Body {
     epoch: u8,
@@ -51,19 +52,19 @@ struct Body {
     end: LogEnd,
     pre_vote: bool,
     granted: bool,
-    /// The model's own message, if it has one for this.
+    /// The corresponding model message, if there is one.
     message: Option<Message>,
 }
 
-/// What a voter keeps beyond the model's state, until its role or epoch changes.
+/// Voter state that the model lacks. It is reset when the role or epoch changes.
 #[derive(Clone, Default)]
 struct Extra {
-    /// Those that have granted it a pre-vote, while it is prospective.
+    /// The voters that have granted a pre-vote, while this one is prospective.
     granted: Option<BTreeSet<usize>>,
     refused: BTreeSet<usize>,
     /// Whether its leader has answered a fetch.
     has_fetched: bool,
-    /// The fetches that it holds as leader until it has news.
+    /// The fetches that it holds as leader until there is something new to send.
     parked: Vec<Packet<Body>>,
 }
 
@@ -75,7 +76,7 @@ struct Nodes {
 }
 
 impl Nodes {
-    /// Takes an action of the model, and returns what it has sent.
+    /// Takes a model action and returns the message it sent, if any.
     fn act(&mut self, action: Action) -> Option<Message> {
         self.state = self.model.next_state(&self.state, action).unwrap_or(self.state);
         let sent = self.state.in_flight().next();
@@ -107,7 +108,7 @@ impl Nodes {
         (0..self.extras.len()).filter(|to| *to != from).map(|to| self.packet(kind, from, to, None)).collect()
     }
 
-    /// What a voter sends on entering its role.
+    /// Returns the messages that a voter sends on entering its role.
     fn enter(&mut self, from: usize) -> Vec<Packet<Body>> {
         let node = self.state.nodes[from];
         match node.role {
@@ -144,7 +145,7 @@ impl Nodes {
         }
     }
 
-    /// Campaigns once a majority has granted pre-votes, and gives up once none can.
+    /// Campaigns once a majority has granted the pre-vote, and gives up once a majority is out of reach.
     fn count(&mut self, me: usize) {
         let voters = self.extras.len();
         let extra = &mut self.extras[me];
@@ -243,7 +244,7 @@ impl Handlers for Nodes {
                 self.count(me);
             }
             Event::Timeout => drop(self.act(Action::ElectionTimeout { node })),
-            // Kafka's controller writes only once the record that begins its epoch is committed.
+            // Kafka's controller does not write until the first record of its epoch is committed.
             Event::Append if before.high_watermark <= before.epoch_start() => {}
             Event::Append => drop(self.act(Action::Append { node })),
             Event::Resign => drop(self.act(Action::Resign { node })),

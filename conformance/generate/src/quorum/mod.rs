@@ -1,7 +1,8 @@
-//! Scenarios from the models `kraft` and `raft`.
+//! Generates scenarios from the `kraft` and `raft` models.
 //!
-//! With stale and duplicated messages their state graphs have no end, so they are walked by the guided search until it stops finding
-//! classes. The code that classifies a target's transitions classifies the model's, and the step judge has to pass every one of them.
+//! Stale and duplicated messages make their state graphs infinite, so the guided search explores them until
+//! it stops finding new classes. The model's transitions are classified by the same code as a target's, and
+//! every one must pass the step judge.
 
 mod kraft;
 mod network;
@@ -20,9 +21,9 @@ use highwater_conformance::play::Verdict;
 use highwater_conformance::scenario::{Line, Member, Scenario, Step, Who};
 use highwater_conformance::target::Builder;
 
-/// The walk ends after this many schedules without a new class.
+/// Exploration stops after this many schedules without a new class.
 const PATIENCE: usize = 2000;
-/// This many walks to each class are candidates for the cover.
+/// Number of paths to each class that are kept as candidates for the cover.
 const CHOICES: usize = 4;
 
 type Candidate = (Scenario, BTreeSet<String>);
@@ -42,7 +43,8 @@ pub(crate) fn raft() -> Result<Set, String> {
     Ok(Set::covering("raft", cover(&mut raft::RaftModel::default(), heads)?))
 }
 
-/// The model has room for four voters. Three are a majority of five too, so each of its walks is one of five voters with the fifth down.
+/// The model supports at most four voters. Three is also a majority of five, so each four-voter path is a
+/// five-voter path with the fifth down.
 fn with_fifth_down((walk, classes): &Candidate) -> Candidate {
     let mut walk = walk.clone();
     walk.quorum.push(Member(5));
@@ -70,7 +72,7 @@ fn explore(model: &mut dyn Builder, starts: &[Job]) -> Result<Vec<Candidate>, St
                 ));
             }
         }
-        // Classes alone guide this walk.
+        // Guide the search by classes only.
         run.states.clear();
         archive.add(&job.head, &run);
         let (known, mut length) = (counts.len(), 0);
@@ -88,7 +90,7 @@ fn explore(model: &mut dyn Builder, starts: &[Job]) -> Result<Vec<Candidate>, St
     Ok(candidates)
 }
 
-/// Few walks that reach all classes, each without the steps that no class depends on.
+/// Picks a small set of paths that reach all classes, and removes the steps that no class depends on.
 fn cover(model: &mut dyn Builder, heads: impl Iterator<Item = Scenario>) -> Result<Vec<Candidate>, String> {
     let starts: Vec<Job> = heads.map(|head| Job::of(&head)).collect();
     let set = Set::covering("walk", explore(model, &starts)?);

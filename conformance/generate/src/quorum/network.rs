@@ -1,11 +1,11 @@
-//! A model's message handlers as a target of the suite, over a network without a bound.
+//! Wraps a model's message handlers as a suite target, with an unbounded network.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use highwater_conformance::scenario::{Kind, Member, Role, Value};
 use highwater_conformance::target::{Envelope, Fault, Lifecycle, Messages, NodeView, Quorum, System, Timers};
 
-/// A message. Nodes count from 0.
+/// A message. Nodes are numbered from 0.
 #[derive(Clone, Copy)]
 pub(super) struct Packet<B> {
     pub(super) kind: Kind,
@@ -14,7 +14,7 @@ pub(super) struct Packet<B> {
     pub(super) body: B,
 }
 
-/// What happens to a node.
+/// An event at a node.
 pub(super) enum Event<B> {
     Timeout,
     Beat,
@@ -28,7 +28,7 @@ pub(super) enum Event<B> {
 pub(super) trait Handlers {
     type Body: Copy;
 
-    /// What the node sends; nothing at all if the model's state has no room for the event.
+    /// Returns the messages that the node sends, or `None` if the event exceeds the model's capacity.
     fn handle(&mut self, node: usize, event: Event<Self::Body>) -> Option<Vec<Packet<Self::Body>>>;
 
     fn view(&self, node: usize) -> NodeView;
@@ -50,7 +50,8 @@ impl<H: Handlers> Network<H> {
         Self { nodes, down: BTreeSet::new(), packets: BTreeMap::new(), sent: 0 }
     }
 
-    /// The end of the model's room ends the play: a step that was passed over here would be taken on other targets.
+    /// Exceeding the model's capacity ends the run, because a step skipped here would be taken on other
+    /// targets.
     fn handle(&mut self, node: Member, event: Event<H::Body>) -> Result<(), Fault> {
         let sent = self.nodes.handle(usize::from(node.0 - 1), event);
         for packet in sent.ok_or_else(|| Fault::Broken("the model has no room for this step".to_owned()))? {

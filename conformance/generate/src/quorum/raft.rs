@@ -1,4 +1,4 @@
-//! The model `raft`, message by message.
+//! Drives the `raft` model message by message.
 
 use std::collections::BTreeSet;
 
@@ -34,7 +34,7 @@ impl Builder for RaftModel {
 
 struct Nodes {
     servers: Servers,
-    /// The term and the leader that each server last heard from, which the model does not keep.
+    /// The term and leader that each server last heard from. The model does not track this.
     leaders: Vec<Option<(u8, usize)>>,
 }
 

@@ -1,4 +1,4 @@
-//! The flaws of the model `raft` stand for bugs of libraries that push.
+//! The `raft` model's flaws stand in for bugs in push-based libraries.
 
 use highwater_conformance::explore::{self, Plan};
 use highwater_conformance::scenario::About;

@@ -1,4 +1,4 @@
-//! The unbounded rules against the bounded model, and on runs that are too large for it.
+//! Compares the unbounded rules with the bounded model, and tests them on runs too large for the model.
 
 use proptest::strategy::{Strategy, ValueTree};
 use proptest::test_runner::TestRunner;
@@ -23,7 +23,7 @@ fn changes_nothing(trace: &Trace, at: usize) -> bool {
     matches!((previous.map(|earlier| &earlier.seen), &event.seen), (Some(Seen::Up(old) | Seen::Started(old)), Seen::Up(new)) if old == new)
 }
 
-/// The verdict on a file for each watched node, which loses the order between nodes.
+/// Checks the trace as one file per watched node, which loses the order between nodes.
 fn merged(trace: &Trace) -> stream::Verdict {
     let file = |node: &Member| {
         let header = json!({"highwater-trace": 1, "quorum": trace.quorum, "pre-vote": trace.pre_vote, "watched": [node]});
@@ -34,7 +34,7 @@ fn merged(trace: &Trace) -> stream::Verdict {
     lines::check(&files).expect("readable files")
 }
 
-/// A sound trace is admitted whole and with parts left out, in its own order and merged.
+/// Asserts that a sound trace is admitted, whole or with parts omitted, both in its own order and merged.
 fn assert_sound(trace: &Trace) {
     let without = |omit: fn(u64, &mut Glimpse)| {
         let mut partial = trace.clone();
@@ -97,7 +97,7 @@ fn slow_sound_random_runs_are_admitted() {
 #[test]
 #[ignore = "slow: .ci/slow-tests"]
 fn slow_flawed_runs_that_the_model_refuses_are_refused_without_it() {
-    // One case for each flaw: the model is slow to refuse.
+    // Try one case per flaw, because the model is slow to refuse a trace.
     let mut tried = std::collections::BTreeSet::new();
     let (mut refused, mut differences) = (0, Vec::new());
     for case in cases().expect("cases that can be read").iter().filter(|case| !BEYOND.contains(&case.id)) {
@@ -109,7 +109,8 @@ fn slow_flawed_runs_that_the_model_refuses_are_refused_without_it() {
             for trace in model.iter().chain(&reference) {
                 let (bounded, unbounded) = (kraft::admit(trace, Rules::default()), unbounded::admit(trace));
                 let Some(at) = refused_at(&bounded) else { continue };
-                // These traces do not show votes. A wrong one is an event that changes nothing, which only the model refuses.
+                // These traces omit votes, so a wrong vote appears as an event that changes nothing. Only the
+                // model refuses that.
                 if changes_nothing(trace, at) {
                     continue;
                 }

@@ -1,4 +1,4 @@
-//! Traces in JSON Lines, and what only they can show.
+//! Tests of JSON Lines traces, including what only that format can express.
 
 use std::io::Cursor;
 
@@ -11,7 +11,8 @@ pub(super) fn check(files: &[String]) -> Result<Verdict, String> {
     check_lines(files.iter().map(open).collect::<Result<_, _>>()?)
 }
 
-/// Events are `NODE up|started ROLE EPOCH VOTE LOG HIGH-WATERMARK;` with the log as the epochs of its records, and `-` for nothing.
+/// Events have the form `NODE up|started ROLE EPOCH VOTE LOG
+/// HIGH-WATERMARK;`. The log lists its records' epochs, and `-` means none.
 fn file(push: bool, events: &str) -> String {
     let mut lines =
         vec![json!({"highwater-trace": 1, "quorum": ["n1", "n2", "n3000"], "votes": true, "push": push})];

@@ -1,4 +1,4 @@
-//! Traces of the cases, admitted; and what is refused.
+//! Tests that the traces of the cases are admitted, and that bad traces are refused.
 
 mod agreement;
 mod lines;
@@ -27,11 +27,11 @@ fn trace(scenario: &Scenario, builder: &mut dyn Builder) -> Option<Trace> {
     })
 }
 
-/// Cases in which something happens that the model has not, which it takes for wrong: a vote for who never campaigned, an answer that is made up, a snapshot that
-/// a follower takes.
+/// Cases with events that the model lacks and so rejects: a vote for a node that never campaigned, a forged
+/// response, or a follower taking a snapshot.
 const BEYOND: [&str; 3] = ["KE-12", "KH-08", "KH-17b"];
 
-/// The cases whose traces on a target are not admitted, each with what is said of it.
+/// Returns the cases whose traces on a target are not admitted, each with its verdict.
 fn not_admitted(builder: &mut dyn Builder) -> Vec<String> {
     let cases = cases().expect("cases that can be read");
     let within = cases.iter().filter(|case| !BEYOND.contains(&case.id));
@@ -43,7 +43,7 @@ fn not_admitted(builder: &mut dyn Builder) -> Vec<String> {
     said.collect()
 }
 
-/// Whether the trace of some case is refused, of those that `flaw` fails first.
+/// Whether any case's trace is refused. Cases that kill `flaw` are tried first.
 fn is_refused(flaw: &str, builder: &mut dyn Builder) -> bool {
     let mut cases = cases().expect("cases that can be read");
     cases.retain(|case| !BEYOND.contains(&case.id));
@@ -70,7 +70,7 @@ fn slow_what_a_flawed_model_does_is_refused() {
     let admitted =
         |flaw: &&str| !is_refused(flaw, &mut KraftModel::with_flaw(flaw).expect("the model has it"));
     let all: Vec<&str> = Kraft::flaws().iter().map(|flaw| flaw.id).filter(admitted).collect();
-    // E08 does nothing wrong, but too little; E09 needs a vote that outlives the machine of its candidate.
+    // E08 does too little rather than anything wrong. E09 needs a vote that outlives its candidate's machine.
     assert_eq!(all, ["E08", "E09"]);
 }
 
@@ -81,12 +81,12 @@ fn slow_what_the_flawed_reference_does_is_refused() {
     let ids = highwater_core::quorum::FLAWS.iter().map(|flaw| flaw.id);
     let admitted = |flaw: &&str| !is_refused(flaw, &mut ReferenceQuorum::with_flaw(flaw).expect("it has it"));
     let all: Vec<&str> = ids.filter(admitted).collect();
-    // A20: what was flushed is not seen. A35, A36 and E08 do too little. E09: as with the model.
-    // E42 needs an answer that is made up, E46 and E47 promises of votes.
+    // A20: traces do not show flushes. A35, A36 and E08 only do too little. E09: same as for the model. E42
+    // needs a forged response, and E46 and E47 need pre-vote.
     assert_eq!(all, ["A20", "A35", "A36", "E08", "E09", "E42", "E46", "E47"]);
 }
 
-/// Figure 8's heart, on the reference.
+/// The core of the Figure 8 scenario, played on the reference.
 fn figure_8() -> Trace {
     let case = cases().expect("cases that can be read").into_iter().find(|case| case.id == "KH-01");
     trace(&case.expect("the case").scenario, &mut ReferenceQuorum::default()).expect("it is played")

@@ -1,6 +1,6 @@
-//! Which steps are possible now, and stay within the faults that `specs/isr.md` assumes.
+//! Decides which steps are currently possible and within the fault assumptions of `specs/isr.md`.
 //!
-//! Every step of a job passes through here, so a spliced or shrunk schedule keeps to the assumptions too.
+//! Every step of a job passes through here, so spliced and shrunk schedules respect the assumptions too.
 
 use std::collections::BTreeMap;
 
@@ -10,7 +10,7 @@ use super::picture::Picture;
 use crate::scenario::{Kind, Member, Step, Who};
 use crate::target::cluster::Election;
 
-/// What a replica lost when it ended uncleanly.
+/// What a replica lost in an unclean shutdown.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum Damage {
     Process,
@@ -20,16 +20,17 @@ enum Damage {
 
 #[derive(Default)]
 pub(super) struct Assumptions {
-    /// As a step has set it.
+    /// The value set by a step, if any.
     pub(super) min_isr: Option<usize>,
-    /// Replicas that ended uncleanly and are not back in the ISR, and whether each was seen outside it.
+    /// Replicas that shut down uncleanly and are not back in the ISR, and whether each has been seen outside
+    /// it.
     damaged: BTreeMap<Member, (Damage, bool)>,
-    /// Whether a broker may learn of metadata late although no link is cut.
+    /// Whether a broker may receive metadata late even though no link is cut.
     delays_metadata: bool,
-    /// Whether nodes run in real time. Without a controller, Kafka's controlled shutdown waits for minutes.
+    /// Whether nodes run in real time. Without a controller, Kafka's controlled shutdown blocks for minutes.
     real_time: bool,
     created: Vec<String>,
-    /// Brokers whose registration may be held back, and whether each has ended since.
+    /// Brokers whose registration may be held, and whether each has stopped since.
     registering: BTreeMap<Member, bool>,
 }
 
@@ -76,7 +77,7 @@ impl Assumptions {
             }
             Step::Heal { .. } => !view.cut.is_empty(),
             Step::Hold(post) | Step::Copy(post) => post.from != post.to,
-            // To the controller, the registration of a dead process is one more unclean restart.
+            // To the controller, a dead process's registration looks like another unclean restart.
             Step::Deliver(post)
                 if post.kind == Kind::Registration && self.registering.get(&post.from) == Some(&true) =>
             {
@@ -94,7 +95,8 @@ impl Assumptions {
             Step::Create(topic) => {
                 !self.created.contains(&topic.name) && view.cut.is_empty() && at.is_agreed()
             }
-            // A change empties the ELR and reaches the leader later than the controller, so it is safe only in a calm partition.
+            // A change clears the ELR and reaches the leader after the controller, so it is safe only while
+            // the partition is quiet.
             Step::Configure { key, value, .. } if key == MIN_ISR => {
                 let size = value.parse().unwrap_or(usize::MAX).min(at.topic.replicas.len());
                 let calm = view.cut.is_empty() && self.damaged.is_empty() && !self.delays_metadata;
@@ -106,7 +108,8 @@ impl Assumptions {
         }
     }
 
-    /// Any number of processes may end. Once data is lost, fewer than `min.insync.replicas` replicas may be damaged at all.
+    /// Any number of processes may die. Once data is lost, fewer than `min.insync.replicas` replicas may have
+    /// any kind of damage.
     fn tolerates(&self, at: &Picture<'_>, node: Member, damage: Damage) -> bool {
         if damage == Damage::Disk
             && (at.is_controller(node) || at.newest.isr.len() < at.min_isr || at.may_lose())

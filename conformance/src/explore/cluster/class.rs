@@ -1,23 +1,24 @@
-//! The transition classes of a partition. The generator labels the model's steps with them, and the search a target's.
+//! Transition classes for a partition. The generator uses them to label the model's steps, and the search to
+//! label a target's.
 
 use std::cmp::Ordering;
 use std::fmt;
 
-/// What a replica takes itself for.
+/// A replica's role, as it sees it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Role {
-    /// It leads the newest epoch.
+    /// Leader of the latest epoch.
     Leader,
-    /// It leads an epoch that is over.
+    /// Leader of an earlier epoch.
     Deposed,
-    /// It follows.
+    /// A follower.
     Follower,
-    /// It knows no leader.
+    /// Knows of no leader.
     Idle,
 }
 
 impl Role {
-    /// The role of a replica whose epoch may be `outdated`.
+    /// Derives a replica's role. `outdated` is whether its epoch is stale.
     pub fn of(leads: bool, follows: bool, outdated: bool) -> Self {
         match (leads, follows) {
             (true, _) if outdated => Self::Deposed,
@@ -31,7 +32,7 @@ impl Role {
 /// How a follower's log compares with the receiver's.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Position {
-    /// It is no prefix.
+    /// It is not a prefix of the receiver's log.
     Diverging,
     /// It lacks committed records.
     BelowHighWatermark,
@@ -39,12 +40,12 @@ pub enum Position {
     BelowEpochStart,
     /// It lacks newer records.
     Behind,
-    /// It is the same.
+    /// The logs are equal.
     AtEnd,
 }
 
 impl Position {
-    /// The position of a fetch from `offset`.
+    /// Classifies a fetch from `offset`.
     pub fn of<T: Ord>(matches: bool, offset: T, high_watermark: T, epoch_start: T, end: T) -> Self {
         let marks = [
             (high_watermark, Self::BelowHighWatermark),
@@ -56,29 +57,29 @@ impl Position {
     }
 }
 
-/// What the answer to a fetch carries.
+/// The content of a fetch response.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Content {
     /// Records.
     Records,
-    /// The high watermark alone.
+    /// Only the high watermark.
     Nothing,
-    /// Where the logs part.
+    /// The point where the logs diverge.
     Divergence,
     /// An error.
     Error,
 }
 
-/// Why an AlterPartition must be refused.
+/// The reason an AlterPartition must be rejected.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Defect {
     /// Its sender has registered again.
     SenderRestarted,
-    /// Its leader epoch is over.
+    /// Its leader epoch is stale.
     LeaderEpoch,
-    /// Its partition epoch is over.
+    /// Its partition epoch is stale.
     PartitionEpoch,
-    /// No leader would ask this controller for it.
+    /// No leader would send it to this controller.
     Invalid,
     /// A member is fenced.
     MemberFenced,
@@ -86,40 +87,41 @@ pub enum Defect {
     MemberRestarted,
 }
 
-/// Where a replica stands with the controller.
+/// A replica's status according to the controller.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Standing {
-    /// It is the leader.
+    /// The leader.
     Leader,
-    /// It is another member of the ISR.
+    /// An ISR member other than the leader.
     InSync,
-    /// It is in the ELR.
+    /// In the ELR.
     Eligible,
-    /// It is in neither.
+    /// In neither the ISR nor the ELR.
     Outside,
 }
 
-/// A class of transitions. A `change` compares a new ISR's size with the old one's, a `size` the ISR's with `min.insync.replicas`.
-/// `inherited` means that the leader's high watermark is below the start of its epoch.
+/// A class of transitions. `change` compares the new ISR size with the old one, and `size` compares the ISR
+/// size with `min.insync.replicas`. `inherited` means that the leader's high watermark is below the start of
+/// its epoch.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 #[non_exhaustive]
 #[allow(missing_docs, reason = "the fields are explained above, and by Display")]
 pub enum Class {
-    /// A replica gets a fetch.
+    /// A replica receives a fetch.
     Fetch { role: Role, epoch: Ordering, position: Position, member: bool, restarted: bool },
-    /// A replica gets the answer to a fetch.
+    /// A replica receives a fetch response.
     Answer { role: Role, epoch: Ordering, content: Content, high_watermark: Ordering },
     /// A leader proposes an ISR.
     Propose { role: Role, change: Ordering, size: Ordering, inherited: bool },
-    /// The controller gets a proposal.
+    /// The controller receives a proposal.
     Alter { change: Ordering, defect: Option<Defect> },
-    /// A leader's high watermark rises.
+    /// A leader's high watermark advances.
     Commit { role: Role, proposed: Option<Ordering>, inherited: bool },
     /// The controller changes a replica's standing.
     Move { from: Standing, to: Standing, size: Ordering },
-    /// A replica gets a producer's record.
+    /// A replica receives a producer's record.
     Produce { role: Role, size: Ordering },
-    /// A replica's process ends.
+    /// A replica's process stops.
     End { standing: Standing, clean: bool, uncommitted: bool },
     /// A replica's process starts.
     Start { standing: Standing, led: bool },

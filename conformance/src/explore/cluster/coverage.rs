@@ -11,13 +11,13 @@ use crate::scenario::{Step, Who};
 pub(super) struct Coverage {
     states: Vec<(u64, usize)>,
     classes: BTreeMap<String, usize>,
-    /// Of each replica, when last observed.
+    /// Each replica's standing when last observed.
     standings: Vec<Standing>,
     epoch: u64,
 }
 
 impl Coverage {
-    /// States and classes, each with the number of steps that reach it.
+    /// Returns the states and classes, each with the number of steps needed to reach it.
     pub(super) fn reached(self) -> (Vec<(u64, usize)>, BTreeMap<String, usize>) {
         (self.states, self.classes)
     }
@@ -26,7 +26,7 @@ impl Coverage {
         self.classes.entry(class.to_string()).or_insert(steps);
     }
 
-    /// Notes where `steps` steps have led. `transitions` are the classes that the target itself reports.
+    /// Records the state after `steps` steps. `transitions` are the classes reported by the target itself.
     pub(super) fn observe(&mut self, at: &Picture<'_>, transitions: &[String], steps: usize) {
         for class in transitions {
             self.note(class, steps);
@@ -35,7 +35,7 @@ impl Coverage {
         if self.states.iter().all(|(known, _)| *known != state) {
             self.states.push((state, steps));
         }
-        // While the controller is away, the newest state in sight may be an old one.
+        // While the controller is unavailable, the newest visible state may be stale.
         if at.known(at.controller).is_none() || at.newest.leader_epoch < self.epoch {
             return;
         }
@@ -48,7 +48,7 @@ impl Coverage {
         (self.standings, self.epoch) = (now, at.newest.leader_epoch);
     }
 
-    /// Notes the step that is about to be played as number `steps`.
+    /// Records the step about to be played, which is step number `steps`.
     pub(super) fn take(&mut self, at: &Picture<'_>, step: &Step, steps: usize) {
         if let Some(class) = class_of(at, step) {
             self.note(&class, steps);
@@ -75,7 +75,8 @@ fn class_of(at: &Picture<'_>, step: &Step) -> Option<Class> {
     }
 }
 
-/// The model's state without numbers or names: each replica relative to the leader, and whether a message is late.
+/// Hashes the model's state without numbers or ids: each replica relative to the leader, and whether a
+/// message is delayed.
 fn abstract_state(at: &Picture<'_>) -> u64 {
     let leader_end = at.newest.leader.and_then(|leader| at.offsets(leader)).map(|(_, end)| end);
     let replica = |&node| {

@@ -1,4 +1,4 @@
-//! The search of clusters. `specs/search/clusters.md` describes its rules, classes and limits.
+//! The cluster search. `specs/search/clusters.md` describes its rules, classes and limits.
 
 mod assumptions;
 pub mod class;
@@ -43,7 +43,7 @@ const HEADS: [(u8, u8, u8, u8, Loss); 14] = [
     (1, 1, 1, 1, Loss::OnRequest),
 ];
 
-/// The domain of clusters.
+/// The search domain for clusters.
 #[derive(Debug, Clone, Copy)]
 pub struct Clusters;
 
@@ -104,7 +104,7 @@ struct Schedule<'a> {
     job: &'a Job,
     can: BTreeSet<Capability>,
     rng: Rng,
-    /// How many moves are still to be chosen.
+    /// The number of moves left to choose.
     moves: usize,
     queue: VecDeque<Step>,
     after: &'a [Step],
@@ -117,10 +117,10 @@ struct Schedule<'a> {
 }
 
 impl Schedule<'_> {
-    /// The next step to play.
+    /// Returns the next step to play.
     fn step(&mut self, observed: &Observed<'_>) -> Option<Step> {
         let Some(picture) = Picture::of(&self.job.head, observed, self.assumptions.min_isr) else {
-            // A corpus may hold a scenario without a topic in its head. It is played as written.
+            // A corpus scenario may have no topic in its head. Play it as written.
             return self.queue.pop_front().inspect(|step| self.steps.push(step.clone()));
         };
         self.coverage.observe(&picture, observed.transitions, self.steps.len());
@@ -150,7 +150,7 @@ impl Schedule<'_> {
         }
     }
 
-    /// Those of the steps for which the target has the capabilities.
+    /// Keeps only the steps that the target has the capabilities for.
     fn supported(&self, mut steps: Vec<Step>) -> Vec<Step> {
         let fit =
             |steps: &[Step]| needs(&super::domain::scenario(&self.job.head, steps)).is_subset(&self.can);
@@ -160,7 +160,7 @@ impl Schedule<'_> {
         steps
     }
 
-    /// Gives each record a value of its own.
+    /// Gives each record a unique value.
     fn name_records(&mut self, step: &mut Step) {
         let Step::Produce(produce) = step else { return };
         for value in &mut produce.values {

@@ -1,4 +1,4 @@
-//! The moves of the search: a few steps that bring about one of the model's actions in a cluster that runs by itself.
+//! Search moves. A move is a few steps that trigger one of the model's actions in a free-running cluster.
 
 use fastrand::Rng;
 use highwater_core::controller::{MIN_ISR, UNCLEAN_ELECTION};
@@ -35,7 +35,7 @@ pub(super) struct Moves<'a> {
 type Move = Option<Vec<Step>>;
 
 impl Moves<'_> {
-    /// A random move that makes sense now.
+    /// Picks a random move that applies in the current state.
     pub(super) fn choose(&mut self) -> Vec<Step> {
         loop {
             let stuck = !self.at.newest.leader.is_some_and(|leader| self.at.runs(leader));
@@ -68,12 +68,12 @@ impl Moves<'_> {
         self.replica(|at, node| at.runs(node))
     }
 
-    /// A replica that takes itself for the leader.
+    /// Picks a replica that believes it is the leader.
     fn leader(&mut self) -> Option<Member> {
         self.replica(|at, node| matches!(at.role(node), Role::Leader | Role::Deposed))
     }
 
-    /// A leader and another replica.
+    /// Picks a leader and another replica.
     fn pair(&mut self) -> Option<(Member, Member)> {
         let leader = self.leader()?;
         Some((leader, self.replica(|_, node| node != leader)?))
@@ -112,7 +112,7 @@ impl Moves<'_> {
         self.mostly_settled(steps)
     }
 
-    /// One replica stops hearing another.
+    /// Cuts the link from one replica to another.
     fn starve(&mut self) -> Move {
         let from = self.replica(|_, _| true)?;
         let mut steps = vec![cut(from, self.replica(|_, node| node != from)?)];
@@ -120,7 +120,7 @@ impl Moves<'_> {
         Some(steps)
     }
 
-    /// A broker loses touch with the controller.
+    /// Disconnects a broker from the controller.
     fn fence(&mut self) -> Move {
         let (node, controller) = (self.running()?, self.at.controller);
         let steps = match self.rng.u8(..6) {
@@ -133,7 +133,7 @@ impl Moves<'_> {
         self.mostly_settled(steps)
     }
 
-    /// The leader goes right after a write, which a follower may lack or not know to be committed.
+    /// Replaces the leader right after a write that a follower may lack, or not know is committed.
     fn replace_leader(&mut self) -> Move {
         let (leader, follower) = self.pair()?;
         let mut steps = match self.rng.bool() {
@@ -151,7 +151,7 @@ impl Moves<'_> {
         Some(steps)
     }
 
-    /// A message is held back, perhaps with its retries, or leaves a copy.
+    /// Holds a message, possibly with its retries, or keeps a copy of it.
     fn catch(&mut self, [request, answer]: [Kind; 2], from: Member, to: Member) -> Vec<Step> {
         let post = match self.rng.u8(..5) {
             0..3 => Post { kind: request, from, to },
@@ -181,7 +181,8 @@ impl Moves<'_> {
         self.mostly_settled(steps)
     }
 
-    /// A leader gets a reason to change the ISR, its proposal is late, and something may happen to the follower meanwhile.
+    /// Prompts a leader to change the ISR and delays its proposal. The follower may suffer a fault in the
+    /// meantime.
     fn delay_proposal(&mut self) -> Move {
         let ((leader, follower), controller) = (self.pair()?, self.at.controller);
         let (node, write) = (follower.into(), produce(Some(leader), Acks::Leader, 1));
@@ -207,7 +208,7 @@ impl Moves<'_> {
         Some(vec![if self.rng.u8(..8) == 0 { Step::Drop(post) } else { Step::Deliver(post) }])
     }
 
-    /// The controller fails, and perhaps some brokers with it.
+    /// Fails the controller, and possibly some brokers.
     fn fail_controller(&mut self) -> Move {
         let node = self.at.controller.into();
         let mut steps = Vec::new();
@@ -249,7 +250,7 @@ impl Moves<'_> {
         }])
     }
 
-    /// One fault ends, or all do.
+    /// Repairs one fault, or all of them.
     fn mend(&mut self) -> Move {
         let view = self.at.view;
         let mut steps: Vec<Step> =

@@ -1,4 +1,4 @@
-//! The topic under test between two steps, put together from what the nodes report.
+//! The state of the topic under test between steps, assembled from what the nodes report.
 
 use std::collections::BTreeMap;
 
@@ -12,16 +12,16 @@ pub(super) struct Picture<'a> {
     pub(super) topic: &'a Topic,
     pub(super) view: &'a View,
     pub(super) held: &'a [Post],
-    /// The active controller, or else some controller.
+    /// The active controller, or any controller if none is active.
     pub(super) controller: Member,
-    /// The newest state of the partition that a running node knows.
+    /// The newest partition state known to any running node.
     pub(super) newest: PartitionView,
     pub(super) min_isr: usize,
     said: &'a BTreeMap<Member, Said>,
 }
 
 impl<'a> Picture<'a> {
-    /// `min_isr` is given once a step has changed it.
+    /// `min_isr` is set once a step has changed it.
     pub(super) fn of(head: &'a Scenario, observed: &Observed<'a>, min_isr: Option<usize>) -> Option<Self> {
         let (topic, view) = (head.topics.first()?, observed.view);
         let said = view.topics.get(&topic.name)?;
@@ -46,14 +46,14 @@ impl<'a> Picture<'a> {
         self.head.controllers.is_empty() || self.head.controllers.contains(&node)
     }
 
-    /// Whether no link is cut and a majority of the controllers runs.
+    /// Whether no link is cut and a majority of the controllers are running.
     pub(super) fn reaches_quorum(&self) -> bool {
         let controllers = || self.head.cluster.iter().filter(|node| self.is_controller(**node));
         self.view.cut.is_empty()
             && 2 * controllers().filter(|node| self.runs(**node)).count() > controllers().count()
     }
 
-    /// Whether all controllers run and all running nodes know the newest state.
+    /// Whether all controllers are running and every running node knows the newest state.
     pub(super) fn is_agreed(&self) -> bool {
         self.head.cluster.iter().all(|node| match self.runs(*node) {
             true => self.known(*node) == Some(&self.newest),

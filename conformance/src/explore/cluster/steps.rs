@@ -1,4 +1,4 @@
-//! The heads and steps that the search and the generated tests are made of.
+//! Scenario heads and steps used by the search and the generated tests.
 
 use crate::scenario::{Fate, Judge, Member, Produce, Scenario, Step, Who};
 use crate::target::cluster::{Acks, Election, Topic};
@@ -9,15 +9,15 @@ pub const TOPIC: &str = "t";
 /// How a topic may lose acknowledged records.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Loss {
-    /// It may not.
+    /// It must not lose any.
     Nothing,
-    /// By DeleteRecords, or an unclean election that a step asks for.
+    /// Through DeleteRecords, or an unclean election requested by a step.
     OnRequest,
-    /// By automatic unclean elections too.
+    /// Also through automatic unclean elections.
     Unclean,
 }
 
-/// A cluster whose last nodes are the controllers, and whose first nodes hold the topic.
+/// Builds a cluster whose last nodes are the controllers and whose first nodes host the topic.
 pub fn head(nodes: u8, controllers: u8, replicas: u8, min_isr: u8, loss: Loss) -> Scenario {
     let (replicas, unclean) = ((1..=replicas).map(Member).collect(), Some(loss == Loss::Unclean));
     Scenario {
@@ -34,13 +34,13 @@ pub fn head(nodes: u8, controllers: u8, replicas: u8, min_isr: u8, loss: Loss) -
     }
 }
 
-/// Sends the record of this number, whatever comes of it.
+/// Produces the record with this number, accepting any outcome.
 pub fn produce(to: Option<Member>, acks: Acks, number: usize) -> Step {
     let (topic, values) = (TOPIC.to_owned(), vec![format!("x{number}")]);
     Step::Produce(Produce { topic, to: to.map(Who::Node), acks, values, fate: Fate::Anyhow })
 }
 
-/// Asks for an election.
+/// Requests an election.
 pub fn elect(election: Election) -> Step {
     Step::Elect { topic: TOPIC.to_owned(), election, refused: None }
 }

@@ -1,4 +1,4 @@
-//! Schedules of the search on the reference.
+//! Plays search schedules on the reference.
 
 use super::Clusters;
 use super::steps::{Loss, head};

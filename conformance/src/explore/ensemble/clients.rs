@@ -8,14 +8,14 @@ use crate::target::ensemble::Standing;
 /// Classifies what happens to candidates.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Hash)]
 pub struct Candidates {
-    /// Who is cut off or has a message held, and which.
+    /// The client that is cut off or has a message held, and what is stalled.
     hindered: Option<(Client, &'static str)>,
-    /// Who was killed in the step before: its session still exists.
+    /// The client killed in the previous step, whose session still exists.
     killed: Option<Client>,
 }
 
 impl Candidates {
-    /// The class of a step, given the candidates before it.
+    /// Classifies a step, given the candidates' standings before it.
     pub fn class(&mut self, step: &Step, standings: &BTreeMap<Client, Standing>) -> Option<String> {
         let (hindered, killed) = (self.hindered, self.killed.take());
         let (client, verb) = match step {
@@ -61,7 +61,7 @@ pub struct Brokers {
 }
 
 impl Brokers {
-    /// The class of a step. `refusal` is empty unless it is a write that failed.
+    /// Classifies a step. `refusal` is empty unless the step is a failed write.
     pub fn class(&mut self, step: &Step, refusal: &str) -> Option<String> {
         let (client, action) = match step {
             Step::Client(Deed::Expire { client }) if !self.winners.is_empty() => {

@@ -1,4 +1,4 @@
-//! The search of ensembles. `specs/search/ensembles.md` describes its moves, classes and judges.
+//! The ensemble search. `specs/search/ensembles.md` describes its moves, classes and judges.
 
 pub mod clients;
 mod moves;
@@ -19,7 +19,7 @@ use crate::target::{Builder, Capability};
 
 type Settings = &'static [(&'static str, &'static str)];
 
-/// Servers take snapshots often, purge their logs, and send trees.
+/// Servers snapshot often, purge their logs and send whole trees.
 const SNAPSHOTS: Settings =
     &[("snapCount", "4"), ("autopurge.snapRetainCount", "3"), ("commitLogCount", "2")];
 /// Links outlive sessions, and logs are kept.
@@ -41,7 +41,7 @@ const HEADS: [(u8, u8, Settings); 11] = [
     (3, 2, PATIENT),
 ];
 
-/// The domain of ensembles.
+/// The search domain for ensembles.
 #[derive(Debug, Clone, Copy)]
 pub struct Ensembles;
 
@@ -50,7 +50,7 @@ impl Domain for Ensembles {
         if !can.contains(&Capability::Ensemble) {
             return Err(Capability::Ensemble);
         }
-        // Each head means new processes, so a target without control of messages gets few.
+        // Each head needs new processes, so a target without message control gets only a few.
         let fits = |(voters, observers, settings): &(u8, u8, Settings)| {
             (*observers == 0 || can.contains(&Capability::Observers))
                 && (can.contains(&Capability::LateMessages) || settings.is_empty() && *voters != 2)
@@ -77,7 +77,7 @@ impl Domain for Ensembles {
             Err(verdict) => return Run::empty(verdict),
         };
         job.before.iter().for_each(|step| walk.take(step.clone()));
-        // Candidates rely on timing that faults of servers can break, so their scenarios are not extended.
+        // Candidates rely on timing that server faults can break, so their scenarios are not extended.
         if !job.head.needs.contains(&Capability::Candidates) {
             let mut mover = Mover::new(&job.head, builder.capabilities(), job.dice);
             for _ in 0..mover.count(job.extend) {
@@ -94,13 +94,13 @@ impl Domain for Ensembles {
     }
 }
 
-/// A play, with what it has covered.
+/// A schedule being played, with its coverage so far.
 struct Walk<'a> {
     head: &'a Scenario,
     schedule: Schedule,
     held: Vec<Post>,
     run: Run,
-    /// The numbers of the transition classes in `run`, sorted.
+    /// Sorted ids of the transition classes in `run`.
     seen: Vec<u64>,
     brokers: Brokers,
     candidates: Candidates,

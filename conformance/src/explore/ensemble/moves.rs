@@ -33,9 +33,9 @@ const HANDSHAKE: [Kind; 13] = [
 const BROADCAST: [Kind; 7] =
     [Kind::Proposal, Kind::Proposal, Kind::Ack, Kind::Commit, Kind::Flush, Kind::Flush, Kind::Request];
 
-/// Speaks to any server. Every other client is bound to the server with its number.
+/// A client that connects to any server. Every other client is pinned to the server with its number.
 const ROAMING: Client = Client(9);
-/// So many moves are drawn until one is possible.
+/// Maximum number of attempts to draw a possible move.
 const DRAWS_MAX: usize = 30;
 
 type Move = fn(&mut Draft<'_>) -> Option<()>;
@@ -65,9 +65,9 @@ pub(super) struct Mover<'a> {
     head: &'a Scenario,
     can: BTreeSet<Capability>,
     rng: Rng,
-    /// Each run favours other moves (swarm testing).
+    /// Each run favours different moves (swarm testing).
     moves: Vec<Move>,
-    /// The likely tree after so many steps.
+    /// A step count, and the likely tree after that many steps.
     guess: (usize, Tree),
 }
 
@@ -95,7 +95,7 @@ impl<'a> Mover<'a> {
         needs(&scenario(self.head, steps)).is_subset(&self.can)
     }
 
-    /// The steps of one move.
+    /// Picks a move and returns its steps.
     pub(super) fn choose(&mut self, schedule: &Schedule, held: &[Post]) -> Vec<Step> {
         self.guess =
             (schedule.taken.len(), writes::guess(self.guess.1.clone(), &schedule.taken[self.guess.0..]));
@@ -117,7 +117,7 @@ impl<'a> Mover<'a> {
         Vec::new()
     }
 
-    /// The steps of the exhaustive search.
+    /// Returns the steps for the exhaustive search to try.
     pub(super) fn all(&self, schedule: &Schedule, held: &[Post]) -> Vec<Step> {
         let mut steps = vec![write(ROAMING, vec![writes::fresh(schedule.taken.len(), false)])];
         steps.extend(held.iter().map(|post| Step::Deliver(*post)));
@@ -135,7 +135,8 @@ impl<'a> Mover<'a> {
     }
 }
 
-/// A message between a leader and a learner, in the direction that its kind has. A flush is the learner's.
+/// Builds a message between a leader and a learner, in the direction implied by its kind. A flush belongs to
+/// the learner.
 fn between(kind: Kind, leader: Member, learner: Member) -> Post {
     let (from, to) = match kind {
         Kind::Flush => (learner, learner),
@@ -147,7 +148,7 @@ fn between(kind: Kind, leader: Member, learner: Member) -> Post {
     Post { kind, from, to }
 }
 
-/// A move that is being put together.
+/// A move under construction.
 struct Draft<'a> {
     head: &'a Scenario,
     can: &'a BTreeSet<Capability>,
@@ -158,7 +159,7 @@ struct Draft<'a> {
     steps: Vec<Step>,
 }
 
-/// The parts of moves.
+/// Building blocks for moves.
 impl Draft<'_> {
     fn one_in(&mut self, count: u8) -> bool {
         self.rng.u8(..count) == 0
@@ -177,7 +178,7 @@ impl Draft<'_> {
         self.any(|node| view.role(node) == Some(Role::Leader))
     }
 
-    /// Who is elected, or would be without `gone`.
+    /// Returns the elected server, or the one that would be elected without `gone`.
     fn favourite(&self, gone: Option<Member>) -> Option<Member> {
         let voters = self
             .schedule
@@ -196,7 +197,7 @@ impl Draft<'_> {
         }
     }
 
-    /// The client of a server, connected if it was not.
+    /// Returns a server's client, connecting it if necessary.
     fn client(&mut self, server: Member) -> Client {
         let client = Client(server.0);
         let connect = Step::Client(Deed::Connect { client, to: Some(Who::Node(server)) });
@@ -234,14 +235,14 @@ impl Draft<'_> {
         self.steps.push(Step::Start { node: Who::Node(server) });
     }
 
-    /// Breaks a learner's connection, and leaves both processes alive.
+    /// Breaks a learner's connection, leaving both processes alive.
     fn disconnect(&mut self, leader: Member, learner: Member) {
         let ping = between(Kind::Ping, leader, learner);
         self.steps.extend([Step::Hold(ping), Step::Drop(ping)]);
     }
 }
 
-/// The moves. Each returns nothing if it is not possible now.
+/// The moves. Each returns `None` if it is not currently possible.
 impl Draft<'_> {
     fn traffic(&mut self) -> Option<()> {
         let client = self.any_client()?;
@@ -263,7 +264,7 @@ impl Draft<'_> {
         Some(())
     }
 
-    /// The leader decides many requests ahead of its tree, while all disks are slow. Then they catch up.
+    /// All disks stall while the leader decides many requests ahead of its tree. Then the disks catch up.
     fn pipeline(&mut self) -> Option<()> {
         let leader = self.leader()?;
         let mut clients = vec![self.client(leader), self.any_client()?];
@@ -287,7 +288,7 @@ impl Draft<'_> {
         Some(())
     }
 
-    /// The only learner that has the latest proposals connects anew.
+    /// The only learner with the latest proposals reconnects.
     fn rejoin_during_broadcast(&mut self) -> Option<()> {
         let (view, leader) = (&self.schedule.view, self.leader()?);
         let (learner, client) = (self.any(|node| node != leader && view.serves(node))?, self.client(leader));
@@ -299,7 +300,7 @@ impl Draft<'_> {
         self.hold(flush);
         self.write(client, 2);
         if slow == leader && self.rng.bool() {
-            // The end of the old connection waits behind a ping, so the leader has two.
+            // The old connection's close is stuck behind a ping, so the leader has two connections.
             let ping = between(Kind::Ping, leader, learner);
             self.steps.extend([
                 Step::Hold(between(Kind::Ping, learner, leader)),
@@ -314,7 +315,7 @@ impl Draft<'_> {
         Some(())
     }
 
-    /// A learner's requests arrive late, when their client may have moved to another server.
+    /// A learner's requests arrive late, possibly after their client has moved to another server.
     fn delay_request(&mut self) -> Option<()> {
         let (view, leader) = (&self.schedule.view, self.leader()?);
         let request = between(Kind::Request, leader, self.any(|node| node != leader && view.serves(node))?);
@@ -325,7 +326,7 @@ impl Draft<'_> {
         Some(())
     }
 
-    /// A server proposes epochs that few hear of, and fails.
+    /// A server proposes epochs that few others receive, and then fails.
     fn waste_epochs(&mut self) -> Option<()> {
         let leader = self.leader()?;
         let (next, kind) = (
@@ -375,7 +376,7 @@ impl Draft<'_> {
         Some(())
     }
 
-    /// One learner, or all, join a leader and get stuck on the way.
+    /// One or all learners join a leader and stall during the handshake.
     fn stall_handshake(&mut self) -> Option<()> {
         let (view, leader, kind) = (&self.schedule.view, self.favourite(None)?, self.rng.choice(HANDSHAKE)?);
         if self.rng.bool() {
@@ -400,7 +401,7 @@ impl Draft<'_> {
         Some(())
     }
 
-    /// A held message arrives or is lost, or one of its ends fails first.
+    /// A held message is delivered or dropped, or its sender or receiver fails first.
     fn release(&mut self) -> Option<()> {
         let post = *self.rng.choice(self.held)?;
         match self.rng.u8(..10) {
@@ -411,7 +412,7 @@ impl Draft<'_> {
                 let leader = self.favourite(None).filter(|leader| *leader != post.to)?;
                 self.disconnect(leader, post.to);
             }
-            // Only this one: the next of its kind is held again.
+            // Release only this one, and hold the next of its kind.
             5 | 6 if BROADCAST.contains(&post.kind) => {
                 self.steps.extend([Step::Hold(post), Step::Deliver(post)])
             }
@@ -476,7 +477,8 @@ impl Draft<'_> {
         Some(())
     }
 
-    /// A looking server hears of one leader from several others, as by very late notifications. Zab is safe whoever is elected.
+    /// A looking server hears of one leader from several others, as if from very late notifications. Zab is
+    /// safe whichever server is elected.
     fn forge(&mut self) -> Option<()> {
         let (view, head) = (&self.schedule.view, self.head);
         let to = self.any(|node| view.zab.get(&node).is_some_and(|zab| zab.elected.is_none()))?;
@@ -517,7 +519,7 @@ impl Draft<'_> {
             self.steps.push(write(client, vec![writes::fresh(self.rng.usize(..1000), true)]));
         }
         self.steps.push(match self.rng.u8(..4) {
-            // It waits for every server.
+            // This step waits for every server.
             0 if is_whole && self.schedule.posts.is_empty() && self.schedule.view.cut.is_empty() => {
                 Step::Client(Deed::Expire { client })
             }
@@ -527,7 +529,7 @@ impl Draft<'_> {
         Some(())
     }
 
-    /// Lets timers run out. The language has no step for that, so this is an expectation that cannot fail.
+    /// Lets timers fire. The language has no step for that, so this uses an expectation that cannot fail.
     fn wait(&mut self) -> Option<()> {
         let node = *self.head.ensemble.first()?;
         let for_seconds = self.rng.choice([1, 1, 1, 1, 3, 3, 3, 5, 11]);

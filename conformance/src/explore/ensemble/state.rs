@@ -1,4 +1,5 @@
-//! The abstract state of an ensemble, after the model `zab`: phases, and how epochs and logs compare, without the servers' names.
+//! The abstract state of an ensemble, based on the `zab` model: phases and relative epochs and logs, without
+//! server ids.
 
 use crate::explore::domain::hash;
 use crate::play::ensemble::Schedule;
@@ -12,7 +13,7 @@ pub(super) fn abstracted(head: &Scenario, schedule: &Schedule, held: &[Post]) ->
             return 1 << 63 | view.role(*node).map_or(0, |role| 1 + role as u64);
         };
         let zab = peer.zab;
-        // The packet that waits for a server tells its phase.
+        // The packet held for a server reveals its phase.
         let waits = held.iter().find(|post| post.to == *node).map_or(0, |post| post.kind as u8);
         let (promised, behind) = (zab.accepted > zab.current, zab.current < current);
         u64::from_le_bytes([

@@ -1,4 +1,4 @@
-//! The search of ensembles on the reference.
+//! Runs the ensemble search on the reference.
 
 use super::*;
 use crate::explore::PARTS;

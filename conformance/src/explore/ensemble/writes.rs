@@ -7,12 +7,13 @@ use crate::target::ensemble::tree::Tree;
 
 const PATHS: [&str; 6] = ["/a", "/a", "/a", "/a/b", "/a/b", "/e"];
 
-/// A node that other writes are unlikely to name. Its fate is known whatever else is in doubt.
+/// Creates a znode that other writes are unlikely to touch, so its outcome is known even when others are in
+/// doubt.
 pub(super) fn fresh(number: usize, ephemeral: bool) -> Change {
     Change::Create { path: format!("/k{number}"), value: "x".to_owned(), ephemeral, sequential: false }
 }
 
-/// The tree that the steps leave if no write is lost.
+/// Returns the tree after these steps, assuming no write is lost.
 pub(super) fn guess<'a>(tree: Tree, steps: impl IntoIterator<Item = &'a Step>) -> Tree {
     steps.into_iter().fold(tree, |mut tree, step| match step {
         Step::Client(Deed::Change(write)) => {
@@ -26,7 +27,7 @@ pub(super) fn guess<'a>(tree: Tree, steps: impl IntoIterator<Item = &'a Step>) -
     })
 }
 
-/// Most requests succeed on `tree`.
+/// Generates a random request, which usually succeeds on `tree`.
 pub(super) fn request(rng: &mut Rng, tree: &Tree) -> Vec<Change> {
     let count = match rng.u8(..10) {
         0 => return vec![fresh(rng.usize(..1000), rng.u8(..3) == 0)],
