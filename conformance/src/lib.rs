@@ -1,21 +1,22 @@
-//! Holds implementations to the models.
+//! Tests implementations for conformance to the models.
 //!
-//! | part | is |
+//! | module | purpose |
 //! |---|---|
-//! | [`scenario`] | what is done to a system and what must be seen: the suite's language |
-//! | [`target`] | the traits by which a system is tested, and the systems at hand: models, the reference, adapters |
+//! | [`scenario`] | the suite's language of actions and expectations |
+//! | [`target`] | the traits used to test a system, and the available targets: models, the reference, adapters |
 //! | [`play`] | plays a scenario on a target, checks invariants after each step, and gives a verdict |
-//! | [`case`] | the cases |
-//! | [`admission`] | whether what was seen is a behaviour of the model |
-//! | [`suite`] | many cases on one target: which of them, on how many threads, what they come to |
+//! | [`case`] | the test cases |
+//! | [`admission`] | checks whether an observed trace is a behaviour of the model |
+//! | [`suite`] | selects cases, runs them on one target across threads, and collects the results |
 //! | [`explore`] | tests generated from the models, and guided search |
 //! | [`random`] | unguided random schedules |
-//! | [`counterexample`] | what a model found, as a scenario |
-//! | [`report`] | what a run came to, for people and for programs |
+//! | [`counterexample`] | converts a model's counterexample into a scenario |
+//! | [`report`] | human- and machine-readable results |
 //! | [`starter`] | the launch files and adapters that `highwater conformance init` writes |
-//! | [`witness`] | of the cases about partitions, that the model can go where they go |
+//! | [`witness`] | checks that the model can reach the states that the partition cases reach |
 //!
-//! Two more are crates of their own: `cores`, the reference's cores under the checker, and `wire`, targets that are real processes.
+//! Two more parts are separate crates: `cores` model-checks the reference's cores, and `wire` has the targets
+//! that are real processes.
 
 pub mod admission;
 pub mod case;

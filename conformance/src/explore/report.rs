@@ -1,4 +1,4 @@
-//! A part of the run as a case of the report.
+//! Turns a part of the run into a case in the report.
 
 use std::time::Duration;
 
@@ -12,10 +12,10 @@ use crate::report::{CaseReport, Verdict, quoted, story};
 use crate::scenario::{Scenario, parse};
 use crate::suite::{Known, Options, Target, play_caught};
 
-/// How many missed classes a case names. The coverage file has all.
+/// Number of missed classes that a case names. The coverage file lists them all.
 const MISSED_SHOWN: usize = 3;
 
-/// A part that has ended.
+/// A finished part.
 pub(super) struct Done {
     pub(super) title: String,
     pub(super) tally: Tally,
@@ -55,12 +55,13 @@ pub(super) fn add_coverage(case: &mut CaseReport, Coverage { reached, missed, ..
     }
 }
 
-/// The report of a part that has not ended.
+/// Returns the report for a part that did not finish.
 pub fn unfinished(target: &Target, plan: &Plan, options: &Options, part: &Part, because: &str) -> CaseReport {
     CaseReport::inconclusive(part.id, "not finished", because, repeat(target, plan, options, part))
 }
 
-/// A search starts from the generated tests of its kind, so its command names them too.
+/// Builds the command that repeats a part. A search starts from the generated tests of its kind, so its
+/// command names those too.
 fn repeat(target: &Target, plan: &Plan, options: &Options, part: &Part) -> String {
     let mut words = vec![format!("highwater conformance --target {}", quoted(&target.name))];
     words.extend(target.flaw.iter().map(|flaw| format!("--flaw {}", quoted(flaw))));
@@ -106,7 +107,7 @@ impl Runner<'_> {
                     case.scenario = written.to_string();
                     played.verdict
                 }
-                // What was seen once is a violation, whether or not it happens again.
+                // A failure seen once is a violation, even if it does not reproduce.
                 Err(why) => {
                     case.because = Some(format!("a schedule of {long} steps failed, but {why}"));
                     case.scenario = scenario(&job.head, &run.steps).to_string();
@@ -139,7 +140,7 @@ impl Runner<'_> {
     }
 }
 
-/// The verdict of a part in which nothing failed, and the reason.
+/// Returns the verdict and reason for a part in which nothing failed.
 fn verdict(part: &Part, done: &Done, known: &Known) -> (Verdict, Option<String>) {
     let Tally { played, unplayed, lacks, committed, broke, .. } = &done.tally;
     let (verdict, because) = match (broke.as_ref().map(|(_, run)| &run.verdict), lacks) {
@@ -164,7 +165,7 @@ fn verdict(part: &Part, done: &Done, known: &Known) -> (Verdict, Option<String>)
     (verdict, Some(because))
 }
 
-/// What a part that passes has not tested, one line for each reason.
+/// Describes what a passing part did not test, one line per reason.
 fn left_out(
     Tally { skipped, lacks, unsampled, unchecked, hits, .. }: &Tally,
     known: &Known,

@@ -19,21 +19,21 @@ use crate::scenario::{About, Scenario};
 use crate::suite::{Observer, Options, Target};
 use crate::target::{Capability, Extension};
 
-/// How many schedules of one kind of system a corpus keeps.
+/// Maximum number of corpus schedules per kind of system.
 const CORPUS_MAX: usize = 500;
-/// The exhaustive search gets one part in this many of the schedules and of the time.
+/// The exhaustive search gets 1/N of the schedules and of the time.
 const EXHAUSTIVE_SHARE: u32 = 6;
-/// How many schedules each part plays by default on an external cluster or ensemble, where one takes seconds.
+/// Default number of schedules per part on an external cluster or ensemble, where each takes seconds.
 const EXTERNAL_RUNS: usize = 6;
-/// The same if the target holds single messages back, as simulated ones do.
+/// The same, for a target that can hold individual messages, as simulated ones can.
 const EXTERNAL_SIMULATED_RUNS: usize = 100;
-/// The same on a library that runs its own timers.
+/// The same, for a library that runs its own timers.
 const LIVE_RUNS: usize = 12;
-/// How many schedules `search-live` plays by default.
+/// Default number of schedules for `search-live`.
 const SIMULATED_RUNS: usize = 300;
-/// The least `--search-time` that includes the long schedule.
+/// The minimum `--search-time` that includes the long schedule.
 const LONG_SCHEDULE_FROM: Duration = Duration::from_secs(60);
-/// Longer budgets are cut to this, so that a deadline can always be represented.
+/// Cap on time budgets, so that a deadline never overflows.
 const CENTURY: Duration = Duration::from_secs(100 * 365 * 86_400);
 
 /// Plays the parts of a plan on a target.
@@ -60,7 +60,7 @@ pub fn run(
     for (part, (core, runs)) in plan.parts.iter().filter_map(|part| Some((part, part.fuzzed?))) {
         if !(options.fail_fast && explored.cases.iter().any(|case| case.violates)) {
             let case = runner.fuzz(part, core, runs)?;
-            // Few targets can be fuzzed, so only a run that asks for it by name reports the skip.
+            // Few targets can be fuzzed, so report the skip only if the part was requested by name.
             if case.verdict != Verdict::Skip || plan.parts != PARTS {
                 observer.explored(&case);
                 explored.cases.push(case);
@@ -86,7 +86,7 @@ pub fn run(
     Ok(explored)
 }
 
-/// The moment at which `parts` of `whole` of the time until `end` has passed.
+/// Returns the instant at which `parts`/`whole` of the time until `end` has passed.
 fn share(end: Instant, parts: u32, whole: u32) -> Instant {
     let now = Instant::now();
     now + end.saturating_duration_since(now) / whole * parts
@@ -98,7 +98,7 @@ pub(super) struct Runner<'a> {
     pub(super) options: &'a Options,
     pub(super) observer: &'a dyn Observer,
     can: BTreeSet<Capability>,
-    /// Whether the target has only the live level.
+    /// Whether the target supports only the live level.
     is_live: bool,
     /// Whether its live groups run in simulated time.
     is_simulated: bool,
@@ -114,7 +114,7 @@ impl Runner<'_> {
             .parts
             .iter()
             .filter(|part| part.kind() == kind && part.fuzzed.is_none())
-            // Few targets run in simulated time, so only a run of this part alone reports the skip.
+            // Few targets run in simulated time, so report the skip only if this part runs alone.
             .filter(|part| part.id != SEARCH_LIVE || self.is_simulated || self.plan.parts.len() == 1)
             .copied()
             .collect();
@@ -168,7 +168,7 @@ impl Runner<'_> {
         Ok(())
     }
 
-    /// Where the search of a kind of system starts, or what the target lacks for it.
+    /// Returns the search's starting points for a kind of system, or the capability that the target lacks.
     fn heads(&self, kind: Kind) -> Result<Vec<Scenario>, &'static str> {
         if kind.is_dynamic && !self.is_dynamic {
             Err(Extension::VoterChanges.word())
@@ -179,7 +179,7 @@ impl Runner<'_> {
         }
     }
 
-    /// The most schedules that a part plays unless the plan gives a time or a number.
+    /// The maximum number of schedules per part, unless the plan sets a time or a count.
     fn default_limit(&self, about: About) -> usize {
         let is_default = self.plan.time.is_none() && self.plan.schedules.is_none();
         if is_default && about == About::Quorum && self.is_live {
@@ -244,7 +244,7 @@ impl Runner<'_> {
         search.deadline = share(end, 2, EXHAUSTIVE_SHARE);
         let depths = search.exhaustive(&starts, runs / EXHAUSTIVE_SHARE as usize);
         search.deadline = end;
-        // It takes as long as hundreds of others, so only the full search of an adapter plays it.
+        // This takes as long as hundreds of other schedules, so only an adapter's full search plays it.
         let is_library = about == About::Quorum
             && !kind.is_dynamic
             && !self.is_live
@@ -255,13 +255,13 @@ impl Runner<'_> {
             search.play_aside(super::quorum::long_schedule());
         }
         search.guided(&starts, left(search), &mut rng);
-        // A search that was given only a time is complete when the time is used.
+        // A search with only a time limit is complete when the time runs out.
         if runs != usize::MAX && Instant::now() >= end {
             search.tally.unplayed = left(search);
         }
         search.tally.unplayed += corpus_left;
 
-        // A corpus that was not replayed whole still knows things that the archive does not.
+        // A corpus that was not fully replayed still has coverage that the archive lacks.
         if replayed == earlier.len() {
             corpus.retain(|one| !fits(one));
             corpus.extend(search.archive.best(CORPUS_MAX));
@@ -269,7 +269,8 @@ impl Runner<'_> {
         report::search_title(&search.tally, search.archive.states(), replayed, depths.as_deref())
     }
 
-    /// Plays the live scenarios of the corpus, and then random ones. The live level shows too little state to guide a search.
+    /// Plays the corpus's live scenarios, then random ones. The live level exposes too little state to guide
+    /// a search.
     fn search_live(&self, search: &mut Search<'_>, corpus: &[Scenario]) -> String {
         if !self.is_simulated {
             search.tally.lacks =

@@ -11,24 +11,24 @@ use super::pool::Pool;
 use crate::play::Verdict;
 use crate::suite::{Hits, Observer};
 
-/// Schedules are chosen this many at a time, so that results do not depend on the number of threads, up to this number.
+/// Schedules are chosen in batches of this size, so results are the same for any thread count up to it.
 pub(super) const BATCH: usize = 32;
 /// The widest level of the exhaustive search that is kept in memory.
 const LEVEL_MAX: usize = 200_000;
 
-/// What one part of the run has come to.
+/// The running totals for one part of the run.
 #[derive(Default)]
 pub(super) struct Tally {
     pub(super) played: usize,
     pub(super) steps: usize,
     pub(super) skipped: usize,
-    /// How many of a fixed number of schedules were not begun.
+    /// Schedules that were not started, out of a fixed number.
     pub(super) unplayed: usize,
-    /// How many generated tests lie outside the sample that the run plays.
+    /// Generated tests outside this run's sample.
     pub(super) unsampled: usize,
-    /// How many schedules lacked a check at their end, and why the first did.
+    /// Number of schedules that skipped a final check, and the first one's reason.
     pub(super) unchecked: Option<(usize, String)>,
-    /// Why the first was skipped.
+    /// The reason the first skipped schedule was skipped.
     pub(super) lacks: Option<String>,
     pub(super) committed: bool,
     pub(super) classes: BTreeSet<String>,
@@ -53,7 +53,8 @@ impl Search<'_> {
         self.tally.failed.is_none() && Instant::now() < self.deadline && self.observer.goes_on()
     }
 
-    /// Plays jobs while there is time and none fails, and shows `passed` those that pass or end in a known failure.
+    /// Plays jobs until one fails or time runs out. Calls `passed` for each that passes or ends in a known
+    /// failure.
     pub(super) fn play(&mut self, jobs: &[Job], passed: &mut dyn FnMut(Job, Run)) {
         for batch in jobs.chunks(BATCH) {
             if !self.goes_on() {
@@ -70,7 +71,7 @@ impl Search<'_> {
         }
     }
 
-    /// Plays a job that the guided search is not to go on from.
+    /// Plays a job without adding it to the guided search's archive.
     pub(super) fn play_aside(&mut self, job: Job) {
         let archive = std::mem::take(self.archive);
         self.play(&[job], &mut |_, _| {});
@@ -128,7 +129,7 @@ impl Search<'_> {
         }
     }
 
-    /// Whether the same schedule goes through the same states twice.
+    /// Whether playing a schedule twice goes through the same states.
     fn replays(&mut self, start: &Job) -> bool {
         let job = Job { extend: Extend::Much, ..start.clone() };
         let mut seen = Vec::new();
@@ -136,8 +137,9 @@ impl Search<'_> {
         matches!(&seen[..], [first, second] if first == second)
     }
 
-    /// Tries every sequence of steps from each start, level by level, always the smallest level next, in at most `runs` schedules.
-    /// Returns the depth completed from each start, or nothing if the target does not replay.
+    /// Tries every sequence of steps from each start, level by level and smallest level first, in at most
+    /// `runs` schedules. Returns the depth completed from each start, or `None` if the target does not replay
+    /// deterministically.
     pub(super) fn exhaustive(&mut self, starts: &[Job], mut runs: usize) -> Option<Vec<usize>> {
         if !self.replays(starts.first()?) {
             return None;

@@ -30,7 +30,8 @@ pub struct Set {
 }
 
 impl Set {
-    /// A small subset of `candidates` that reaches all their classes (greedy set cover), titled `MODEL-001` and so on.
+    /// Picks a small subset of `candidates` that covers all their classes (greedy set cover), titled
+    /// `MODEL-001` and so on.
     pub fn covering(model: &str, mut candidates: Vec<(Scenario, BTreeSet<String>)>) -> Self {
         /// Starting a system costs about as much as this many steps.
         const START: usize = 20;

@@ -1,4 +1,4 @@
-//! Removes steps from a failing schedule while it still breaks the same clause.
+//! Removes steps from a failing schedule as long as it still violates the same clause.
 
 use std::time::{Duration, Instant};
 
@@ -6,10 +6,10 @@ use super::domain::{Job, Run};
 use super::pool::{Pool, new_failure};
 use crate::scenario::Step;
 
-/// Shrinking stops after this long, with the shortest schedule so far.
+/// After this long, shrinking stops and returns the shortest schedule so far.
 const TIME_MAX: Duration = Duration::from_secs(20);
 
-/// The steps that are left after at most `plays` attempts.
+/// Returns the steps that remain after at most `plays` attempts.
 pub(super) fn shrink(pool: &Pool<'_>, job: &Job, failed: &Run, mut plays: u32) -> Vec<Step> {
     let clause = |run: &Run| new_failure(run, pool.known).map(|failure| failure.invariant.clone());
     let deadline = Instant::now() + TIME_MAX;
@@ -26,7 +26,8 @@ pub(super) fn shrink(pool: &Pool<'_>, job: &Job, failed: &Run, mut plays: u32) -
                 Some((_, run)) if clause(&run) == clause(failed) && run.steps.len() < best.len() => {
                     best = run.steps
                 }
-                // Pairs such as `kill` and `start` can only go together, wherever they stand.
+                // Pairs such as `kill` and `start` can only be removed together, so try pairs at every
+                // position.
                 Some(_) => at += if size == 2 { 1 } else { size },
             }
         }

@@ -1,4 +1,4 @@
-//! The engine, on the target `model`.
+//! Tests of the search engine on the `model` target.
 
 use super::set::Set;
 use super::*;
@@ -102,7 +102,7 @@ fn written(head: &str, steps: &str) -> Scenario {
 
 #[test]
 fn final_check_that_the_target_cannot_support_is_reported() {
-    // The model has no room for the record of the recovery.
+    // The model has no room for the record that the recovery check appends.
     let full =
         written("clauses: kraft/liveness/2", "campaign n1; settle; append n1 a; append n1 b; append n1 c");
     let explored = on_model(None, &Plan { corpus: vec![full], ..plan("search-quorums", 10) }, 1);

@@ -1,6 +1,6 @@
-//! What the steps do in addition on a target whose [`Design`](crate::target::design::Design) is not the textbook's.
+//! Extra work that steps do on a target with a non-textbook [`Design`](crate::target::design::Design).
 //!
-//! All of it is made of ordinary acts, which the invariants and the step judge see like any others.
+//! It all consists of ordinary acts, which the invariants and the step judge check like any others.
 
 use std::collections::BTreeSet;
 
@@ -11,12 +11,12 @@ use crate::scenario::{Expectation, Kind, Member, Role, Step, Who};
 use crate::target::design::Quirk;
 use crate::target::{Capability, Envelope, Fault};
 
-/// Bounds the messages of a pre-vote round, and those that depose a leader.
+/// Limit on the messages of a pre-vote round, or those used to depose a leader.
 const MESSAGES_MAX: usize = 60;
-/// Bounds the deliveries in a row that change nothing.
+/// Limit on consecutive deliveries that change nothing.
 const IDLE_MAX: usize = 200;
 
-/// Tells when nodes that never fall silent have nothing new to say.
+/// Detects when nodes that never go quiet have nothing new to send.
 #[derive(Default)]
 pub(super) struct Lull {
     views: Option<std::rc::Rc<Views>>,
@@ -24,7 +24,8 @@ pub(super) struct Lull {
 }
 
 impl Player {
-    /// Whether each of these messages has had several turns without any effect. Never on a textbook design, which has to fall silent.
+    /// Whether each of these messages has had several turns without any effect. Always false for a textbook
+    /// design, which must go quiet.
     pub(super) fn is_lull(&mut self, lull: &mut Lull, messages: &[Envelope]) -> Result<bool, End> {
         if self.design.is_textbook() {
             return Ok(false);
@@ -41,7 +42,7 @@ impl Player {
         Ok(lull.idle >= IDLE_MAX.min(turns * messages.len().max(2)))
     }
 
-    /// Whether a leader reaches a node that has not caught up with it.
+    /// Whether any leader is connected to a node that has not caught up with it.
     pub(super) fn somebody_lags(&mut self) -> Result<bool, End> {
         let views = self.views()?;
         let up = || views.iter().filter_map(|(node, view)| Some((*node, view.as_ref()?)));
@@ -54,7 +55,7 @@ impl Player {
         !self.cut.contains(&(one, other)) && !self.cut.contains(&(other, one))
     }
 
-    /// The other nodes that are up and linked with `node`.
+    /// The other nodes that are up and connected to `node`.
     fn peers(&self, node: Member) -> Vec<Member> {
         let is_peer =
             |other: &Member| *other != node && !self.down.contains(other) && self.are_linked(node, *other);
@@ -70,21 +71,21 @@ impl Player {
         self.perform_and_look(&Step::Start { node: Who::Node(node) })
     }
 
-    /// Loses the vote requests that nodes have sent on starting, before a case's own first election.
+    /// Drops the vote requests that nodes sent at startup, before the case's own first election.
     pub(super) fn silence_starters(&mut self) -> Result<(), End> {
         let campaigns = self.design.has(Quirk::CampaignsAtStart);
         self.look()?;
         self.lose_where(|envelope| campaigns && envelope.kind == Kind::Vote)
     }
 
-    /// A node's timer runs out, and nobody hears of it.
+    /// Fires a node's timer and drops the resulting vote requests.
     fn expire_unheard(&mut self, node: Member) -> Result<(), End> {
         let earlier = self.ids()?;
         self.expire(node)?;
         self.lose_where(|envelope| envelope.kind == Kind::Vote && !earlier.contains(&envelope.id))
     }
 
-    /// A leader's timer runs out twice, if it has one. Returns whether it has given up.
+    /// Fires a leader's timer, if it has one, up to twice. Returns whether it stepped down.
     pub(super) fn expire_leader(&mut self, node: Member) -> Result<bool, End> {
         for _ in 0..2 {
             match self.expire(node) {
@@ -98,7 +99,8 @@ impl Player {
         Ok(false)
     }
 
-    /// `expire` as the built-in cases mean it: the node asks for real votes, or a leader checks its quorum in full.
+    /// Implements `expire` for the built-in cases: the node requests real votes, or a leader runs a full
+    /// quorum check.
     pub(super) fn time_out(&mut self, node: Member) -> Result<(), End> {
         let before = self.up(node)?;
         if before.role == Role::Leader && self.design.has(Quirk::SlowQuorumCheck) {
@@ -116,7 +118,7 @@ impl Player {
                     (Kind::Vote, true) | (Kind::VoteAnswer, false)
                 )
         };
-        // What a case holds back or copies is the real vote.
+        // A case's holds and copies apply to the real vote, not the pre-vote.
         let waiting = (std::mem::take(&mut self.holding), std::mem::take(&mut self.copying));
         for _ in 0..MESSAGES_MAX {
             let round: Vec<Envelope> = self.under_way()?.into_iter().filter(is_of_round).collect();
@@ -131,7 +133,8 @@ impl Player {
         Ok(())
     }
 
-    /// Before a round of `campaign`: a node that still leads learns of later epochs, and the leases of enough voters run out.
+    /// Prepares a round of `campaign`. A node that still leads learns of later epochs, and the leases of
+    /// enough voters expire.
     pub(super) fn clear_the_way(&mut self, node: Member, round: usize) -> Result<(), End> {
         if self.design.is_textbook() {
             return Ok(());
@@ -178,7 +181,7 @@ impl Player {
         Ok(())
     }
 
-    /// A leader talks to the nodes of later epochs, and to no others.
+    /// Lets a leader exchange messages only with nodes in later epochs.
     fn depose(&mut self, node: Member) -> Result<(), End> {
         let (epoch, mut later) = (self.up(node)?.epoch, Vec::new());
         for peer in self.peers(node) {
@@ -201,7 +204,8 @@ impl Player {
         self.lose_where(|envelope| envelope.from == node && envelope.kind == Kind::Records)
     }
 
-    /// An expectation of a built-in case with the target's own epoch numbers; nothing if those cannot be known.
+    /// Translates a built-in case's expectation to the target's epoch numbers. Returns `None` if those cannot
+    /// be determined.
     pub(super) fn renumbered(&mut self, expectation: &Expectation) -> Result<Option<Expectation>, End> {
         let first = self.design.first_epoch;
         let is_unknown = self.has_drifted
@@ -221,7 +225,8 @@ impl Player {
         })
     }
 
-    /// Ends a play once a term has a second candidate that voters prefer: entries do not say which leader of a term wrote them.
+    /// Ends the run if voters switch to a second candidate within a term, because entries do not record which
+    /// of a term's leaders wrote them.
     pub(super) fn check_ranks(&self, views: &Views) -> Result<(), Fault> {
         if !self.design.has(Quirk::RankedVotes) {
             return Ok(());
@@ -244,7 +249,8 @@ impl Player {
         }
     }
 
-    /// A step of a built-in case. Once the design has taken the case off its course, only invariants judge the rest.
+    /// Performs a step of a built-in case. Once the design has taken the case off course, only invariants are
+    /// checked.
     pub(super) fn perform_in_case(&mut self, step: &Step) -> Result<(), End> {
         if self.checked.is_empty() {
             self.silence_starters()?;
@@ -267,7 +273,7 @@ impl Player {
             return Ok(());
         }
         let because = match self.perform_and_look(step) {
-            // The case may rely on what the adapter promised, so no design excuses it.
+            // The case may rely on a capability that the adapter declared, so the design is no excuse.
             Err(end) if self.design.lacks_capability => return Err(end),
             Err(End::Wrong { found, expected }) => format!("found {found}, expected {expected}"),
             Err(End::Fault(fault @ Fault::Refused(_))) => fault.to_string(),
@@ -283,7 +289,8 @@ impl Player {
         Ok(())
     }
 
-    /// The verdict of a case that went off its course. It fails if the quorum is stuck, and never passes.
+    /// Returns the verdict for a case that went off course. It fails if the quorum is stuck, and never
+    /// passes.
     pub(super) fn conclude_off_course(&mut self, deviation: &str) -> Verdict {
         match caught(|| self.recover()).and_then(|recovered| recovered) {
             Err(end) => at_the_end(end),

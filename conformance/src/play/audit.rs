@@ -1,4 +1,5 @@
-//! Asks each node of a KRaft quorum questions that change nothing, and whose right answers follow from its state.
+//! Probes each node of a KRaft quorum with side-effect-free requests whose correct responses follow from its
+//! state.
 
 use super::invariant::Broken;
 use super::judge::Seen;
@@ -7,14 +8,14 @@ use super::{Act, Asked, End, Player};
 use crate::scenario::{Member, Role};
 use crate::target::probe::{Answer, Question};
 
-/// A question, the clause that decides it, and the right answer. Any records stand for `Answer::Records`.
+/// A request, the clause that governs it, and the expected response. `Answer::Records` matches any records.
 type Check = (Question, &'static str, Answer);
 
 fn refused(error: &str) -> Answer {
     Answer::Refused { error: error.to_owned() }
 }
 
-/// Fetches by a reader that is no voter, so that they acknowledge nothing.
+/// Builds fetches from a non-voter, so that they acknowledge nothing.
 fn fetches(state: &Seen, stranger: Member) -> Vec<Check> {
     let fetch = |epoch: u64, offset: u64, last_epoch: u64| Question::QuorumFetch {
         reader: Some(stranger),
@@ -41,7 +42,8 @@ fn fetches(state: &Seen, stranger: Member) -> Vec<Check> {
     checks
 }
 
-/// Requests in the name of `rival` that have to be turned down. `taken` says that the node's vote has gone to another.
+/// Builds requests from `rival` that must be rejected. `taken` means that the node has voted for another
+/// candidate.
 fn refusals(state: &Seen, rival: Member, taken: bool) -> Vec<Check> {
     let now = state.epoch as i64;
     let vote =
@@ -69,12 +71,13 @@ fn refusals(state: &Seen, rival: Member, taken: bool) -> Vec<Check> {
 }
 
 impl Player {
-    /// Audits at once if a node seems to have forgotten its vote: by the end of the play it may be in another epoch.
+    /// Audits immediately if a node seems to have forgotten its vote, since it may be in another epoch by the
+    /// end of the run.
     pub(super) fn audit_if_suspect(&mut self) -> Result<(), End> {
         if std::mem::take(&mut self.judge.vote_gone) { self.audit() } else { Ok(()) }
     }
 
-    /// Does nothing on other targets.
+    /// Audits every node. Does nothing unless the target is KRaft.
     pub(super) fn audit(&mut self) -> Result<(), End> {
         if !self.judge.is_kraft() || self.judge.blind {
             return Ok(());

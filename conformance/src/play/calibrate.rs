@@ -1,6 +1,7 @@
-//! Finds out a quorum's [`Design`] in a few short plays without faults that matter.
+//! Detects a quorum's [`Design`] from a few short runs with no significant faults.
 //!
-//! Nothing is judged here. A probe that goes wrong finds nothing, and leaves it to the cases to say why.
+//! Nothing is judged here. A probe that goes wrong detects nothing, and the cases are left to report the
+//! cause.
 
 use super::{End, Player, caught, uses_pre_vote};
 use crate::scenario::{Kind, Member, Role, Scenario, Step, Who};
@@ -10,17 +11,17 @@ use crate::target::{Builder, Capability, Envelope, Fault, Setup};
 const ONE: Member = Member(1);
 const TWO: Member = Member(2);
 const THREE: Member = Member(3);
-/// Three idle nodes that have more to say than this never stop.
+/// Three idle nodes that send more messages than this are assumed never to stop.
 const CHATTER: usize = 150;
-/// More beats than an election timeout usually has ticks.
+/// More beats than the usual number of ticks in an election timeout.
 const BEATS: usize = 25;
 
 type Probe = fn(&mut Player) -> Result<(), End>;
 
-/// Adds what the target shows to `design`.
+/// Adds the target's observed behaviour to `design`.
 ///
 /// # Errors
-/// If an adapter breaks its protocol, which it may not do again.
+/// If an adapter violates its protocol, since the violation may not recur.
 pub(crate) fn calibrate(builder: &mut dyn Builder, design: &mut Design, seed: u64) -> Result<(), Fault> {
     let mut run = |voters: u8, probe: Probe, design: &mut Design| {
         let head = Scenario { quorum: (1..=voters).map(Member).collect(), ..Scenario::default() };
@@ -43,7 +44,7 @@ pub(crate) fn calibrate(builder: &mut dyn Builder, design: &mut Design, seed: u6
     for probe in probes {
         run(3, probe, design)?;
     }
-    // A voter that votes twice whatever the order is simply wrong.
+    // A voter that votes twice regardless of order is simply wrong.
     let two_leaders = Some("kraft/safety/1");
     if run(3, |player| rivals(player, [ONE, TWO]), design)? == two_leaders
         && run(3, |player| rivals(player, [TWO, ONE]), design)?.is_none()
@@ -64,7 +65,7 @@ impl Player {
         }
     }
 
-    /// Notes a capability that is declared although the target does not show it, or the other way round.
+    /// Records a capability that is declared but not observed, or observed but not declared.
     fn compare(&mut self, capability: Capability, is_shown: bool, seen: &str) {
         let cure = match (self.judge.can(capability), is_shown) {
             (false, true) => format!("add \"{capability}\" to"),
@@ -79,7 +80,7 @@ impl Player {
         Ok(self.under_way()?.iter().filter(|envelope| envelope.kind == kind).count())
     }
 
-    /// n1 leads, and all follow it.
+    /// Makes n1 the leader, with all others following.
     fn lead(&mut self) -> Result<(), End> {
         self.silence_starters()?;
         self.perform(&Step::Campaign { node: ONE, loses: false })?;
@@ -94,7 +95,7 @@ impl Player {
         self.perform(&Step::Isolate { node: Who::Node(node) })
     }
 
-    /// Delivers up to [`CHATTER`] messages that are `wanted`. Returns whether that was all of them.
+    /// Delivers up to [`CHATTER`] messages that match `wanted`. Returns whether none are left.
     fn drain(&mut self, wanted: impl Fn(&Envelope) -> bool) -> Result<bool, End> {
         for _ in 0..CHATTER {
             let Some(envelope) = self.under_way()?.into_iter().find(&wanted) else { return Ok(true) };
@@ -187,7 +188,7 @@ fn replication(player: &mut Player) -> Result<(), End> {
     Ok(())
 }
 
-/// n2 asks n3 and then the leader for a vote, with a log as good as theirs.
+/// n2 requests a vote from n3 and then from the leader, with a log as up to date as theirs.
 fn stickiness(player: &mut Player) -> Result<(), End> {
     player.lead()?;
     let epoch = player.up(ONE)?.epoch;
@@ -257,7 +258,7 @@ fn half(player: &mut Player) -> Result<(), End> {
     player.perform(&Step::Settle)
 }
 
-/// Two candidates of one term ask n3 in this order.
+/// Two candidates in the same term request n3's vote, in the given order.
 fn rivals(player: &mut Player, candidates: [Member; 2]) -> Result<(), End> {
     player.silence_starters()?;
     player.cut.extend([(ONE, TWO), (TWO, ONE)]);

@@ -1,4 +1,4 @@
-//! Maps what a quorum is seen to do to transition classes and abstract states.
+//! Maps a quorum's observed behaviour to transition classes and abstract states.
 
 use std::cmp::Ordering;
 use std::collections::BTreeMap;
@@ -8,7 +8,7 @@ use crate::play::Session;
 use crate::play::judge::{Seen, Stamp, Transition, Trigger};
 use crate::scenario::{Kind, Member, Role};
 
-/// What one run has reached, each with the number of steps that it took.
+/// The states and classes that one run has reached, each with the number of steps it took.
 #[derive(Default)]
 pub(super) struct Coverage {
     states: Vec<(u64, usize)>,
@@ -27,7 +27,7 @@ fn role(state: &Seen) -> &'static str {
     if state.prospective { "prospective" } else { state.role.word() }
 }
 
-/// How the log of `theirs` compares with that of `mine`, as an index into [`LOGS`].
+/// Compares the log of `theirs` with that of `mine`, returning an index into [`LOGS`].
 fn logs(theirs: &Seen, mine: &Seen) -> usize {
     match (theirs.is_prefix_of(mine), mine.is_prefix_of(theirs)) {
         (true, true) => 0,
@@ -69,7 +69,7 @@ fn class(stamp: &Stamp, receiver: &Seen) -> String {
     )
 }
 
-/// A node by itself, without names and numbers.
+/// Abstracts a single node's state, without ids or numbers.
 fn shape(node: Member, state: &Seen) -> u64 {
     let vote = state.voted.map_or(0, |candidate| 1 + u64::from(candidate == node));
     let uncommitted =
@@ -82,7 +82,7 @@ fn shape(node: Member, state: &Seen) -> u64 {
 }
 
 impl Coverage {
-    /// Takes in what has happened in the last step.
+    /// Records what happened in the last step.
     pub(super) fn note(&mut self, session: &mut Session, steps: usize) {
         let transitions = session.transitions();
         for transition in &transitions {
@@ -98,7 +98,7 @@ impl Coverage {
         for class in voters::classes_of(step) {
             self.classes.entry(class).or_insert(steps);
         }
-        // Where voters change, the search goes by those classes alone.
+        // With voter changes, only those classes guide the search.
         if after.membership.is_some() {
             return;
         }
@@ -143,7 +143,8 @@ impl Coverage {
         ));
     }
 
-    /// The quorum as a set of nodes, each relative to the most advanced one; and each held message relative to its receiver.
+    /// Records the quorum as a set of nodes, each relative to the most advanced one, and each held message
+    /// relative to its receiver.
     fn state(&mut self, session: &Session, steps: usize) {
         let judge = session.judge();
         let nodes: Vec<(Member, &Seen)> =
@@ -156,7 +157,7 @@ impl Coverage {
             let (epochs, log) = (state.epoch.cmp(&best.epoch) as i64 + 1, logs(state, best));
             let part = u64::from(state.role == Role::Leader) << 8 | (epochs as u64) << 4 | log as u64;
             parts.push(part ^ voters::shape(state));
-            // A former leader whose entries were overwritten may still remember who held them.
+            // A former leader whose entries were overwritten may still remember which nodes had them.
             if let Some(former) = judge.terms_led(*node).find(|former| !former.is_prefix_of(state)) {
                 let holders = nodes.iter().filter(|(_, other)| former.is_prefix_of(other)).count();
                 let lengths = former.log_end().cmp(&state.log_end());

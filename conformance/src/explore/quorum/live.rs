@@ -13,7 +13,7 @@ use crate::play::live::Player;
 use crate::scenario::{Fate, Line, Member, Produce, Scenario, Step, Who};
 use crate::target::{Builder, Capability, Extension};
 
-/// Enough records in a row for a library with a short log to compact it.
+/// Enough consecutive records to make a library with a short log compact it.
 const BURST: usize = 12;
 
 pub(in crate::explore) fn heads() -> Vec<Scenario> {
@@ -22,7 +22,8 @@ pub(in crate::explore) fn heads() -> Vec<Scenario> {
     heads.into()
 }
 
-/// A random schedule for a library in simulated time. Each has a seed of its own, from which the adapter may draw its settings.
+/// Returns a random schedule for a library in simulated time. Each has its own seed, from which the adapter
+/// may derive its settings.
 pub(in crate::explore) fn simulated(rng: &mut Rng) -> Job {
     let mut head = head([1, 2, 3, 3, 3, 3, 4, 4, 4, 4, 5, 5][rng.usize(..12)], None);
     head.require(Extension::Live);
@@ -43,9 +44,11 @@ pub(super) fn run(job: &Job, builder: &mut dyn Builder, seed: u64) -> Run {
         Extend::Little => mover.rng.usize(2..=4),
         Extend::Much => mover.rng.usize(8..=14),
     };
-    // Simulated time affords many schedules, so some can do nothing but wait for a stall, which the next election would cure.
+    // Schedules are cheap in simulated time, so some do nothing but wait for a stall that the next election
+    // would otherwise clear.
     let is_gentle = player.is_simulated() && mover.rng.u8(..4) == 0;
-    // Not drawn from the mover's generator, so that a target with and without these moves gets the same other schedules.
+    // Not drawn from the mover's RNG, so that the other schedules are the same whether or not a target
+    // supports these moves.
     let is_challenge = job.dice.is_multiple_of(3) && Challenger::applies(&player, &mover.can);
     let mut play = || {
         take(&mut player, &mut run, job.before.clone())?;
@@ -72,7 +75,7 @@ pub(super) fn run(job: &Job, builder: &mut dyn Builder, seed: u64) -> Run {
 
 fn take(player: &mut Player, run: &mut Run, steps: Vec<Step>) -> Result<(), Verdict> {
     for mut step in steps {
-        // Spliced schedules would repeat names.
+        // Rename the values, since spliced schedules would repeat them.
         if let Step::Produce(Produce { values, .. }) = &mut step {
             for (value, letter) in values.iter_mut().zip(('a'..='z').cycle()) {
                 *value = format!("{letter}{}", run.steps.len() + 1);
@@ -100,7 +103,8 @@ struct Mover {
 }
 
 impl Mover {
-    /// What clients do between two faults. Often nothing, so that faults hit elections and catch-ups.
+    /// Returns the client load between two faults. It is often empty, so that faults hit elections and
+    /// catch-ups.
     fn load(&mut self) -> Vec<Step> {
         match self.rng.u8(..10) {
             0..3 => Vec::new(),
@@ -116,7 +120,7 @@ impl Mover {
         if hard { Step::Crash { node } } else { Step::Kill { node } }
     }
 
-    /// One node misses some records and returns, and has to catch up before anything else happens.
+    /// One node misses some records, comes back, and must catch up before anything else happens.
     fn outage(&mut self) -> Vec<Step> {
         let node = Who::Node(self.nodes[self.rng.usize(..self.nodes.len())]);
         let (fault, repair) = match self.rng.u8(..4) {
@@ -131,7 +135,8 @@ impl Mover {
         [vec![fault], self.load(), vec![records, repair, Step::Settle]].concat()
     }
 
-    /// A paused follower gets records that only it and the leader have, then the next leader's. It handles both before it writes again.
+    /// A paused follower is sent records that only it and the leader have, then the next leader's. It handles
+    /// both before its next write.
     fn backlog(&mut self, leader: Member) -> Vec<Step> {
         let others: Vec<Who> =
             self.nodes.iter().copied().filter(|node| *node != leader).map(Who::Node).collect();
@@ -149,7 +154,7 @@ impl Mover {
         phases.concat()
     }
 
-    /// A fault, or the end of one. Without a majority, most moves repair.
+    /// Injects or repairs a fault. Without a majority, most moves are repairs.
     fn fault(&mut self, at: &Player) -> Vec<Step> {
         use Capability as C;
         self.rng.shuffle(&mut self.nodes);
@@ -162,7 +167,7 @@ impl Mover {
             let heal = cuts.then_some(Step::Heal { node: None });
             return starts.chain(resumes).chain(heal).filter(|_| self.rng.u8(..5) > 0).collect();
         }
-        // The others can elect a leader without two nodes only if they are five.
+        // Electing a leader with two nodes missing takes five nodes.
         if let Some(leader) =
             at.leader().filter(|_| cuts && pauses && nodes.len() >= 5 && at.majority().is_some())
             && self.rng.u8(..4) == 0
@@ -181,7 +186,7 @@ impl Mover {
                     all.into_iter().chain(back.map(|node| Step::Start { node: *node })).collect()
                 }
                 5 if cuts => vec![Step::Isolate { node: victim }],
-                // The node that was cut off returns just as the leader goes.
+                // The isolated node returns just as the leader is cut off.
                 6..9 if cuts => {
                     vec![Step::Heal { node: None }, Step::Isolate { node: Who::Leader }, stranded]
                 }

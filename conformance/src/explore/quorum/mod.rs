@@ -1,4 +1,4 @@
-//! The search of quorums, message by message. `live` has the one for libraries that run their own timers.
+//! The message-level quorum search. `live` has the search for libraries that run their own timers.
 
 mod coverage;
 pub(super) mod live;
@@ -20,11 +20,11 @@ use moves::{Mover, leads};
 /// The reference takes a snapshot after this many bytes of log.
 const SNAPSHOTS: &str = "metadata.log.max.record.bytes.between.snapshots";
 
-/// The domain of quorums.
+/// The search domain for quorums.
 #[derive(Debug, Clone, Copy)]
 pub struct Quorums;
 
-/// A quorum of this size that only invariants judge.
+/// Returns the head for a quorum of this size, checked only by invariants.
 pub fn head(voters: u8, pre_vote: Option<bool>) -> Scenario {
     Scenario {
         title: format!("A schedule for a quorum of {voters}"),
@@ -35,10 +35,11 @@ pub fn head(voters: u8, pre_vote: Option<bool>) -> Scenario {
     }
 }
 
-/// More records than a library's window of messages in flight usually holds, which is 256.
+/// More records than the usual in-flight window of 256 messages.
 const LONG_LOG: usize = 280;
 
-/// One long schedule. A follower's window fills with messages that are lost, while the other's is used many times over. Then all have to recover.
+/// One long schedule. One follower's window fills with lost messages, while the other's is reused many times.
+/// Then all nodes must recover.
 pub(super) fn long_schedule() -> Job {
     let [leader, steady, absent] = [1, 2, 3].map(Member);
     let append = Step::Append { node: leader, value: "x".to_owned(), refused: false };
@@ -94,7 +95,7 @@ impl Domain for Quorums {
         let given = scenario(&job.head, &[&job.before[..], &job.after[..]].concat());
         let session = match Session::open(&given, builder, seed) {
             Ok(session) => session,
-            // A replay judges the first state only after a step.
+            // A replay checks the initial state only after a step.
             Err(verdict) => return Run { steps: vec![Step::Heal { node: None }], ..Run::empty(verdict) },
         };
         let mut play = Play { session, coverage: Coverage::default(), steps: Vec::new(), won: Vec::new() };
@@ -105,7 +106,8 @@ impl Domain for Quorums {
             Ok(unchecked) => (Verdict::Pass, unchecked),
             Err(verdict) => (verdict, None),
         };
-        // The search uses `loses` for a single round, whoever wins. People read a failure, so it has to say what happened.
+        // The search uses `loses` to mean a single round, whoever wins. People read failures, so those must
+        // show the real outcome.
         for place in won {
             if let (Verdict::Fail(_), Step::Campaign { loses, .. }) = (&verdict, &mut steps[place]) {
                 *loses = false;
@@ -125,7 +127,7 @@ struct Play {
     session: Session,
     coverage: Coverage,
     steps: Vec<Step>,
-    /// The places of the campaigns that were won.
+    /// Step indices of the campaigns that were won.
     won: Vec<usize>,
 }
 
@@ -147,7 +149,7 @@ impl Play {
         Ok(())
     }
 
-    /// The moves of voter changes, with the faults of single messages in between.
+    /// Plays voter change moves, interleaved with single-message faults.
     fn move_voters(&mut self, job: &Job) -> Result<(), Verdict> {
         let mut rng = Rng::with_seed(job.dice);
         let moves = match job.extend {
@@ -202,7 +204,7 @@ impl Play {
                 !session.is_down(*node) && leads(session, *node)
             }
             Step::Start { node } => node.member().is_some_and(|node| session.is_down(node)),
-            // An answer in the name of a node that does not lead would be a lie.
+            // Forging a response from a node that is not the leader would be invalid.
             Step::Forge { leader, follower, .. } => {
                 let fetch = Post { kind: Kind::Position, from: *follower, to: *leader };
                 let mut fetches = session.in_flight().into_iter().filter(|one| one.post == fetch).peekable();

@@ -1,6 +1,7 @@
-//! Chooses the next steps of a quorum from its present state.
+//! Chooses a quorum's next steps from its current state.
 //!
-//! Each run switches a random half or more of the faults off (swarm testing): with all of them at once, few runs get far.
+//! Each run disables a random half or more of the faults (swarm testing), because few runs get far with all
+//! of them enabled.
 
 use std::collections::VecDeque;
 
@@ -15,16 +16,16 @@ use crate::target::Capability;
 enum Move {
     /// Any message arrives.
     Deliver,
-    /// A message that was held back arrives.
+    /// A held message arrives.
     Release,
-    /// All of them arrive.
+    /// All held messages arrive.
     ReleaseAll,
     /// Some messages between a leader and another node arrive.
     Replicate,
-    /// A leader catches a bare majority up, and is given a record.
+    /// A leader catches up a bare majority and is given a record.
     Commit,
     Append,
-    /// A node's timer runs out, and it canvasses some voters. Its other requests stay under way.
+    /// A node times out and requests votes from some voters. Its other requests stay in flight.
     Canvass,
     Campaign,
     /// A whole term: a node is elected by a bare majority, is given records, and replicates them to some followers.
@@ -34,7 +35,7 @@ enum Move {
     Hold,
     Duplicate,
     Drop,
-    /// A leader commits without a follower, which then gets its latest message and none before it.
+    /// A leader commits without one follower, which then gets only the leader's latest message.
     Overtake,
     /// A disk becomes slow.
     HoldFlush,
@@ -44,9 +45,11 @@ enum Move {
     Isolate,
     Resign,
     Wipe,
-    /// A fetch is answered with a record of a later epoch, as a leader does that is deposed while it reads.
+    /// A fetch response carries a record from a later epoch, as when a leader is deposed in the middle of a
+    /// read.
     LaterBatch,
-    /// A candidate times out again and again, heard at most in its pre-votes, so that its epoch runs ahead of its log.
+    /// A candidate times out repeatedly with at most its pre-votes delivered, so its epoch runs ahead of its
+    /// log.
     RunAhead,
 }
 
@@ -80,12 +83,13 @@ const FAULTS: [(Move, u32, Capability); 16] = [
     (Move::RunAhead, 3, Capability::Push),
 ];
 
-/// What a move has still to do.
+/// The remaining work of a move.
 enum Planned {
     Step(Step),
     /// A node campaigns among voters that can elect it, up to this many times.
     Win(Member, u8),
-    /// Up to this many messages between the two arrive: of elections, or all others.
+    /// Up to `left` messages between the two nodes arrive: election messages if `votes`, otherwise all other
+    /// kinds.
     Talk {
         one: Member,
         other: Member,
@@ -97,13 +101,13 @@ enum Planned {
 pub(super) struct Mover {
     rng: Rng,
     moves: u32,
-    /// One bit for each of [`FAULTS`] that is on.
+    /// Bitmask of the enabled [`FAULTS`].
     faults: u32,
-    /// Of twelve messages of a talk, how many leave a copy. Unless it is 0, one more is held back.
+    /// How many in twelve messages of an exchange are duplicated. If non-zero, one more in twelve is held.
     copies: u8,
     /// Decides which followers keep up.
     favour: u8,
-    /// Whether most moves are whole terms, which is how logs come to conflict.
+    /// Whether most moves are whole terms, which is what produces conflicting logs.
     by_terms: bool,
     plan: VecDeque<Planned>,
     /// The nodes that had not voted before the last step, with their epochs.
@@ -127,7 +131,7 @@ fn stop(at: &Session, node: Member, hard: bool) -> Step {
     if hard && at.judge().can(Capability::LostTails) { Step::Crash { node } } else { Step::Kill { node } }
 }
 
-/// The steps of the exhaustive search: deliveries, timeouts, appends, crashes and starts.
+/// Returns the steps for the exhaustive search: deliveries, timeouts, appends, crashes and starts.
 pub(super) fn all(at: &Session) -> Vec<Step> {
     let mut steps: Vec<Step> = Vec::new();
     for step in at.in_flight().iter().map(|one| Step::Deliver(one.post)) {
@@ -147,13 +151,13 @@ pub(super) fn all(at: &Session) -> Vec<Step> {
     steps
 }
 
-/// The other nodes whose logs let them vote for `node`.
+/// Returns the other nodes whose logs allow them to vote for `node`.
 fn electors(at: &Session, node: Member) -> Vec<Member> {
     let tail = |one: Member| at.judge().state(one).and_then(|state| state.tail());
     up(at).into_iter().filter(|other| *other != node && tail(*other) <= tail(node)).collect()
 }
 
-/// Leaves out a follower whose log conflicts with the leader's, if there is one.
+/// Plans an overtake, preferring to leave out a follower whose log conflicts with the leader's.
 fn overtake(at: &Session, one: Member, mut followers: Vec<Member>) -> Option<Vec<Step>> {
     let leader = at.judge().state(one)?;
     followers.sort_by_key(|node| at.judge().state(*node).is_some_and(|state| !state.is_prefix_of(leader)));
@@ -202,7 +206,8 @@ impl Mover {
         }
     }
 
-    /// A vote in an epoch that the node knew before is a write of its own, which is easily left unflushed. Random crashes rarely follow one.
+    /// Sometimes crashes a node that just voted in an epoch it already knew. That vote is a separate write
+    /// and easily left unflushed, but random crashes rarely follow one.
     fn crash_late_voter(&mut self, at: &Session) {
         let judge = at.judge();
         // A KRaft target shows its flushes as messages.
@@ -241,7 +246,7 @@ impl Mover {
         self.plan.extend(steps.into_iter().map(Planned::Step));
     }
 
-    /// Plans a move. It comes to nothing if there is nothing to do it to.
+    /// Plans a move. Does nothing if the move has no target.
     fn begin(&mut self, chosen: Move, at: &Session) -> Option<()> {
         self.steps(
             at.members()
@@ -258,7 +263,7 @@ impl Mover {
         let leader = nodes.iter().copied().find(|node| leads(at, *node));
         let challenger = nodes.iter().copied().find(|node| !leads(at, *node));
         let others = |one: Member| nodes.iter().copied().filter(move |other| *other != one);
-        // Most of the time the same followers keep up, and the same lag.
+        // Usually the same followers keep up and the same ones lag.
         let mut followers: Vec<Member> = others(leader.unwrap_or(node)).collect();
         if self.rng.u8(..3) > 0 {
             followers.sort_by_key(|one| (one.0 ^ self.favour) & 7);
@@ -421,7 +426,7 @@ impl Mover {
         }
     }
 
-    /// Plans the next message of a talk.
+    /// Plans the next message of an exchange.
     fn talk(&mut self, at: &Session, (one, other): (Member, Member), votes: bool, left: u8) {
         let flying = at.in_flight();
         let next = flying.iter().find(|message| {
@@ -435,7 +440,7 @@ impl Mover {
             None if votes => return,
             None => vec![Step::Beat { node: other }, Step::Beat { node: one }],
             Some(post) => {
-                // `deliver` would take the one that is held back.
+                // `deliver` would take the held one.
                 let overtakes = flying.iter().any(|message| message.held && message.post == post);
                 let arrives = if overtakes { Step::Bring(post) } else { Step::Deliver(post) };
                 match self.rng.u8(..12) {

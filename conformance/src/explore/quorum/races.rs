@@ -1,4 +1,5 @@
-//! Random schedules for a live library in which a leader is challenged: by transfers, by membership changes, and by followers that no longer hear it.
+//! Random schedules that challenge a live library's leader with transfers, membership changes and followers
+//! that no longer hear from it.
 
 use std::collections::BTreeSet;
 
@@ -37,7 +38,7 @@ impl Challenger<'_> {
         can.contains(&Capability::Links) && (has_leases || at.declares(Extension::Reconfiguration))
     }
 
-    /// Ends all faults, and at times chooses other voters.
+    /// Repairs all faults, and sometimes picks new voters.
     pub(super) fn repair(&mut self, at: &Player) -> Vec<Step> {
         let mut steps: Vec<Step> =
             at.down().iter().map(|node| Step::Start { node: Who::Node(*node) }).collect();
@@ -50,7 +51,7 @@ impl Challenger<'_> {
         steps
     }
 
-    /// A few moves against the leader, and then a race.
+    /// Plays a few moves against the leader, followed by a race.
     pub(super) fn challenge(&mut self, at: &Player) -> Vec<Step> {
         let Some(leader) = at.leader() else { return Vec::new() };
         let mut others: Vec<Member> = self.nodes.iter().copied().filter(|node| *node != leader).collect();
@@ -62,7 +63,7 @@ impl Challenger<'_> {
         for _ in 0..self.rng.usize(1..=3) {
             steps.extend((0..20).find_map(|_| self.attack(at, leader, &others)).unwrap_or_default());
         }
-        // Once the leader hears nobody, nothing ends its lease early.
+        // Once the leader receives no messages, nothing can end its lease early.
         if self.rng.bool() {
             steps.extend(others.iter().map(|node| cut(*node, leader)));
         }
@@ -74,7 +75,8 @@ impl Challenger<'_> {
         steps
     }
 
-    /// One move, unless the target cannot take it. The first of `others` is the leader's rival.
+    /// Returns one move, or `None` if the target does not support it. The first of `others` is the leader's
+    /// rival.
     fn attack(&mut self, at: &Player, leader: Member, others: &[Member]) -> Option<Vec<Step>> {
         let (rival, rest) = (others[0], &others[1..]);
         let transfer = || Step::from(LiveStep::Transfer { from: Who::Node(leader), to: rival });
@@ -101,7 +103,8 @@ impl Challenger<'_> {
                 vec![Step::Pause { node: Who::Node(rival) }, transfer(), race(ELECTION_MS / 2)]
             }
             7 | 8 if changes => [partition, self.change(leader)].concat(),
-            // The leader drops itself. It alone learns that this is committed, and has one more record than the others.
+            // The leader removes itself. Only it learns that the change is committed, and it has one more
+            // record than the others.
             16.. if changes && pauses => {
                 let node = Who::Node(leader);
                 let mut voters: Vec<Member> =
@@ -122,7 +125,7 @@ impl Challenger<'_> {
                 others.iter().map(|node| cut(*node, leader)).chain(self.change(leader)).collect()
             }
             11 if changes => self.change(leader),
-            // One voter after another is dropped, until the leader's side would do without the other.
+            // Remove voters one by one until the leader's side would no longer need the other side.
             12 if changes => {
                 let mut voters = at.voters()?.to_vec();
                 let mut steps = partition;
@@ -138,7 +141,8 @@ impl Challenger<'_> {
         })
     }
 
-    /// A bare majority of the voters is cut off from the leader, which keeps all other nodes. It is mostly asked to make its side the majority.
+    /// Cuts a bare majority of the voters off from the leader and all other nodes. Usually then asks the
+    /// leader to make its side the majority.
     fn secede(&mut self, leader: Member, others: &[Member], voters: &[Member]) -> Vec<Step> {
         let far: Vec<Member> =
             others.iter().copied().filter(|node| voters.contains(node)).take(voters.len() / 2 + 1).collect();
@@ -157,13 +161,13 @@ impl Challenger<'_> {
         steps
     }
 
-    /// Requests other voters, and lets the request spread as far as it can.
+    /// Requests a new voter set and lets the request spread as far as it can.
     fn change(&mut self, leader: Member) -> Vec<Step> {
         let request = LiveStep::Reconfigure { voters: self.voters(), at: Some(Who::Node(leader)) };
         vec![request.into(), self.moment()]
     }
 
-    /// A few round trips, or less than one.
+    /// Waits anywhere from less than one round trip to a few.
     fn moment(&mut self) -> Step {
         LiveStep::Pass { ms: self.rng.u16(..40) }.into()
     }
@@ -171,7 +175,7 @@ impl Challenger<'_> {
     fn voters(&mut self) -> Vec<Member> {
         let mut voters = self.nodes.clone();
         self.rng.shuffle(&mut voters);
-        // Three is the least number that can lose its leader and go on.
+        // Three is the smallest voter set that survives losing its leader.
         voters.truncate(if self.rng.bool() { 3 } else { self.rng.usize(1..=self.nodes.len()) });
         voters.sort_unstable();
         voters

@@ -1,24 +1,25 @@
-//! The transition classes of voter changes. The generator names the model's steps with the same function that names a target's.
+//! Transition classes for voter changes. The same function labels the model's steps in the generator and a
+//! target's steps in the search.
 
 use crate::explore::domain::hash;
 use crate::play::judge::{Seen, Transition, Trigger};
 use crate::scenario::Role;
 use crate::target::voters::Voter;
 
-/// What a node is to the voters.
+/// A node's standing with respect to the voter set.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub struct Standing {
-    /// The node, with the disk that it has.
+    /// The node and its current disk.
     pub me: Voter,
-    /// Whether it leads.
+    /// Whether it is the leader.
     pub leads: bool,
     /// Its epoch.
     pub epoch: u64,
-    /// The start and the end of its log.
+    /// Its log start and end offsets.
     pub log: (u64, u64),
     /// The last voter set in its log, sorted.
     pub voters: Vec<Voter>,
-    /// The set before that, unless it knows that the change is committed.
+    /// The previous voter set, unless the node knows that the change is committed.
     pub outgoing: Option<Vec<Voter>>,
 }
 
@@ -57,7 +58,7 @@ impl Standing {
     }
 }
 
-/// The classes of one step of one node.
+/// Returns the classes of one step of one node.
 pub fn classes(before: &Standing, after: &Standing, restarted: bool) -> Vec<String> {
     let (name, pending, count) = (before.name(), before.pending(), before.voters.len());
     if restarted {
@@ -101,7 +102,7 @@ pub fn classes(before: &Standing, after: &Standing, restarted: bool) -> Vec<Stri
     classes
 }
 
-/// The classes of a target's step. None with fixed voters.
+/// Returns the classes of a target's step. Empty with fixed voters.
 pub(in crate::explore) fn classes_of(step: &Transition) -> Vec<String> {
     let both = Standing::of(&step.before).zip(Standing::of(&step.after));
     both.map_or_else(Vec::new, |(before, after)| {
@@ -109,7 +110,7 @@ pub(in crate::explore) fn classes_of(step: &Transition) -> Vec<String> {
     })
 }
 
-/// A node's part of an abstract state; 0 with fixed voters.
+/// Returns a node's part of an abstract state, or 0 with fixed voters.
 pub(in crate::explore) fn shape(state: &Seen) -> u64 {
     Standing::of(state).map_or(0, |own| hash(&(own.name(), own.pending(), own.voters.len(), own.log.0 > 0)))
 }

@@ -1,4 +1,5 @@
-//! The search of quorums whose voters change. It plays as the search of fixed quorums does, with its own moves and classes.
+//! The search for quorums with voter changes. It works like the fixed-quorum search, with its own moves and
+//! classes.
 
 mod class;
 mod moves;
@@ -15,14 +16,15 @@ use crate::play::RECOVERY;
 use crate::scenario::{Member, Scenario, Step};
 use crate::target::{Builder, Capability, Extension};
 
-/// How many nodes the search starts with, and how many of them are voters.
+/// Initial number of nodes, and how many of them are voters.
 const SIZES: [(u8, u8); 7] = [(3, 3), (4, 3), (3, 1), (4, 4), (3, 2), (2, 2), (5, 4)];
 
-/// The domain of quorums whose voters change.
+/// The search domain for quorums with voter changes.
 #[derive(Debug, Clone, Copy)]
 pub struct DynamicQuorums;
 
-/// So many nodes, the first of which are voters. Only invariants judge, and it ends with a recovery.
+/// Returns a head with `nodes` nodes, of which the first `voters` are voters. It is checked only by
+/// invariants and ends with a recovery.
 pub fn head(nodes: u8, voters: u8, pre_vote: Option<bool>) -> Scenario {
     let mut head = Scenario {
         title: format!("A schedule for {nodes} nodes, with {voters} as the first voters"),

@@ -1,4 +1,5 @@
-//! Chooses elections, replication and voter changes from the present state, each among as few nodes as it takes.
+//! Chooses elections, replication and voter changes from the current state, each involving as few nodes as
+//! possible.
 
 use fastrand::Rng;
 
@@ -6,7 +7,7 @@ use crate::play::Session;
 use crate::play::judge::{Membership, Seen};
 use crate::scenario::{Fate, Kind, Member, Post, Role, Step, VoterRequest, VoterStep, Who};
 
-/// The steps of one move. It comes to nothing if there is no node to do it to.
+/// Returns the steps of one move. The move does nothing if it has no node to act on.
 pub(in crate::explore) fn next_move(at: &Session, rng: &mut Rng) -> Vec<Step> {
     let (down, mut up): (Vec<Member>, Vec<Member>) = at.members().iter().partition(|node| at.is_down(**node));
     rng.shuffle(&mut up);
@@ -46,7 +47,7 @@ impl<'a> Node<'a> {
 struct Mover<'a> {
     rng: &'a mut Rng,
     has_pre_vote: bool,
-    /// In random order.
+    /// The running nodes, in random order.
     up: Vec<Node<'a>>,
     steps: Vec<Step>,
 }
@@ -54,7 +55,7 @@ struct Mover<'a> {
 impl<'a> Mover<'a> {
     fn choose(&mut self) -> Option<()> {
         let any = self.up.first()?.name;
-        // Mostly the latest leader, but a deposed one is worth asking too.
+        // Usually pick the latest leader, but a deposed one is worth trying too.
         let leaders = self.up.iter().copied().filter(Node::leads);
         let leader = if self.rng.u8(..4) == 0 {
             leaders.clone().next()
@@ -89,7 +90,7 @@ impl<'a> Mover<'a> {
         self.up.iter().copied().filter(|other| other.name != node.name).collect()
     }
 
-    /// A node campaigns among a bare majority of its voters, and now and then among one less.
+    /// A node campaigns among a bare majority of its voters, or occasionally one fewer.
     fn elect(&mut self) -> Option<()> {
         let candidate = self.up.iter().copied().find(|node| !node.leads() && node.own.may_lead())?;
         let mut others = self.others(candidate);
@@ -98,7 +99,7 @@ impl<'a> Mover<'a> {
         let count = needed.saturating_sub(usize::from(self.rng.u8(..8) == 0)).min(others.len());
         self.steps.push(Step::Heal { node: None });
         self.steps.extend(others[count..].iter().map(|other| Step::Isolate { node: Who::Node(other.name) }));
-        // A voter rejects pre-votes until its own timer has run out.
+        // A voter rejects pre-votes until its own timer has fired.
         let is_loyal = |voter: &&Node<'_>| self.has_pre_vote && voter.state.leader.is_some();
         self.steps
             .extend(others[..count].iter().filter(is_loyal).map(|voter| Step::Expire { node: voter.name }));
@@ -106,7 +107,8 @@ impl<'a> Mover<'a> {
         Some(())
     }
 
-    /// A leader appends alone while the others elect a new one, which takes a snapshot. Then the first has to catch up.
+    /// A leader appends in isolation while the others elect a new one, which takes a snapshot. Then the old
+    /// leader must catch up.
     fn leave_behind(&mut self, old: Node<'_>) -> Option<()> {
         let others = self.others(old);
         let new = others.iter().filter(|node| node.own.may_lead()).max_by_key(|node| node.state.tail())?.name;
@@ -126,14 +128,14 @@ impl<'a> Mover<'a> {
         self.steps.push(Step::Replicate { leader: leader.name, follower: follower.name, until: None });
     }
 
-    /// One fetch, which acknowledges what the last one brought.
+    /// Plays one fetch, which acknowledges the records from the previous one.
     fn fetch_once(&mut self, leader: Node<'_>, follower: Member) {
         let post = |kind, from, to| Step::Bring(Post { kind, from, to });
         self.steps.push(post(Kind::Position, follower, leader.name));
         self.steps.extend(self.rng.bool().then(|| post(Kind::Records, leader.name, follower)));
     }
 
-    /// Adds or removes a node. Most of the time the others fetch first, so that the leader agrees.
+    /// Adds or removes a node. The others usually fetch first, so that the leader accepts the change.
     fn change(&mut self, leader: Node<'_>, node: Member) {
         let adds = leader.own.lists_node(node) == (self.rng.u8(..8) == 0);
         for other in self.others(leader).iter().filter(|other| leader.lists(other) || other.name == node) {

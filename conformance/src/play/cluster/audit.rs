@@ -1,7 +1,9 @@
-//! Harmless requests between the steps of a schedule, whose answers are judged by what was observed.
+//! Sends harmless requests between the steps of a schedule, and checks the responses against the observed
+//! state.
 //!
-//! A replica is asked when what it reports has changed. Requests state the leader epoch, so an answer belongs to that epoch however
-//! late it comes. Requests take time, so scenarios that are judged by their steps get none.
+//! A replica is probed when its reported state changes. Requests carry the leader epoch, so a response
+//! belongs to that epoch however late it arrives. Probes take time, so they are skipped in scenarios that are
+//! judged by their steps.
 
 use std::collections::BTreeMap;
 
@@ -21,12 +23,12 @@ const FAR_AHEAD: i64 = 100_000;
 /// How many random requests a leader gets each time.
 const PROBES: usize = 3;
 
-/// What the audit remembers.
+/// The audit's state.
 #[derive(Default)]
 pub(super) struct Audit {
-    /// What each replica reported when it was last asked.
+    /// What each replica reported when it was last probed.
     asked: BTreeMap<(String, Member), Said>,
-    /// By topic and leader epoch, the last answer to ListOffsets(latest).
+    /// The last ListOffsets(latest) result, by topic and leader epoch.
     latest: BTreeMap<String, BTreeMap<i64, i64>>,
 }
 
@@ -37,7 +39,7 @@ struct Subject<'a> {
     view: &'a PartitionView,
     epoch: i64,
     end: i64,
-    /// Another replica, in whose name it can be asked.
+    /// Another replica that requests can be sent on behalf of.
     peer: Option<Member>,
 }
 
@@ -56,7 +58,7 @@ impl Subject<'_> {
     }
 }
 
-/// A node that does not answer breaks no rule.
+/// A node that does not respond violates no rule.
 fn if_answered<T>(result: Result<T, Fault>) -> Result<Option<T>, End> {
     match result {
         Ok(answer) => Ok(Some(answer)),
@@ -66,7 +68,7 @@ fn if_answered<T>(result: Result<T, Fault>) -> Result<Option<T>, End> {
 }
 
 impl Player {
-    /// Asks the replicas that have changed in `self.seen`. Returns whether there were any.
+    /// Probes the replicas that have changed in `self.seen`. Returns whether there were any.
     pub(super) fn audit(&mut self) -> Result<bool, End> {
         let mut changed = Vec::new();
         for (topic, nodes) in &self.seen.topics {
@@ -77,7 +79,7 @@ impl Player {
                 }
             }
         }
-        // A new leader is at its most interesting before its followers have fetched.
+        // Probe leaders first. A new leader is most interesting before its followers have fetched.
         changed
             .sort_by_key(|((_, node), said)| said.partition.as_ref().and_then(|it| it.leader) != Some(*node));
         let any = !changed.is_empty();
@@ -122,7 +124,7 @@ impl Player {
         Ok(())
     }
 
-    /// Asks once. A refusal is always allowed; any other answer must satisfy `holds`.
+    /// Sends one probe. An error response is always allowed, and any other must satisfy `holds`.
     fn probe(
         &mut self,
         node: Member,
@@ -144,7 +146,7 @@ impl Player {
         self.probe(node, question, (clause, "a refusal"), |_, _| Ok(false)).map(drop)
     }
 
-    /// Whether a leader's high watermark has reached an offset, as far as can still be told.
+    /// Whether a leader's high watermark has reached `offset`. True if that can no longer be determined.
     fn has_committed(&mut self, leader: &Subject<'_>, offset: i64) -> Result<bool, End> {
         if !self.is_simulated {
             return Ok(true);
@@ -155,7 +157,7 @@ impl Player {
             || partitions.partition(leader.node, leader.topic)?.as_ref() != Some(leader.view))
     }
 
-    /// The end offset never goes back. Returns whether the node confirms that it leads the epoch.
+    /// Checks that the end offset never decreases. Returns whether the node confirms that it leads the epoch.
     fn latest_offset(&mut self, leader: &Subject<'_>) -> Result<bool, End> {
         let Subject { topic, node, epoch, .. } = *leader;
         let since = if self.history.may_lose(topic) { epoch } else { 0 };
@@ -175,7 +177,7 @@ impl Player {
         Ok(matches!(answer, Some(Answer::Refused { error }) if error == "OFFSET_NOT_AVAILABLE"))
     }
 
-    /// A request for the leader of an epoch that the node does not lead.
+    /// Sends a leader-only request for an epoch that the node does not lead.
     fn probe_fence(&mut self, subject: &Subject<'_>, epoch: i64, rng: &mut Rng) -> Result<(), End> {
         let (question, clause) = match rng.u8(..5) {
             0 | 1 if subject.peer.is_some() => {
@@ -236,7 +238,8 @@ impl Player {
         self.probe(leader.node, question, ("isr/truncate/2", &expected), holds).map(drop)
     }
 
-    /// A fetch without a leader epoch, or by an older incarnation. It claims no record, so it may be served; it cannot diverge.
+    /// Sends a fetch with no leader epoch, or from an older incarnation. It claims no records, so it may be
+    /// served but cannot diverge.
     fn probe_as_member(&mut self, leader: &Subject<'_>, rng: &mut Rng) -> Result<(), End> {
         let Some(member) = leader.peer.filter(|peer| leader.view.isr.contains(peer)) else { return Ok(()) };
         let registered = self.landmark(leader.node, leader.topic, &Landmark::BrokerEpoch(member))?;
@@ -254,7 +257,7 @@ impl Player {
         Ok(if_answered(probes(self.ground.system.as_mut())?.landmark(node, Some(topic), landmark))?.flatten())
     }
 
-    /// An AlterPartition with one defect.
+    /// Sends an AlterPartition with one defect.
     fn probe_controller(&mut self, leader: &Subject<'_>, rng: &mut Rng) -> Result<(), End> {
         // A controller without a majority would keep the probe waiting.
         let runs = |node| self.seen.controller.contains_key(node);

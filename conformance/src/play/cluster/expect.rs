@@ -1,4 +1,4 @@
-//! What has to be seen of a cluster.
+//! Checks expectations about a cluster.
 
 use super::{NotYet, Player, REQUEST};
 use crate::play::ground::Grounded;
@@ -10,11 +10,11 @@ use crate::target::cluster::PartitionView;
 
 use super::history::Consumed;
 
-/// Whether it is so, or what is not.
+/// Success, or a description of the mismatch.
 type Look = Result<Result<(), NotYet>, End>;
 
 impl Player {
-    /// Waits until it is as expected, and watches that it stays so for as long as it must.
+    /// Waits until the expectation holds, then checks that it keeps holding for the required time.
     pub(super) fn expect(&mut self, expectation: &Expectation) -> Result<(), End> {
         match expectation {
             Expectation::Topic(of) => self.expect_of_topic(of),
@@ -44,7 +44,7 @@ impl Player {
         self.wait_and_watch(of.for_seconds, |player| player.look_at(&of.topic, &sight, of.at))
     }
 
-    /// The same, with nodes by their names.
+    /// Returns `sight` with its node references resolved to names.
     fn resolved(&mut self, sight: &Sight) -> Result<Sight, End> {
         Ok(match sight {
             Sight::Leader(who) => Sight::Leader(Who::Node(self.resolve(*who)?)),
@@ -53,7 +53,7 @@ impl Player {
         })
     }
 
-    /// Takes one look at a partition.
+    /// Checks a partition once.
     pub(super) fn look_at(&mut self, topic: &str, sight: &Sight, at: Option<Member>) -> Look {
         match sight {
             Sight::Reads(content) => {
@@ -114,7 +114,7 @@ impl Player {
         Ok(hold(value == Some(offset), || format!("{known} as the {what} of {topic} at {node}"), expected))
     }
 
-    /// The leader of the newest epoch that anybody in touch knows of.
+    /// Returns the leader of the newest epoch known to any node that reaches a majority.
     pub(super) fn leader_now(&mut self, topic: &str) -> Result<Option<Member>, End> {
         let mut newest: Option<PartitionView> = None;
         for node in self.ground.in_touch() {
@@ -144,7 +144,7 @@ impl Player {
         }
     }
 
-    /// The active controller, if all that are in touch agree on one that is.
+    /// Returns the active controller, if all nodes that reach a majority agree on one among them.
     pub(super) fn agreed_controller(&mut self) -> Result<Result<Member, NotYet>, End> {
         let nodes = self.ground.in_touch();
         let expected = || "one active controller, named by all nodes that reach a majority".to_owned();
@@ -163,7 +163,7 @@ impl Player {
         Ok(agreed.ok_or_else(|| NotYet { found: "no node that runs".to_owned(), expected: expected() }))
     }
 
-    /// A consumer reads all that it is given, by the leader or by one node, and the history is judged by it.
+    /// Consumes all available records from the leader or a given node, and checks them against the history.
     pub(super) fn consume(&mut self, topic: &str, at: Option<Member>) -> Look {
         let answer = match at {
             None => self.clients()?.consume(topic, REQUEST),
@@ -196,7 +196,7 @@ fn hold(
     if holds { Ok(()) } else { Err(NotYet { found: found(), expected: expected() }) }
 }
 
-/// What a node says, in words.
+/// Describes a node's view of a partition.
 fn told(node: Member, topic: &str, view: Option<&PartitionView>) -> String {
     let Some(view) = view else { return format!("{node}, which says nothing of {topic}") };
     let names = |nodes: &[Member]| nodes.iter().map(Member::to_string).collect::<Vec<_>>().join(" ");

@@ -1,28 +1,31 @@
-//! What clients were told and given, and what must hold of it.
+//! The history of client operations, and its invariants.
 //!
-//! | invariant | says | clause |
+//! | invariant | meaning | clause |
 //! |---|---|---|
-//! | one leader an epoch | no two nodes lead a partition in one leader epoch, whoever says so | `isr/elect/1` |
-//! | high watermark | no replica's is beyond the end of its log | `isr/commit/1` |
-//! | known records | nothing is read that nobody sent there | `isr/safety/6` |
-//! | refused records | what was refused is not read | `isr/produce/3` |
-//! | single records | what was sent once is read at one offset | `isr/produce/1` |
-//! | growing offsets | a consumer's offsets grow, and so do those of records that were sent one after the other was acknowledged | `isr/produce/1` |
-//! | one value an offset | an offset has one record for ever | `isr/safety/6` |
-//! | kept records | who reads beyond a record that was acknowledged to acks=all, or read before, reads that too | `isr/safety/3`, `isr/safety/5` |
-//! | durable records | in the end all that was acknowledged to acks=all is read, at its offset | `isr/safety/4` |
+//! | one leader per epoch | no two nodes are reported, by any node, to lead a partition in the same leader epoch | `isr/elect/1` |
+//! | high watermark | no replica's high watermark is past its log end | `isr/commit/1` |
+//! | known records | every record read was sent to that topic | `isr/safety/6` |
+//! | refused records | a refused record is never read | `isr/produce/3` |
+//! | single records | a record sent once is read at only one offset | `isr/produce/1` |
+//! | growing offsets | a consumer's offsets increase, and a record sent after another was acknowledged gets a higher offset | `isr/produce/1` |
+//! | one value per offset | the record at an offset never changes | `isr/safety/6` |
+//! | kept records | a consumer that reads past a record that was acknowledged with acks=all, or read before, also reads that record | `isr/safety/3`, `isr/safety/5` |
+//! | durable records | at the end, every record acknowledged with acks=all is read at its offset | `isr/safety/4` |
 //!
-//! The last three, and that offsets grow between records, are not claimed of topics that may lose records ([`Scenario::loses`](crate::scenario::Scenario::loses)).
+//! The last three, and increasing offsets between records, are not checked for topics that may lose records
+//! ([`Scenario::loses`](crate::scenario::Scenario::loses)).
 //!
-//! # What it costs, and why that suffices
-//! To tell whether any history is linearizable is NP-hard, since it has to be found out which of many orders explains it. Here nothing has to be found out: each record has a
-//! value of its own, the log of a partition has one order, and whoever is acknowledged or reads is told the place in it. So an order that explains the history is given
-//! with it, and all that is left is to compare: a look at an index for each record that is sent (`O(log n)`), and for each that is read. A read is from the start, so k
-//! reads of n records are kn records, and cost `O(kn log n)`. `cargo run --release -p highwater-conformance --example history` measures it: 0.2 s for 100,000
-//! records, 2.2 s for a million (a core of a shared machine, 2026).
+//! # Cost, and why this is enough
+//! Checking linearizability is NP-hard in general, because the checker must search for an order that explains
+//! the history. No search is needed here. Every record has a unique value, a partition's log has a single
+//! order, and every acknowledgement and read reports a position in it. The history thus comes with its order,
+//! and checking takes one index lookup (`O(log n)`) per record sent or read. Reads start from the beginning,
+//! so k reads of n records cost `O(kn log n)`. `cargo run --release -p highwater-conformance --example
+//! history` measures this: 0.2 s for 100,000 records and 2.2 s for a million (one core of a shared machine,
+//! 2026).
 //!
-//! What it does not see: at which moment of a request something took effect, beyond that one that was acknowledged did so before the next began. Clients of the suite do one thing at
-//! a time.
+//! The checker does not see when during a request it took effect, only that an acknowledged one did so before
+//! the next began. The suite's clients do one thing at a time.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -38,36 +41,36 @@ use crate::target::cluster::Acks;
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub struct Produced {
-    /// To which topic.
+    /// The topic.
     pub topic: String,
-    /// To this node, whoever leads.
+    /// The node it was sent to, whether or not that is the leader.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub to: Option<Member>,
-    /// What it waited for.
+    /// The acknowledgement level it waited for.
     pub acks: Acks,
     /// The record.
     pub value: Value,
-    /// What came of it.
+    /// The outcome.
     pub outcome: Outcome,
-    /// In the target's words.
+    /// The target's own message.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub told: String,
 }
 
-/// What came of a record.
+/// The outcome of sending a record.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Outcome {
-    /// It is at this offset.
+    /// The record was acknowledged.
     Acknowledged {
-        /// Which.
+        /// Its offset.
         offset: u64,
     },
-    /// It was sent, and nobody waited for an answer.
+    /// The record was sent without waiting for a response.
     Sent,
-    /// It is nowhere.
+    /// The record was not written.
     Refused,
-    /// It may be there or not.
+    /// The record may or may not have been written.
     InDoubt,
 }
 
@@ -82,20 +85,20 @@ impl fmt::Display for Outcome {
     }
 }
 
-/// What a consumer was given that read from the start.
+/// The records returned to a consumer that read from the beginning.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub struct Consumed {
-    /// Of which topic.
+    /// The topic.
     pub topic: String,
-    /// Of this node, whoever leads.
+    /// The node it read from, whether or not that is the leader.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub at: Option<Member>,
     /// Offsets and values.
     pub records: Vec<(u64, Value)>,
 }
 
-/// What was told and given so far.
+/// The client history so far.
 #[derive(Debug, Default)]
 pub struct History {
     topics: BTreeMap<String, Topic>,
@@ -107,18 +110,18 @@ pub struct History {
 #[derive(Debug, Default)]
 struct Topic {
     sent: BTreeMap<Value, Sent>,
-    /// By offset, what was acknowledged to acks=all, or read.
+    /// Records that were acknowledged with acks=all or read, by offset.
     kept: BTreeMap<u64, Kept>,
-    /// The greatest offset that was acknowledged to acks=all.
+    /// The highest offset acknowledged with acks=all.
     last: Option<u64>,
     read: Vec<(u64, Value)>,
 }
 
 #[derive(Debug, Default)]
 struct Sent {
-    /// How often it may have been taken.
+    /// How many times it may have been written.
     taken: u32,
-    /// Where it is, if it was acknowledged to acks=all.
+    /// Its offset, if it was acknowledged with acks=all.
     at: Option<u64>,
 }
 
@@ -129,12 +132,12 @@ struct Kept {
 }
 
 impl History {
-    /// Nothing yet. Of these topics less is claimed.
+    /// Creates an empty history. The topics in `loses` are checked less strictly.
     pub fn new(loses: &[String]) -> Self {
         Self { loses: loses.iter().cloned().collect(), ..Self::default() }
     }
 
-    /// Whether anything was sent there.
+    /// Whether anything was sent to the topic.
     pub fn knows(&self, topic: &str) -> bool {
         self.topics.contains_key(topic)
     }
@@ -144,21 +147,21 @@ impl History {
         self.loses.contains(topic)
     }
 
-    /// The offset after the last record that was acknowledged to acks=all.
+    /// The offset after the last record acknowledged with acks=all.
     pub(super) fn acknowledged_end(&self, topic: &str) -> u64 {
         self.topics.get(topic).and_then(|topic| topic.last).map_or(0, |last| last + 1)
     }
 
-    /// The values that were last read of a topic.
+    /// The values most recently read from a topic.
     pub fn last_read(&self, topic: &str) -> Vec<Value> {
         let read = self.topics.get(topic).map(|topic| topic.read.iter().map(|(_, value)| value.clone()));
         read.into_iter().flatten().collect()
     }
 
-    /// Looks at what nodes say.
+    /// Checks the state that the nodes report.
     ///
     /// # Errors
-    /// The first invariant that does not hold.
+    /// The first violated invariant.
     pub fn look(&mut self, view: &View) -> Result<(), Broken> {
         for (topic, nodes) in &view.topics {
             for (node, said) in nodes {
@@ -193,16 +196,16 @@ impl History {
         Ok(())
     }
 
-    /// A record is about to be sent.
+    /// Notes that a record is about to be sent.
     pub fn sends(&mut self, topic: &str, value: &Value) {
         let topic = self.topics.entry(topic.to_owned()).or_default();
         topic.sent.entry(value.clone()).or_default().taken += 1;
     }
 
-    /// What came of a record.
+    /// Checks and records the outcome of sending a record.
     ///
     /// # Errors
-    /// The first invariant that does not hold.
+    /// The first violated invariant.
     pub fn produced(&mut self, produced: &Produced) -> Result<(), Broken> {
         let loses = self.loses.contains(&produced.topic);
         let topic = self.topics.entry(produced.topic.clone()).or_default();
@@ -243,10 +246,10 @@ impl History {
         Ok(())
     }
 
-    /// What a consumer was given.
+    /// Checks and records what a consumer read.
     ///
     /// # Errors
-    /// The first invariant that does not hold.
+    /// The first violated invariant.
     pub fn consumed(&mut self, consumed: &Consumed) -> Result<(), Broken> {
         let loses = self.loses.contains(&consumed.topic);
         let topic = self.topics.entry(consumed.topic.clone()).or_default();
@@ -258,7 +261,7 @@ impl History {
         Ok(())
     }
 
-    /// Whether all that must be kept was read the last time.
+    /// Checks that the last read included every record that must be kept.
     pub(super) fn is_complete(&self, topic: &str) -> Result<(), NotYet> {
         let Some(known) = self.topics.get(topic).filter(|_| !self.loses.contains(topic)) else {
             return Ok(());
@@ -278,7 +281,7 @@ impl History {
 }
 
 impl Topic {
-    /// What holds whatever is lost.
+    /// Checks the invariants that hold even if records may be lost.
     fn well_formed(&self, records: &[(u64, Value)]) -> Result<(), Broken> {
         if let Some(pair) = records.windows(2).find(|pair| pair[0].0 >= pair[1].0) {
             return broken(
@@ -316,7 +319,7 @@ impl Topic {
         Ok(())
     }
 
-    /// What holds where nothing may be lost.
+    /// Checks the invariants that hold only if no records may be lost.
     fn keeps(&mut self, records: &[(u64, Value)]) -> Result<(), Broken> {
         let end = records.last().map_or(0, |(offset, _)| offset + 1);
         let given: BTreeMap<u64, &Value> = records.iter().map(|(offset, value)| (*offset, value)).collect();

@@ -1,4 +1,4 @@
-//! Play of a cluster in which the next step follows from what there is, and in which only what clients saw judges.
+//! Plays a cluster with each step chosen from the current state, judged only by what clients observed.
 
 use super::{Act, End, Line, Played, Player, Scenario, Scene, Step, System, Verdict, View, caught, verdict};
 use crate::play::ground::Grounded;
@@ -7,7 +7,7 @@ use crate::scenario::Post;
 use crate::target::probe::Question;
 use crate::target::{Builder, Fault};
 
-/// Plays the steps of a scenario that only invariants judge.
+/// Plays the steps of a scenario that is checked only by invariants.
 pub(super) fn play_what_can_be(system: Box<dyn System>, scenario: &Scenario) -> Played {
     let mut lines = scenario.steps.iter();
     let mut said = 0;
@@ -25,10 +25,11 @@ pub(super) fn play_what_can_be(system: Box<dyn System>, scenario: &Scenario) -> 
     improvised.judged()
 }
 
-/// What stands where a step would, once all are done.
+/// The label used in place of a step for the final check.
 const IN_THE_END: &str = "in the end all that was acknowledged is read";
 
-/// Plays steps as `next` gives them, until it gives none or something is broken. Then all is mended, and all that was acknowledged is read.
+/// Plays the steps from `next` until it returns `None` or an invariant fails. Then repairs all faults and
+/// reads back every acknowledged record.
 pub(in crate::play) fn improvise(
     system: Box<dyn System>,
     head: &Scenario,
@@ -40,13 +41,13 @@ pub(in crate::play) fn improvise(
 /// What the search sees between two steps.
 pub(crate) struct Observed<'a> {
     pub(crate) view: &'a View,
-    /// The messages that are held back.
+    /// The held messages.
     pub(crate) held: &'a [Post],
     /// The transition classes that the target reports for the last step.
     pub(crate) transitions: &'a [String],
 }
 
-/// As [`improvise`], on a fresh system that has what `head` needs, and with more to see.
+/// Like [`improvise`], but on a fresh system built for `head`, and with more state exposed.
 pub(crate) fn drive(
     head: &Scenario,
     builder: &mut dyn Builder,
@@ -102,7 +103,7 @@ fn run(
     let must_converge =
         !taken.iter().any(|step| matches!(step, Step::Wipe { node } if is_voter(node.member())));
     let line = Line { line: 0, step: Step::Heal { node: None } };
-    // Whatever was broken, and whoever still says that it leads.
+    // Repair everything, whatever was broken and whichever nodes still claim to lead.
     let ended = caught(|| match chosen.and_then(|_| player.mend()) {
         Ok(()) => player.in_the_end(&mut scenes, must_converge),
         Err(end) => player.ended(&line, end),
@@ -113,8 +114,9 @@ fn run(
 }
 
 impl Player {
-    /// What was lost by right breaks nothing: all replicas of a partition may have ended badly at once, and the one that had lost its tail may lead then.
-    /// Whoever writes a case knows that beforehand; of steps that nobody chose it is found out afterwards. What the target itself holds to be violated stays so.
+    /// Excuses legitimate data loss: all replicas of a partition may fail uncleanly at once, and one that
+    /// lost its tail may then be elected. A case's author knows this in advance, but for generated steps it
+    /// is determined afterwards. Violations reported by the target itself still count.
     fn unless_by_right(&mut self, verdict: Verdict, scenes: &mut [Scene]) -> Verdict {
         let Verdict::Fail(failure) = &verdict else { return verdict };
         let is_loss = |clause: &String| {
@@ -144,7 +146,8 @@ impl Player {
         }
     }
 
-    /// Takes a step if it can be taken, and looks at everything. The step as it went, and what came of it if the play is over.
+    /// Takes a step if possible, then checks the whole cluster. Returns the step as played, and the verdict
+    /// if the run is over.
     fn take_and_close(&mut self, line: &Line, scenes: &mut Vec<Scene>) -> (Option<Step>, Option<Verdict>) {
         let (went, result) = match self.take(&line.step) {
             Ok(Went::As(step)) => (Some(step), Ok(())),
@@ -159,7 +162,8 @@ impl Player {
         (went, verdict)
     }
 
-    /// Audits the replicas as a part of the last scene. Faults in a row stay simultaneous, since no audit follows them.
+    /// Audits the replicas as part of the last scene. No audit follows a fault, so consecutive faults stay
+    /// simultaneous.
     fn audit_and_close(&mut self, line: &Line, scenes: &mut Vec<Scene>) -> Option<Verdict> {
         use Step::{Copy, Crash, Cut, Heal, Hold, Isolate, Kill, Pause};
         if let Kill { .. }
@@ -183,7 +187,7 @@ impl Player {
 
     fn take(&mut self, step: &Step) -> Result<Went, End> {
         if let Step::Elect { topic, election, .. } = step {
-            // Once: who waits for an election that nobody can win waits long.
+            // Try only once, since waiting for an election that no replica can win takes a long time.
             return match self.partitions()?.elect(topic, *election) {
                 Ok(()) => {
                     Ok(Went::As(Step::Elect { topic: topic.clone(), election: *election, refused: None }))
@@ -198,7 +202,7 @@ impl Player {
             };
         }
         let performed = match step {
-            // Once, too: a deletion that timed out has taken effect at the leader.
+            // Also only once, since a deletion that timed out has taken effect at the leader.
             Step::Ask(ask) if matches!(ask.question, Question::DeleteRecords { .. }) => {
                 let asked = self.resolve(ask.node).and_then(|node| self.ask_once(node, ask));
                 asked.and_then(|done| {

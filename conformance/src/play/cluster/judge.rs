@@ -1,6 +1,6 @@
-//! Rules on what nodes report from one step to the next.
+//! Rules on how the nodes' reported state may change from one step to the next.
 //!
-//! They need a view of all nodes at one instant, so the player applies them only where time is simulated.
+//! They need a view of all nodes at one instant, so the player applies them only in simulated time.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -8,7 +8,8 @@ use super::{Said, View};
 use crate::play::invariant::{Broken, broken};
 use crate::scenario::Member;
 
-/// Judges the view after a step. `restarted` are the nodes whose process has ever ended; `wiped` is one that this step replaced.
+/// Checks the view after a step. `restarted` are the nodes whose process has ever stopped, and `wiped` is the
+/// node that this step replaced.
 pub(super) fn step(
     before: &View,
     after: &View,
@@ -23,7 +24,7 @@ pub(super) fn step(
                 of_node(topic, *node, was, said)?;
             }
         }
-        // Only then is the ISR that the nodes name certain to be the newest.
+        // Only under these conditions is the reported ISR certain to be the latest.
         let mut controllers = after.controller.values();
         if after.paused.is_empty()
             && let Some(Some(controller)) = controllers.next()

@@ -1,13 +1,16 @@
 //! Plays a scenario on a cluster of brokers.
 //!
-//! Time moves by itself there, so that whatever is expected is waited for, by looking again and again until it is so or the scenario's time is up. What
-//! every producer was told and every consumer was given is kept, and judged after each step and in the end ([`history`]).
+//! Time advances on its own in a cluster, so each expectation is polled until it holds or the scenario times
+//! out. Every producer response and consumer read is recorded, and checked after each step and at the end
+//! ([`history`]).
 //!
-//! # The end
-//! All that was acknowledged must be read in the end. Where a topic has no leader by then, all is healed first: links, pauses, nodes that are down.
+//! # Final check
+//! Every acknowledged record must be readable at the end. If a topic has no leader by then, all faults are
+//! repaired first: cut links, pauses and stopped nodes.
 //!
-//! # What is not here
-//! Several clients at once: a step that produces is over before the next begins. Partitions other than the first of a topic.
+//! # Not supported
+//! Concurrent clients (a produce step finishes before the next step starts), and partitions other than a
+//! topic's first.
 
 mod application;
 mod audit;
@@ -38,33 +41,33 @@ pub use history::{Consumed, Outcome, Produced};
 pub(super) use improvise::improvise;
 pub(crate) use improvise::{Observed, drive};
 
-/// How long one request of a producer or consumer may take.
+/// Timeout for one producer or consumer request.
 const REQUEST: Duration = Duration::from_secs(6);
 
-/// What a cluster is like between two steps.
+/// The state of a cluster between steps.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub struct View {
     /// Nodes that are down.
     pub down: BTreeSet<Member>,
-    /// Nodes that stand still.
+    /// Nodes that are paused.
     pub paused: BTreeSet<Member>,
-    /// Links that are cut, as from and to.
+    /// Links that are cut, as (from, to).
     pub cut: BTreeSet<(Member, Member)>,
-    /// The active controller, as each node says that runs.
+    /// The active controller according to each running node.
     pub controller: BTreeMap<Member, Option<Member>>,
-    /// By topic, what each node says that runs.
+    /// What each running node reports, by topic.
     pub topics: BTreeMap<String, BTreeMap<Member, Said>>,
 }
 
-/// What a node says of a partition.
+/// What a node reports about a partition.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub struct Said {
-    /// Of its leader and ISR, if it knows of it.
+    /// The leader and ISR, if the node knows the partition.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub partition: Option<PartitionView>,
-    /// Of its own replica, if it has one.
+    /// The node's own replica, if it has one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub replica: Option<ReplicaView>,
 }
@@ -96,20 +99,20 @@ pub(super) fn play(system: Box<dyn System>, scenario: &Scenario) -> Played {
     Played { verdict, scenes, events: Vec::new() }
 }
 
-/// Plays on one cluster.
+/// Plays steps on one cluster.
 struct Player {
     ground: Ground,
     topics: Vec<Topic>,
-    /// Whom `controller`, `leader` or `coordinator` meant last.
+    /// The node that `controller`, `leader` or `coordinator` last resolved to.
     former: Option<Member>,
     history: History,
     acts: Vec<Act>,
     controllers: Vec<Member>,
-    /// Whether time stands still between requests, so that a view shows one instant.
+    /// Whether time is frozen between requests, so that a view shows one instant.
     is_simulated: bool,
     /// The last view.
     seen: View,
-    /// Nodes whose process has ever ended.
+    /// Nodes whose process has ever stopped.
     restarted: BTreeSet<Member>,
     /// The kinds of message that a step has asked to hold or copy.
     watched: Vec<Post>,
@@ -140,7 +143,7 @@ impl Player {
         }
     }
 
-    /// Skips the scenario now if the target lacks something for these steps.
+    /// Skips the scenario up front if the target does not support these steps.
     fn check_offered(&mut self, lines: &[Line]) -> Result<(), End> {
         for line in lines {
             if let Some(usage) = line.step.usage() {
@@ -151,14 +154,14 @@ impl Player {
         Ok(())
     }
 
-    /// Nothing of a system that panicked is used any more.
+    /// Ends the run without touching the system that panicked again.
     fn panicked(mut self, line: &Line, end: End, mut scenes: Vec<Scene>) -> Played {
         let (step, acts) = (line.step.to_string(), std::mem::take(&mut self.acts));
         scenes.push(Scene { step, acts, ..Scene::default() });
         Played { verdict: verdict(line, end), scenes, events: Vec::new() }
     }
 
-    /// What comes of it once all steps are done.
+    /// Runs the final checks after the last step and returns the verdict.
     fn in_the_end(&mut self, scenes: &mut Vec<Scene>, must_converge: bool) -> Verdict {
         let result = self.finish().and_then(|()| if must_converge { self.converge() } else { Ok(()) });
         let line = Line { line: 0, step: Step::Settle };
@@ -178,14 +181,14 @@ impl Player {
         verdict(line, end)
     }
 
-    /// Looks at everything after a step. Something came of it if the play is over.
+    /// Checks the whole cluster after a step. Returns a verdict if the run is over.
     fn close(&mut self, line: &Line, scenes: &mut Vec<Scene>, result: Result<(), End>) -> Option<Verdict> {
         let mut end = result.err().map(|end| self.ended(line, end));
         let view = self.view().unwrap_or_else(|fault| {
             end.get_or_insert_with(|| self.ended(line, fault.into()));
             self.seen.clone()
         });
-        // What is broken says more than the step at which it shows.
+        // A violated invariant is more informative than the step that exposed it.
         if let Err(broken) = self.judge(&line.step, &view)
             && !matches!(end, Some(Verdict::Inconclusive { .. }))
         {
@@ -196,7 +199,7 @@ impl Player {
         end
     }
 
-    /// Judges the view after a step, and keeps it.
+    /// Checks and stores the view after a step.
     fn judge(&mut self, step: &Step, view: &View) -> Result<(), super::invariant::Broken> {
         let wiped = if let Step::Wipe { node } = step { node.member().or(self.former) } else { None };
         self.restarted.extend(view.down.iter().copied().chain(wiped));
@@ -240,7 +243,7 @@ impl Player {
         Ok(view)
     }
 
-    /// All that was acknowledged is read in the end.
+    /// Checks that every acknowledged record is readable at the end.
     fn finish(&mut self) -> Result<(), End> {
         for topic in self.topics.clone() {
             // Brokers write to their internal topics themselves.
@@ -256,7 +259,7 @@ impl Player {
                     .map_or_else(|why| Ok(Err(why)), |()| Ok(player.history.is_complete(&topic.name)))
             })
             .map_err(|end| match end {
-                // It is not only not yet there: it is lost.
+                // The record is not merely late. It is lost.
                 End::Wrong { found, expected } => {
                     End::Broken(super::invariant::Broken { invariant: "isr/safety/4", found, expected })
                 }
@@ -266,7 +269,7 @@ impl Player {
         Ok(())
     }
 
-    // ---- what is asked of the target ----
+    // ---- access to the target ----
 
     fn partitions(&mut self) -> Result<&mut dyn Partitions, Fault> {
         self.ground.system.partitions().ok_or_else(|| unsupported(Capability::Cluster))

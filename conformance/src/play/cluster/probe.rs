@@ -8,7 +8,8 @@ use crate::scenario::{Ask, Member};
 use crate::target::Fault;
 
 impl Player {
-    /// Asks once. Asks again only while there is no answer, or one by which the node is not yet what it is asked as, or while what it is asked with is not there.
+    /// Sends a probe. Retries only while there is no response, the node is not yet in the role being probed,
+    /// or a value needed for the request is unavailable.
     pub(super) fn ask(&mut self, ask: &Ask) -> Result<(), End> {
         let node = self.resolve(ask.node)?;
         self.ground.is_up(node)?;

@@ -1,4 +1,4 @@
-//! Letting time pass: the step `settle`, and convergence at the end of a schedule.
+//! Letting time pass: the `settle` step, and convergence at the end of a schedule.
 
 use std::time::Duration;
 
@@ -11,18 +11,19 @@ use crate::scenario::{Expectation, Member, OfTopic, Post, Sight, Step};
 use crate::target::Fault;
 use crate::target::cluster::{PartitionView, Topic};
 
-/// The pauses between the looks of `settle`, in milliseconds. Together they outlast a broker's session under test, which is 3 s.
+/// Delays between the polls of `settle`, in milliseconds. Together they exceed the 3 s broker session used in
+/// tests.
 const PAUSES: [u64; 8] = [50, 250, 400, 700, 1100, 500, 500, 500];
 
 impl Player {
-    /// Lets time pass until a node reports another leader, ISR or ELR, or a message is caught.
+    /// Lets time pass until a node reports a different leader, ISR or ELR, or a message is caught.
     pub(super) fn settle(&mut self) -> Result<(), End> {
         let running = self.ground.running();
         let before = (self.reports(&running)?, self.held()?);
         for pause in PAUSES {
             self.ground.clock()?.pass(Duration::from_millis(pause))?;
             let now = self.reports(&running)?;
-            // A node that only catches up with the others is no news.
+            // A node merely catching up with the others does not count as a change.
             if now.iter().any(|view| !before.0.contains(view)) || self.held()? != before.1 {
                 break;
             }
@@ -30,7 +31,7 @@ impl Player {
         Ok(())
     }
 
-    /// What these nodes say of each topic, by the topic's place.
+    /// Returns these nodes' views of each topic, with the topic's index.
     fn reports(&mut self, nodes: &[Member]) -> Result<Vec<(usize, PartitionView)>, End> {
         let mut views = Vec::new();
         for place in 0..self.topics.len() {
@@ -42,7 +43,7 @@ impl Player {
         Ok(views)
     }
 
-    /// The messages that are held back, one entry for each.
+    /// Returns one entry for each held message.
     pub(super) fn held(&mut self) -> Result<Vec<Post>, End> {
         let mut held = Vec::new();
         for post in self.watched.clone() {
@@ -51,7 +52,7 @@ impl Player {
         Ok(held)
     }
 
-    /// Without faults, every replica of a topic that was written to comes to be in sync.
+    /// Checks that, without faults, every replica of a topic that was written to eventually gets in sync.
     pub(super) fn converge(&mut self) -> Result<(), End> {
         for topic in self.topics.clone() {
             if self.history.knows(&topic.name) && self.has_replicas_as_asked(&topic)? {

@@ -1,4 +1,4 @@
-//! Steps of a cluster, made of a target's single acts.
+//! Implements cluster steps in terms of a target's individual acts.
 
 use super::history::{Outcome, Produced};
 use super::{NotYet, Player, REQUEST};
@@ -11,7 +11,7 @@ use crate::target::Fault;
 use crate::target::cluster::Topic;
 
 impl Player {
-    /// Does what a step says.
+    /// Performs a step.
     pub(super) fn perform(&mut self, step: &Step) -> Result<(), End> {
         if self.perform_on_ground(step)? || self.perform_on_post(step)? {
             if let Step::Hold(post) | Step::Copy(post) = step
@@ -51,11 +51,11 @@ impl Player {
 
     // ---- topics ----
 
-    /// A topic is deleted, and none that runs and hears the controller knows it any more.
+    /// Deletes a topic, and waits until no running node that hears from the controller knows it.
     fn delete(&mut self, topic: &str) -> Result<(), End> {
         self.wait(|player| match player.partitions()?.delete(topic) {
             Ok(()) => Ok(Ok(())),
-            // It may be gone already, by a request that was in doubt.
+            // An earlier request that was in doubt may already have deleted it.
             Err(Fault::Refused(why)) if why.starts_with("UNKNOWN_TOPIC_OR_PARTITION") => Ok(Ok(())),
             Err(Fault::Refused(why) | Fault::InDoubt(why)) => {
                 Ok(Err(NotYet { found: why, expected: format!("{topic} to be deleted") }))
@@ -74,11 +74,11 @@ impl Player {
         })
     }
 
-    /// A topic is created, all that run know it, and those of its replicas that run are in sync.
+    /// Creates a topic, and waits until all running nodes know it and its running replicas are in sync.
     fn create(&mut self, topic: &Topic) -> Result<(), End> {
         self.wait(|player| match player.partitions()?.create(topic) {
             Ok(()) => Ok(Ok(())),
-            // It may be there already, by a request that was in doubt.
+            // An earlier request that was in doubt may already have created it.
             Err(Fault::Refused(why)) if why.starts_with("TOPIC_ALREADY_EXISTS") => Ok(Ok(())),
             Err(Fault::Refused(why) | Fault::InDoubt(why)) => {
                 Ok(Err(NotYet { found: why, expected: format!("{} to be created", topic.name) }))
@@ -100,7 +100,8 @@ impl Player {
         self.wait(|player| player.look_at(&topic.name, &of.sight, None))
     }
 
-    /// Something that is asked of the controller: until it is done, or is refused as it must be. It may be asked twice.
+    /// Retries a controller request until it succeeds or is refused as expected. The request may be sent
+    /// twice.
     fn change(
         &mut self,
         what: &str,
@@ -127,7 +128,7 @@ impl Player {
     fn produce(&mut self, produce: &Produce) -> Result<(), End> {
         let to = produce.to.map(|who| self.resolve(who)).transpose()?;
         produce.values.iter().try_for_each(|value| match &produce.fate {
-            // What was not taken can be sent again.
+            // A record that was not accepted can be resent.
             Fate::Acknowledged => self.wait(|player| {
                 let (outcome, told) = player.send(produce, to, value)?;
                 let is_misdirected = told.starts_with("NOT_LEADER_OR_FOLLOWER");
@@ -162,7 +163,7 @@ impl Player {
         })
     }
 
-    /// Sends a record once. What came of it, and in which words.
+    /// Sends a record once. Returns the outcome and the target's message.
     fn send(
         &mut self,
         produce: &Produce,

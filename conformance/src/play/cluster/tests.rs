@@ -1,4 +1,4 @@
-//! What histories are accepted, and which are not.
+//! Tests which histories are accepted and which are rejected.
 
 use super::history::{Consumed, History, Outcome, Produced};
 use super::{Said, View};

@@ -18,14 +18,14 @@ impl Player {
         }
     }
 
-    /// Asks until the change is made, or is refused as it must be.
+    /// Retries until the change succeeds or is refused as expected.
     fn change_voters(
         &mut self,
         VoterRequest { voter, fate, .. }: &VoterRequest,
         adds: bool,
     ) -> Result<(), End> {
         let voter = self.resolve(*voter)?;
-        // What a request gets whose earlier attempt was made, but not answered.
+        // `repeated` is the error for a retry whose earlier attempt succeeded without a response.
         let (verb, repeated) =
             if adds { ("added", "DUPLICATE_VOTER") } else { ("removed", "VOTER_NOT_FOUND") };
         let mut is_in_doubt = false;

@@ -1,4 +1,4 @@
-//! Judges the epochs and log ends that servers report between steps (capability `epochs`).
+//! Checks the epochs and log ends that servers report between steps (capability `epochs`).
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -10,13 +10,13 @@ use crate::target::ensemble::ZabView;
 #[derive(Debug, Default)]
 pub(super) struct Epochs {
     voters: Vec<Member>,
-    /// What each server said last.
+    /// Each server's last report.
     seen: BTreeMap<Member, ZabView>,
-    /// Servers that have not run since.
+    /// Servers that have not run since their last report.
     frozen: BTreeSet<Member>,
     wiped: BTreeSet<Member>,
     leaders: BTreeMap<u64, Member>,
-    /// The greatest zxid that a server has delivered.
+    /// The highest zxid that any server has delivered.
     delivered: u64,
 }
 
@@ -26,7 +26,7 @@ impl Epochs {
         Self { voters: voters.copied().collect(), ..Self::default() }
     }
 
-    /// A step is about to be taken.
+    /// Notes that a step is about to be taken.
     pub(super) fn before(&mut self, step: &Step) {
         match step {
             Step::Kill { node } | Step::Crash { node } | Step::Pause { node } => {
@@ -48,12 +48,12 @@ impl Epochs {
         }
     }
 
-    /// Any server may run again.
+    /// Notes that any server may be running again.
     pub(super) fn thaw(&mut self) {
         self.frozen.clear();
     }
 
-    /// Rules that compare servers apply only if all were seen at one moment.
+    /// Checks a view. Rules that compare servers apply only if all were observed at the same instant.
     pub(super) fn look(&mut self, view: &View, is_atomic: bool) -> Result<(), Broken> {
         for (node, zab) in &view.zab {
             let ZabView { accepted, current, elected, .. } = *zab;
@@ -74,7 +74,7 @@ impl Epochs {
         if !is_atomic || view.zab.is_empty() {
             return Ok(());
         }
-        // A voter whose state is not known may have anything.
+        // Assume nothing about a voter whose state is unknown.
         let is_known = |node: &&Member| {
             !self.wiped.contains(node) && (view.zab.contains_key(node) || self.frozen.contains(node))
         };

@@ -1,4 +1,4 @@
-//! What has to be seen of an ensemble.
+//! Checks expectations about an ensemble.
 
 use std::collections::BTreeMap;
 
@@ -11,14 +11,14 @@ use crate::scenario::{Client, Expectation, Member, OfEnsemble, Prospect, Role, W
 use crate::target::Fault;
 use crate::target::ensemble::{ZabView, Znode};
 
-/// Whether it is so, or what is not.
+/// Success, or a description of the mismatch.
 type Look = Result<Result<(), NotYet>, End>;
 
-/// ZooKeeper's own nodes, which each server makes for itself.
+/// ZooKeeper's internal znodes, which each server creates locally.
 const OWN: &str = "/zookeeper";
 
 impl Player {
-    /// Waits until it is as expected, and watches that it stays so for as long as it must.
+    /// Waits until the expectation holds, then checks that it keeps holding for the required time.
     pub(super) fn expect(&mut self, expectation: &Expectation) -> Result<(), End> {
         match expectation {
             Expectation::Ensemble(OfEnsemble { prospect, at, for_seconds }) => {
@@ -67,7 +67,7 @@ impl Player {
         }
     }
 
-    /// What a server says that it is; one that serves nobody is unattached.
+    /// Returns a server's reported role. A server that is not serving is unattached.
     fn role(&mut self, node: Member) -> Result<Role, End> {
         self.ground.is_up(node)?;
         Ok(self.servers()?.server(node)?.map_or(Role::Unattached, |view| view.role))
@@ -178,7 +178,8 @@ impl Player {
         })
     }
 
-    /// Whom events of the last step reached. One too many is wrong at once: it will not be fewer.
+    /// Checks which clients received events from the last step. An unexpected one fails immediately, since
+    /// waiting cannot undo it.
     fn woken(&mut self, expected: &[Client]) -> Look {
         let mut woken = Vec::new();
         for (client, before) in self.candidates.clone() {
@@ -198,7 +199,7 @@ impl Player {
 
     // ---- the tree ----
 
-    /// A node as a server has it, once it answers.
+    /// Reads a znode from a server, once the server responds.
     pub(super) fn znode(&mut self, node: Member, path: &str) -> Result<Result<Option<Znode>, NotYet>, End> {
         self.ground.is_up(node)?;
         match self.servers()?.znode(node, path) {
@@ -211,7 +212,7 @@ impl Player {
         }
     }
 
-    /// Whether all servers that reach a majority have the same nodes.
+    /// Checks that all servers that reach a majority have the same znodes.
     pub(super) fn trees_agree(&mut self) -> Look {
         Ok(self.agreed_tree()?.map(drop))
     }
@@ -246,7 +247,7 @@ impl Player {
         while let Some(path) = open.pop() {
             let znode = match self.znode(node, &path)? {
                 Ok(Some(znode)) => znode,
-                // It has gone since its parent was read.
+                // It was deleted after its parent was read.
                 Ok(None) => continue,
                 Err(not_yet) => return Ok(Err(not_yet)),
             };
@@ -260,7 +261,7 @@ impl Player {
     }
 }
 
-/// Whether a server is where it should be on its way to a leader.
+/// Checks that a server is at the expected stage of joining a leader.
 fn is_in(node: Member, zab: ZabView, prospect: &Prospect) -> Result<(), NotYet> {
     let elected = || {
         zab.elected.map_or_else(|| format!("{node} looking"), |leader| format!("{leader} elected at {node}"))
@@ -297,7 +298,7 @@ fn is_like(node: Member, path: &str, znode: Option<&Znode>, prospect: &Prospect)
     Err(NotYet { found, expected: prospect.to_string() })
 }
 
-/// A node, in words.
+/// Describes a znode.
 pub(super) fn told(znode: Option<&Znode>) -> String {
     match znode {
         None => "missing".to_owned(),

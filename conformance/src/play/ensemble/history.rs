@@ -1,16 +1,16 @@
-//! What clients were told, what servers said, who believed to lead, and what must hold of it.
+//! The history of client responses, server reports and candidates' leadership beliefs, and its invariants.
 //!
-//! | invariant | says | clause |
+//! | invariant | meaning | clause |
 //! |---|---|---|
-//! | one leader an epoch | no two servers lead in one epoch | `zab/safety/4` |
-//! | nothing taken back | what a server that is up has delivered it does not take back | `zab/safety/3` |
-//! | growing zxids | what is acknowledged has a greater zxid than all that was acknowledged before it was asked for | `zab/safety/6` |
-//! | durable nodes | in the end every server has what was acknowledged last of a node, or what was in doubt since | `zab/safety/8` |
-//! | no two believe | no two candidates believe to lead at one time, unless the session of the first was ended over its head | `zk-election/safety/2` |
-//! | growing tokens | who leads later has the greater token, but for one whose session was ended over its head, and who has not heard of it yet | `zk-election/safety/1` |
+//! | one leader per epoch | no two servers lead in the same epoch | `zab/safety/4` |
+//! | nothing taken back | a server never rolls back what it has delivered while it stays up | `zab/safety/3` |
+//! | growing zxids | an acknowledged request has a higher zxid than everything acknowledged before it was sent | `zab/safety/6` |
+//! | durable nodes | at the end, every server has each znode's last acknowledged value, or a later one that was in doubt | `zab/safety/8` |
+//! | no two believe | no two candidates believe they lead at the same time, unless the first one's session was forcibly expired | `zk-election/safety/2` |
+//! | growing tokens | a later leader has a higher token, except one whose session was forcibly expired and that has not noticed yet | `zk-election/safety/1` |
 //!
-//! Clients of the suite change nodes one request after the other, so that of each node it is known what it may be: nothing has to be searched for. What is sequential
-//! or ephemeral is left to what the scenario expects.
+//! The suite's clients change znodes one request at a time, so each znode's possible values are known and no
+//! search is needed. Sequential and ephemeral znodes are left to the scenario's expectations.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -23,33 +23,33 @@ use crate::play::invariant::{Broken, broken};
 use crate::scenario::{Change, Client, Member, Role, Value};
 use crate::target::ensemble::{Belief, Znode};
 
-/// What a client asked to be changed.
+/// A client's write request.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub struct Changed {
-    /// Who.
+    /// The client.
     pub client: Client,
-    /// What, in one request.
+    /// The changes, all in one request.
     pub changes: Vec<Change>,
-    /// What came of it.
+    /// The outcome.
     pub outcome: Outcome,
-    /// In the service's words.
+    /// The service's own message.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub told: String,
 }
 
-/// What came of a request that changes nodes.
+/// The outcome of a write request.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Outcome {
-    /// It was done by this transaction.
+    /// The request was applied.
     Acknowledged {
-        /// Which.
+        /// The transaction that applied it.
         zxid: u64,
     },
-    /// Nothing of it was done.
+    /// None of the request was applied.
     Refused,
-    /// It may have been done, or may be still.
+    /// The request may have been applied, or still may be.
     InDoubt,
 }
 
@@ -63,30 +63,30 @@ impl fmt::Display for Outcome {
     }
 }
 
-/// What is known so far.
+/// The history so far.
 #[derive(Debug, Default)]
 pub struct History {
     /// By epoch.
     leaders: BTreeMap<u64, Member>,
-    /// Who leads, with the zxid that it had when that was seen first.
+    /// Current leaders, each with its zxid when it was first seen leading.
     leading: BTreeMap<Member, u64>,
-    /// The last zxid of each server that has been up since.
+    /// The last zxid of each server that has stayed up since.
     delivered: BTreeMap<Member, u64>,
-    /// The greatest zxid that was acknowledged.
+    /// The highest acknowledged zxid.
     last: u64,
-    /// By path, what a node may be: nothing where it may be missing.
+    /// The possible values of each znode, by path. `None` means that it may be missing.
     nodes: BTreeMap<String, BTreeSet<Option<Value>>>,
-    /// Tokens of candidates whose sessions the service ended over their heads.
+    /// Tokens of candidates whose sessions were forcibly expired.
     expired: BTreeSet<(Client, u64)>,
 }
 
 impl History {
-    /// Looks at what servers say.
+    /// Checks the state that the servers report.
     ///
     /// # Errors
-    /// The first invariant that does not hold.
+    /// The first violated invariant.
     pub fn look(&mut self, view: &View) -> Result<(), Broken> {
-        // Who was down may have lost what was not committed.
+        // A server that was down may have lost uncommitted transactions.
         self.delivered.retain(|node, _| !view.down.contains(node));
         let leads = |node: &Member| {
             let server = view.servers.get(node).copied().flatten();
@@ -95,11 +95,12 @@ impl History {
         self.leading.retain(|node, _| leads(node));
         for (node, server) in &view.servers {
             let Some(server) = server.filter(|server| server.role != Role::Unattached) else {
-                // It may have been made to forget what was not committed, by a leader that it has followed since.
+                // A leader that it has followed since may have made it discard uncommitted transactions.
                 self.delivered.remove(node);
                 continue;
             };
-            // Its last transaction is of its own epoch if it was delivered while it led, or none of the epoch was. Otherwise that may be its predecessor's.
+            // The zxid is from the leader's own epoch if it was delivered while leading, or if its counter is
+            // still 0. Otherwise it may be the predecessor's.
             let is_own = |first: u64| server.zxid > first || server.zxid.trailing_zeros() >= 32;
             if server.role == Role::Leader && is_own(*self.leading.entry(*node).or_insert(server.zxid)) {
                 let epoch = server.epoch();
@@ -113,7 +114,7 @@ impl History {
                 }
             }
             let before = self.delivered.insert(*node, server.zxid).unwrap_or(0);
-            // The beginning of an epoch is no transaction, and is forgotten when a server reloads its tree.
+            // The start of an epoch is not a transaction, and is forgotten when a server reloads its tree.
             if server.zxid < before && before as u32 != 0 {
                 let found = format!("{node} at {:#x}, which was at {before:#x}", server.zxid);
                 return broken("zab/safety/3", found, "its zxid never to go back");
@@ -122,10 +123,10 @@ impl History {
         Ok(())
     }
 
-    /// What came of a request.
+    /// Checks and records the outcome of a request.
     ///
     /// # Errors
-    /// The first invariant that does not hold.
+    /// The first violated invariant.
     pub fn changed(&mut self, changed: &Changed) -> Result<(), Broken> {
         let is_done = match changed.outcome {
             Outcome::Refused => return Ok(()),
@@ -148,7 +149,7 @@ impl History {
                 }
                 Change::Delete { path, .. } => (path, None),
             };
-            // A node that was never heard of was not there.
+            // A znode not seen before did not exist.
             let known = self.nodes.entry(path.clone()).or_insert_with(|| BTreeSet::from([None]));
             if is_done {
                 known.clear();
@@ -158,12 +159,12 @@ impl History {
         Ok(())
     }
 
-    /// The nodes of which something is known.
+    /// The paths of all tracked znodes.
     pub(super) fn paths(&self) -> Vec<String> {
         self.nodes.keys().cloned().collect()
     }
 
-    /// What a server has in the end.
+    /// Checks a server's final value for a znode.
     pub(super) fn kept(&self, node: Member, path: &str, znode: Option<&Znode>) -> Result<(), Broken> {
         let Some(known) = self.nodes.get(path) else { return Ok(()) };
         if known.contains(&znode.map(|znode| znode.value.clone())) {
@@ -174,21 +175,22 @@ impl History {
         broken("zab/safety/8", format!("{path} {} at {node}", told(znode)), &expected)
     }
 
-    /// The service is about to end the session of a client over its head.
+    /// Notes that the service is about to forcibly expire a client's session.
     pub(super) fn expires(&mut self, client: Client, beliefs: &[Belief]) {
         let own = beliefs.iter().filter(|belief| belief.client == client && belief.until.is_none());
         self.expired.extend(own.map(|belief| (client, belief.token)));
     }
 
-    /// Who believed to lead, in the order in which it began.
+    /// Checks the candidates' leadership beliefs, given in order of their start.
     ///
     /// # Errors
-    /// The first invariant that does not hold.
+    /// The first violated invariant.
     pub fn believed(&self, beliefs: &[Belief]) -> Result<(), Broken> {
         let is_expired = |belief: &Belief| self.expired.contains(&(belief.client, belief.token));
         for (place, later) in beliefs.iter().enumerate() {
             for earlier in &beliefs[..place] {
-                // Who was cut off by that may come back to its session a moment before it ends, and lead on a moment after.
+                // A client cut off for the expiry may reconnect to its session just before it ends, and still
+                // lead just after.
                 if earlier.token > later.token && !is_expired(later) {
                     let found = format!(
                         "{} leading with the token {:#x} after {} with {:#x}",

@@ -1,15 +1,18 @@
-//! Plays a scenario on an ensemble: servers of a coordination service, clients, and candidates among them.
+//! Plays a scenario on an ensemble: the servers of a coordination service and its clients, some of which are
+//! election candidates.
 //!
-//! Time moves by itself there, as in a cluster: whatever is expected is waited for. What clients were told, what servers said and who believed to lead is
-//! kept, and judged after each step and in the end ([`history`]).
+//! As in a cluster, time advances on its own and expectations are polled. Client responses, server reports
+//! and leadership beliefs are recorded, and checked after each step and at the end ([`history`]).
 //!
-//! # The end
-//! All servers that reach a majority have the same tree in the end, and in it all that was acknowledged. Where they cannot agree on a leader by then, all is healed first.
+//! # Final check
+//! At the end, all servers that reach a majority must have the same tree, containing every acknowledged
+//! write. If they cannot agree on a leader by then, all faults are repaired first.
 //!
-//! With `judge: invariants` steps do not wait long, so requests overlap, and the play ends with a recovery: see `specs/search/ensembles.md`.
+//! With `judge: invariants`, steps wait only briefly, so requests overlap, and the run ends with a recovery.
+//! See `specs/search/ensembles.md`.
 //!
-//! # What is not here
-//! Candidates do what they do by themselves, all the time.
+//! # Not controlled
+//! Candidates act on their own at all times.
 
 mod epochs;
 mod expect;
@@ -39,25 +42,25 @@ pub use history::{Changed, Outcome};
 use oracle::Oracle;
 pub(crate) use schedule::Schedule;
 
-/// How long one request may take that need not be acknowledged.
+/// Timeout for a request that need not be acknowledged.
 const REQUEST: Duration = Duration::from_secs(6);
 
-/// What an ensemble is like between two steps.
+/// The state of an ensemble between steps.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub struct View {
     /// Servers that are down.
     pub down: BTreeSet<Member>,
-    /// Servers that stand still.
+    /// Servers that are paused.
     pub paused: BTreeSet<Member>,
-    /// Links that are cut, as from and to.
+    /// Links that are cut, as (from, to).
     pub cut: BTreeSet<(Member, Member)>,
-    /// What each server says of itself that runs; nothing of one that does not answer.
+    /// What each running server reports about itself, or `None` if it does not respond.
     pub servers: BTreeMap<Member, Option<ServerView>>,
-    /// Where each is on its way to a leader, if the target tells.
+    /// Each server's progress in joining a leader, if the target reports it.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub zab: BTreeMap<Member, ZabView>,
-    /// What each candidate is.
+    /// Each candidate's standing.
     pub candidates: BTreeMap<Client, Standing>,
 }
 
@@ -76,7 +79,7 @@ pub(super) fn play(system: Box<dyn System>, scenario: &Scenario) -> Played {
         let verdict = match played {
             Ok(None) => continue,
             Ok(Some(verdict)) => verdict,
-            // Nothing of a system that panicked is used any more.
+            // Do not touch a system that panicked again.
             Err(end) => {
                 let acts = std::mem::take(&mut player.acts);
                 scenes.push(Scene { step: line.step.to_string(), acts, ..Scene::default() });
@@ -100,17 +103,18 @@ pub(super) fn play(system: Box<dyn System>, scenario: &Scenario) -> Played {
     Played { verdict, scenes, events: Vec::new() }
 }
 
-/// Plays on one ensemble.
+/// Plays steps on one ensemble.
 struct Player {
     ground: Ground,
-    /// Whom `leader` meant last.
+    /// The server that `leader` last resolved to.
     former: Option<Member>,
-    /// Clients that are candidates, each with how many events had reached it before the last step that was no expectation.
+    /// Candidate clients, each with the number of events it had received before the last non-expectation
+    /// step.
     candidates: BTreeMap<Client, u64>,
     history: History,
     epochs: Epochs,
     oracle: Oracle,
-    /// Whether time passes only when the player says so.
+    /// Whether time advances only when the player advances it.
     is_simulated: bool,
     /// With `judge: invariants`, how long a write marked `anyhow` waits.
     patience: Option<Duration>,
@@ -156,7 +160,7 @@ impl Player {
         }
     }
 
-    /// Looks at everything after a step. Something came of it if the play is over.
+    /// Checks the whole ensemble after a step. Returns a verdict if the run is over.
     fn close(&mut self, line: &Line, scenes: &mut Vec<Scene>, result: Result<(), End>) -> Option<Verdict> {
         let mut end = result.err().map(|end| verdict(line, end));
         let looked = self.view().map_err(End::from).and_then(|view| {
@@ -166,7 +170,7 @@ impl Player {
         let view = match looked {
             Ok((view, ())) => view,
             Err(other) => {
-                // What is broken says more than the step at which it shows.
+                // A violated invariant is more informative than the step that exposed it.
                 let is_broken = matches!(other, End::Broken(_));
                 if end.is_none() || is_broken && !matches!(end, Some(Verdict::Inconclusive { .. })) {
                     end = Some(verdict(line, other));
@@ -185,7 +189,7 @@ impl Player {
         self.believe()
     }
 
-    /// Judges who believed to lead.
+    /// Checks the candidates' leadership beliefs.
     fn believe(&mut self) -> Result<(), Broken> {
         let beliefs = self.ground.system.candidates().and_then(|candidates| candidates.beliefs().ok());
         beliefs.map_or(Ok(()), |beliefs| self.history.believed(&beliefs))
@@ -212,7 +216,7 @@ impl Player {
         Ok(view)
     }
 
-    /// All that was acknowledged is there in the end, at every server that reaches a majority.
+    /// Checks that every server that reaches a majority has all acknowledged writes at the end.
     fn finish(&mut self) -> Result<(), End> {
         if self.ground.system.servers().is_none() {
             return Ok(());
@@ -232,7 +236,7 @@ impl Player {
         Ok(())
     }
 
-    /// The leader, if all that reach a majority serve and one of them leads.
+    /// Returns the leader, if all servers that reach a majority are serving and one of them leads.
     fn agreed_leader(&mut self) -> Result<Result<Member, NotYet>, End> {
         let expected = || "one leader, named by all servers that reach a majority".to_owned();
         let mut leader = None;
@@ -255,7 +259,7 @@ impl Player {
         Ok(leader.ok_or_else(none))
     }
 
-    // ---- what is asked of the target ----
+    // ---- access to the target ----
 
     fn servers(&mut self) -> Result<&mut dyn Servers, Fault> {
         self.ground.system.servers().ok_or_else(|| unsupported(Capability::Ensemble))

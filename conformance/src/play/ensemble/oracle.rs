@@ -1,7 +1,9 @@
-//! Judges what clients are told by the sequential specification of znodes. It needs nothing but their answers, so it works on any target.
+//! Checks client responses against the sequential specification of znodes. It needs only the responses, so it
+//! works on any target.
 //!
-//! A write in doubt may take effect at any later time, so nothing more is claimed of the top-level nodes that it names. A session may have
-//! expired unnoticed, so the oracle keeps every tree that explains the answers so far.
+//! A write in doubt may take effect at any later time, so the top-level znodes that it names are no longer
+//! checked. A session may have expired unnoticed, so the oracle keeps every tree that explains the responses
+//! so far.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -11,20 +13,20 @@ use crate::scenario::{Change, Client};
 use crate::target::ensemble::Znode;
 use crate::target::ensemble::tree::{Entry, REFUSALS, Tree};
 
-/// A request that would leave more possible trees is treated as in doubt.
+/// Maximum number of possible trees. A request that would exceed it is treated as in doubt.
 const TREES_MAX: usize = 32;
 
 #[derive(Debug)]
 pub(super) struct Oracle {
     trees: Vec<Tree>,
-    /// Top-level names of which nothing is claimed.
+    /// Top-level names that are not checked.
     unknown: BTreeSet<String>,
-    /// The same for names that begin with one of these.
+    /// Prefixes of names that are not checked.
     numbered: Vec<String>,
     /// The session of each client that has one, numbered by the oracle.
     sessions: BTreeMap<Client, i64>,
     opened: i64,
-    /// Whether sessions end only when a step says so: time is simulated, and there has been no fault.
+    /// Whether sessions end only on an explicit step, because time is simulated and there has been no fault.
     pub(super) is_calm: bool,
 }
 
@@ -45,7 +47,8 @@ impl Oracle {
         }
     }
 
-    /// A client gives up its session. Unless the service has confirmed the end, its nodes may stay for a while.
+    /// Notes that a client abandons its session. Its znodes may linger unless the service confirmed the
+    /// close.
     pub(super) fn leaves(&mut self, client: Client, is_confirmed: bool) {
         if let Some(session) = self.sessions.remove(&client)
             && is_confirmed
@@ -105,7 +108,7 @@ impl Oracle {
         broken("coordination/node/3", refusal.unwrap_or("success").to_owned(), &expected)
     }
 
-    /// The possible trees, with and without each node below `tops` that may have vanished.
+    /// Returns the possible trees, with and without each znode under `tops` that may have vanished.
     fn after_expiries(&self, tops: &[&str]) -> Option<Vec<Tree>> {
         let (mut trees, mut next) = (self.trees.clone(), 0);
         while let Some(tree) = trees.get(next).cloned() {
@@ -126,7 +129,7 @@ impl Oracle {
         Some(trees)
     }
 
-    /// Whether the service may end with these nodes.
+    /// Checks that `found` is an allowed final tree.
     pub(super) fn allows(&self, found: &BTreeMap<String, Znode>) -> Result<(), Broken> {
         let judged = self.trees.iter().map(|tree| self.compare(tree, found));
         judged.reduce(Result::or).unwrap_or(Ok(()))

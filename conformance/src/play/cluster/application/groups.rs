@@ -1,4 +1,4 @@
-//! Consumer groups: committed offsets, and the one member that the suite plays.
+//! Consumer groups: committed offsets, and the single member that the suite simulates.
 
 use super::{Tried, answered, error_name, not_yet, tried, violation};
 use crate::play::End;
@@ -9,11 +9,11 @@ use crate::scenario::Member;
 use crate::target::Fault;
 use crate::target::cluster::application::Groups;
 
-/// How a coordinator says that a member is not in the generation that it names.
+/// Errors meaning that a member is not in the generation it named.
 const EVICTED: [&str; 4] =
     ["UNKNOWN_MEMBER_ID", "ILLEGAL_GENERATION", "REBALANCE_IN_PROGRESS", "GROUP_ID_NOT_FOUND"];
 
-/// As [`tried`], for a request of a member.
+/// Like [`tried`], for a group member's request.
 fn tried_as_member<T>(node: Member, request: &str, answer: Result<T, Fault>) -> Tried<T> {
     if let Some(name) = error_name(&answer).filter(|name| EVICTED.contains(name)) {
         let found = format!("the coordinator {node}, which answers the member's {request} with {name}");
@@ -28,7 +28,7 @@ impl Player {
         self.applications()?.groups().ok_or_else(missing)
     }
 
-    /// A cluster that has no coordinator although nothing has failed is not set up for groups.
+    /// Waits for the first coordinator. A healthy cluster that has none is not configured for groups.
     pub(super) fn await_first_coordinator(&mut self, group: &str) -> Result<(), End> {
         if self.memory.has_coordinator {
             return Ok(());
@@ -53,7 +53,7 @@ impl Player {
         let before = self.memory.members.get(group).cloned();
         let answer = self.groups()?.join(node, group, topic, before.as_ref());
         if let Some(name) = error_name(&answer).filter(|name| EVICTED.contains(name)) {
-            // A client joins again, as a new member if it must.
+            // A client rejoins, as a new member if necessary.
             if name == "UNKNOWN_MEMBER_ID" {
                 self.memory.members.remove(group);
             }
@@ -78,7 +78,8 @@ impl Player {
         let member = self.memory.members.get(group).cloned();
         let member = member.ok_or_else(|| wrong(format!("no member of {group}"), "a join before it"))?;
         let answer = self.groups()?.is_assigned(node, group, topic, &member);
-        // Kafka also answers SyncGroup so while the coordinator loads. A real rebalance ends in another error.
+        // Kafka also returns this for SyncGroup while the coordinator is loading. A real rebalance ends in a
+        // different error.
         if error_name(&answer) == Some("REBALANCE_IN_PROGRESS") {
             return not_yet(
                 format!("the coordinator {node}, which rebalances {group}"),
@@ -115,7 +116,7 @@ impl Player {
             let found = format!("the coordinator {node}, which has {told} of {group} for {topic}");
             return violation("clients/group/1", found, format!("offset {offset}"));
         }
-        // A client with an outdated coordinator must be sent on, not stopped.
+        // A client with a stale coordinator must be redirected, not given a fatal error.
         for other in self.ground.in_touch().into_iter().filter(|other| *other != node) {
             drop(tried(other, "OffsetFetch", self.groups()?.committed(other, group, topic))?);
         }

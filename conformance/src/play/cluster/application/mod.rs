@@ -1,6 +1,8 @@
-//! Steps of applications. The suite acts as a client library does: it finds leaders and coordinators, and retries what Kafka marks as retriable.
+//! Application steps. The suite behaves like a client library: it finds leaders and coordinators, and retries
+//! the errors that Kafka marks as retriable.
 //!
-//! Any other error reaches the application, and breaks `clients/errors/1`. A wrong answer fails the step at once: a client would have used it.
+//! Any other error reaches the application and violates `clients/errors/1`. A wrong response fails the step
+//! immediately, because a client would have acted on it.
 
 mod groups;
 mod offsets;
@@ -18,7 +20,7 @@ use crate::scenario::{Action, Member, Usage};
 use crate::target::Fault;
 use crate::target::cluster::application::{Applications, Membership};
 
-/// The errors after which Kafka's clients try again.
+/// The errors that Kafka's clients retry.
 const RETRIABLE: [&str; 22] = [
     "BROKER_NOT_AVAILABLE",
     "COORDINATOR_LOAD_IN_PROGRESS",
@@ -44,10 +46,10 @@ const RETRIABLE: [&str; 22] = [
     "UNSTABLE_OFFSET_COMMIT",
 ];
 
-/// An answer, or why there is none yet.
+/// A response, or the reason there is none yet.
 type Tried<T> = Result<Result<T, NotYet>, End>;
 
-/// Takes the answer out of a [`Tried`], or returns that there is none yet.
+/// Unwraps a [`Tried`], returning early if there is no response yet.
 macro_rules! answered {
     ($tried:expr) => {
         match $tried? {
@@ -58,7 +60,7 @@ macro_rules! answered {
 }
 use answered;
 
-/// What the applications of a scenario remember.
+/// Client-side state of a scenario's applications.
 #[derive(Default)]
 pub(super) struct Memory {
     /// By topic.
@@ -70,7 +72,7 @@ pub(super) struct Memory {
     has_coordinator: bool,
 }
 
-/// Kafka's name of the error that a fault begins with.
+/// Extracts the Kafka error name at the start of a fault's message.
 fn error_name<T>(answer: &Result<T, Fault>) -> Option<&str> {
     let Err(Fault::Refused(why) | Fault::InDoubt(why)) = answer else { return None };
     let name = why.split(':').next()?;
@@ -80,7 +82,7 @@ fn error_name<T>(answer: &Result<T, Fault>) -> Option<&str> {
     (is_name && !name.is_empty()).then_some(name)
 }
 
-/// What a client makes of a node's answer to a request.
+/// Interprets a node's response the way a client would.
 fn tried<T>(node: Member, request: &str, answer: Result<T, Fault>) -> Tried<T> {
     if let Some(name) = error_name(&answer).filter(|name| !RETRIABLE.contains(name)) {
         let found = format!("{node}, which answers {request} with {name}");
@@ -131,7 +133,7 @@ impl Player {
         }
     }
 
-    /// Skips the scenario now if the target has no such clients.
+    /// Skips the scenario up front if the target does not support these clients.
     pub(super) fn can_apply(&mut self, usage: &Usage) -> Result<(), Fault> {
         if usage.group().is_some() { self.groups().map(drop) } else { self.applications().map(drop) }
     }
@@ -142,7 +144,7 @@ impl Player {
         self.clients()?.applications().ok_or_else(missing)
     }
 
-    /// The node that all nodes in touch name as `role`. It must be in touch itself.
+    /// Returns the node named as `role` by all nodes that reach a majority. It must reach a majority itself.
     fn agreed(
         &mut self,
         (request, role): (&str, &str),
@@ -167,7 +169,8 @@ impl Player {
         self.agreed(("Metadata", &role), |player, node| player.applications()?.leader(node, topic))
     }
 
-    /// Whether every node names a leader that answers. The other nodes must not frighten off a client that asks them by mistake.
+    /// Checks that every node names a leader that responds. The other nodes must not return a fatal error to
+    /// a client that asks them by mistake.
     fn is_served(&mut self, topic: &str) -> Tried<()> {
         let mut leaders = Vec::new();
         for node in self.ground.in_touch() {

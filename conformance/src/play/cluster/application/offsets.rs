@@ -1,4 +1,4 @@
-//! What consumers are told of offsets: the end of the log, lookups by time, and leader epochs.
+//! Checks the offsets reported to consumers: the log end, timestamp lookups and leader epochs.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -12,21 +12,22 @@ use crate::target::Fault;
 use crate::target::cluster::application::Position;
 use crate::target::probe::{Answer, Question};
 
-/// Between two questions for the end. A new leader's high watermark lags only until its followers have fetched.
+/// Interval between end offset requests. A new leader's high watermark lags only until its followers have
+/// fetched.
 const PACE: Duration = Duration::from_millis(3);
 
-/// What was said of a topic before.
+/// Earlier responses for a topic.
 #[derive(Default)]
 pub(super) struct Told {
     end: i64,
     /// By offset.
     records: BTreeMap<i64, Position>,
-    /// By time, the leader epoch that its lookup gave.
+    /// The leader epoch returned by each timestamp's lookup.
     epochs: BTreeMap<i64, i32>,
 }
 
 impl Told {
-    /// Judges an end offset. `acknowledged` is the end of all that producers were promised.
+    /// Checks an end offset. `acknowledged` is the end of all records acknowledged to producers.
     pub(super) fn end(&mut self, node: Member, end: i64, acknowledged: i64) -> Result<(), End> {
         let least = self.end.max(acknowledged);
         if end < least {
@@ -38,7 +39,7 @@ impl Told {
         Ok(())
     }
 
-    /// Judges the timestamps and epochs of the records that a consumer is given.
+    /// Checks the timestamps and epochs of the records returned to a consumer.
     pub(super) fn records(&mut self, records: &[Position]) -> Result<(), End> {
         let mut floor = -1;
         for record @ Position { offset, time, epoch } in records {
@@ -61,7 +62,7 @@ impl Told {
         Ok(())
     }
 
-    /// Judges the lookup of a record's time.
+    /// Checks the result of looking up a record's timestamp.
     pub(super) fn lookup(
         &mut self,
         node: Member,
@@ -102,8 +103,8 @@ impl Player {
         self.wait(|player| player.lookups_hold(topic))
     }
 
-    /// The end offset, from the first node that gives it as the leader. A node may lead before its Metadata says so: one that has `refused` as a follower,
-    /// and answers now, leads.
+    /// Returns the end offset from the first node that reports it as the leader. A node may lead before its
+    /// Metadata says so, so one that earlier `refused` as a follower and now responds counts as the leader.
     fn first_end(&mut self, topic: &str, refused: &mut BTreeSet<Member>) -> Tried<(Member, i64)> {
         let mut last = not_yet(format!("no node that leads {topic}"), "a leader that gives the end offset");
         for node in self.ground.in_touch() {
@@ -142,11 +143,12 @@ impl Player {
         Ok(Ok(()))
     }
 
-    /// A consumer that has read offset `last` asks where its epoch ends. An earlier end makes it think that the log was truncated (KIP-320).
+    /// Checks the epoch's end offset for a consumer that has read offset `last`. An earlier end makes the
+    /// consumer think that the log was truncated (KIP-320).
     fn epoch_holds(&mut self, node: Member, topic: &str, epoch: i32, last: i64) -> Tried<()> {
         let question = Question::EndOffset { topic: topic.to_owned(), epoch: epoch.into(), current: None };
         let answer = match self.ground.system.probes().map(|probes| probes.ask(node, &question)) {
-            // Consumers do without, too.
+            // Consumers also manage without this request.
             None | Some(Err(Fault::Unsupported(_))) => return Ok(Ok(())),
             Some(Ok(Answer::Refused { error })) => Err(Fault::Refused(error)),
             Some(answer) => answer,

@@ -12,10 +12,10 @@ use crate::target::Fault;
 use crate::target::cluster::Acks;
 use crate::target::cluster::application::Sequence;
 
-/// How long a request may take that need not succeed.
+/// Timeout for a request that is allowed to fail.
 const ONE_TRY: Duration = Duration::from_secs(2);
 
-/// How a broker says that it has forgotten the producer, or its batches.
+/// Errors meaning that the broker has forgotten the producer or its batches.
 const FORGOTTEN: [&str; 2] = ["OUT_OF_ORDER_SEQUENCE_NUMBER", "UNKNOWN_PRODUCER_ID"];
 
 pub(super) struct Producer {
@@ -29,7 +29,7 @@ struct Batch {
     is_acknowledged: bool,
     /// The offset in its first acknowledgement.
     offset: Option<u64>,
-    /// The end of all that was acknowledged before it was first sent.
+    /// The end offset of all records acknowledged before this batch was first sent.
     after: u64,
 }
 
@@ -80,7 +80,7 @@ impl Player {
         producer.ok_or_else(|| wrong(format!("no producer of {topic}"), "a send before it"))
     }
 
-    /// A node in touch that names itself as the leader.
+    /// Finds a node that reaches a majority and reports itself as the leader.
     pub(super) fn route(&mut self, topic: &str) -> Tried<Member> {
         let mut last = not_yet("no node that runs".to_owned(), "a leader");
         for node in self.ground.in_touch() {
@@ -145,7 +145,8 @@ impl Player {
             }
             (None, Some(_)) => {
                 batch.offset = offset;
-                // If other producers have written meanwhile, its first attempt may lie before their records.
+                // If other producers have written in the meantime, its first attempt may precede their
+                // records.
                 if batch.after == end {
                     self.history.produced(&produced)?;
                 }

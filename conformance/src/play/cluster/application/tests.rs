@@ -1,4 +1,4 @@
-//! Which answers break a rule, and which steps make no sense.
+//! Tests which responses violate a rule, and which steps are invalid.
 
 use super::offsets::Told;
 use super::*;
