@@ -1,4 +1,4 @@
-//! What has to be seen.
+//! Checks expectations about a quorum.
 
 use super::steps::{is_same, of_clusters, told, wrong};
 use super::{End, Player};
@@ -6,7 +6,7 @@ use crate::scenario::{Content, Expectation, Member, Role, Value};
 use crate::target::NodeView;
 
 impl Player {
-    /// Looks whether it is as expected.
+    /// Checks one expectation.
     pub(super) fn expect(&mut self, expectation: &Expectation) -> Result<(), End> {
         match expectation {
             Expectation::Role { node, role, not } => {

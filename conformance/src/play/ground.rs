@@ -1,4 +1,5 @@
-//! The ground on which clusters and ensembles are played: machines and links that fail, and time that goes on by itself.
+//! The environment shared by clusters and ensembles: machines and links that can fail, and time that advances
+//! on its own.
 
 use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
@@ -9,10 +10,10 @@ use crate::scenario::{Member, Scenario, Step, Who};
 use crate::target::cluster::{Clock, Links, Pauses};
 use crate::target::{Capability, Fault, Lifecycle, System};
 
-/// So much time passes between one look and the next.
+/// The polling interval.
 pub(super) const LOOK: Duration = Duration::from_millis(100);
 
-/// What is not as expected, so far.
+/// An expectation that is not met yet.
 pub(super) struct NotYet {
     pub(super) found: String,
     pub(super) expected: String,
@@ -42,13 +43,14 @@ impl Ground {
         }
     }
 
-    /// Nodes that are up and do not stand still.
+    /// Nodes that are up and not paused.
     pub(super) fn running(&self) -> Vec<Member> {
         let runs = |node: &&Member| !self.down.contains(node) && !self.paused.contains(node);
         self.members.iter().filter(runs).copied().collect()
     }
 
-    /// Those of them that hear a majority and are heard by it; all, if there are none. What others say may be old.
+    /// Running nodes with two-way links to a majority, or all running nodes if there are none. The others may
+    /// report stale state.
     pub(super) fn in_touch(&self) -> Vec<Member> {
         let cut =
             |one: Member, other: Member| self.cut.contains(&(one, other)) || self.cut.contains(&(other, one));
@@ -92,7 +94,7 @@ impl Ground {
         Ok(())
     }
 
-    // ---- what is asked of the target ----
+    // ---- access to the target ----
 
     pub(super) fn clock(&mut self) -> Result<&mut dyn Clock, Fault> {
         self.system.clock().ok_or_else(|| Fault::Unsupported("a clock of its own".to_owned()))
@@ -111,20 +113,20 @@ impl Ground {
     }
 }
 
-/// Who plays on such ground.
+/// A player that runs on a [`Ground`].
 pub(super) trait Grounded: Sized {
-    /// The ground.
+    /// The player's environment.
     fn ground(&mut self) -> &mut Ground;
 
-    /// The node that is meant.
+    /// Resolves a node reference.
     fn resolve(&mut self, who: Who) -> Result<Member, End>;
 
-    /// Looks again and again until it is so. Time passes meanwhile.
+    /// Polls `look` until it succeeds, letting time pass in between.
     fn wait<T>(&mut self, look: impl FnMut(&mut Self) -> Result<Result<T, NotYet>, End>) -> Result<T, End> {
         self.wait_at(LOOK, look)
     }
 
-    /// The same, with so much time between looks.
+    /// Like `wait`, but polls at intervals of `pace`.
     fn wait_at<T>(
         &mut self,
         pace: Duration,
@@ -146,7 +148,7 @@ pub(super) trait Grounded: Sized {
         }
     }
 
-    /// Waits until it is so, and watches that it stays so for as long as it must.
+    /// Waits until `look` succeeds, then checks that it keeps succeeding for the required time.
     fn wait_and_watch(
         &mut self,
         for_seconds: Option<u32>,
@@ -165,7 +167,7 @@ pub(super) trait Grounded: Sized {
         Ok(())
     }
 
-    /// Does what a step says of machines and links. Whether it is such a step.
+    /// Performs a step on machines or links. Returns false for any other kind of step.
     fn perform_on_ground(&mut self, step: &Step) -> Result<bool, End> {
         match step {
             Step::Kill { node } => {
@@ -239,7 +241,7 @@ pub(super) trait Grounded: Sized {
         Ok(true)
     }
 
-    /// Whatever is cut, still or down is no more.
+    /// Heals all links, resumes paused nodes and starts stopped ones.
     fn mend(&mut self) -> Result<(), End> {
         self.perform_on_ground(&Step::Heal { node: None })?;
         for node in self.ground().paused.clone() {

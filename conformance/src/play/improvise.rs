@@ -1,8 +1,9 @@
-//! Play in which the next step follows from what there is, and in which only invariants judge.
+//! Plays runs in which each step is chosen from the current state and only invariants are checked.
 //!
-//! A scenario that was made for one system, by chance or from a counterexample of a model, may not be possible on another, or on one without the flaw: nothing
-//! of the kind is under way, or the node does not lead. Such a step is passed over, and noted down ([`Act::PassedOver`]); what is done is done by the same code as in any
-//! other play, and all is looked at after each act.
+//! A scenario made for one system, at random or from a model's counterexample, may be impossible on another
+//! system or on one without the flaw. For example, the message is not in flight or the node is not the
+//! leader. Such steps are skipped and recorded ([`Act::PassedOver`]). The other steps use the same code as
+//! any other run, and everything is checked after each act.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
@@ -11,43 +12,43 @@ use super::{Act, End, Failure, Played, Player, Scene, Verdict, caught, open, ver
 use crate::scenario::{Line, Member, Post, Role, Scenario, Step, VoterStep};
 use crate::target::{Builder, Fault, NodeView};
 
-/// What there is between two steps.
+/// The state between two steps.
 #[derive(Debug, Clone, Default)]
 pub struct Situation {
     /// All nodes.
     pub members: Vec<Member>,
-    /// Those that are down.
+    /// Nodes that are down.
     pub down: BTreeSet<Member>,
-    /// Those that stand still: of a cluster only.
+    /// Nodes that are paused (clusters only).
     pub paused: BTreeSet<Member>,
-    /// Links that are cut, as from and to.
+    /// Links that are cut, as (from, to).
     pub cut: BTreeSet<(Member, Member)>,
-    /// What is under way on links that work, each once, oldest first.
+    /// Messages in flight on working links, without duplicates, oldest first.
     pub under_way: Vec<Post>,
-    /// What each node of a quorum is like; nothing of one that is down.
+    /// The view of each quorum node, or `None` if it is down.
     pub views: BTreeMap<Member, Option<NodeView>>,
 }
 
 impl Situation {
-    /// Nodes that are up, and do not stand still.
+    /// Nodes that are up and not paused.
     pub fn up(&self) -> Vec<Member> {
         let runs = |node: &&Member| !self.down.contains(node) && !self.paused.contains(node);
         self.members.iter().filter(runs).copied().collect()
     }
 
-    /// Nodes that lead.
+    /// Nodes that are leaders.
     pub fn leaders(&self) -> Vec<Member> {
         let leads = |view: &Option<NodeView>| view.as_ref().is_some_and(|view| view.role == Role::Leader);
         self.views.iter().filter(|(_, view)| leads(view)).map(|(node, _)| *node).collect()
     }
 }
 
-/// What came of it.
+/// The result of an improvised run.
 #[derive(Debug, Clone)]
 pub struct Improvised {
     /// What happened, and how it ended.
     pub played: Played,
-    /// The steps that were taken, each as it went: a plain scenario, in which none has to be passed over.
+    /// The steps as they were actually taken. They form a plain scenario in which no step needs skipping.
     pub taken: Vec<Step>,
 }
 
@@ -62,7 +63,8 @@ impl Improvised {
     }
 }
 
-/// Plays steps as `next` gives them, until it gives none or an invariant is broken. Of the scenario only the head counts.
+/// Plays the steps from `next` until it returns `None` or an invariant is violated. Only the scenario's head
+/// is used.
 pub fn improvise(
     head: &Scenario,
     builder: &mut dyn Builder,
@@ -79,7 +81,7 @@ pub fn improvise(
     }
 }
 
-/// What stands for the step, in a failure of the checks after the last one.
+/// The label used in place of a step when a final check fails.
 pub(super) const AT_THE_END: &str = "the checks at the end";
 
 pub(super) fn at_the_end(end: End) -> Verdict {
@@ -89,7 +91,7 @@ pub(super) fn at_the_end(end: End) -> Verdict {
     }
 }
 
-/// Whether a step is made of many acts.
+/// Whether a step consists of multiple acts.
 fn is_of_many(step: &Step) -> bool {
     matches!(
         step,
@@ -101,20 +103,20 @@ fn is_of_many(step: &Step) -> bool {
     )
 }
 
-/// How a step went.
+/// The outcome of trying a step.
 pub(super) enum Went {
     /// It was taken, in this form.
     As(Step),
-    /// It was not.
+    /// It was skipped.
     Not(String),
 }
 
 impl Player {
-    /// Plays the steps of a scenario that only invariants judge.
+    /// Plays the steps of a scenario that is checked only by invariants.
     pub(super) fn play_what_can_be(self, steps: &[Line]) -> Played {
         let mut lines = steps.iter();
         let mut improvised = self.improvise(&mut |_| lines.next().map(|line| line.step.clone()));
-        // A failure names the line that it was read from.
+        // Point the failure at its source line.
         if let Verdict::Fail(Failure { line, .. }) = &mut improvised.played.verdict {
             let place = improvised.played.scenes.len().saturating_sub(1);
             *line = steps.get(place).map_or(0, |at| at.line);
@@ -148,13 +150,13 @@ impl Player {
             if let Ok(Went::Not(because)) = &went {
                 self.acts.push(Act::PassedOver(because.clone()));
             }
-            // Nothing of a system that panicked is used any more.
+            // Do not touch a system that panicked again.
             let views = if panicked { BTreeMap::new() } else { self.scene_views() };
             let acts = std::mem::take(&mut self.acts);
             scenes.push(Scene { step: step.to_string(), acts, views, ..Scene::default() });
             match went {
                 Ok(Went::As(as_it_went)) => taken.push(as_it_went),
-                // What is made of many acts leaves its traces, even if it did not come to what it says.
+                // A multi-act step has effects even if it did not reach its goal.
                 Ok(Went::Not(_)) if is_of_many(&step) => taken.push(step),
                 Ok(Went::Not(_)) => {}
                 Err(end) => {
@@ -167,7 +169,7 @@ impl Player {
         Improvised { played: Played { verdict, scenes, events }, taken }
     }
 
-    /// What there is. It is looked at only: nothing is lost or delivered by that.
+    /// Returns the current situation, without dropping or delivering any message.
     fn situation(&mut self) -> Result<Situation, Fault> {
         let mut under_way: Vec<Post> = Vec::new();
         if self.system.messages().is_some() {
@@ -188,7 +190,7 @@ impl Player {
         })
     }
 
-    /// The checks after the last step. If the target cannot support one, returns why.
+    /// Runs the final checks. If the target does not support one, returns the reason.
     pub(super) fn finish(&mut self) -> Result<Option<String>, End> {
         let unsupported = |checked| match checked {
             Ok(()) => Ok(None),
@@ -204,7 +206,7 @@ impl Player {
         let went = self.take(step);
         let went = went.and_then(|went| Ok(self.notice().map(|()| went)?));
         match self.look() {
-            // What is broken says more than the step at which it shows.
+            // A violated invariant is more informative than the step that exposed it.
             Err(end @ End::Broken(_)) => Err(end),
             Err(end) => went.and(Err(end)),
             Ok(()) => {
@@ -216,7 +218,7 @@ impl Player {
         }
     }
 
-    /// Takes a step, if it can be taken.
+    /// Takes a step, if possible.
     fn take(&mut self, step: &Step) -> Result<Went, End> {
         let must_be_up = match step {
             Step::Start { .. } | Step::Wipe { .. } | Step::Cut { .. } | Step::Isolate { .. } => Vec::new(),
@@ -231,7 +233,8 @@ impl Player {
             Err(end) => end,
         };
         match (end, step) {
-            // Its timer ran out once, and all was delivered: which is all that is done for one that leads by that.
+            // Its timer fired once and everything was delivered, which is exactly what a winning campaign
+            // does.
             (End::Wrong { .. }, Step::Campaign { node, loses: true }) => {
                 Ok(Went::As(Step::Campaign { node: *node, loses: false }))
             }

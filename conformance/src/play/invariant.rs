@@ -1,23 +1,25 @@
-//! What must hold after every step on every target, whatever the scenario says.
+//! Invariants that must hold after every step on every target, regardless of the scenario.
 //!
-//! | invariant | says | clause |
+//! | invariant | meaning | clause |
 //! |---|---|---|
-//! | election safety | an epoch has one leader | `kraft/safety/1` |
-//! | leader append-only | a leader does not cut its log while it leads | `kraft/safety/2` |
-//! | log matching | logs that have the same epoch at an offset are the same up to there | `kraft/safety/4` |
-//! | leader completeness | who leads a later epoch has all that was committed before | `kraft/safety/5` |
-//! | state machine safety | what was committed at an offset is never another | `kraft/safety/6` |
-//! | follower's high watermark | is not beyond the end of its own log | `kraft/commit/5` |
-//! | high watermark | that of a node that is up does not go back | `kraft/safety/7` |
-//! | committed on a majority | what any node knew to be committed is in the logs of a majority of the voters that committed it, from then on | `kraft/safety/8` |
-//! | high watermark of leaders | what a leader moves it to is no less than what leaders before it moved theirs to | `kraft/safety/9` |
-//! | epoch | a node's does not go back, restarts included | `kraft/epoch/7` |
+//! | election safety | an epoch has at most one leader | `kraft/safety/1` |
+//! | leader append-only | a leader never truncates its log while it leads | `kraft/safety/2` |
+//! | log matching | logs with the same epoch at an offset are identical up to that offset | `kraft/safety/4` |
+//! | leader completeness | the leader of a later epoch has every record committed earlier | `kraft/safety/5` |
+//! | state machine safety | the record committed at an offset never changes | `kraft/safety/6` |
+//! | follower's high watermark | it is never past the follower's own log end | `kraft/commit/5` |
+//! | high watermark | it never decreases while a node is up | `kraft/safety/7` |
+//! | committed on a majority | a record that any node knew to be committed stays in the logs of a majority of the voters that committed it | `kraft/safety/8` |
+//! | high watermark of leaders | a leader that advances it moves it at least as far as earlier leaders moved theirs | `kraft/safety/9` |
+//! | epoch | a node's epoch never decreases, even across restarts | `kraft/epoch/7` |
 //! | order of offsets | log start <= snapshot <= applied <= high watermark <= log end | `kraft/snapshot/2` |
-//! | leader without snapshots | who leads takes none of another: its log does not begin behind where it ended | `kraft/snapshot/3` |
+//! | leader without snapshots | a leader never installs another node's snapshot, so its log never starts past its previous end | `kraft/snapshot/3` |
 //!
-//! They are asked of what is seen between steps. What goes wrong and right again within one step is not seen. Nor is what is in the log of a node that is
-//! down: one whose process ended has what it had; of one whose machine failed, or whose disk was lost, nothing is known, and it counts for who may have anything.
-//! Snapshots and what is applied are seen of targets that tell ([`Quorum::progress`](crate::target::Quorum::progress)).
+//! They are checked on the state observed between steps, so a violation that is undone within one step is
+//! missed. The log of a node that is down is not visible either. After a process exit the node is assumed to
+//! keep its log. After a machine failure or disk loss its log is unknown, and it counts as possibly having
+//! any record. Snapshots and applied offsets are checked only on targets that report them
+//! ([`Quorum::progress`](crate::target::Quorum::progress)).
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -25,7 +27,7 @@ use crate::scenario::{Member, Role};
 use crate::target::design::Design;
 use crate::target::{Entry, NodeView, Progress};
 
-/// An invariant that does not hold.
+/// A violated invariant.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Broken {
     /// Its clause.
@@ -36,35 +38,35 @@ pub struct Broken {
     pub expected: String,
 }
 
-/// What was seen so far.
+/// The observations so far.
 #[derive(Debug, Clone, Default)]
 pub struct History {
     leaders: BTreeMap<u64, Member>,
-    /// What was committed, by offset, and in which epoch somebody first knew.
+    /// Committed entries by offset, each with the epoch in which a node first knew it was committed.
     committed: BTreeMap<u64, (Entry, u64)>,
     before: BTreeMap<Member, NodeView>,
-    /// The latest epoch that each was in.
+    /// Each node's latest epoch.
     epochs: BTreeMap<Member, u64>,
-    /// What is on the disk of each, as far as it is known.
+    /// Each node's disk contents, where known.
     disks: BTreeMap<Member, NodeView>,
-    /// Those that have lost a disk, and what was on it.
+    /// Nodes that have lost a disk and its contents.
     wiped: BTreeSet<Member>,
-    /// The latest epoch whose leader moved its high watermark, and to where.
+    /// The latest epoch whose leader advanced its high watermark, and the offset it reached.
     moved: (u64, u64),
     pub(super) design: Design,
-    /// The voters that each node acts on, where voters change.
+    /// Each node's current voter set, when voters can change.
     pub(super) voters: BTreeMap<Member, Vec<Member>>,
-    /// Those of the node that committed last.
+    /// The voter set of the node that committed last.
     committed_by: Option<Vec<Member>>,
 }
 
 type Views = BTreeMap<Member, Option<NodeView>>;
 
 impl History {
-    /// Takes a look.
+    /// Checks the invariants on a new set of views.
     ///
     /// # Errors
-    /// The first invariant that does not hold.
+    /// The first violated invariant.
     pub fn look(&mut self, views: &Views) -> Result<(), Broken> {
         let up = || views.iter().filter_map(|(node, view)| Some((*node, view.as_ref()?)));
         for (node, view) in up() {
@@ -115,10 +117,10 @@ impl History {
         self.on_majority(views.len())
     }
 
-    /// Takes a look at how far a node has got, which says so.
+    /// Checks the progress that a node reports.
     ///
     /// # Errors
-    /// If these offsets are not in order.
+    /// If its offsets are out of order.
     pub fn look_at_progress(node: Member, view: &NodeView, progress: &Progress) -> Result<(), Broken> {
         let Progress { snapshot, applied, committed } = *progress;
         let steps = [view.log_start, snapshot, applied, committed, view.log_end()];
@@ -136,25 +138,26 @@ impl History {
         )
     }
 
-    /// A process ended: what it knew of the high watermark it may have forgotten when it comes back.
+    /// Notes that a process stopped. It may have forgotten its high watermark when it restarts.
     pub fn stopped(&mut self, node: Member) {
         self.before.remove(&node);
     }
 
-    /// A machine failed: so much is on its disk, at most, as was in its log.
+    /// Notes that a machine failed. Its disk holds at most what was in its log.
     pub fn crashed(&mut self, node: Member) {
         self.stopped(node);
         self.disks.remove(&node);
     }
 
-    /// A disk was lost: whoever comes back on a blank one remembers nothing, and is another one to the quorum.
+    /// Notes that a disk was lost. The node comes back with no memory, and the quorum treats it as a
+    /// different node.
     pub fn wiped(&mut self, node: Member) {
         self.crashed(node);
         self.epochs.remove(&node);
         self.wiped.insert(node);
     }
 
-    /// What was committed last is on a majority: with it all before, since logs match.
+    /// Checks that the last committed record is on a majority. By log matching, all earlier ones are too.
     fn on_majority(&self, voters: usize) -> Result<(), Broken> {
         let Some((offset, (entry, _))) = self.committed.last_key_value() else { return Ok(()) };
         let lacks = |view: &&NodeView| {
@@ -213,7 +216,7 @@ impl History {
     }
 }
 
-/// A node that has been up since does not take anything back.
+/// Checks that a node that has stayed up has not rolled anything back.
 fn not_back(node: Member, before: &NodeView, view: &NodeView) -> Result<(), Broken> {
     if view.committed < before.committed {
         return broken(
@@ -249,7 +252,7 @@ fn not_back(node: Member, before: &NodeView, view: &NodeView) -> Result<(), Brok
     Ok(())
 }
 
-/// A leader that moves its high watermark moves it on from where those before it had moved theirs.
+/// Checks that a leader advances its high watermark at least as far as earlier leaders did.
 fn moves_on(moved: &mut (u64, u64), node: Member, before: &NodeView, view: &NodeView) -> Result<(), Broken> {
     let (epoch, reached) = *moved;
     let leads = view.role == Role::Leader && before.epoch == view.epoch && before.role == Role::Leader;
@@ -275,7 +278,7 @@ fn matching(views: &[(Member, &NodeView)]) -> Result<(), Broken> {
             let at = |view: &NodeView, offset: u64| {
                 usize::try_from(offset - view.log_start).ok().and_then(|place| view.log.get(place).cloned())
             };
-            // From the last offset at which the epochs agree on, downwards, all has to agree.
+            // The logs must agree at and below the last offset where their epochs agree.
             let mut agreed = None;
             for offset in (start..end).rev() {
                 let (a, b) = (at(first, offset), at(second, offset));
@@ -315,13 +318,13 @@ pub(super) fn broken(invariant: &'static str, found: String, expected: &str) -> 
 mod tests {
     use super::*;
 
-    /// A node in an epoch whose log begins at 0 and has records of these epochs.
+    /// Builds a view whose log starts at 0 and has records with these epochs.
     fn view(role: Role, epoch: u64, log: &[u64], committed: u64) -> NodeView {
         let log = log.iter().map(|epoch| Entry { epoch: *epoch, value: None }).collect();
         NodeView { role, epoch, leader: None, voted: None, log_start: 0, log, committed }
     }
 
-    /// What of n1, n2 and n3 breaks an invariant after what went before.
+    /// Returns the invariant that these views of n1, n2 and n3 violate, given the history.
     fn look(history: &mut History, nodes: [Option<NodeView>; 3]) -> Option<&'static str> {
         let views = (1..).map(Member).zip(nodes).collect();
         history.look(&views).err().map(|broken| broken.invariant)

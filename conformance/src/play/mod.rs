@@ -1,16 +1,18 @@
-//! Plays a scenario on a target, and says what came of it.
+//! Plays a scenario on a target and returns a verdict.
 //!
-//! A target offers single acts; here steps are made of them. After each act everything is looked at, and the invariants ([`invariant`]) are
-//! asked, whatever the scenario itself expects.
+//! A target offers individual acts, and this module builds steps from them. After each act, the whole system
+//! is observed and the invariants ([`invariant`]) are checked, in addition to the scenario's own
+//! expectations.
 //!
 //! # Verdicts
-//! - **Pass**: every step went as it says, and every invariant held after each.
-//! - **Fail**: the first step that did not, with what was found and what was expected. An assertion of the target that fails is one, and so is what an
-//!   adapter does that its protocol does not allow.
-//! - **Skip**: the target lacks what the scenario needs. Never a pass.
-//! - **Inconclusive**: the target itself failed, so that nothing can be said.
+//! - **Pass**: every step went as written, and every invariant held after each.
+//! - **Fail**: the first step that did not, with what was found and what was expected. A failed assertion in
+//!   the target counts, and so does an adapter violating its protocol.
+//! - **Skip**: the target lacks something that the scenario needs. This never counts as a pass.
+//! - **Inconclusive**: the target itself failed, so there is no result.
 //!
-//! Quorums are played here, libraries with their own timers in `live`, clusters of brokers in [`cluster`], ensembles of a coordination service in [`ensemble`].
+//! This module plays quorums. `live` plays libraries with their own timers, [`cluster`] broker clusters, and
+//! [`ensemble`] coordination service ensembles.
 
 mod adapt;
 mod audit;
@@ -57,22 +59,22 @@ pub use needs::needs;
 pub(crate) use recovery::RECOVERY;
 pub(crate) use session::Session;
 
-/// What came of a scenario.
+/// The result of a scenario.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(tag = "verdict", rename_all = "kebab-case")]
 pub enum Verdict {
-    /// All went as the scenario says.
+    /// Everything went as the scenario specifies.
     Pass,
-    /// Something did not.
+    /// A step or an invariant failed.
     Fail(Failure),
-    /// The target lacks something.
+    /// The target lacks something that the scenario needs.
     Skip {
-        /// What.
+        /// What it lacks.
         because: String,
     },
-    /// The target failed.
+    /// The target itself failed.
     Inconclusive {
-        /// How.
+        /// How it failed.
         because: String,
     },
 }
@@ -80,7 +82,7 @@ pub enum Verdict {
 /// Where a scenario first went wrong.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct Failure {
-    /// The line of the scenario; 0 if it has none.
+    /// The line in the scenario, or 0 if there is none.
     pub line: usize,
     /// The step.
     pub step: String,
@@ -88,7 +90,7 @@ pub struct Failure {
     pub found: String,
     /// What was expected.
     pub expected: String,
-    /// The clause of an invariant, if it is one that was broken.
+    /// The clause of the violated invariant, if any.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub invariant: Option<String>,
 }
@@ -104,12 +106,12 @@ impl fmt::Display for Failure {
 /// A scenario as it was played.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Played {
-    /// What came of it.
+    /// The verdict.
     #[serde(flatten)]
     pub verdict: Verdict,
     /// What happened, step by step.
     pub scenes: Vec<Scene>,
-    /// What the nodes of a quorum were seen to do, for [`admission`](crate::admission).
+    /// The observed events of a quorum's nodes, for [`admission`](crate::admission).
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub events: Vec<Event>,
 }
@@ -119,15 +121,15 @@ pub struct Played {
 pub struct Scene {
     /// The step.
     pub step: String,
-    /// What was done for it.
+    /// The acts performed for it.
     pub acts: Vec<Act>,
-    /// What each node of a quorum was like afterwards; nothing of one that is down.
+    /// Each quorum node's state afterwards, or `None` if it is down.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub views: BTreeMap<Member, Option<NodeView>>,
-    /// What a cluster was like afterwards.
+    /// The cluster's state afterwards.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub cluster: Option<cluster::View>,
-    /// What an ensemble was like afterwards.
+    /// The ensemble's state afterwards.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub ensemble: Option<ensemble::View>,
 }
@@ -136,7 +138,7 @@ pub struct Scene {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Act {
-    /// A message was first seen under way.
+    /// A message was first seen in flight.
     Sent(Envelope),
     /// A message arrived.
     Delivered(Envelope),
@@ -144,34 +146,34 @@ pub enum Act {
     Lost(Envelope),
     /// A message arrived, and a copy of it was held back.
     Copied(Envelope),
-    /// An election timer ran out.
+    /// An election timer fired.
     Expired(Member),
-    /// A node was given time.
+    /// Time advanced at a node.
     Beat(Member),
     /// A producer sent a record.
     Produced(cluster::Produced),
-    /// A consumer read.
+    /// A consumer read records.
     Consumed(cluster::Consumed),
-    /// A client of an ensemble changed nodes.
+    /// An ensemble client changed znodes.
     Changed(ensemble::Changed),
     /// A probe was answered.
     Asked(Asked),
-    /// The step could not be taken, or went otherwise, where only invariants judge: how.
+    /// In a run checked only by invariants, the step was impossible or went differently, for this reason.
     PassedOver(String),
 }
 
-/// A probe, with the numbers that it had.
+/// A probe, with its terms resolved to numbers.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Asked {
-    /// Whom.
+    /// The node that was probed.
     pub node: Member,
-    /// What.
+    /// The request.
     pub question: Question,
-    /// What was answered.
+    /// The response.
     pub answer: Answer,
 }
 
-/// Why a step ended the play.
+/// The reason a step ended the run.
 enum End {
     Fault(Fault),
     Wrong { found: String, expected: String },
@@ -195,7 +197,8 @@ pub fn play(scenario: &Scenario, builder: &mut dyn Builder, seed: u64) -> Played
     play_as(scenario, builder, seed, false)
 }
 
-/// Plays a built-in case. It was written for textbook Raft, so it is adapted to the target's design, which a user's own scenario is not.
+/// Plays a built-in case. These are written for textbook Raft, so they are adapted to the target's design. A
+/// user's own scenarios are not.
 pub(crate) fn play_case(scenario: &Scenario, builder: &mut dyn Builder, seed: u64) -> Played {
     play_as(scenario, builder, seed, true)
 }
@@ -230,10 +233,10 @@ fn play_as(scenario: &Scenario, builder: &mut dyn Builder, seed: u64, is_built_i
     played
 }
 
-/// What stands for the step, in a failure before the first one.
+/// The label used in place of a step for a failure before the first one.
 pub(crate) const BEGINNING: &str = "the beginning";
 
-/// A fresh system for a scenario, if the target has all that it needs.
+/// Builds a fresh system for a scenario, if the target has everything it needs.
 fn open(scenario: &Scenario, builder: &mut dyn Builder, seed: u64) -> Result<Box<dyn System>, Verdict> {
     let capabilities = builder.capabilities();
     let mut missing: Vec<String> =
@@ -277,7 +280,7 @@ fn uses_pre_vote(scenario: &Scenario, capabilities: &BTreeSet<Capability>) -> bo
     scenario.pre_vote.unwrap_or(!capabilities.contains(&Capability::NoPreVote))
 }
 
-/// What a step came to that did not go as it says.
+/// Returns the verdict for a step that did not go as written.
 fn verdict(line: &Line, end: End) -> Verdict {
     let wrong = |found, expected, invariant| {
         let step = line.step.to_string();
@@ -303,7 +306,8 @@ fn verdict(line: &Line, end: End) -> Verdict {
     }
 }
 
-/// The system found by itself that something does not hold. It may say `RULE: found X; expected Y`, or end with `(CLAUSE)`.
+/// Parses a violation reported by the system itself. It may have the form `RULE: found X; expected Y`, or end
+/// with `(CLAUSE)`.
 fn violated(text: String) -> Failure {
     const WATCHED: &str = "the system's own assertions to hold";
     let in_full = || {
@@ -323,53 +327,54 @@ fn violated(text: String) -> Failure {
     Failure { line: 0, step: String::new(), found, expected, invariant: rule.map(str::to_owned) }
 }
 
-/// The state of each node; nothing of one that is down.
+/// The state of each node, or `None` if it is down.
 type Views = BTreeMap<Member, Option<NodeView>>;
 
-/// What the target has said since it last acted. Asking an adapter costs a round trip.
+/// The target's responses since its last act, cached because querying an adapter costs a round trip.
 #[derive(Default)]
 struct Cache {
     views: Option<Rc<Views>>,
     pending: Option<Rc<[Envelope]>>,
     judged: bool,
-    /// The sender and the receiver of a message, if handling it was the only act since the last look. No other node has changed then.
+    /// A message's sender and receiver, if handling it was the only act since the last look. No other node
+    /// can have changed.
     touched: Option<[Member; 2]>,
 }
 
-/// Plays on one system.
+/// Plays steps on one system.
 struct Player {
     system: Box<dyn System>,
     members: Vec<Member>,
     down: BTreeSet<Member>,
-    /// Links on which nothing arrives, as from and to.
+    /// Links that are cut, as (from, to).
     cut: BTreeSet<(Member, Member)>,
-    /// The next of these is held back.
+    /// The next message matching each of these is held.
     holding: Vec<Post>,
-    /// The next of these that arrives leaves a copy.
+    /// The next delivered message matching each of these leaves a copy.
     copying: Vec<Post>,
-    /// What is held back, by the numbers of messages.
+    /// Ids of the held messages.
     held: BTreeSet<u64>,
-    /// What of it has arrived once already.
+    /// Ids of the held messages that have already been delivered once.
     copies: BTreeSet<u64>,
     history: History,
     recorder: Recorder,
     acts: Vec<Act>,
-    /// Messages that were seen under way, by id.
+    /// Ids of the messages seen in flight.
     seen: BTreeSet<u64>,
     judge: StepJudge,
-    /// The last act, until it is judged.
+    /// The last act, until it has been checked.
     input: Input,
     cache: Cache,
     /// The views that the invariants were last checked on.
     checked: Rc<Views>,
-    /// Whether messages sent and events are recorded, for a story and a trace.
+    /// Whether sent messages and events are recorded, for a story and a trace.
     records: bool,
-    /// Whether the play ends with a recovery.
+    /// Whether the run ends with a recovery.
     recovers: bool,
     design: Design,
-    /// Whether this is a built-in case on a design other than the textbook's.
+    /// Whether this is a built-in case on a non-textbook design.
     adapts_case: bool,
-    /// Whether `expire` goes through the pre-vote round, which the case does not know of.
+    /// Whether `expire` also plays the pre-vote round, which the case is unaware of.
     skips_pre_vote: bool,
     /// Whether extra elections were needed, so that the case's epoch numbers are off.
     has_drifted: bool,
@@ -420,7 +425,7 @@ impl Player {
             let performed = caught(|| perform(&mut self, &line.step));
             let panicked = performed.is_err();
             let end = performed.and_then(|result| result).err().map(|end| verdict(line, end));
-            // Nothing of a system that panicked is used any more.
+            // Do not touch a system that panicked again.
             let views = if panicked { BTreeMap::new() } else { self.scene_views() };
             let (step, acts) = (line.step.to_string(), std::mem::take(&mut self.acts));
             scenes.push(Scene { step, acts, views, ..Scene::default() });
@@ -440,14 +445,14 @@ impl Player {
     fn perform_and_look(&mut self, step: &Step) -> Result<(), End> {
         let result = self.perform(step).and_then(|()| Ok(self.notice()?));
         match self.look() {
-            // What is broken says more than the step at which it shows.
+            // A violated invariant is more informative than the step that exposed it.
             Err(end @ End::Broken(_)) => Err(end),
             Err(end) => result.and(Err(end)),
             Ok(()) => result,
         }
     }
 
-    /// Looks at everything, and whether all invariants hold.
+    /// Observes the whole system and checks all invariants.
     fn look(&mut self) -> Result<(), End> {
         if self.cache.judged {
             return Ok(());
@@ -482,7 +487,7 @@ impl Player {
                 History::look_at_progress(*node, view, &progress)?;
             }
         }
-        // A target whose messages are not in the player's hands may move by itself.
+        // A target whose messages the player does not control may change on its own.
         if self.system.messages().is_none() {
             self.cache = Cache::default();
             return Ok(());
@@ -492,7 +497,7 @@ impl Player {
         Ok(self.judge.look(std::mem::take(&mut self.input), &views, &pending)?)
     }
 
-    /// The system, for an act that may change it.
+    /// Returns the system for an act that may change it.
     fn acting(&mut self) -> &mut dyn System {
         self.cache = Cache::default();
         self.system.as_mut()
@@ -528,13 +533,13 @@ impl Player {
     }
 }
 
-/// Does something with a system under test. An assertion that fails there is what was found.
+/// Calls into the system under test, reporting a panic as a failure.
 fn caught<T>(act: impl FnOnce() -> T) -> Result<T, End> {
     catch_unwind(AssertUnwindSafe(act))
         .map_err(|panic| steps::wrong(format!("a panic: {}", panic_message(panic.as_ref())), "none"))
 }
 
-/// What a panic says.
+/// Extracts a panic's message.
 pub(crate) fn panic_message(panic: &(dyn Any + Send)) -> String {
     let text = panic.downcast_ref::<&str>().map(|text| (*text).to_owned());
     let text = text.or_else(|| panic.downcast_ref::<String>().cloned());

@@ -1,11 +1,11 @@
-//! What a scenario needs of a target.
+//! The capabilities that a scenario requires of a target.
 
 use std::collections::BTreeSet;
 
 use crate::scenario::{About, Deed, Expectation, Kind, OfTopic, Post, Prospect, Scenario, Sight, Step, Who};
 use crate::target::Capability;
 
-/// What a scenario needs of a target: what it says itself, and what its steps need.
+/// Returns the capabilities that a scenario declares, plus those that its steps require.
 pub fn needs(scenario: &Scenario) -> BTreeSet<Capability> {
     let mut needs: BTreeSet<Capability> = scenario.needs.iter().copied().collect();
     match scenario.pre_vote {
@@ -78,9 +78,9 @@ pub fn needs(scenario: &Scenario) -> BTreeSet<Capability> {
     needs
 }
 
-/// Of an ensemble. What only candidates do and see can be played without servers.
+/// Adds an ensemble's requirements. Steps that involve only candidates can be played without servers.
 fn of_ensemble(scenario: &Scenario, mut needs: BTreeSet<Capability>) -> BTreeSet<Capability> {
-    // Of clients that are no candidates the servers must know.
+    // Clients that are not candidates need the servers.
     let elects = scenario.steps.iter().any(|line| matches!(line.step, Step::Client(Deed::Offer { .. })));
     let of_clients = if elects { Capability::Candidates } else { Capability::Ensemble };
     for line in &scenario.steps {
@@ -114,12 +114,12 @@ fn of_ensemble(scenario: &Scenario, mut needs: BTreeSet<Capability>) -> BTreeSet
                 }
                 _ => Capability::Ensemble,
             },
-            // Whatever was cut had to be cut first.
+            // Healing needs nothing beyond what the earlier cut needed.
             Step::Heal { .. } => continue,
             _ => Capability::Ensemble,
         };
         if !matches!(need, Capability::Candidates | Capability::Lines) {
-            // All that befalls servers.
+            // Everything else involves the servers.
             needs.insert(Capability::Ensemble);
         }
         needs.insert(need);

@@ -1,6 +1,7 @@
-//! Messages among brokers, or among the servers of an ensemble, that are held back.
+//! Holding messages between brokers, or between the servers of an ensemble.
 //!
-//! Time goes on there, and with it whatever is not held back. So a message that is to arrive late is waited for until it is there to be delivered.
+//! Time keeps running in these systems, and so does everything that is not held. A step that delivers a
+//! delayed message therefore first waits for it to be held.
 
 use std::time::Duration;
 
@@ -11,9 +12,9 @@ use crate::scenario::{Member, Post, Step};
 use crate::target::cluster::Letters;
 use crate::target::{Capability, Fault};
 
-/// Who plays where messages can be held back.
+/// A player on a system whose messages can be held.
 pub(super) trait Postal: Grounded {
-    /// Does what a step says of messages. Whether it is such a step.
+    /// Performs a step on messages. Returns false for any other kind of step.
     fn perform_on_post(&mut self, step: &Step) -> Result<bool, End> {
         match step {
             Step::Hold(post) => self.letters()?.hold(post)?,
@@ -28,7 +29,7 @@ pub(super) trait Postal: Grounded {
         Ok(true)
     }
 
-    /// Waits until such a message is held back.
+    /// Waits until a matching message is held.
     fn expect_held(&mut self, post: &Post) -> Result<(), End> {
         self.wait(|player| {
             let is_held = player.letters()?.held(post)? > 0;
@@ -36,7 +37,7 @@ pub(super) trait Postal: Grounded {
         })
     }
 
-    /// Nothing of the kind is held back, and it stays so for a while.
+    /// Checks that no matching message is held, now or for the given time.
     fn expect_not_held(&mut self, post: &Post, for_seconds: Option<u32>) -> Result<(), End> {
         let until = self.ground().now()? + Duration::from_secs(for_seconds.unwrap_or(0).into());
         loop {
@@ -53,7 +54,7 @@ pub(super) trait Postal: Grounded {
         }
     }
 
-    /// The oldest of them arrives.
+    /// Delivers the oldest matching message.
     fn deliver(&mut self, post: &Post) -> Result<(), End> {
         self.expect_held(post)?;
         self.listens(post.to)?;
@@ -63,7 +64,7 @@ pub(super) trait Postal: Grounded {
         }
     }
 
-    /// Nothing arrives at who is down, or stands still.
+    /// Fails if the node is down or paused, since it cannot receive messages then.
     fn listens(&mut self, node: Member) -> Result<(), End> {
         let ground = self.ground();
         match (ground.down.contains(&node), ground.paused.contains(&node)) {
@@ -96,7 +97,7 @@ mod tests {
     const HEAD: &str =
         "title: t\nwithin: 2s\ncluster: n1 n2 n3\ncontrollers: n3\ntopic: t on n1 n2 min-isr 2\n";
 
-    /// What came of these steps, in words; nothing if all went as they say.
+    /// Plays these steps and returns the failure message, if any.
     fn failure(steps: &str) -> Option<String> {
         let scenario = parse(&format!("{HEAD}{steps}")).expect("it makes sense");
         match play(&scenario, &mut Reference::default(), 1).verdict {
@@ -130,7 +131,7 @@ mod tests {
             failure(&format!("{waits}deliver fetch n2 -> n1\nexpect t high-watermark 1 at n1\n")),
             None
         );
-        // n2 asks again by itself.
+        // n2 retries on its own.
         assert_eq!(failure(&format!("{waits}drop fetch n2 -> n1\nexpect t high-watermark 1 at n1\n")), None);
         let early = failure(&format!("{held}expect t high-watermark 1 at n1 for 1s\n"));
         assert_eq!(early, None, "it asks again after a while, and that arrives");

@@ -1,4 +1,4 @@
-//! Probes of a quorum, and what is common to those of a cluster.
+//! Probes of a quorum, and code shared with cluster probes.
 
 use super::steps::wrong;
 use super::{Act, Asked, End, Player, unsupported};
@@ -6,11 +6,11 @@ use crate::scenario::{Ask, Base, Forged, Kind, Member, Post, Sort, Term};
 use crate::target::probe::{Answer, Probes, Question};
 use crate::target::{Capability, Fault, System};
 
-/// Why a number that a probe needs is not to be had.
+/// The reason a number that a probe needs is unavailable.
 pub(super) enum Missing {
-    /// There is none such, or not yet: what was looked for.
+    /// The described number does not exist, or not yet.
     Number(String),
-    /// The target said so.
+    /// The target returned a fault.
     Fault(Fault),
 }
 
@@ -24,7 +24,7 @@ pub(super) fn probes(system: &mut dyn System) -> Result<&mut dyn Probes, Fault> 
     system.probes().ok_or_else(|| unsupported(Capability::Probes))
 }
 
-/// The number that a term stands for at a node.
+/// Evaluates a term at a node.
 fn reckon(
     system: &mut dyn System,
     (node, topic): (Member, Option<&str>),
@@ -43,7 +43,7 @@ fn reckon(
     Ok(base.saturating_add(term.plus))
 }
 
-/// The question and the answer of a probe, with the numbers that hold at the node.
+/// Resolves a probe's request and expected response, using the node's current numbers.
 pub(super) fn resolve(
     system: &mut dyn System,
     members: &[Member],
@@ -54,12 +54,12 @@ pub(super) fn resolve(
     let at = (node, ask.question.topic());
     let mut number = |sort: Sort, of: Option<Member>, term: &Term| reckon(system, at, sort, of, term);
     let question = ask.question.resolve(other, &mut number)?;
-    // Before it is asked: what is expected is said of how things are then.
+    // Resolve this before sending, since the expectation refers to the state at that time.
     let expected = ask.answer.resolve(&mut number)?;
     Ok((question, expected))
 }
 
-/// What was found and expected, in words.
+/// Describes what was found and what was expected.
 pub(super) fn told(asked: &Asked, expected: &Answer, ask: &Ask) -> (String, String) {
     let Asked { node, question, answer } = asked;
     let (expected, written) = (expected.to_string(), ask.answer.to_string());
@@ -68,11 +68,11 @@ pub(super) fn told(asked: &Asked, expected: &Answer, ask: &Ask) -> (String, Stri
 }
 
 impl Player {
-    /// A fetch is answered by records that nobody has.
+    /// Answers a fetch with forged records.
     pub(super) fn forge(&mut self, leader: Member, follower: Member, records: &[Forged]) -> Result<(), End> {
         let fetch = self.find(Post { kind: Kind::Position, from: follower, to: leader })?;
         let current = i64::try_from(self.up(follower)?.epoch).unwrap_or(i64::MAX);
-        // A sound follower drops records of a later epoch, so they tell it nothing.
+        // A correct follower drops records from a later epoch, so it learns nothing from them.
         self.judge.blind |= !self.judge.is_to_leader(fetch.id)
             || !records.iter().all(|record| record.epoch.base == Base::Current && record.epoch.plus > 0);
         let mut forged = Vec::new();
@@ -85,12 +85,12 @@ impl Player {
         let forgeries =
             self.acting().forgeries().ok_or_else(|| unsupported(Capability::Forgeries)).map_err(End::from)?;
         forgeries.forge(fetch.id, &forged)?;
-        // Whom it went to never sees it.
+        // The original receiver never sees the fetch.
         self.acts.push(Act::Lost(fetch));
         self.look()
     }
 
-    /// A quorum answers at once: nothing moves by itself.
+    /// A quorum responds immediately, since nothing happens on its own.
     pub(super) fn ask(&mut self, ask: &Ask) -> Result<(), End> {
         let node = ask.node.member().ok_or_else(super::steps::of_clusters)?;
         if self.down.contains(&node) {

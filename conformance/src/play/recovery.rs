@@ -1,4 +1,4 @@
-//! Once the faults end, a quorum has to commit a new record: first on a bare majority, then on every node.
+//! Once the faults end, a quorum must commit a new record, first on a bare majority and then on every node.
 
 use std::cmp::Reverse;
 
@@ -12,21 +12,22 @@ use crate::target::{Capability, Fault, NodeView};
 
 /// A scenario with `judge: invariants` that names this clause ends with a recovery.
 pub(crate) const RECOVERY: &str = "kraft/liveness/2";
-/// How often each voter's timer runs out before the quorum counts as stuck.
+/// How many times each voter's timer fires before the quorum counts as stuck.
 const TIMEOUTS: usize = 5;
-/// Rounds without any change that an election may take.
+/// The number of rounds without any change that an election may take.
 const ELECTION_ROUNDS: usize = 4;
-/// Rounds of heartbeats and deliveries without any change, after which the timers run out.
+/// The number of heartbeat and delivery rounds without any change before the timers fire.
 const IDLE_ROUNDS: usize = 45;
-/// A quorum that is never silent beats this seldom, since a beat may time out the transfer of a snapshot.
+/// Rounds between beats for a quorum that never goes quiet. Beats are rare because one may time out a
+/// snapshot transfer.
 const BUSY_ROUNDS: usize = 20;
-/// Bounds the rounds of a quorum that changes for ever.
+/// Round limit for a quorum that never stops changing.
 const ROUNDS_MAX: usize = 400;
-/// A long log gets more rounds, since a leader may send one entry for each heartbeat.
+/// A long log gets more rounds, since a leader may send only one entry per heartbeat.
 const ROUNDS_PER_ENTRY: usize = 10;
-/// How many further records are given to a leader that passes its commit index on only with a record.
+/// The number of extra records given to a leader that propagates its commit index only with a record.
 const NUDGES: usize = 8;
-/// Bounds a round of a quorum that floods the network.
+/// Delivery limit per round, for a quorum that floods the network.
 const DELIVERIES_MAX: usize = 64;
 
 impl Player {
@@ -48,7 +49,8 @@ impl Player {
         self.commit_on(&all)
     }
 
-    /// The fewest nodes that have to be able to commit; nothing if lost disks may have taken the majority.
+    /// Returns the smallest set of nodes that must be able to commit, or `None` if disk losses may have
+    /// destroyed the majority.
     fn first_to_recover(&self) -> Option<Vec<Member>> {
         let intact: Vec<Member> =
             self.members.iter().copied().filter(|node| !self.judge.is_wiped(*node)).collect();
@@ -72,7 +74,7 @@ impl Player {
             if self.replicate_to(nodes)? {
                 return Ok(());
             }
-            // While all follow one leader, it has to repair their logs without an election.
+            // While all nodes follow one leader, it must repair their logs without an election.
             if let Some(leader) = self.leader_of(nodes)? {
                 let epoch = self.up(leader)?.epoch;
                 let mut states = nodes.iter().filter_map(|node| self.judge.state(*node));
@@ -89,7 +91,8 @@ impl Player {
                     continue;
                 }
             }
-            // The best log goes first. The others take turns, since a voter may shield its leader until its own timer has run out.
+            // The best log goes first. The others take turns, since a voter may stay loyal to its leader
+            // until its own timer fires.
             let rank =
                 |state: &Seen| (state.membership.as_ref().is_none_or(Membership::may_lead), state.tail());
             voters.sort_by_key(|node| Reverse(self.judge.state(*node).map(|state| rank(state))));
@@ -97,7 +100,7 @@ impl Player {
             if self.up(node)?.role != Role::Leader || self.judge.can(Capability::CheckQuorum) {
                 self.expire(node)?;
             } else if !(self.design.has(Quirk::Sticky) && self.expire_leader(node)?) {
-                // A deposed leader without a timer learns of the later epoch from the answers to its heartbeats.
+                // A deposed leader without a timer learns of the later epoch from its heartbeat responses.
                 self.beat(node)?;
             }
         }
@@ -111,7 +114,8 @@ impl Player {
         Err(Broken { invariant: RECOVERY, found: found.join("; "), expected }.into())
     }
 
-    /// One of `nodes` that is behind, and fetches again after more beats. A beat fires one timer, and those of old requests may come first.
+    /// Finds a lagging node in `nodes` that fetches again after more beats. Each beat fires one timer, and
+    /// timers for old requests may come first.
     fn late_follower(&mut self, leader: Member, nodes: &[Member]) -> Result<Option<Member>, End> {
         if !self.judge.can(Capability::Pull) {
             return Ok(None);
@@ -129,7 +133,8 @@ impl Player {
         Ok(None)
     }
 
-    /// Leaves out a node that is no voter and whose epoch has passed the leader's: it has to wait for the next election (`kraft/voters/10`).
+    /// Filters out non-voters whose epoch is ahead of the leader's. They must wait for the next election
+    /// (`kraft/voters/10`).
     fn able_to_follow(&self, nodes: &[Member]) -> Vec<Member> {
         let states = nodes.iter().filter_map(|node| self.judge.state(*node));
         let leader = states.filter(|state| state.role == Role::Leader).max_by_key(|state| state.epoch);
@@ -141,7 +146,7 @@ impl Player {
         nodes.iter().copied().filter(|node| is_stranded(*node) != Some(true)).collect()
     }
 
-    /// The one of `nodes` that leads the latest epoch that any of them is in.
+    /// Returns the node in `nodes` that leads the latest epoch any of them is in.
     fn leader_of(&mut self, nodes: &[Member]) -> Result<Option<Member>, End> {
         let views = self.views()?;
         let up = nodes.iter().filter_map(|node| Some((*node, views.get(node)?.as_ref()?)));
@@ -197,7 +202,7 @@ impl Player {
         Ok(false)
     }
 
-    /// Delivers as many messages as are under way now, oldest first.
+    /// Delivers as many messages as are currently in flight, oldest first.
     fn deliver_round(&mut self) -> Result<usize, End> {
         let count = self.under_way()?.len().min(DELIVERIES_MAX);
         for _ in 0..count {

@@ -1,4 +1,5 @@
-//! The end of a play with `judge: invariants`: all faults stop, and the service must make progress and have kept its promises.
+//! The final phase of a run with `judge: invariants`. All faults stop, and the service must make progress and
+//! have kept its guarantees.
 
 use super::schedule::{Schedule, remove_one};
 use super::{NotYet, Outcome, REQUEST};
@@ -8,12 +9,13 @@ use crate::play::post::Postal;
 use crate::play::{Act, End};
 use crate::scenario::{Change, Changes, Client, Deed, Fate, Step};
 
-/// Makes the last write.
+/// The client that makes the final write.
 const LAST: Client = Client(99);
-/// Simulated time is cheap, and a sound server may wait a minute before it notifies again (`zab/vote/10`).
+/// Simulated time is cheap, and a correct server may wait a minute before resending a notification
+/// (`zab/vote/10`).
 const SIMULATED_FACTOR: u32 = 3;
 
-/// Whether something holds by now.
+/// The result of one check of a condition.
 type Look = Result<Result<(), Broken>, End>;
 
 fn under<T>(invariant: &'static str, looked: Result<T, NotYet>) -> Result<T, Broken> {
@@ -34,14 +36,14 @@ impl Schedule {
                 Ok(under("zab/safety/1", player.agreed_tree()?).and_then(|tree| player.oracle.allows(&tree)))
             })?;
         }
-        // Each candidate in turn must come to lead: a lost watch shows only then.
+        // Each candidate must get to lead in turn, since that is the only way a lost watch shows up.
         while !self.player.candidates.is_empty() {
             self.eventually(Self::hands_over)?;
         }
         Ok(())
     }
 
-    /// Delivers whatever is held back, until something holds or the time is up.
+    /// Keeps delivering held messages until `look` succeeds or times out.
     fn eventually(&mut self, mut look: impl FnMut(&mut Self) -> Look) -> Result<(), End> {
         let within = self.player.ground.within * if self.player.is_simulated { SIMULATED_FACTOR } else { 1 };
         let (until, mut pause) = (self.player.ground.now()? + within, self.pace().1);
@@ -67,7 +69,7 @@ impl Schedule {
         }
     }
 
-    /// All servers serve, and a new write is acknowledged.
+    /// Checks that all servers are serving and that a new write is acknowledged.
     fn commits(&mut self, attempts: &mut u32) -> Look {
         const CLAUSE: &str = "zab/liveness/1";
         if let Err(broken) = under(CLAUSE, self.player.agreed_leader()?) {
@@ -95,7 +97,7 @@ impl Schedule {
         })
     }
 
-    /// One candidate leads, and is stopped.
+    /// Checks that one candidate leads, and stops it.
     fn hands_over(&mut self) -> Look {
         if let Err(broken) = under("zk-election/liveness/1", self.player.one_leads()?) {
             return Ok(Err(broken));

@@ -1,6 +1,7 @@
-//! Plays with `judge: invariants`, one step at a time, for `replay` and for the search alike.
+//! Plays `judge: invariants` scenarios one step at a time, for both `replay` and the search.
 //!
-//! Any list of steps passes on a sound system: what is impossible, or beyond the faults that Zab tolerates, is passed over.
+//! Any list of steps passes on a correct system, because steps that are impossible or exceed the faults that
+//! Zab tolerates are skipped.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -15,30 +16,30 @@ use crate::scenario::{
 use crate::target::ensemble::{Peer, Transition};
 use crate::target::{Builder, Fault, System};
 
-/// How long a step waits for an answer, and how much time passes after it.
+/// How long a step waits for a response, and how much time passes after it.
 const SIMULATED: (Duration, Duration) = (Duration::from_millis(60), Duration::from_millis(20));
 const REAL: (Duration, Duration) = (Duration::from_secs(3), Duration::from_millis(100));
-/// So many of these pauses pass while a message that is to be held does not come.
+/// Maximum number of pauses spent waiting for a message that is to be held.
 const PAUSES_MAX: usize = 30;
 
-/// A play in progress.
+/// A run in progress.
 pub(crate) struct Schedule {
     pub(super) player: Player,
     observers: Vec<Member>,
-    /// Whether scenes are kept, for a story.
+    /// Whether scenes are recorded for a story.
     records: bool,
     scenes: Vec<Scene>,
     restarted: BTreeSet<Member>,
     pub(super) isolated: BTreeSet<Client>,
     pub(super) letters: Vec<Letter>,
-    /// What `hold` has named and no step has released. Some of it may have been lost with its connection.
+    /// Messages named by `hold` and not yet released. Some may have been lost with their connection.
     pub(crate) posts: Vec<Post>,
-    /// As of the last step.
+    /// The view after the last step.
     pub(crate) view: View,
-    /// Of the last step.
+    /// The acts of the last step.
     pub(crate) acts: Vec<Act>,
     pub(crate) transitions: Vec<Transition>,
-    /// The steps that had an effect, if only that time passed.
+    /// The steps that had an effect, even if only that time passed.
     pub(crate) taken: Vec<Step>,
     pub(crate) verdict: Verdict,
 }
@@ -52,7 +53,7 @@ pub(super) fn play(system: Box<dyn System>, scenario: &Scenario) -> Played {
 }
 
 impl Schedule {
-    /// Starts a system that has what the scenario needs, and plays none of its steps.
+    /// Starts a system that meets the scenario's needs, without playing any steps.
     pub(crate) fn open(scenario: &Scenario, builder: &mut dyn Builder, seed: u64) -> Result<Self, Verdict> {
         Ok(Self::new(open(scenario, builder, seed)?, scenario, false))
     }
@@ -88,7 +89,7 @@ impl Schedule {
         if self.player.is_simulated { SIMULATED } else { REAL }
     }
 
-    /// Takes a step, unless the play has failed.
+    /// Takes a step, unless the run has already failed.
     pub(crate) fn take(&mut self, line: &Line) {
         self.judged(line, |schedule| {
             let step = &line.step;
@@ -110,12 +111,12 @@ impl Schedule {
         });
     }
 
-    /// Ends all faults, and demands progress.
+    /// Repairs all faults and requires progress.
     pub(crate) fn finish(&mut self) {
         self.phase("in the end all is healed, and the service recovers", Self::recover);
     }
 
-    /// Does something that no line of the scenario says.
+    /// Runs a phase that has no line in the scenario.
     fn phase(&mut self, name: &str, act: impl FnOnce(&mut Self) -> Result<(), End>) {
         if self.verdict != Verdict::Pass {
             return;
@@ -161,7 +162,7 @@ impl Schedule {
         Ok(self.player.ground.system.self_check()?)
     }
 
-    /// Why a step is not even tried.
+    /// Returns the reason to skip a step without trying it, if any.
     fn obstacle(&self, step: &Step) -> Option<&'static str> {
         let ground = &self.player.ground;
         let is_down = |who: &Who| who.member().is_some_and(|node| ground.down.contains(&node));
@@ -202,7 +203,7 @@ impl Schedule {
     fn perform(&mut self, step: &Step) -> Result<(), End> {
         let (patience, pause) = self.pace();
         match step {
-            // A server sends itself no ping, so this only lets time pass.
+            // A server never pings itself, so this only lets time pass.
             Step::Expect(Expectation::NotHeld {
                 post: Post { kind: Kind::Ping, from, to },
                 for_seconds: Some(seconds),
@@ -237,7 +238,7 @@ impl Schedule {
             Step::Heal { node: Some(Who::Client(client)) } => _ = self.isolated.remove(client),
             _ => {}
         }
-        // These take no time, so that several can happen at one moment.
+        // These take no time, so that several can happen at the same instant.
         let is_instant = matches!(
             step,
             Step::Hold(_)
@@ -261,7 +262,7 @@ impl Schedule {
         if pauses > 0 { self.look() } else { Ok(()) }
     }
 
-    /// The messages that are held back now. A target that fails to tell fails the play.
+    /// Returns the currently held messages. If the target cannot report them, the run fails.
     pub(crate) fn held(&mut self) -> Vec<Post> {
         self.try_held().unwrap_or_else(|fault| {
             self.phase("looking for held messages", |_| Err(fault.into()));
@@ -279,7 +280,7 @@ impl Schedule {
         Ok(held)
     }
 
-    /// A server that runs, if the target tells its epochs.
+    /// Returns a running server's state, if the target reports its epochs.
     pub(crate) fn peer(&self, node: Member) -> Option<Peer> {
         let (observes, restarted) = (self.observers.contains(&node), self.restarted.contains(&node));
         Some(Peer {

@@ -1,4 +1,4 @@
-//! Steps of an ensemble, made of a target's single acts.
+//! Implements ensemble steps in terms of a target's individual acts.
 
 use super::history::{Changed, Outcome};
 use super::{NotYet, Player, REQUEST};
@@ -10,7 +10,7 @@ use crate::scenario::{Base, Changes, Client, Deed, Fate, Letter, Rumour, Step, T
 use crate::target::Fault;
 use crate::target::ensemble::{Notice, ZabView};
 
-/// A forged notification, with the numbers that hold at its receiver.
+/// Builds a forged notification, with numbers relative to its receiver's.
 pub(super) fn notice(rumour: &Rumour, own: &ZabView) -> Notice {
     let &Rumour { from, to, state, leader, .. } = rumour;
     let number = |term: &Option<Term>, current: u64| match term {
@@ -30,7 +30,7 @@ pub(super) fn notice(rumour: &Rumour, own: &ZabView) -> Notice {
 }
 
 impl Player {
-    /// Does what a step says.
+    /// Performs a step.
     pub(super) fn perform(&mut self, step: &Step) -> Result<(), End> {
         if let Step::Expect(expectation) = step {
             return self.expect(expectation);
@@ -68,7 +68,7 @@ impl Player {
         }
     }
 
-    /// Tells a server what another never said, with the numbers that hold at the one who is told.
+    /// Sends a server a forged notification, with numbers relative to its own.
     fn spread(&mut self, rumour: &Rumour) -> Result<(), End> {
         let to = rumour.to;
         self.ground.is_up(to)?;
@@ -95,7 +95,7 @@ impl Player {
                     self.history.expires(*client, &candidates.beliefs()?);
                 }
                 let expired = self.sessions()?.expire(*client);
-                // Among faults the session may survive the attempt.
+                // Under faults, the session may survive the attempt.
                 self.oracle.is_calm &= expired.is_ok();
                 if self.oracle.is_calm {
                     self.oracle.leaves(*client, true);
@@ -123,7 +123,8 @@ impl Player {
         Ok(if self.lines()?.is_held(letter)? { Ok(()) } else { Err(not_yet()) })
     }
 
-    /// A client becomes a candidate. Its offer is waited for where a majority of servers could take it, and nothing of it is held back.
+    /// Makes a client a candidate. Waits for its offer if a majority of servers could accept it and none of
+    /// its messages are held.
     fn offer(&mut self, client: Client) -> Result<(), End> {
         self.candidates()?.offer(client)?;
         self.candidates.insert(client, 0);
@@ -148,7 +149,7 @@ impl Player {
         Ok(false)
     }
 
-    // ---- changes of the tree ----
+    // ---- writes ----
 
     fn change(&mut self, changes: &Changes) -> Result<(), End> {
         let Changes { client, changes, fate } = changes;
@@ -176,8 +177,8 @@ impl Player {
             _ => false,
         };
         if is_as_said {
-            // What follows is to see what the service has sent by then.
-            // In a simulated schedule the next step is to overlap it instead.
+            // Wait so that the next step sees what the service has sent by then. In a simulated schedule, the
+            // next step should overlap it instead.
             let overlaps = self.is_simulated && self.patience.is_some();
             return Ok(self.ground.clock()?.pass(LOOK / if overlaps { 100 } else { 10 })?);
         }

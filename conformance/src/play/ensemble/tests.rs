@@ -1,4 +1,4 @@
-//! What histories are accepted, and which are not.
+//! Tests which histories are accepted and which are rejected.
 
 use std::time::Duration;
 
@@ -49,7 +49,7 @@ fn epoch_with_two_leaders_and_server_that_goes_back_are_refused() {
     let mut history = History::default();
     assert_eq!(look(&mut history, 1, Role::Leader, 1 << 32 | 7), Ok(()));
     assert_eq!(look(&mut history, 1, Role::Leader, 1 << 32 | 8), Ok(()));
-    // What it has is its predecessor's, until it has delivered something itself.
+    // Its zxid is its predecessor's until it delivers a transaction itself.
     assert_eq!(look(&mut history, 2, Role::Leader, 1 << 32 | 8), Ok(()));
     assert_eq!(look(&mut history, 2, Role::Leader, 1 << 32 | 9), Err("zab/safety/4"));
     assert_eq!(look(&mut history, 3, Role::Leader, 1 << 32), Err("zab/safety/4"));
@@ -76,13 +76,13 @@ fn two_candidates_lead_at_once_only_after_the_first_was_expired() {
     );
     history.expires(Client(1), &[belief(1, 5, 0, None)]);
     assert_eq!(believed(&history, &overlap), Ok(()));
-    // Who was expired may lead on for a moment, behind a greater token; nobody else.
+    // Only an expired candidate may briefly keep leading after one with a higher token.
     let again = [belief(1, 5, 0, Some(3)), belief(2, 7, 4, None), belief(1, 5, 5, Some(6))];
     assert_eq!(believed(&history, &again), Ok(()));
     assert_eq!(believed(&History::default(), &again), Err("zk-election/safety/1"));
 }
 
-/// What came of these steps on the reference, in words; nothing if all went as they say.
+/// Plays these steps on the reference and returns the failure message, if any.
 fn failure(steps: &str) -> Option<String> {
     let scenario =
         parse(&format!("title: t\nwithin: 5s\nensemble: n1 n2 n3\n{steps}")).expect("it makes sense");
@@ -104,7 +104,7 @@ fn what_is_held_on_a_connection_holds_what_follows_it() {
         failure(&format!("{held}set c1 /a y\ndeliver proposal n3 -> n1\nexpect /a is y at n1\n")),
         None
     );
-    // The connection ends with it, and n1 comes again.
+    // Dropping it closes the connection, and n1 reconnects.
     assert_eq!(failure(&format!("{held}drop proposal n3 -> n1\nexpect /a is x at n1\n")), None);
 }
 
@@ -120,7 +120,7 @@ fn message_that_is_not_held_is_waited_for_and_missed() {
 
 #[test]
 fn flush_that_is_held_is_lost_with_the_machine_and_not_with_the_process() {
-    // The others are still, so that n3 alone has it, in memory.
+    // The others are paused, so only n3 has the write, in memory.
     let held = "connect c1 to n3\npause n1; pause n2\nhold flush n3 -> n3\ncreate c1 /a x fails\n";
     let end = "restart n1; restart n2; start n3\nexpect leader n3\n";
     assert_eq!(failure(&format!("{held}kill n3\n{end}expect /a is x\n")), None);
@@ -169,7 +169,8 @@ fn same_seed_is_the_same_play() {
     assert_eq!(played(), played());
 }
 
-/// The clause that the oracle finds broken, if these writes had the outcomes that they name and the service ends with these nodes.
+/// Returns the clause that the oracle finds violated, if these writes have the stated outcomes and the
+/// service ends with the znodes in `end`.
 fn oracle(is_calm: bool, steps: &str, end: &[&str]) -> Option<&'static str> {
     let mut oracle = Oracle::new(is_calm);
     for line in parse(&format!("title: t\nensemble: n1\n{steps}")).expect("it parses").steps {

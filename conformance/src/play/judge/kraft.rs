@@ -1,4 +1,4 @@
-//! Rules that a safe design may do without. Each applies only to a target that declares the capability.
+//! Rules that a safe design need not follow. Each applies only to targets that declare the capability.
 
 use super::{Broken, Stamp, StepJudge, Transition, Trigger, broken};
 use crate::scenario::{Kind, Role};
@@ -76,7 +76,7 @@ impl StepJudge {
         }
     }
 
-    /// What KIP-595 says that a voter does with a message.
+    /// Checks a voter's handling of a message against KIP-595.
     fn request(
         &self,
         Transition { node, before, after, .. }: &Transition,
@@ -108,7 +108,7 @@ impl StepJudge {
             };
         }
         let is_news = epoch > before.epoch;
-        // Where voters change, an observer may be a voter without knowing it (`kraft/voters/6`).
+        // With voter changes, an observer may be a voter without knowing it (`kraft/voters/6`).
         let is_idle_observer =
             before.membership.is_some() && before.role == Role::Observer && before.leader.is_none();
         let is_free = is_news

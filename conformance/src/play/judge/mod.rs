@@ -1,9 +1,10 @@
-//! Judges each step of a quorum, so that a bug fails where it happens and not only when a record is lost.
+//! Checks each step of a quorum, so that a bug fails where it happens and not only once a record is lost.
 //!
-//! Messages are opaque. The judge keeps every state that each node was seen in, and stamps each message with its sender's state when it
-//! first appears. A message cannot tell more than its sender has been through by then, which bounds what the receiver can know.
-//! `safety` has the rules for every design, `kraft` those for targets that declare KRaft's, `voters` those for voter changes.
-//! `specs/search/quorums.md` lists them.
+//! Messages are opaque. The judge keeps every observed state of each node, and stamps each message with its
+//! sender's state when it first appears. A message can only reflect states that its sender has been in by
+//! then, which bounds what the receiver can know. `safety` has the rules for every design, `kraft` those for
+//! targets that declare KRaft's design, and `voters` those for voter changes. `specs/search/quorums.md` lists
+//! them.
 
 mod kraft;
 mod safety;
@@ -24,17 +25,17 @@ use crate::target::voters::VoterView;
 use crate::target::{Capability, Entry, Envelope, NodeView};
 pub(crate) use voters::{Ledger, Membership};
 
-/// A state of a node.
+/// An observed state of a node.
 #[derive(Debug)]
 pub(crate) struct Seen {
     view: NodeView,
-    /// The first look at which the node was in it.
+    /// The first look (observation) at which the node was in this state.
     since: usize,
-    /// Whether it asks for pre-votes: it is a candidate, but has not raised its epoch for that.
+    /// Whether it is in pre-vote, meaning that it is a candidate but has not raised its epoch.
     pub(crate) prospective: bool,
     /// Whether it is the first state after a restart.
     pub(crate) restarted: bool,
-    /// Where voters change.
+    /// Its membership, when voters can change.
     pub(crate) membership: Option<Membership>,
 }
 
@@ -62,7 +63,8 @@ impl Seen {
             && self.log.last().is_none_or(|last| other.holds(self.log_end() - 1, last))
     }
 
-    /// Last epoch and end offset, as votes compare logs. With fixed voters, unknown if a snapshot has replaced the whole log.
+    /// The last epoch and end offset, which votes use to compare logs. With fixed voters, this is unknown if
+    /// a snapshot has replaced the whole log.
     pub(crate) fn tail(&self) -> Option<(u64, u64)> {
         match self.log.last() {
             Some(last) => Some((last.epoch, self.log_end())),
@@ -72,17 +74,17 @@ impl Seen {
     }
 }
 
-/// What is known of a message.
+/// What is known about a message.
 #[derive(Debug, Clone)]
 pub(crate) struct Stamp {
     pub(crate) post: Post,
-    /// Its sender, when it appeared.
+    /// The sender's state when the message appeared.
     pub(crate) sender: Rc<Seen>,
-    /// Whether it asks for a pre-vote, or answers such a request.
+    /// Whether it is a pre-vote request or response.
     pub(crate) pre_vote: bool,
-    /// Whether it has arrived before.
+    /// Whether it has been delivered before.
     pub(crate) duplicate: bool,
-    /// Whether its sender had gone on to another epoch, role or log end when it arrived.
+    /// Whether the sender's epoch, role or log end had changed by the time it arrived.
     pub(crate) late: bool,
 }
 
@@ -111,11 +113,11 @@ pub(crate) struct Transition {
     pub(crate) trigger: Trigger,
     pub(crate) before: Rc<Seen>,
     pub(crate) after: Rc<Seen>,
-    /// How many other voters have answered it since its timer last ran out or its role changed.
+    /// The number of other voters that have responded since its timer last fired or its role changed.
     pub(crate) answers: usize,
 }
 
-/// What is remembered of one node.
+/// The judge's record of one node.
 #[derive(Default)]
 struct Node {
     states: Vec<Rc<Seen>>,
@@ -124,23 +126,23 @@ struct Node {
     wiped: Option<usize>,
     /// How many disks it has lost.
     disk: u8,
-    /// For each other node, when the latest state of it began from which a message has arrived here.
+    /// For each other node, the starting look of its latest state from which a message has arrived here.
     heard: BTreeMap<Member, usize>,
     /// See [`Transition::answers`].
     answered: BTreeSet<Member>,
-    /// The epoch in which it last kept the lead when its timer ran out.
+    /// The epoch in which it last stayed leader after its timer fired.
     checked: Option<u64>,
     /// Its latest vote that others may rely on: the epoch and the candidate.
     vote: Option<(u64, Member)>,
-    /// Its state when it last told its leader of a log that matches the leader's.
+    /// Its state when it last reported a log to its leader that matches the leader's.
     acknowledged: Option<Rc<Seen>>,
-    /// Whether a flush was under way at the last look.
+    /// Whether a flush was in progress at the last look.
     flushing: bool,
     /// Its last state that may be on its disk.
     flushed: Option<Rc<Seen>>,
 }
 
-/// The step judge of one play.
+/// The step judge for one run.
 #[derive(Default)]
 pub(crate) struct StepJudge {
     can: BTreeSet<Capability>,
@@ -151,17 +153,19 @@ pub(crate) struct StepJudge {
     stamps: BTreeMap<u64, Stamp>,
     /// The leader of each epoch, as last seen leading.
     leaders: BTreeMap<u64, (Member, Rc<Seen>)>,
-    /// The entries that were seen, by offset and epoch.
+    /// All observed entries, by offset and epoch.
     entries: BTreeMap<(u64, u64), Entry>,
-    /// The highest offset below which anyone has committed.
+    /// The highest high watermark reached by any node.
     committed: u64,
-    /// Whether a node may have been told something that the judge has not seen sent. Nothing is judged from then on.
+    /// Whether a node may have received a message that the judge never saw sent. Nothing is checked after
+    /// that.
     pub(super) blind: bool,
-    /// Whether a node has stopped showing its vote within an epoch. That is safe only if it votes for nobody else.
+    /// Whether a node has stopped reporting its vote within an epoch. That is safe only if it votes for
+    /// nobody else.
     pub(super) vote_gone: bool,
-    /// The voter sets so far, where voters change.
+    /// The voter sets so far, when voters can change.
     pub(crate) ledger: Option<Ledger>,
-    /// What each node last reported of them.
+    /// The voter sets that each node last reported.
     pub(super) reported: BTreeMap<Member, Rc<VoterView>>,
     /// The steps so far, for coverage.
     pub(crate) transitions: Vec<Transition>,
@@ -180,12 +184,12 @@ impl StepJudge {
         self.pre_vote
     }
 
-    /// Whether the target answers KIP-595's requests, and so is held to KRaft's own rules.
+    /// Whether the target serves KIP-595's requests, and so must follow KRaft's own rules.
     pub(super) fn is_kraft(&self) -> bool {
         self.can(Capability::Probes) && self.can(Capability::Pull) && self.can(Capability::Announcements)
     }
 
-    /// The last state of a node, be it up or down.
+    /// The last state of a node, whether it is up or down.
     pub(crate) fn state(&self, node: Member) -> Option<&Rc<Seen>> {
         self.nodes.get(&node)?.states.last()
     }
@@ -194,7 +198,7 @@ impl StepJudge {
         self.stamps.get(&id)
     }
 
-    /// For whom a node has voted in its present epoch, whether or not it remembers.
+    /// The candidate that a node voted for in its current epoch, whether or not it remembers.
     pub(crate) fn vote(&self, node: Member) -> Option<Member> {
         let (epoch, candidate) = self.nodes.get(&node)?.vote?;
         (self.state(node)?.epoch == epoch).then_some(candidate)
@@ -223,18 +227,18 @@ impl StepJudge {
         (node.down, node.vote, node.acknowledged) = (true, None, None);
     }
 
-    /// How many voters there are for a node in this state.
+    /// The number of voters according to a node in this state.
     fn voter_count(&self, state: &Seen) -> usize {
         state.membership.as_ref().map_or(self.nodes.len(), |membership| membership.voters().len())
     }
 
-    /// Whether so many other voters and the node itself, if it is a voter, are a majority.
+    /// Whether `others` voters, plus the node itself if it is a voter, form a majority.
     fn is_majority_with(&self, state: &Seen, others: usize) -> bool {
         let own = state.membership.as_ref().is_none_or(Membership::is_voter);
         2 * (others + usize::from(own)) > self.voter_count(state)
     }
 
-    /// Takes in what `input` has led to.
+    /// Observes and checks the result of `input`.
     pub(super) fn look(&mut self, input: Input, views: &Views, pending: &[Envelope]) -> Result<(), Broken> {
         self.looks += 1;
         let arrived = if let Input::Delivered(id) = input { self.arrive(id) } else { None };
@@ -246,7 +250,7 @@ impl StepJudge {
                 _ => Trigger::Other,
             };
             let Some(step) = self.observe(*member, view.as_ref(), trigger) else { continue };
-            // What a system has done while it was built is not judged.
+            // Do not check what the system did while it was being built.
             if self.looks > 1 {
                 if !self.blind {
                     verdict = verdict.and_then(|()| self.safety(&step)).and_then(|()| self.declared(&step));
@@ -284,7 +288,7 @@ impl StepJudge {
         Some(stamp)
     }
 
-    /// The step of a node, if something happened to it.
+    /// Returns a node's transition, if anything happened to it.
     fn observe(&mut self, member: Member, view: Option<&NodeView>, trigger: Trigger) -> Option<Transition> {
         let node = self.nodes.entry(member).or_default();
         let restarted = std::mem::replace(&mut node.down, view.is_none());
@@ -326,7 +330,7 @@ impl StepJudge {
 
     fn remember(&mut self, Transition { node: member, trigger, before, after, .. }: &Transition) {
         let node = self.nodes.entry(*member).or_default();
-        // A node that waits for its disk has no timer running.
+        // A node that is waiting for its disk has no timer running.
         let expired =
             matches!(trigger, Trigger::Timer) && (before.role == Role::Leader || !Rc::ptr_eq(before, after));
         if expired || (before.epoch, before.role) != (after.epoch, after.role) {
@@ -350,7 +354,8 @@ impl StepJudge {
         }
     }
 
-    /// Whether `leader` leads the node's epoch, and was seen with the node's log in it. A snapshot may cover other entries than the node's.
+    /// Whether `leader` leads the node's epoch and was seen holding the node's log in that epoch. A snapshot
+    /// does not count, since it may cover different entries.
     fn matches_leader(&self, node: Member, leader: Member) -> bool {
         let Some(own) = self.state(node) else { return false };
         let shows = |state: &Rc<Seen>| {
@@ -375,7 +380,7 @@ impl StepJudge {
             self.stamps.insert(envelope.id, Stamp { duplicate: true, ..original.clone() });
             return;
         }
-        // A node that finds its leader and takes records in one step may have fetched in between.
+        // A node that finds its leader and appends records in one step may have fetched in between.
         let joined = sender.since == self.looks
             && self.can.contains(&Capability::Pull)
             && node

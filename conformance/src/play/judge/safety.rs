@@ -1,4 +1,4 @@
-//! What safety requires of a single step, in any design of Raft.
+//! Safety rules for a single step, valid for any Raft design.
 
 use std::rc::Rc;
 
@@ -21,7 +21,8 @@ impl StepJudge {
         self.restart(step)
     }
 
-    /// A lease lets a node ignore candidates, but never a leader. Where flushes lag, a message may be older than its stamp.
+    /// A lease lets a node ignore candidates, but never a leader. With deferred flushes, a message may be
+    /// older than its stamp.
     fn later_epoch(&self, Transition { node, trigger, after, .. }: &Transition) -> Result<(), Broken> {
         let Trigger::Message(Stamp { post, sender, .. }) = trigger else { return Ok(()) };
         let applies = self.can(Capability::Push) && !self.can(Capability::Flushes) && !self.is_wiped(*node);
@@ -36,7 +37,7 @@ impl StepJudge {
         Ok(())
     }
 
-    /// Whether `other` was in a state that `counts` before it sent `node` something that has arrived.
+    /// Whether `other` was in a state satisfying `counts` before it sent a message that `node` has received.
     pub(super) fn has_heard(&self, node: Member, other: Member, counts: impl Fn(&Seen) -> bool) -> bool {
         let Some((until, known)) = self.nodes[&node].heard.get(&other).zip(self.nodes.get(&other)) else {
             return false;
@@ -44,7 +45,8 @@ impl StepJudge {
         known.states.iter().rev().any(|state| state.since <= *until && counts(state))
     }
 
-    /// Those of the voters of `node` in the state `own` that may support it: itself, and the others that it has heard from in a state that `counts`.
+    /// Returns the voters that may support `node` in state `own`: itself, and those it has heard from in a
+    /// state satisfying `counts`.
     fn witnesses(&self, node: Member, own: &Seen, counts: impl Fn(&Seen) -> bool) -> Vec<String> {
         let is_voter =
             |member: Member, state: &Seen| match own.membership.as_ref().zip(state.membership.as_ref()) {
@@ -60,7 +62,8 @@ impl StepJudge {
         itself.into_iter().chain(others).map(|one| one.to_string()).collect()
     }
 
-    /// Whether the entry at `offset` is known not to be on the node's disk yet. Taking a snapshot may flush a log unseen.
+    /// Whether the entry at `offset` is known not to be on the node's disk yet. Taking a snapshot may flush
+    /// the log unobserved.
     pub(super) fn is_unflushed(&self, node: Member, state: &Seen, offset: u64) -> bool {
         let own = &self.nodes[&node];
         let disk = own.flushed.as_ref().filter(|disk| own.flushing && disk.log_start == state.log_start);
@@ -73,7 +76,7 @@ impl StepJudge {
         let Some(candidate) = voted.filter(|_| (before.epoch, before.voted) != (epoch, voted)) else {
             return Ok(());
         };
-        // Some libraries store the epoch's leader as their vote, which can elect nobody.
+        // Some libraries store the epoch's leader as their vote, which cannot elect anyone else.
         if self.leaders.get(&epoch).is_some_and(|(leader, _)| *leader == candidate) {
             return Ok(());
         }
@@ -119,7 +122,7 @@ impl StepJudge {
         )
     }
 
-    /// Judges the first node that calls an entry committed.
+    /// Checks the first node that reports an entry as committed.
     fn commit(&self, Transition { node, before, after, .. }: &Transition) -> Result<(), Broken> {
         if after.committed <= self.committed {
             return Ok(());
@@ -196,12 +199,13 @@ impl StepJudge {
             return Ok(());
         }
         match trigger {
-            // Where flushes lag, only KRaft's fetch is known to acknowledge the whole log.
+            // With deferred flushes, only KRaft's fetch is known to acknowledge the whole log.
             Trigger::Restart if self.can(Capability::Flushes) && !self.is_kraft() => Ok(()),
             Trigger::Restart => {
                 broken("kraft/flush/1", change(), "what it has acknowledged to survive a restart")
             }
-            // A snapshot may replace a log that its leader has not counted yet. If it has, an invariant breaks.
+            // A snapshot may replace a log that the leader has not counted yet. If it has counted it, an
+            // invariant catches that.
             _ if after.log_start > before.log_start => Ok(()),
             _ => broken(
                 "kraft/fetch/4",

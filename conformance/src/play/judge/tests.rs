@@ -1,8 +1,8 @@
-//! The rules on made-up observations: each wrong step beside a safe design that looks like it.
+//! Tests the rules on synthetic observations, pairing each wrong step with a safe design that resembles it.
 
 use super::*;
 
-/// A quorum whose states and messages the test dictates.
+/// A quorum whose states and messages are set by the test.
 struct Stage {
     judge: StepJudge,
     views: Views,
@@ -29,7 +29,7 @@ impl Stage {
         stage
     }
 
-    /// Three voters that n1 leads in epoch 1 with one entry, by the vote of n2.
+    /// Three voters. n1 leads epoch 1 with n2's vote and has one entry.
     fn led() -> Self {
         let mut stage = Self::of(3);
         assert_eq!(stage.elect(1, 1, &[2]), None);

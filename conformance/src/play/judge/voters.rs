@@ -1,4 +1,4 @@
-//! The rules of voter changes. The other rules count their majorities in the voter sets that these have checked.
+//! Rules for voter changes. The other rules count majorities in the voter sets checked here.
 
 use std::collections::BTreeMap;
 use std::rc::Rc;
@@ -8,7 +8,7 @@ use crate::scenario::{Member, Role, Scenario};
 use crate::target::NodeView;
 use crate::target::voters::{Voter, VoterView, VotersRecord, set_text};
 
-/// The voter sets that any node was seen with.
+/// Every voter set observed at any node.
 #[derive(Debug)]
 pub(crate) struct Ledger {
     initial: Vec<Voter>,
@@ -20,13 +20,13 @@ pub(crate) struct Ledger {
     epochs: BTreeMap<u64, u64>,
 }
 
-/// A node's voters in one of its states.
+/// A node's voter sets in one of its states.
 #[derive(Debug)]
 pub(crate) struct Membership {
-    /// The node, with the disk that it has.
+    /// The node and its current disk.
     pub(crate) me: Voter,
     reported: Rc<VoterView>,
-    /// The set that its snapshot has to hold; without one, the initial voters.
+    /// The set that its snapshot must hold, or the initial voters if it has no snapshot.
     base: Vec<Voter>,
     /// The epoch of the last record in its snapshot.
     pub(super) base_epoch: Option<u64>,
@@ -34,12 +34,12 @@ pub(crate) struct Membership {
 }
 
 impl Membership {
-    /// The set that it has to act on: the last in its log.
+    /// The set that it must act on, which is the last one in its log.
     pub(crate) fn voters(&self) -> &[Voter] {
         self.before(u64::MAX).1
     }
 
-    /// The last set below an offset, with its own offset if it is in the log.
+    /// Returns the last set below `end`, with its offset if it is in the log.
     fn before(&self, end: u64) -> (Option<u64>, &[Voter]) {
         let last = self.reported.records.iter().rev().find(|record| record.offset < end);
         last.map_or((None, &self.base), |record| (Some(record.offset), &record.voters))
@@ -55,7 +55,7 @@ impl Membership {
         self.voters().contains(&self.me)
     }
 
-    /// Voters may, and so may one whose removal is not known to be committed.
+    /// Whether it may lead. Voters may, and so may a node whose removal is not known to be committed.
     pub(crate) fn may_lead(&self) -> bool {
         self.is_voter() || self.outgoing().is_some_and(|before| before.contains(&self.me))
     }
@@ -116,9 +116,10 @@ impl Ledger {
     }
 }
 
-/// The nodes that have to be able to commit once the faults have ended (`kraft/voters/9`).
+/// The nodes that must be able to commit once the faults have ended (`kraft/voters/9`).
 impl StepJudge {
-    /// The committed voters that still have their disks, how many voters there are, and whether any log has a later set.
+    /// Returns the committed voters that still have their disks, the total number of voters, and whether any
+    /// log has a later set.
     pub(in crate::play) fn survivors(&self) -> Option<(Vec<Member>, usize, bool)> {
         let ledger = self.ledger.as_ref()?;
         let voters = ledger.committed_below(u64::MAX);
@@ -140,7 +141,7 @@ impl StepJudge {
 }
 
 impl StepJudge {
-    /// The voters of a node in this state, for messages: their number, or the set where it can change.
+    /// Describes a node's voters for messages: their number, or the set itself if it can change.
     pub(super) fn voters_text(&self, state: &Seen) -> String {
         state.membership.as_ref().map_or_else(|| self.nodes.len().to_string(), |own| set_text(own.voters()))
     }
@@ -202,7 +203,7 @@ impl StepJudge {
         broken(clause, found, &format!("{}, {place}", set_text(own.voters())))
     }
 
-    /// Judges a voter set when it first appears, which is in the log of the leader that wrote it.
+    /// Checks a voter set when it first appears, which is in the log of the leader that wrote it.
     fn change(
         &self,
         Transition { node, before, after, .. }: &Transition,

@@ -1,4 +1,5 @@
-//! The invariants of a live library. Nodes are seen one after another while they run, so no rule compares them at one instant.
+//! Invariants for a live library. Nodes are observed one after another while they run, so no rule compares
+//! them at a single instant.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -7,12 +8,13 @@ use crate::play::invariant::{Broken, broken};
 use crate::scenario::{Member, Value};
 use crate::target::live::Status;
 
-/// A node counts as the leader of a term once it has said so for this long: role and term may be read apart.
+/// A node counts as a term's leader only after claiming so for this long, because role and term may not be
+/// read atomically.
 const CONFIRMED_AFTER: Duration = Duration::from_millis(20);
-/// A message shows this many records of a list.
+/// Maximum number of a list's records shown in a message.
 const SHOWN_MAX: usize = 8;
 
-/// All that clients and state machines have shown so far.
+/// Everything observed from clients and state machines so far.
 #[derive(Default)]
 pub(super) struct History {
     /// Each proposed record, with the number of records that were acknowledged before it.
@@ -22,7 +24,7 @@ pub(super) struct History {
     longest_read: usize,
     /// The longest list seen, and the node that first showed each record.
     sequence: Vec<(Value, Member)>,
-    /// The term that each node has said without a break that it leads, and since when.
+    /// The term that each node has continuously claimed to lead, and since when.
     claims: BTreeMap<Member, (u64, Duration)>,
     leaders: BTreeMap<u64, BTreeSet<Member>>,
     /// Leaders that have acknowledged a record, with their terms.
@@ -30,7 +32,8 @@ pub(super) struct History {
 }
 
 impl History {
-    /// Notes a proposal, and returns its record: `name`, or `name.2` and so on if that was used. A failed attempt may still commit.
+    /// Notes a proposal and returns its record: `name`, or `name.2` and so on if that is taken. A failed
+    /// attempt may still commit.
     pub(super) fn propose(&mut self, name: &str) -> Value {
         let (mut value, mut attempt) = (name.to_owned(), 1);
         while self.proposed.contains_key(&value) {
@@ -49,13 +52,13 @@ impl History {
         self.claims.get(&node).copied()
     }
 
-    /// The node acknowledged a record while it led this term.
+    /// Notes that the node acknowledged a record while leading this term.
     pub(super) fn served(&mut self, node: Member, term: u64) {
         self.served.insert((term, node));
         self.leaders.entry(term).or_default().insert(node);
     }
 
-    /// Takes in what a node says at the time `now`.
+    /// Checks and records a node's status at time `now`.
     pub(super) fn look(
         &mut self,
         node: Member,
@@ -131,7 +134,7 @@ impl History {
         Ok(())
     }
 
-    /// Judges a linearizable read that began after all acknowledgements so far.
+    /// Checks a linearizable read that started after all acknowledgements so far.
     pub(super) fn read(&mut self, node: Member, list: &[Value]) -> Result<(), Broken> {
         self.applied(node, list)?;
         match self.acknowledged.iter().find(|one| !list.contains(one)) {
@@ -157,7 +160,7 @@ impl History {
     }
 }
 
-/// The end of a list.
+/// Formats the tail of a list.
 pub(super) fn shown(list: &[Value]) -> String {
     match list.len().checked_sub(SHOWN_MAX) {
         Some(hidden @ 1..) => format!("[… {}]", list[hidden..].join(" ")),
@@ -173,7 +176,7 @@ mod tests {
         text.split_whitespace().map(str::to_owned).collect()
     }
 
-    /// `a` is acknowledged; then `b` and `c` are proposed, and stay in doubt.
+    /// `a` is acknowledged, then `b` and `c` are proposed and stay in doubt.
     fn history() -> History {
         let mut history = History::default();
         let first = history.propose("a");

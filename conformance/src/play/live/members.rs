@@ -1,4 +1,4 @@
-//! Membership changes and leadership transfers that a scenario asks for.
+//! Membership changes and leadership transfers requested by a scenario.
 
 use std::collections::BTreeSet;
 
@@ -9,7 +9,7 @@ use crate::play::steps::wrong;
 use crate::scenario::{Member, Who};
 
 impl Player {
-    /// Asks one node, once. From now on the suite cannot know who votes.
+    /// Sends one request to one node. After this, the suite cannot know who the voters are.
     pub(super) fn request_voters(&mut self, at: Who, voters: &[Member]) -> Result<(), End> {
         let node = self.running_node(at)?;
         self.voters = None;
@@ -17,7 +17,7 @@ impl Player {
         Ok(())
     }
 
-    /// Asks the leader until all nodes have these voters.
+    /// Retries at the leader until all nodes have these voters.
     pub(super) fn reconfigure(&mut self, voters: &[Member]) -> Result<(), End> {
         let all = self.ground.members.clone();
         if self.majority().as_ref() != Some(&all) {
@@ -52,7 +52,7 @@ impl Player {
         if self.voters.as_ref() == Some(&all) { Ok(()) } else { self.reconfigure(&all) }
     }
 
-    /// Describes a node whose voters are not these, if there is one.
+    /// Describes a node whose voters differ from `voters`, if there is one.
     fn other_voters(&mut self, voters: &[Member]) -> Result<Option<String>, End> {
         for node in self.ground.members.clone() {
             match answered(self.live()?.members(node))?.flatten() {
@@ -70,7 +70,7 @@ impl Player {
         Ok(())
     }
 
-    /// Transfers the leadership until `node` has it.
+    /// Transfers leadership until `node` is the leader.
     pub(super) fn campaign(&mut self, node: Member) -> Result<(), End> {
         let among = |nodes: Option<&Vec<Member>>| nodes.is_some_and(|nodes| nodes.contains(&node));
         if !(among(self.voters.as_ref()) && among(self.majority().as_ref())) {

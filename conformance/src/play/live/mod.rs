@@ -1,7 +1,10 @@
-//! Plays scenarios with `needs: live` on a library that runs its own timers. `specs/scenarios.md` has the steps, `specs/adapter.md` the rules.
+//! Plays scenarios with `needs: live` on a library that runs its own timers. `specs/scenarios.md` describes
+//! the steps and `specs/adapter.md` the rules.
 //!
-//! Every play begins and ends with a record that all nodes have to apply. In between, progress is demanded only of a majority that is
-//! fully connected and hears nobody else: Raft does not promise it under partial cuts. While the voters are not known, it is demanded only of all nodes.
+//! Every run starts and ends with a record that all nodes must apply. In between, progress is required only
+//! of a majority that is fully connected and cut off from all other nodes, since Raft does not guarantee
+//! progress under partial partitions. While the voters are unknown, progress is required only of the full
+//! group.
 
 mod history;
 mod members;
@@ -22,15 +25,15 @@ use crate::target::live::{Live, Status};
 use crate::target::{Builder, Capability, Entry, Extension, Fault, NodeView};
 use history::{History, shown};
 
-/// The time between two looks.
+/// The polling interval.
 const LOOK: Duration = Duration::from_millis(25);
-/// How long a call waits that should succeed. A proposal that times out is followed by one that waits twice as long.
+/// Timeout for a call that should succeed. After a proposal times out, the next one waits twice as long.
 const CALL: Duration = Duration::from_secs(1);
-/// How long a call waits at a node without a majority.
+/// Timeout for a call to a node without a majority.
 const HOPELESS_CALL: Duration = Duration::from_millis(100);
-/// How long a proposal waits that is to be in flight during the next step.
+/// Timeout for a proposal that should still be in flight during the next step.
 const BRIEF_CALL: Duration = Duration::from_millis(1);
-/// How long the group has for progress, unless the scenario says.
+/// Default time that the group has to make progress. A scenario can override it.
 const WITHIN: Duration = Duration::from_secs(30);
 
 /// Plays a scenario on a fresh system.
@@ -47,20 +50,21 @@ pub(super) fn play(scenario: &Scenario, builder: &mut dyn Builder, seed: u64) ->
     Played { verdict: played.err().unwrap_or(Verdict::Pass), scenes, events: Vec::new() }
 }
 
-/// One play.
+/// One run.
 pub(crate) struct Player {
     ground: Ground,
     judge: Judge,
     reads: bool,
     extensions: BTreeSet<Extension>,
-    /// Whether the target runs in simulated time: it also has the message level, or declares `steady`.
+    /// Whether the target runs in simulated time, because it also supports the message level or declares
+    /// `steady`.
     is_simulated: bool,
-    /// The voters; nothing from the request for a change until all nodes have completed one.
+    /// The voters. `None` from when a change is requested until all nodes have completed one.
     voters: Option<Vec<Member>>,
     history: History,
-    /// What the running nodes said at the last look.
+    /// The running nodes' statuses at the last poll.
     statuses: BTreeMap<Member, Status>,
-    /// The time that has passed in waits and calls.
+    /// The time spent in waits and calls.
     now: Duration,
     former: Option<Member>,
     /// Why the last proposal failed.
@@ -69,7 +73,7 @@ pub(crate) struct Player {
 }
 
 impl Player {
-    /// Builds the group, and waits until it works.
+    /// Builds the group and waits until it is working.
     pub(crate) fn open(head: &Scenario, builder: &mut dyn Builder, seed: u64) -> Result<Self, Verdict> {
         let mut ground = Ground::new(open(head, builder, seed)?, head);
         if head.within_seconds.is_none() {
@@ -99,7 +103,7 @@ impl Player {
         }
     }
 
-    /// Takes a step. Returns false if only invariants judge and it was not possible.
+    /// Takes a step. Returns false if the step was impossible and only invariants are checked.
     pub(crate) fn take(&mut self, line: &Line) -> Result<bool, Verdict> {
         let taken = caught(|| self.perform(&line.step).and_then(|()| self.look()));
         match taken.map_err(|panic| verdict(line, panic))? {
@@ -112,7 +116,7 @@ impl Player {
         }
     }
 
-    /// Ends all faults. Every node has to catch up then.
+    /// Repairs all faults, after which every node must catch up.
     pub(crate) fn finish(&mut self) -> Result<(), Verdict> {
         let checks = [Self::mend, Self::restore_voters, Self::settle, Self::demand_reads, Self::check_steady];
         caught(|| checks.iter().try_for_each(|check| check(self)))
@@ -140,12 +144,13 @@ impl Player {
         &self.ground.paused
     }
 
-    /// The node that claimed the latest term at the last look.
+    /// The node that claimed to lead the latest term at the last poll.
     pub(crate) fn leader(&self) -> Option<Member> {
         self.leader_among(&self.ground.members, 0)
     }
 
-    /// The state without names, for the search: faults, leaders, lagging nodes and elections so far.
+    /// Summarizes the state for the search, without node ids: faults, leaders, lagging nodes and elections so
+    /// far.
     pub(crate) fn outline(&self) -> [usize; 6] {
         let longest = self.statuses.values().map(|status| status.applied.len()).max();
         let count = |is: &dyn Fn(&Status) -> bool| self.statuses.values().filter(|status| is(status)).count();
@@ -216,7 +221,7 @@ impl Player {
         self.look()
     }
 
-    /// The running nodes that have to make progress, if there are such.
+    /// Returns the running nodes that must make progress, if any.
     pub(crate) fn majority(&self) -> Option<Vec<Member>> {
         let (running, cut) = (self.ground.running(), &self.ground.cut);
         let cuts = |one: Member, other: Member| {
@@ -238,7 +243,8 @@ impl Player {
         })
     }
 
-    /// The one of `nodes` that claims the latest term. Without terms, `turn` chooses among those that claim to lead.
+    /// Returns the node in `nodes` that claims the latest term. Without terms, `turn` picks among those that
+    /// claim to lead.
     fn leader_among(&self, nodes: &[Member], turn: usize) -> Option<Member> {
         let claims = || self.statuses.iter().filter(|(node, status)| status.leads && nodes.contains(node));
         let latest = claims().map(|(_, status)| status.term).max()?;
@@ -247,7 +253,7 @@ impl Player {
         Some(best[turn % best.len()])
     }
 
-    /// All nodes at the last look, for a failure.
+    /// Describes all nodes as of the last poll, for a failure message.
     fn states(&self) -> String {
         let state = |node: &Member| match self.statuses.get(node) {
             Some(Status { leads, term, applied }) => format!(
@@ -345,7 +351,8 @@ impl Player {
         Ok(())
     }
 
-    /// Reads at every running node, those without a majority first: a deposed leader steps down soon.
+    /// Reads at every running node. Those without a majority go first, because a deposed leader soon steps
+    /// down.
     fn read(&mut self) -> Result<(), End> {
         if !self.reads {
             return Ok(());
@@ -360,7 +367,8 @@ impl Player {
         Ok(())
     }
 
-    /// The majority commits a record, and all its nodes apply it. Without a majority, timers get time to run out.
+    /// Has the majority commit a record and waits until all its nodes apply it. Without a majority, just
+    /// gives timers time to fire.
     fn settle(&mut self) -> Result<(), End> {
         let Some(nodes) = self.majority() else {
             return (0..8).try_for_each(|_| self.pass(4 * LOOK));
@@ -379,7 +387,7 @@ impl Player {
             if self.now >= until {
                 return Err(self.stuck(&format!("{} to apply the acknowledged {goal}", names(&behind))));
             }
-            // Some libraries pass the commit index on only with a later record.
+            // Some libraries propagate the commit index only with a later record.
             if let Some(leader) = self.leader_among(&nodes, 0).filter(|_| self.now >= nudged + CALL) {
                 self.attempt(leader, "s", CALL)?;
                 nudged = self.now;
@@ -424,7 +432,8 @@ impl Grounded for Player {
     }
 }
 
-/// The result of a call; nothing if it was refused or is in doubt. Libraries differ in which errors are definite, so none counts as that.
+/// Returns a call's result, or `None` if it was refused or is in doubt. Libraries differ in which errors are
+/// definite, so none is treated as definite.
 fn answered<T>(result: Result<T, Fault>) -> Result<Option<T>, Fault> {
     match result {
         Ok(value) => Ok(Some(value)),

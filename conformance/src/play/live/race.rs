@@ -1,5 +1,6 @@
-//! The step `race`. A broken lease shows only for some milliseconds: after a new leader has committed a record, and before the old one
-//! hears of it. Nothing is written until then, because a node that misses a record cannot be elected.
+//! The `race` step. A broken lease is visible for only a few milliseconds, after a new leader has committed a
+//! record and before the old one finds out. Nothing is written before that, because a node that misses a
+//! record cannot be elected.
 
 use std::time::Duration;
 
@@ -7,7 +8,7 @@ use super::{BRIEF_CALL, HOPELESS_CALL, LOOK, Player, answered};
 use crate::play::End;
 use crate::scenario::Member;
 
-/// The time between two looks.
+/// The polling interval.
 const PACE: Duration = Duration::from_millis(4);
 
 impl Player {
@@ -28,7 +29,7 @@ impl Player {
         Ok(())
     }
 
-    /// The nodes that claim to lead, the oldest term first.
+    /// The nodes that claim to lead, oldest term first.
     fn leaders(&self) -> Vec<(Option<u64>, Member)> {
         let claims = self.statuses.iter().filter(|(_, status)| status.leads);
         let mut leaders: Vec<_> = claims.map(|(node, status)| (status.term, *node)).collect();
@@ -36,7 +37,7 @@ impl Player {
         leaders
     }
 
-    /// A read under a lease needs no message, so it is answered at once.
+    /// A lease read needs no messages, so it is answered immediately.
     fn read_briefly(&mut self, node: Member, within: Duration) -> Result<(), End> {
         if self.reads
             && let Some(list) = answered(self.live()?.read(node, within))?

@@ -1,4 +1,4 @@
-//! Reads that may wait long. They are made only in simulated time, where waiting costs nothing.
+//! Reads that may block for a long time. They are used only in simulated time, where waiting is free.
 
 use super::{CALL, LOOK, Player};
 use crate::play::End;
@@ -7,7 +7,8 @@ use crate::scenario::Member;
 use crate::target::Fault;
 
 impl Player {
-    /// Reads at one of `nodes` before anything new is committed. After a fault, the read meets a leader that was just elected.
+    /// Reads at one of `nodes` before anything new is committed. After a fault, the read hits a newly elected
+    /// leader.
     pub(super) fn read_early(&mut self, nodes: &[Member]) -> Result<(), End> {
         if self.reads && self.is_simulated {
             let node = nodes[(self.now.as_millis() / LOOK.as_millis()) as usize % nodes.len()];
@@ -16,7 +17,7 @@ impl Player {
         Ok(())
     }
 
-    /// Without faults, every node has to answer or refuse a read, and one has to answer.
+    /// Without faults, every node must answer or refuse a read, and at least one must answer.
     pub(super) fn demand_reads(&mut self) -> Result<(), End> {
         if !(self.reads && self.is_simulated) {
             return Ok(());
@@ -43,7 +44,8 @@ impl Player {
         Err(Broken { invariant: "live/read/2", found, expected }.into())
     }
 
-    /// Reads until the node answers or refuses, at most `tries` times. Returns how the last try ended.
+    /// Retries a read up to `tries` times until the node answers or refuses. Returns the last attempt's
+    /// outcome.
     fn read_at(&mut self, node: Member, mut tries: u64) -> Result<Result<(), Fault>, End> {
         loop {
             tries -= 1;

@@ -1,6 +1,7 @@
-//! What a group has to do in bounded time once the adapter has ended its own faults: keep its leader, hand over, and step down.
+//! Once the adapter has stopped its own faults, a group must keep its leader, hand over leadership and step
+//! down within bounded time.
 //!
-//! An election cures most bugs in timers, leases and transfers, so checks of progress alone do not see them.
+//! An election masks most bugs in timers, leases and transfers, so progress checks alone miss them.
 
 use std::time::Duration;
 
@@ -47,7 +48,7 @@ impl Player {
         Err(self.violation("live/members/1", "`steady` still answering null", expected))
     }
 
-    /// Call it after `settle`. The followers are rotated, so that each gets every part in some play.
+    /// Must be called after `settle`. The followers are rotated so that each takes every role in some run.
     fn reign(&mut self) -> Result<Reign, End> {
         let leader = self.await_leader()?;
         let Some(term) = self.term(leader) else {
@@ -85,7 +86,7 @@ impl Player {
         Ok(())
     }
 
-    /// Lets every election timer run out twice, which must not depose the leader.
+    /// Lets every election timer fire twice, which must not depose the leader.
     fn outlasts(
         &mut self,
         reign: &Reign,
@@ -100,7 +101,8 @@ impl Player {
         Err(self.violation(clause, when, format!("{} to go on leading term {}", reign.leader, reign.term)))
     }
 
-    /// Without faults, and then with a bare majority. A transfer to a node that is cut off has to time out.
+    /// Checks that the leader stays, first without faults and then with a bare majority. A transfer to an
+    /// isolated node must time out.
     fn keeps_leader(&mut self, reign: &Reign, timing: &Timing) -> Result<(), End> {
         self.outlasts(reign, timing, "live/leader/2", "without any fault")?;
         let (near, far) = reign.followers.split_at(self.ground.members.len() / 2);
@@ -118,7 +120,7 @@ impl Player {
         self.settle()
     }
 
-    /// A follower with a complete log stops hearing the leader, and asks the others for votes.
+    /// A follower with a complete log is cut off from the leader and asks the others for votes.
     fn shields_leader(&mut self, reign: &Reign, timing: &Timing) -> Result<(), End> {
         let ([rival, _, ..], true) = (&reign.followers[..], timing.sticky) else { return Ok(()) };
         self.separate(&[reign.leader], &[*rival])?;
@@ -126,7 +128,8 @@ impl Player {
         self.outlasts(reign, timing, "live/leader/3", &when)
     }
 
-    /// A third node misses the election. It hears of the new term while it may still hold a lease for the old leader.
+    /// Transfers leadership while a third node misses the election. That node learns of the new term while it
+    /// may still hold a lease for the old leader.
     fn hands_over(&mut self, reign: &Reign, timing: &Timing) -> Result<(), End> {
         let transfers = self.extensions.contains(&Extension::LeaderTransfer);
         let (Some(&heir), true) = (reign.followers.first(), transfers) else { return Ok(()) };
@@ -153,7 +156,8 @@ impl Player {
         Ok(())
     }
 
-    /// The leader keeps one follower too few. If it need not step down, it is asked for a read once the others have moved on.
+    /// Leaves the leader one follower short of a majority. If it need not step down, it is sent a read once
+    /// the others have moved on.
     fn steps_down(&mut self, reign: &Reign, timing: &Timing) -> Result<(), End> {
         let Some(kept) = (self.ground.members.len() / 2).checked_sub(1) else { return Ok(()) };
         let (near, far) = reign.followers.split_at(kept);
