@@ -148,7 +148,7 @@ pub enum Act {
     Copied(Envelope),
     /// An election timer fired.
     Expired(Member),
-    /// Time advanced at a node.
+    /// A node did its periodic work.
     Beat(Member),
     /// A producer sent a record.
     Produced(cluster::Produced),

@@ -1,4 +1,4 @@
-//! A quorum that a search plays on step by step. It is judged as any play is, but records no scenes.
+//! A quorum that a search drives step by step. It is checked like any other run, but records no scenes.
 
 use std::rc::Rc;
 
@@ -10,13 +10,13 @@ use crate::scenario::{Line, Member, Post, Role, Scenario, Step};
 use crate::target::design::Quirk;
 use crate::target::{Builder, Envelope};
 
-/// One play.
+/// One run.
 pub(crate) struct Session {
     player: Player,
     pending: Rc<[Envelope]>,
 }
 
-/// A message that can arrive.
+/// A message that can be delivered.
 pub(crate) struct InFlight {
     pub(crate) id: u64,
     pub(crate) post: Post,
@@ -32,7 +32,7 @@ impl Session {
         Ok(session)
     }
 
-    /// Takes a step, or passes it over. An error ends the play.
+    /// Takes or skips a step. An error ends the run.
     pub(crate) fn take(&mut self, step: &Step) -> Result<(), Verdict> {
         let player = &mut self.player;
         player.acts.clear();
@@ -43,7 +43,7 @@ impl Session {
         Ok(())
     }
 
-    /// Runs the checks at the end of a play. If the target cannot support one, returns why.
+    /// Runs the final checks. If the target does not support one, returns the reason.
     pub(crate) fn finish(&mut self) -> Result<Option<String>, Verdict> {
         self.player.finish().map_err(at_the_end)
     }
@@ -58,12 +58,12 @@ impl Session {
         &self.player.judge
     }
 
-    /// The nodes' steps since this was last called.
+    /// Takes the nodes' transitions since the last call.
     pub(crate) fn transitions(&mut self) -> Vec<Transition> {
         std::mem::take(&mut self.player.judge.transitions)
     }
 
-    /// Whether voters refuse candidates while they have a leader.
+    /// Whether voters reject candidates while they have a leader.
     pub(crate) fn is_sticky(&self) -> bool {
         self.player.design.has(Quirk::Sticky)
     }
@@ -80,7 +80,7 @@ impl Session {
         !self.player.cut.is_empty()
     }
 
-    /// Oldest first.
+    /// Returns the deliverable messages, oldest first.
     pub(crate) fn in_flight(&self) -> Vec<InFlight> {
         let mut all = Vec::with_capacity(self.pending.len());
         for envelope in self.pending.iter() {

@@ -1,4 +1,4 @@
-//! Steps, made of a target's single acts.
+//! Implements quorum steps in terms of a target's individual acts.
 
 use std::rc::Rc;
 
@@ -9,19 +9,20 @@ use crate::scenario::{Kind, Member, Post, Role, Step, Value, Who};
 use crate::target::design::Quirk;
 use crate::target::{Capability, Envelope, Fault, Lifecycle, Messages, NodeView, Quorum, Timers};
 
-/// How often a node campaigns at most until it leads: its epoch may be behind, and its first tells it so.
+/// Maximum number of campaigns for a node to become leader. Its epoch may be behind, which the first campaign
+/// reveals.
 const ROUNDS: usize = 4;
-/// So many messages an exchange of two nodes takes at most.
+/// Maximum number of messages in an exchange between two nodes.
 const EXCHANGE_MAX: usize = 300;
-/// So many messages it takes at most until nothing changes.
+/// Maximum number of messages for the quorum to settle.
 const SETTLING_MAX: usize = 3_000;
-/// So often two nodes beat and nothing changes until nothing will.
+/// Number of beats without any change after which two nodes count as stuck.
 const PATIENCE: usize = 4;
-/// The same on a design other than the textbook's, which may back off.
+/// The same, for a non-textbook design, which may back off.
 const LONG_PATIENCE: usize = 16;
 
 impl Player {
-    /// Does what a step says.
+    /// Performs a step.
     pub(super) fn perform(&mut self, step: &Step) -> Result<(), End> {
         // The judge needs the state before the first step.
         self.look()?;
@@ -79,7 +80,7 @@ impl Player {
             Step::Beat { node } => self.beat(*node),
             Step::Campaign { node, loses } => self.campaign(*node, *loses),
             Step::Deliver(post) => {
-                // Looking for a message carries out the flushes that are not held back.
+                // Searching for a message completes any flushes that are not held.
                 let pending = self.pending()?;
                 let flush = pending.iter().find(|one| one.kind == Kind::Flush && post_of(one) == *post);
                 let envelope = match flush.filter(|_| !self.holding.contains(post) && self.held.is_empty()) {
@@ -126,7 +127,7 @@ impl Player {
         }
     }
 
-    // ---- what is asked of the target ----
+    // ---- access to the target ----
 
     fn lifecycle(&mut self) -> Result<&mut dyn Lifecycle, Fault> {
         self.acting().lifecycle().ok_or_else(|| unsupported(Capability::Processes))
@@ -144,7 +145,7 @@ impl Player {
         self.acting().quorum().ok_or_else(|| unsupported(Capability::Quorum))
     }
 
-    /// A node that is up goes down. What it said and what is on its way to it is lost with its connections.
+    /// Takes a running node down. Messages in flight to and from it are lost with its connections.
     fn end(
         &mut self,
         node: Member,
@@ -208,7 +209,7 @@ impl Player {
         pending.iter().filter(|envelope| lost(envelope)).try_for_each(|envelope| self.lose(envelope.clone()))
     }
 
-    /// What is under way. What was not so before was sent meanwhile, and is noted down.
+    /// Returns the messages in flight, and records any new ones as sent.
     pub(super) fn pending(&mut self) -> Result<Rc<[Envelope]>, Fault> {
         if let Some(pending) = &self.cache.pending {
             return Ok(Rc::clone(pending));
@@ -225,18 +226,19 @@ impl Player {
         Ok(Rc::clone(self.cache.pending.insert(pending.into())))
     }
 
-    /// Whether a message is on a link that works, between nodes that are up.
+    /// Whether a message is on a working link between nodes that are up.
     pub(super) fn arrives(&self, Envelope { from, to, .. }: &Envelope) -> bool {
         self.cut.is_empty() && self.down.is_empty()
             || !self.cut.contains(&(*from, *to)) && !self.down.contains(from) && !self.down.contains(to)
     }
 
-    /// Notes down what was sent since anybody looked.
+    /// Records the messages sent since the last look.
     pub(super) fn notice(&mut self) -> Result<(), Fault> {
         if self.system.messages().is_some() { self.pending().map(drop) } else { Ok(()) }
     }
 
-    /// What is under way on links that work and is not held back, oldest first. What is on other links is lost, there and then.
+    /// Returns the unheld messages on working links, oldest first. Messages on other links are dropped
+    /// immediately.
     pub(super) fn under_way(&mut self) -> Result<Vec<Envelope>, End> {
         let mut all = self.all_under_way()?;
         all.retain(|envelope| !self.held.contains(&envelope.id));
@@ -256,7 +258,7 @@ impl Player {
         Err(wrong(format!("more after {SETTLING_MAX} flushes"), "disks to come to rest"))
     }
 
-    /// What is under way on links that work.
+    /// Returns the messages on working links.
     fn sweep(&mut self) -> Result<Vec<Envelope>, End> {
         let (stays, goes): (Vec<Envelope>, Vec<Envelope>) =
             self.pending()?.iter().cloned().partition(|envelope| self.arrives(envelope));
@@ -282,9 +284,10 @@ impl Player {
         })
     }
 
-    // ---- what is made of it ----
+    // ---- compound steps ----
 
-    /// The latest of a kind arrives, said anew if there is none; what it overtakes is lost.
+    /// Delivers the latest matching message, prompting a resend if there is none. The messages it overtakes
+    /// are lost.
     fn bring(&mut self, post: Post) -> Result<(), End> {
         let is_it = |envelope: &Envelope| post_of(envelope) == post;
         if !self.under_way()?.iter().any(is_it) {
@@ -299,7 +302,7 @@ impl Player {
         self.deliver(latest)
     }
 
-    /// The oldest of these messages, unless they only repeat themselves.
+    /// Returns the oldest wanted message, unless the wanted messages are only repeating themselves.
     fn next_of(
         &mut self,
         lull: &mut Lull,
@@ -318,7 +321,7 @@ impl Player {
         if self.design.is_textbook() { PATIENCE } else { LONG_PATIENCE }
     }
 
-    /// How many messages an exchange of two nodes may take.
+    /// Maximum number of messages in an exchange between two nodes.
     fn exchange_max(&self) -> usize {
         if self.design.is_textbook() { EXCHANGE_MAX } else { SETTLING_MAX }
     }
@@ -359,7 +362,7 @@ impl Player {
         let mut lull = Lull::default();
         for _ in 0..self.exchange_max() {
             let (at, from) = (self.up(follower)?, self.up(leader)?);
-            // Patience is with what does not move: some followers have to be made to beat for each of their fetches.
+            // Only rounds without progress count as idle, since some followers need a beat for every fetch.
             let now = Some((at.clone(), from.clone()));
             if now != before {
                 idle = 0;
@@ -376,7 +379,7 @@ impl Player {
                 self.deliver(envelope)?;
                 continue;
             }
-            // The same twice, with all that both had to say in between: so the leader has been told.
+            // The state is unchanged after a full exchange between the two, so the leader knows it.
             let now = Some((at, from));
             if let Some((at, from)) = now.as_ref().filter(|_| until.is_none() && now == rested)
                 && is_same(at, from)
@@ -410,7 +413,7 @@ impl Player {
                 self.deliver(envelope)?;
                 continue;
             }
-            // Who waits for what is held back would only say the same again.
+            // A node waiting for a held message would only repeat itself.
             let all = self.all_under_way()?;
             let is_held = all.iter().any(|envelope| {
                 is_between(envelope)
@@ -428,7 +431,7 @@ impl Player {
         Err(wrong(format!("more after {EXCHANGE_MAX} messages"), "the two to come to rest"))
     }
 
-    /// The leader hears how far the follower has got.
+    /// Delivers the follower's position to the leader.
     fn acknowledge(&mut self, leader: Member, follower: Member) -> Result<(), End> {
         for _ in 0..PATIENCE {
             let is_it = |envelope: &Envelope| {
@@ -468,7 +471,7 @@ impl Player {
         }
     }
 
-    /// Delivers until nothing is under way, as many as are `left`.
+    /// Delivers messages until none are in flight, up to a limit of `left`.
     fn deliver_all(&mut self, left: &mut usize) -> Result<(), End> {
         let mut lull = Lull::default();
         while let Some(envelope) = self.next_of(&mut lull, |_| true)? {
@@ -480,23 +483,23 @@ impl Player {
         Ok(())
     }
 
-    /// What a node that has to be up is like.
+    /// Returns the view of a node that must be up.
     pub(super) fn up(&mut self, node: Member) -> Result<NodeView, End> {
         self.view(node)?.ok_or_else(|| wrong(format!("{node} down"), "a node that is up"))
     }
 }
 
-/// A node of a quorum: only names are allowed there.
+/// Resolves a quorum node, which can only be referred to by name.
 fn named(who: Who) -> Result<Member, End> {
     who.member().ok_or_else(of_clusters)
 }
 
-/// What reading a scenario refuses already.
+/// The error for a cluster step, which the scenario parser already rejects.
 pub(super) fn of_clusters() -> End {
     wrong("a step of clusters".to_owned(), "one of quorums")
 }
 
-/// Whether two have the same log, as far as both still have it.
+/// Whether two nodes have the same log, over the range that both still retain.
 pub(super) fn is_same(one: &NodeView, other: &NodeView) -> bool {
     let start = one.log_start.max(other.log_start);
     let from = |view: &NodeView| {
@@ -506,7 +509,7 @@ pub(super) fn is_same(one: &NodeView, other: &NodeView) -> bool {
     one.log_end() == other.log_end() && from(one) == from(other)
 }
 
-/// A log in words: `x@1 -@2`, the values with their epochs.
+/// Formats a log as values with their epochs: `x@1 -@2`.
 pub(super) fn told(view: &NodeView) -> String {
     let entry =
         |entry: &crate::target::Entry| format!("{}@{}", entry.value.as_deref().unwrap_or("-"), entry.epoch);

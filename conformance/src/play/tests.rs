@@ -1,4 +1,4 @@
-//! The cases on the models and on the reference.
+//! Runs the cases on the models and on the reference.
 
 use super::*;
 use highwater_model::family::Family;
@@ -9,7 +9,8 @@ use crate::target::model::{ElectionModel, KraftModel, Models};
 use crate::target::reference::Reference;
 use crate::target::textbook::Textbook;
 
-/// All cases but those that need clients on a socket, consumer groups or a cluster whose voters change, which `.ci/wire-cases` plays.
+/// All cases except those that need clients on a socket, consumer groups or a cluster with voter changes.
+/// `.ci/wire-cases` plays those.
 fn simulated_cases() -> Vec<Case> {
     let mut cases = cases().expect("cases that can be read");
     cases.retain(|case| !matches!(crate::suite::group(case.id), "RQ" | "ZR"));
@@ -19,7 +20,7 @@ fn simulated_cases() -> Vec<Case> {
     cases
 }
 
-/// Cases that a target fails, or cannot play, are told in full.
+/// Asserts that a target passes every case, reporting in full any that it fails or cannot play.
 fn all_pass(builder: &mut dyn Builder, seed: u64) {
     for case in simulated_cases() {
         let played = play(&case.scenario, builder, seed);
@@ -57,19 +58,21 @@ fn fails(case: &Case, builder: &mut dyn Builder) -> bool {
     matches!(play(&case.scenario, builder, 1).verdict, Verdict::Fail(_))
 }
 
-/// Every flaw of the model fails a case, but those of which no case can tell. Those of the reference are played by the kill matrix.
+/// Every flaw of the model fails some case, except those that no case can detect. The kill matrix covers the
+/// reference's flaws.
 #[test]
 fn no_flaw_of_the_model_survives_the_cases() {
     let cases = cases().expect("cases that can be read");
     let model = |flaw: &str| KraftModel::with_flaw(flaw).expect("the model has it");
     let survives = |flaw: &&str| !cases.iter().any(|case| fails(case, &mut model(flaw)));
     let survivors: Vec<&str> = Kraft::flaws().iter().map(|flaw| flaw.id).filter(survives).collect();
-    // E09 needs a vote that arrives although the machine of the candidate has failed: here its connections break with it.
+    // E09 needs a vote to arrive after the candidate's machine has failed, but here its connections break
+    // with it.
     assert_eq!(survivors, ["E09"]);
 }
 
-/// On the reference, the textbook Raft or the model: also of flaws that only the model has, which the kill matrix passes over. Those of candidates are tried by the
-/// command's `tests/flaws.rs`.
+/// Runs on the reference, the textbook Raft or the model, so it also covers model-only flaws that the kill
+/// matrix skips. The command's `tests/flaws.rs` covers the flaws of candidates.
 #[cfg(feature = "flaws")]
 #[test]
 fn case_fails_with_each_flaw_that_it_names() {
@@ -90,7 +93,7 @@ fn case_fails_with_each_flaw_that_it_names() {
     assert!(passed.is_empty(), "{passed:?} pass");
 }
 
-/// Flaws of the election recipe that no case can tell on the model, each with the reason.
+/// Flaws of the election recipe that no case can detect on the model, each with the reason.
 const UNSEEN_IN_ELECTIONS: [(&str, &str); 4] = [
     ("D01", "a candidate would have to stand still while it leads"),
     ("D07", "an answer would have to be lost: ZE-11 does that to candidates of real services"),
@@ -111,7 +114,8 @@ fn no_flaw_of_the_election_recipe_survives_the_cases() {
     assert_eq!(survivors, UNSEEN_IN_ELECTIONS.map(|(id, _)| id));
 }
 
-/// n3's first request is lost and is for a snapshot that is gone by then. It gets the new one late, in several parts.
+/// n3's first request is lost, and is for a snapshot that is gone by then. It gets the new one late, in
+/// several parts.
 #[test]
 fn recovery_waits_for_a_snapshot_that_is_being_fetched() {
     let text = "title: t\nclauses: kraft/liveness/2\nquorum: n1 n2 n3\npre-vote: off\njudge: invariants

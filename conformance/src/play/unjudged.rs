@@ -1,10 +1,10 @@
-//! For tests of other checkers, which need a flawed run to go on past its first wrong step.
+//! Support for tests of other checkers, which need a flawed run to continue past its first wrong step.
 
 use super::{Played, Player, open};
 use crate::scenario::Scenario;
 use crate::target::Builder;
 
-/// Plays the steps of a quorum's scenario with the step judge off. Invariants still end the run.
+/// Plays a quorum scenario with the step judge off. Invariants still end the run.
 pub(crate) fn play(scenario: &Scenario, builder: &mut dyn Builder, seed: u64) -> Played {
     match open(scenario, builder, seed) {
         Err(verdict) => Played { verdict, scenes: Vec::new(), events: Vec::new() },

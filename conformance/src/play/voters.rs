@@ -1,4 +1,4 @@
-//! The steps of a quorum that are about voters and snapshots, and what the player reads of its voter sets.
+//! Quorum steps for voters and snapshots, and reading a quorum's voter sets.
 
 use std::rc::Rc;
 
@@ -14,7 +14,7 @@ pub(super) fn voters_of(system: &mut dyn System) -> Result<&mut dyn Voters, Faul
     system.voters().ok_or_else(missing)
 }
 
-/// What was found and what was expected, unless the view has exactly these nodes as voters.
+/// Returns what was found and what was expected, unless the view has exactly these voters.
 pub(super) fn mismatch(node: Member, view: VoterView, expected: &[Member]) -> Option<(String, String)> {
     let (view, mut expected) = (view.sorted(), expected.to_vec());
     expected.sort_unstable();
@@ -49,7 +49,8 @@ impl Player {
         }
     }
 
-    /// No leader announces itself to an observer, so one that does not follow `leader` times out and asks for it.
+    /// Leaders do not announce themselves to observers, so an observer that is not following `leader` is made
+    /// to time out and look for it.
     pub(super) fn seek(&mut self, leader: Member, node: Member) -> Result<(), End> {
         if self.judge.ledger.is_none() {
             return Ok(());
@@ -64,7 +65,7 @@ impl Player {
         view.ok_or_else(|| Fault::Broken(format!("{node} is up, but its voters cannot be read")))
     }
 
-    /// Tells the judges the voter sets of the nodes that have changed since the last look.
+    /// Passes the judges the voter sets of the nodes that have changed since the last look.
     pub(super) fn read_voters(&mut self, views: &Views) -> Result<(), Fault> {
         if self.judge.ledger.is_none() {
             return Ok(());
@@ -85,7 +86,7 @@ impl Player {
         self.labelled(&views)
     }
 
-    /// The same views with each voter set as the value of its record, so that pictures show it.
+    /// Returns the views with each voter set as its record's value, so that diagrams show it.
     pub(super) fn labelled(&self, views: &Views) -> Views {
         let mut views = views.clone();
         for (node, voters) in &self.judge.reported {

@@ -1,10 +1,11 @@
-//! What a schedule of a cluster is drawn from.
+//! The actions that random cluster schedules are drawn from.
 //!
-//! Three brokers that are controllers as well, and a topic on all of them, of which no record may be lost that was acknowledged to acks=all. So as many
-//! nodes are left alone as that promise needs: processes end, stand still and are cut off as they like, since what was written stays; a machine fails only
-//! while all others are up, and the next only after all were in sync again.
+//! The cluster has three brokers that are also controllers, and a topic on all of them that must not lose any
+//! record acknowledged with acks=all. Faults are limited to what that guarantee allows. Processes may be
+//! killed, paused and cut off freely, since written data survives. A machine fails only while all others are
+//! up, and the next one only after all replicas were back in sync.
 //!
-//! In the end all is mended, and all that was acknowledged is read.
+//! At the end, all faults are repaired and every acknowledged record is read back.
 
 use std::collections::{BTreeSet, VecDeque};
 
@@ -16,45 +17,45 @@ use crate::scenario::{Expectation, Fate, Member, OfTopic, Produce, Scenario, Sig
 use crate::target::Capability;
 use crate::target::cluster::{Acks, Election, Topic};
 
-/// So many draws a schedule has at most.
+/// Maximum number of draws in a schedule.
 pub const LENGTH_MAX: usize = 20;
 
 const TOPIC: &str = "t";
 
 type Pick = u8;
 
-/// An act that is drawn.
+/// A randomly drawn action.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Draw {
-    /// All links work again, or those of one node.
+    /// Heals all links, or those of one node.
     Heal(Option<Pick>),
-    /// A node that is down starts.
+    /// Starts a node that is down.
     Start(Pick),
-    /// A node that stands still goes on.
+    /// Resumes a paused node.
     Resume(Pick),
-    /// So many records are sent.
+    /// Sends this many records.
     Produce(u8, Acks),
-    /// All is mended, and all are in sync again.
+    /// Repairs all faults and waits until all replicas are in sync.
     Mend,
-    /// The preferred leader is elected.
+    /// Elects the preferred leader.
     Elect,
-    /// A process ends.
+    /// Kills a process.
     Kill(Pick),
-    /// The active controller's process ends.
+    /// Kills the active controller's process.
     KillController,
-    /// A process ends in good order.
+    /// Stops a process gracefully.
     Stop(Pick),
-    /// A machine fails.
+    /// Crashes a machine.
     Crash(Pick),
-    /// A process stands still.
+    /// Pauses a process.
     Pause(Pick),
-    /// A link is cut, one way.
+    /// Cuts a link in one direction.
     Cut(Pick, Pick),
-    /// A node hears nobody, and nobody hears it.
+    /// Cuts all links to and from a node.
     Isolate(Pick),
 }
 
-/// Draws of all that a target can do.
+/// Returns a strategy for draws that the target supports.
 pub fn draws(can: &BTreeSet<Capability>) -> impl Strategy<Value = Vec<Draw>> + use<> {
     let has = |one: Capability| can.contains(&one);
     let (pauses, stops, crashes) =
@@ -78,7 +79,7 @@ pub fn draws(can: &BTreeSet<Capability>) -> impl Strategy<Value = Vec<Draw>> + u
     vec(act, 4..=LENGTH_MAX)
 }
 
-/// What a schedule begins with.
+/// Fills in a schedule's head.
 pub(super) fn head(scenario: &mut Scenario) {
     scenario.cluster = (1..=3).map(Member).collect();
     scenario.topics = vec![Topic {
@@ -90,23 +91,23 @@ pub(super) fn head(scenario: &mut Scenario) {
     scenario.within_seconds = Some(60);
 }
 
-/// Draws on their way to steps.
+/// Resolves draws into steps.
 pub struct Resolver {
     draws: VecDeque<Draw>,
     more: VecDeque<Step>,
-    /// Whether a machine failed since all were in sync.
+    /// Whether a machine has failed since all replicas were last in sync.
     crashed: bool,
-    /// Counts the records.
+    /// The number of records so far.
     records: u32,
 }
 
 impl Resolver {
-    /// Of these draws.
+    /// Creates a resolver for these draws.
     pub fn new(draws: &[Draw]) -> Self {
         Self { draws: draws.iter().copied().collect(), more: VecDeque::new(), crashed: false, records: 0 }
     }
 
-    /// The next step, of what there is; none once there are no more draws.
+    /// Returns the next step for the current situation, or `None` when the draws run out.
     pub fn next(&mut self, at: &Situation) -> Option<Step> {
         loop {
             if let Some(step) = self.more.pop_front() {
@@ -149,7 +150,7 @@ impl Resolver {
                 Step::Elect { topic: TOPIC.to_owned(), election: Election::Preferred, refused: None }
             }
             Draw::Kill(pick) => Step::Kill { node: node(pick)? },
-            // Somebody has to be the controller for that, or the step waits long for nothing.
+            // Without an active controller, the step would wait a long time for nothing.
             Draw::KillController if up.len() < 2 || !at.cut.is_empty() => return None,
             Draw::KillController => Step::Kill { node: Who::Controller },
             Draw::Stop(pick) => Step::Stop { node: node(pick)? },
@@ -168,7 +169,7 @@ impl Resolver {
         })
     }
 
-    /// All is mended, and waited for until all are in sync again.
+    /// Queues steps that repair all faults and wait until all replicas are in sync.
     fn mend(&mut self, at: &Situation) {
         if !at.cut.is_empty() {
             self.more.push_back(Step::Heal { node: None });

@@ -1,7 +1,8 @@
-//! What a schedule of a quorum is drawn from.
+//! The actions that random quorum schedules are drawn from.
 //!
-//! A draw names nothing that there may not be: it says "the third of what is under way", and means, when its turn comes, one of what there is. So most
-//! draws make sense in most states, and none is wrong. What it comes to then is an ordinary step, or nothing.
+//! A draw never names anything that might not exist. It says something like "the third message in flight",
+//! and is resolved against the current state when its turn comes. Most draws therefore apply in most states,
+//! and none is invalid. Each becomes an ordinary step, or nothing.
 
 use std::collections::{BTreeSet, VecDeque};
 
@@ -12,88 +13,90 @@ use crate::play::Situation;
 use crate::scenario::{Kind, Member, Post, Step, Who};
 use crate::target::Capability;
 
-/// So many draws a schedule has at most.
+/// Maximum number of draws in a schedule.
 pub const LENGTH_MAX: usize = 48;
 
-/// One of what there is: the remainder by how many there are.
+/// An index, taken modulo the number of available choices.
 type Pick = u8;
 
-/// An act that is drawn.
+/// A randomly drawn action.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Draw {
-    /// All links work again, or those of one node.
+    /// Heals all links, or those of one node.
     Heal(Option<Pick>),
-    /// A node that is down starts.
+    /// Starts a node that is down.
     Start(Pick),
-    /// Something under way arrives.
+    /// Delivers a message in flight.
     Deliver(Pick),
-    /// A leader and another node say what they have to say.
+    /// Lets a leader and another node exchange all their messages.
     Exchange(Pick, Pick),
-    /// So many messages between a leader and another node arrive, of records and positions.
+    /// Delivers this many record and position messages between a leader and another node.
     Talk(Pick, Pick, u8),
-    /// A leader is given a record.
+    /// Gives a leader a record.
     Append(Pick),
-    /// A node campaigns, and all that is said in it arrives.
+    /// Has a node campaign, delivering all the election's messages.
     Campaign(Pick),
-    /// A leader ends, or is cut off; whoever was down or cut off before is back, and another campaigns.
+    /// Kills or isolates a leader, restores the nodes that were down or cut off, and has another node
+    /// campaign.
     Topple(Pick, bool),
-    /// Everything arrives.
+    /// Delivers everything.
     Settle,
-    /// A node does what it does from time to time.
+    /// Lets a node do its periodic work.
     Beat(Pick),
-    /// A timer runs out.
+    /// Fires a timer.
     Expire(Pick),
-    /// A process ends.
+    /// Kills a process.
     Kill(Pick),
-    /// A process ends and comes back.
+    /// Restarts a process.
     Restart(Pick),
-    /// A machine fails.
+    /// Crashes a machine.
     Crash(Pick),
-    /// A link is cut, one way.
+    /// Cuts a link in one direction.
     Cut(Pick, Pick),
-    /// A node hears nobody, and nobody hears it.
+    /// Cuts all links to and from a node.
     Isolate(Pick),
-    /// Something under way is lost.
+    /// Drops a message in flight.
     Drop(Pick),
-    /// The next message of a kind is held back.
+    /// Holds the next message of a kind.
     Hold(Pick, Pick, Pick),
-    /// Of what is under way, the next of its kind that arrives leaves a copy.
+    /// Picks a message in flight, and keeps a copy of the next one of its kind to arrive.
     Copy(Pick),
-    /// A leader resigns.
+    /// Has a leader resign.
     Resign(Pick),
-    /// A disk is lost.
+    /// Wipes a disk.
     Wipe(Pick),
 }
 
-/// What there is much of in a schedule. All of everything at once seldom gets far.
+/// The kind of action that a schedule favours. Schedules with lots of everything rarely get far.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Mix {
     /// Elections and replication, with few faults.
     Calm,
-    /// Messages arrive one by one, late, twice or never, and timers run out meanwhile.
+    /// Messages arrive one by one, late, twice or never, while timers fire.
     Network,
-    /// Nodes end and come back.
+    /// Nodes stop and restart.
     Stops,
     /// Links are cut.
     Links,
 }
 
 impl Mix {
-    /// That of a schedule.
+    /// The mix for the schedule with this number.
     pub fn of(number: u32) -> Self {
         [Self::Calm, Self::Network, Self::Stops, Self::Links][number as usize % 4]
     }
 }
 
-/// Draws of all that a target can do.
+/// Returns a strategy for draws that the target supports.
 pub fn draws(can: &BTreeSet<Capability>, mix: Mix) -> impl Strategy<Value = Vec<Draw>> + use<> {
     let has = |one: Capability| can.contains(&one);
     let (processes, crashes) = (has(Capability::Processes), has(Capability::LostTails));
-    // A voter that comes back blank under its old name may vote twice: only where it is another voter then is that no fault of the system.
+    // A voter that comes back blank under its old id may vote twice. Wipes are fair only if it then counts as
+    // a different voter.
     let wipes = has(Capability::LostDisks) && has(Capability::DirectoryIds);
     let resigns = has(Capability::Resign);
     let much = |of: Mix, weight: u32| if of == mix { weight } else { weight.div_ceil(6) };
-    // What a target cannot do becomes what it can: the weights of the others stay.
+    // Unsupported actions are replaced with supported ones, so the other weights stay the same.
     let act = prop_oneof![
         6 => proptest::option::of(any::<Pick>()).prop_map(Draw::Heal),
         10 => any::<Pick>().prop_map(move |pick| if processes { Draw::Start(pick) } else { Draw::Deliver(pick) }),
@@ -120,24 +123,24 @@ pub fn draws(can: &BTreeSet<Capability>, mix: Mix) -> impl Strategy<Value = Vec<
     vec(act, 6..=LENGTH_MAX)
 }
 
-/// Draws on their way to steps.
+/// Resolves draws into steps.
 pub struct Resolver {
     draws: VecDeque<Draw>,
-    /// Steps that a draw came to besides its first.
+    /// The remaining steps of a draw that resolved to several.
     more: VecDeque<Step>,
-    /// Between whom messages arrive, and how many more.
+    /// The two nodes exchanging messages, and the number of messages left.
     talk: Option<(Member, Member, u8)>,
-    /// Counts the records.
+    /// The number of records so far.
     records: u32,
 }
 
 impl Resolver {
-    /// Of these draws.
+    /// Creates a resolver for these draws.
     pub fn new(draws: &[Draw]) -> Self {
         Self { draws: draws.iter().copied().collect(), more: VecDeque::new(), talk: None, records: 0 }
     }
 
-    /// The next step, of what there is; none once there are no more draws.
+    /// Returns the next step for the current situation, or `None` when the draws run out.
     pub fn next(&mut self, at: &Situation) -> Option<Step> {
         loop {
             if let Some(step) = self.more.pop_front() {
@@ -150,7 +153,7 @@ impl Resolver {
                 let is_of_logs = |post: &&Post| matches!(post.kind, Kind::Records | Kind::Position);
                 match at.under_way.iter().filter(is_of_logs).find(between) {
                     Some(post) => return Some(Step::Deliver(*post)),
-                    // Whichever of the two begins: the follower fetches, or the leader sends.
+                    // Either side may start: the follower fetches, or the leader pushes.
                     None => {
                         self.more.push_back(Step::Beat { node: leader });
                         return Some(Step::Beat { node: other });
@@ -169,7 +172,7 @@ impl Resolver {
         let down: Vec<Member> = at.down.iter().copied().collect();
         let node = |pick: Pick| one(&up, pick);
         let of = |node: Member| Who::Node(node);
-        // Flushes happen by themselves, unless they are held back.
+        // Flushes complete on their own unless they are held.
         let posts = &at.under_way;
         let other_than = |leader: Member, pick: Pick| {
             let others: Vec<Member> = up.iter().copied().filter(|other| *other != leader).collect();
@@ -182,11 +185,11 @@ impl Resolver {
             Draw::Deliver(pick) => Step::Deliver(one(posts, pick)?),
             Draw::Drop(pick) => Step::Drop(one(posts, pick)?),
             Draw::Copy(pick) => Step::Copy(one(posts, pick)?),
-            // Without a leader little else comes to anything.
+            // Little else has any effect without a leader.
             Draw::Append(pick) | Draw::Talk(pick, ..) | Draw::Topple(pick, _) if leaders.is_empty() => {
                 Step::Campaign { node: node(pick)?, loses: true }
             }
-            // Nor without a majority, most of the time.
+            // The same usually goes for a missing majority.
             Draw::Kill(pick) | Draw::Crash(pick)
                 if 2 * (up.len().saturating_sub(1)) <= at.members.len()
                     && !down.is_empty()
@@ -207,7 +210,7 @@ impl Resolver {
                 let node = one(&leaders, pick)?;
                 self.records += 1;
                 let append = Step::Append { node, value: format!("x{}", self.records), refused: false };
-                // Many take none before the record that begins their epoch is committed.
+                // Many leaders accept no records until the first record of their epoch is committed.
                 let is_new = at.views.get(&node).and_then(Option::as_ref).is_some_and(|view| {
                     let committed = usize::try_from(view.committed.saturating_sub(view.log_start));
                     let last = view.log.get(..committed.unwrap_or(0)).and_then(<[_]>::last);

@@ -1,21 +1,25 @@
-//! Random schedules: what nobody thought of, on any target, judged by the invariants alone.
+//! Random schedules, to find what nobody thought to test. They run on any target and are checked only by
+//! invariants.
 //!
-//! A schedule is drawn as a list of acts ([`draw`]), by proptest and from a seed. It is played on a fresh system, and while it is played it is resolved: each
-//! draw becomes a step of the [language](crate::scenario) that makes sense in that state, or nothing. What was taken is a plain scenario. All invariants
-//! of the suite are asked after each act ([`play::invariant`](crate::play::invariant); of clusters those of
-//! [`history`](crate::play::cluster::history), and that all that was acknowledged is read in the end).
+//! proptest draws a schedule from a seed as a list of actions ([`draw`]). While it is played on a fresh
+//! system, each draw is resolved into a [scenario step](crate::scenario) that applies in the current state,
+//! or into nothing. The steps taken form a plain scenario. All the suite's invariants are checked after each
+//! act ([`play::invariant`](crate::play::invariant)). For clusters these are the ones in
+//! [`history`](crate::play::cluster::history), and every acknowledged record must be readable at the end.
 //!
-//! # A failure
-//! The first schedule that fails, by number and whatever the number of threads, is made short in two stages (`shrink`): proptest's shrinking takes draws
-//! away, each time played anew; then steps are taken out of the plain scenario while it still breaks the same invariant. What is left is
-//! written with `judge: invariants`, so that it can be played on other systems as well, and it is played once more as it is written.
+//! # Failures
+//! The lowest-numbered failing schedule, regardless of thread count, is shrunk in two stages (`shrink`).
+//! First proptest removes draws, replaying each attempt. Then steps are removed from the plain scenario as
+//! long as it still violates the same invariant. The result is written with `judge: invariants`, so that it
+//! can be played on other systems too, and is replayed once as written.
 //!
-//! # What passes
-//! A run that could not do what it is about proves nothing: it is incomplete unless there were leaders and records ([`Counts`]).
+//! # Passing
+//! A run that exercised nothing proves nothing, so it is incomplete unless it had leaders and records
+//! ([`Counts`]).
 //!
-//! # What is not here
-//! Liveness of quorums: that a leader is elected in the end is not asked, only that nothing wrong happens. Expectations. More than five voters. Learning
-//! from coverage: schedules do not depend on what earlier ones reached.
+//! # Not covered
+//! Quorum liveness (only safety is checked, not that a leader is eventually elected), expectations, more than
+//! five voters, and coverage feedback (schedules do not depend on what earlier ones reached).
 
 pub mod cluster;
 pub mod draw;
@@ -40,7 +44,7 @@ use crate::scenario::{self, Judge, Line, Member, Role, Scenario, Step};
 use crate::suite::{Hits, Known, Target};
 use crate::target::{Builder, Capability, Extension};
 
-/// What schedules are of.
+/// The kind of system that schedules run on.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Of {
     /// Quorums of three and five voters.
@@ -49,35 +53,35 @@ pub enum Of {
     Clusters,
 }
 
-/// What is run.
+/// The settings of a run.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Plan {
-    /// What schedules are of.
+    /// The kind of system.
     pub of: Of,
-    /// How many.
+    /// The number of schedules.
     pub schedules: u32,
-    /// For all chance: the draws, and the systems.
+    /// The seed for all randomness, in both the draws and the systems.
     pub seed: u64,
-    /// How many are played at once, if the target can.
+    /// The number of schedules played at once, if the target allows.
     pub threads: usize,
-    /// How many plays shrinking may take.
+    /// Maximum number of runs spent shrinking.
     pub shrink_max: u32,
 }
 
-/// What there was of what, in all schedules together.
+/// Totals across all schedules.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub struct Counts {
     /// Schedules that were played.
     pub schedules: u64,
     /// Steps that were taken.
     pub steps: u64,
-    /// Steps that could not be.
+    /// Steps that were skipped as impossible.
     pub passed_over: u64,
-    /// Epochs that had a leader; of clusters, records that were sent.
+    /// Epochs that had a leader. For clusters, records that were sent.
     pub leaders: u64,
-    /// Clients' records that were committed, or acknowledged.
+    /// Client records that were committed or acknowledged.
     pub records: u64,
-    /// Nodes that ended.
+    /// Nodes that were stopped.
     pub stops: u64,
 }
 
@@ -91,36 +95,36 @@ impl fmt::Display for Counts {
     }
 }
 
-/// A schedule that fails.
+/// A failing schedule.
 #[derive(Debug, Clone)]
 pub struct Found {
     /// Its number, from 1.
     pub number: u32,
-    /// How many steps it had at first.
+    /// The number of steps before shrinking.
     pub steps: usize,
-    /// How many plays shrinking took.
+    /// The number of runs spent shrinking.
     pub plays: u32,
-    /// What is left.
+    /// The shrunk scenario.
     pub scenario: Scenario,
-    /// What came of it, played as it is written.
+    /// The result of replaying it as written.
     pub played: Played,
 }
 
-/// What a run came to.
+/// The result of a run.
 #[derive(Debug, Clone)]
 pub struct Outcome {
-    /// What there was.
+    /// The totals.
     pub counts: Counts,
-    /// The first that fails.
+    /// The first failing schedule.
     pub found: Option<Found>,
-    /// Why not all could be told.
+    /// Why the run is incomplete, if it is.
     pub incomplete: Option<String>,
 }
 
-/// Plays schedules until one fails, or `goes_on` says no.
+/// Plays schedules until one fails or `goes_on` returns false.
 ///
 /// # Errors
-/// If the target cannot be reached, or offers nothing that could be played.
+/// If the target cannot be reached, or supports nothing that could be played.
 pub fn run(target: &Target, plan: &Plan, goes_on: &(dyn Fn() -> bool + Sync)) -> Result<Outcome, String> {
     run_except(target, plan, &Known::default(), goes_on).map(|(outcome, _)| outcome)
 }
@@ -182,7 +186,7 @@ pub fn run_except(
     Ok((Outcome { counts, found, incomplete }, hits))
 }
 
-/// What a schedule begins with.
+/// Builds a schedule's head.
 fn head(plan: &Plan, can: &BTreeSet<Capability>, number: u32) -> Scenario {
     let mut scenario = Scenario {
         title: format!("Random schedule {number} of the seed {}", plan.seed),
@@ -191,7 +195,7 @@ fn head(plan: &Plan, can: &BTreeSet<Capability>, number: u32) -> Scenario {
     };
     match plan.of {
         Of::Quorums => {
-            // One in four has five voters, of each mix.
+            // One schedule in four of each mix has five voters.
             let voters = if number % 16 < 4 { 5 } else { 3 };
             scenario.quorum = (1..=voters).map(Member).collect();
             let chooses = can.contains(&Capability::PreVote) && can.contains(&Capability::NoPreVote);
@@ -202,7 +206,7 @@ fn head(plan: &Plan, can: &BTreeSet<Capability>, number: u32) -> Scenario {
     scenario
 }
 
-/// A schedule that fails.
+/// A failing schedule.
 struct Failed {
     head: Scenario,
     improvised: Improvised,
@@ -230,7 +234,7 @@ impl Drawn {
     }
 }
 
-/// Plays, and takes a panic outside of steps for a failure of the target.
+/// Plays a schedule, treating a panic outside any step as a failure of the target.
 fn improvised(
     head: &Scenario,
     builder: &mut dyn Builder,
@@ -251,16 +255,16 @@ struct Shared<'a> {
     known: &'a Known,
     can: BTreeSet<Capability>,
     next: AtomicU32,
-    /// The least number of a schedule that failed.
+    /// The lowest number of any failed schedule.
     least: AtomicU32,
     goes_on: &'a (dyn Fn() -> bool + Sync),
 }
 
-/// What all threads together have come to.
+/// The combined results of all threads.
 #[derive(Default)]
 struct Tally {
     counts: Counts,
-    /// The failure with the least number.
+    /// The lowest-numbered failure.
     failed: Option<(u32, Failed)>,
     hits: Hits,
     incomplete: Option<String>,
@@ -269,7 +273,7 @@ struct Tally {
 type Results = Mutex<Tally>;
 
 impl Shared<'_> {
-    /// Plays what is next until nothing is, or one with a lesser number has failed.
+    /// Plays schedules until none are left, or a lower-numbered one has failed.
     fn work(&self, first: Option<Box<dyn Builder>>, results: &Results) {
         let mut first = first;
         let Some(mut builder) = first.take().or_else(|| self.target.builder().ok()) else {
@@ -287,7 +291,7 @@ impl Shared<'_> {
             let mut head = head(self.plan, &self.can, number);
             let mut improvised = tree.current().play(&head, builder.as_mut(), self.plan.seed);
             if matches!(improvised.played.verdict, Verdict::Skip { .. }) && head.quorum.len() > 3 {
-                // There is no room for five.
+                // The target does not support five voters.
                 head.quorum.truncate(3);
                 improvised = tree.current().play(&head, builder.as_mut(), self.plan.seed);
             }
@@ -317,7 +321,7 @@ impl Shared<'_> {
         change(&mut results.lock().unwrap_or_else(PoisonError::into_inner));
     }
 
-    /// The draws of a schedule: they depend on the seed and the number alone.
+    /// Returns a schedule's draws, which depend only on the seed and its number.
     fn draw(&self, number: u32) -> Box<dyn ValueTree<Value = Drawn>> {
         let mut seed = [0; 32];
         seed[..8].copy_from_slice(&self.plan.seed.to_le_bytes());
@@ -331,7 +335,7 @@ impl Shared<'_> {
         drawn.new_tree(&mut runner).expect("nothing is filtered out, so that there always is one")
     }
 
-    /// A schedule that fails, made short, and played once more as it is written.
+    /// Shrinks a failing schedule and replays it as written.
     fn shrunk(&self, number: u32, failed: Failed) -> Result<Found, String> {
         let Failed { head, improvised } = failed;
         let steps = improvised.taken.len();
@@ -354,7 +358,7 @@ impl Shared<'_> {
         if let Some(clause) = clause {
             scenario.clauses.push(clause);
         }
-        // As whoever reads the text will have it.
+        // Round-trip through text, to replay exactly what a reader will get.
         let scenario = scenario::parse(&scenario.to_string())
             .map_err(|error| format!("the schedule cannot be written: {error}"))?;
         let mut builder = self.target.builder()?;

@@ -1,4 +1,4 @@
-//! What a run of random schedules came to, in the form of any other run of the suite.
+//! Reports a run of random schedules in the same form as any other run of the suite.
 
 use super::{Found, Of, Outcome, Plan};
 use crate::play;
@@ -6,7 +6,7 @@ use crate::report::{CaseReport, Report, Verdict, quoted, story};
 use crate::scenario::Scenario;
 use crate::suite::{Hits, Known, Target};
 
-/// Its report: one case, all schedules together. One that failed is its scenario.
+/// Builds the report, with all schedules as one case. If one failed, it becomes the case's scenario.
 pub fn report(target: &Target, plan: &Plan, outcome: &Outcome, seconds: f64) -> Report {
     report_except(target, plan, &Known::default(), outcome, &Hits::new(), seconds)
 }
@@ -33,7 +33,7 @@ pub fn report_except(
     Report::of(&target.name, target.flaw.as_deref(), plan.seed, true, vec![case])
 }
 
-/// The one case of a run that has not ended.
+/// Returns the single case for a run that did not finish.
 pub fn unfinished(target: &Target, plan: &Plan, known: &Known, because: &str) -> CaseReport {
     let (id, of) = match plan.of {
         Of::Quorums => ("random-quorums", "quorums of three and five voters"),
@@ -54,7 +54,7 @@ fn failed(case: &mut CaseReport, target: &Target, found: &Found) {
     if let play::Verdict::Fail(failure) = &played.verdict {
         (case.verdict, case.violates, case.failure) = (Verdict::Fail, true, Some(failure.clone()));
     } else {
-        // It is no pass, and there is nothing to show for a violation.
+        // This is not a pass, but there is no violation to show either.
         case.verdict = Verdict::Inconclusive;
         case.because = Some(format!(
             "{title} failed, but not when it was replayed: {:?}; the target is not deterministic",
@@ -63,7 +63,7 @@ fn failed(case: &mut CaseReport, target: &Target, found: &Found) {
     }
 }
 
-/// The command that draws and plays the same again.
+/// Returns the command that draws and plays the same schedules again.
 fn repeat(target: &Target, plan: &Plan) -> String {
     let Target { name, flaw, .. } = target;
     let flaw = flaw.as_ref().map_or_else(String::new, |flaw| format!(" --flaw {}", quoted(flaw)));

@@ -1,4 +1,4 @@
-//! Makes a failing schedule short.
+//! Shrinks a failing schedule.
 
 use proptest::strategy::ValueTree;
 
@@ -8,19 +8,20 @@ use crate::scenario::{Member, Step};
 use crate::suite::Known;
 use crate::target::Builder;
 
-/// Plays ever shorter schedules.
+/// Plays progressively shorter schedules.
 pub(super) struct Shrinker<'a> {
     pub(super) target: &'a Target,
     pub(super) builder: Box<dyn Builder>,
     pub(super) seed: u64,
-    /// How many plays are left.
+    /// The number of runs left.
     pub(super) left: u32,
     pub(super) known: &'a Known,
     pub(super) goes_on: &'a (dyn Fn() -> bool + Sync),
 }
 
 impl Shrinker<'_> {
-    /// What makes two failures the same: the invariant, or that there is none. A new failure must not shrink into a known one.
+    /// Identifies a failure by its invariant, or by having none. A new failure must not shrink into a known
+    /// one.
     fn cause(&self, played: &Verdict) -> Option<Option<String>> {
         match played {
             Verdict::Fail(failure) if self.known.matching(failure).is_none() => {
@@ -30,7 +31,7 @@ impl Shrinker<'_> {
         }
     }
 
-    /// The head and the steps that are left.
+    /// Returns the shrunk head and steps.
     pub(super) fn shrink(
         &mut self,
         head: Scenario,
@@ -39,7 +40,7 @@ impl Shrinker<'_> {
     ) -> Result<(Scenario, Vec<Step>), String> {
         let wanted = self.cause(&first.played.verdict);
         let mut best = first.taken;
-        // First of draws: half of the plays at most, since the steps are what is printed.
+        // Shrink the draws first, using at most half the runs, since it is the steps that get printed.
         let reserve = self.left / 2;
         let mut may_go_on = tree.simplify();
         while may_go_on && self.left > reserve {
@@ -57,7 +58,8 @@ impl Shrinker<'_> {
         self.shorten(head, best, &wanted)
     }
 
-    /// Takes steps out of a plain scenario, many at first, then one by one, until none can be taken out.
+    /// Removes steps from a plain scenario, first in large chunks and then one by one, until none can be
+    /// removed.
     fn shorten(
         &mut self,
         mut head: Scenario,
@@ -86,7 +88,7 @@ impl Shrinker<'_> {
                 break;
             }
         }
-        // Three voters, where the others only stand by.
+        // Reduce to three voters if the others are unused.
         let uses = |node: Member| best.iter().any(|step| step.members().contains(&node));
         if head.quorum.len() > 3 && !head.quorum[3..].iter().any(|node| uses(*node)) {
             let mut fewer = head.clone();
@@ -98,7 +100,7 @@ impl Shrinker<'_> {
         Ok((head, best))
     }
 
-    /// Whether these steps still fail for the same cause: as they were taken then.
+    /// Returns the steps as taken, if they still fail for the same cause.
     fn fails(
         &mut self,
         head: &Scenario,
@@ -112,7 +114,7 @@ impl Shrinker<'_> {
             .map(|improvised| improvised.taken))
     }
 
-    /// One play, if any are left.
+    /// Plays one run, if any are left.
     fn play(
         &mut self,
         how: impl FnOnce(&mut dyn Builder, u64) -> Improvised,
@@ -123,7 +125,7 @@ impl Shrinker<'_> {
         self.left -= 1;
         let improvised = how(self.builder.as_mut(), self.seed);
         if matches!(improvised.played.verdict, Verdict::Inconclusive { .. }) {
-            // What broke once is not used again.
+            // Do not reuse a builder that broke.
             self.builder = self.target.builder()?;
         }
         Ok(Some(improvised))

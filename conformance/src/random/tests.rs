@@ -45,7 +45,8 @@ fn flaw_of_the_model_is_found_and_its_scenario_fails_again_as_it_is_written() {
     }
 }
 
-/// How many schedules each flaw of the reference's quorum core takes at most, of the seed 1. The others are in `specs/conformance.md`.
+/// The maximum number of schedules needed to find each flaw of the reference's quorum core, with seed 1. The
+/// other flaws are in `specs/conformance.md`.
 #[cfg(feature = "flaws")]
 #[test]
 fn flaws_of_the_reference_are_found_within_so_many_schedules() {

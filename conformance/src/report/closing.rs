@@ -1,4 +1,4 @@
-//! The last lines of a terminal report: how many of the cases that apply passed, and which failure to look at first.
+//! The last lines of a terminal report: how many applicable cases passed, and which failure to look at first.
 
 use std::fmt::Write as _;
 
@@ -8,13 +8,13 @@ use super::{CaseReport, Report, Verdict, quoted};
 use crate::scenario::{self, Scenario};
 use crate::suite::Profile;
 
-/// How many failures the last lines name.
+/// The number of failures named in the last lines.
 const FAILURES_NAMED: usize = 5;
 
-/// The cases that failed or gave no verdict, the worst first.
+/// Returns the cases that failed or gave no verdict, worst first.
 ///
-/// A violation comes before what is tolerated. Among violations, lost or contradictory data comes first, then other broken invariants,
-/// then unmet expectations and lack of progress. The shorter scenario wins a tie.
+/// Violations come before tolerated failures. Among violations, lost or contradictory data comes first, then
+/// other broken invariants, then unmet expectations and lack of progress. The shorter scenario wins a tie.
 pub fn worst_first(report: &Report) -> Vec<&CaseReport> {
     let is_open =
         |case: &&CaseReport| matches!(case.verdict, Verdict::Fail | Verdict::Xpass | Verdict::Inconclusive);
@@ -31,17 +31,19 @@ pub fn worst_first(report: &Report) -> Vec<&CaseReport> {
     cases
 }
 
-/// One line for each profile of which a written case was played.
+/// Returns one line for each profile that had a written case played.
 pub(super) fn profiles(report: &Report) -> String {
     let cases: Vec<(Verdict, Scenario)> = (report.cases.iter().filter(|case| !case.is_explored()))
         .filter_map(|case| Some((case.verdict, scenario::read(&case.scenario).ok()?)))
         .collect();
     let played = || cases.iter().filter(|(verdict, _)| was_played(*verdict)).map(|(_, scenario)| scenario);
-    // The two profiles of quorums overlap. A target is a KRaft quorum if it played a case that Raft libraries cannot.
+    // The two quorum profiles overlap. A target is a KRaft quorum if it played a case that Raft libraries
+    // cannot.
     let is_kraft =
         played().any(|one| Profile::KraftQuorum.includes(one) && !Profile::RaftLibrary.includes(one));
     let other = if is_kraft { Profile::RaftLibrary } else { Profile::KraftQuorum };
-    // Most adapters test a library either live or message by message. The cases of the other level do not apply to them.
+    // Most adapters test a library either live or message by message, so the other level's cases do not apply
+    // to them.
     let applies = |one: &Scenario| played().any(|other| other.is_live() == one.is_live());
     let mut text = String::new();
     for profile in Profile::ALL.iter().filter(|profile| **profile != other) {
@@ -69,7 +71,7 @@ fn was_played(verdict: Verdict) -> bool {
     !matches!(verdict, Verdict::Skip | Verdict::Inconclusive)
 }
 
-/// The failures, the worst first, and the command that draws the worst.
+/// Lists the failures, worst first, with the command that draws the worst one.
 pub(super) fn failures(report: &Report) -> String {
     let mut failed = worst_first(report);
     failed.retain(|case| case.verdict == Verdict::Fail);

@@ -1,6 +1,8 @@
-//! Runs as one page: a matrix of cases and targets. Each case unfolds to its scenario, and each failure to its diagram.
+//! Renders runs as one page with a matrix of cases and targets. Each case expands to its scenario, and each
+//! failure to its diagram.
 //!
-//! The page holds everything it needs. It is light or dark as its reader prefers; without a script all but unfolding for print works.
+//! The page is self-contained and follows the reader's light or dark preference. Everything except expanding
+//! for print works without scripts.
 
 mod markup;
 
@@ -13,7 +15,7 @@ use highwater_model::trace::{Story, svg};
 use super::{CaseReport, Outcome, Report, Verdict};
 use crate::suite::{about, group};
 
-/// The page of these runs.
+/// Renders the page for these runs.
 ///
 /// # Errors
 /// None at present.
@@ -21,7 +23,7 @@ pub fn render(reports: &[Report]) -> Result<String, String> {
     Ok(markup::page(&Page::of(reports)).into_string())
 }
 
-/// With more failures than this, none is unfolded at first.
+/// With more failures than this, all start collapsed.
 const OPEN_MAX: usize = 2;
 
 struct Page {
@@ -57,7 +59,7 @@ struct Row {
     stake: &'static str,
     clauses: Vec<String>,
     source: Option<String>,
-    /// Of a run, what there is to say besides.
+    /// Additional notes, by run.
     notes: Vec<(String, String)>,
     lines: Vec<Line>,
     cells: Vec<Cell>,
@@ -108,7 +110,7 @@ impl Page {
                 last.rows.push(Row::of(id, reports, &of, &mut diagrams));
             }
         }
-        // A few failures are shown at once; many would hide the matrix.
+        // Expand failures only if there are few, since many would hide the matrix.
         let open = groups.iter().flat_map(|group| &group.rows).filter(|row| row.open).count();
         if open > OPEN_MAX {
             groups.iter_mut().flat_map(|group| &mut group.rows).for_each(|row| row.open = false);
@@ -219,7 +221,7 @@ fn class(case: &CaseReport) -> &'static str {
     }
 }
 
-/// The picture of a failure. Ids in it are its own, for a page has many.
+/// Renders a failure's diagram with unique ids, since a page has many diagrams.
 fn diagram(story: &Story, number: usize) -> String {
     let picture = svg::render(story, &Frame { standalone: false, ..Frame::default() });
     picture

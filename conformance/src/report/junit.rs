@@ -1,6 +1,6 @@
-//! A run as JUnit XML: a test suite a group of cases.
+//! Renders a run as JUnit XML, with one test suite per group of cases.
 //!
-//! | here | there |
+//! | verdict | JUnit |
 //! |---|---|
 //! | pass | a test case |
 //! | fail that violates, xpass | `failure` |
@@ -14,7 +14,7 @@ use quick_junit::{NonSuccessKind, Report as Document, TestCase, TestCaseStatus, 
 use super::{CaseReport, Report, Verdict};
 use crate::suite::group;
 
-/// The XML.
+/// Renders the XML.
 ///
 /// # Errors
 /// If it cannot be written.
@@ -35,7 +35,7 @@ pub fn render(report: &Report) -> Result<String, String> {
     Ok(xml.replace(|character| !is_xml(character), "\u{fffd}"))
 }
 
-/// The production `Char` of XML 1.0. No escape makes any other character legal.
+/// Whether `character` matches XML 1.0's `Char` production. Other characters are illegal even when escaped.
 fn is_xml(character: char) -> bool {
     matches!(character, '\t' | '\n' | '\r' | ' '..='\u{fffd}' | '\u{10000}'..)
 }

@@ -1,13 +1,14 @@
-//! What a run of the suite came to, for people and for programs.
+//! Human- and machine-readable results of a suite run.
 //!
-//! | form | for | where |
+//! | format | for | where |
 //! |---|---|---|
-//! | lines on a terminal | who runs it | [`terminal`] |
-//! | JSON | other programs, and pages of several runs; the schema is `specs/conformance.schema.json` | serde |
+//! | terminal output | the person running it | [`terminal`] |
+//! | JSON | other programs, and pages covering several runs; the schema is `specs/conformance.schema.json` | serde |
 //! | JUnit XML | continuous integration | [`junit`] |
-//! | one page | a matrix of cases and targets, with a diagram of each failure | [`html`] |
+//! | one HTML page | a matrix of cases and targets, with a diagram of each failure | [`html`] |
 //!
-//! A failure is told as a [`Story`] ([`story`]), in the form in which counterexamples of the models are, so the same renderers draw it.
+//! A failure is represented as a [`Story`] ([`story`]), like the models' counterexamples, so the same
+//! renderers draw it.
 
 mod closing;
 pub mod html;
@@ -24,42 +25,42 @@ use crate::play;
 use crate::scenario::Demand;
 use highwater_model::trace::Story;
 
-/// What a run came to.
+/// The overall result of a run.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "kebab-case")]
 pub enum Outcome {
-    /// Everything that was played holds, and something was played.
+    /// At least one case was played, and everything that was played holds.
     Holds,
-    /// Something could not be told, or nothing was played. Never a pass.
+    /// Something was inconclusive, or nothing was played. This never counts as a pass.
     Incomplete,
-    /// Something that has to hold does not, or something holds that was expected to fail.
+    /// A requirement does not hold, or a case that was expected to fail passed.
     Violated,
 }
 
-/// What a case came to.
+/// The result of a case.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "kebab-case")]
 pub enum Verdict {
-    /// All went as it says.
+    /// Everything went as the case specifies.
     Pass,
-    /// Something did not. Whether that violates anything is told by `violates`.
+    /// The case failed. `violates` says whether that counts as a violation.
     Fail,
-    /// The target lacks what it needs.
+    /// The target lacks something that the case needs.
     Skip,
-    /// It failed, as was expected.
+    /// The case failed as expected.
     Xfail,
-    /// It passed, although it was expected to fail.
+    /// The case passed although it was expected to fail.
     Xpass,
-    /// The target itself failed, so that nothing can be said.
+    /// The target itself failed, so there is no result.
     Inconclusive,
 }
 
 impl Verdict {
-    /// All, in the order in which they are counted out.
+    /// All verdicts, in the order that totals are listed.
     pub const ALL: [Self; 6] =
         [Self::Pass, Self::Fail, Self::Xpass, Self::Xfail, Self::Inconclusive, Self::Skip];
 
-    /// Its word.
+    /// The verdict's name.
     pub fn word(self) -> &'static str {
         match self {
             Self::Pass => "pass",
@@ -76,49 +77,49 @@ impl Verdict {
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "kebab-case")]
 pub struct Report {
-    /// The version of Highwater that made it.
+    /// The version of Highwater that produced the report.
     pub version: String,
-    /// The target, as `--target` says it.
+    /// The target, as given to `--target`.
     pub target: String,
-    /// The flaw that was on in it.
+    /// The flaw that was enabled in the target.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub flaw: Option<String>,
-    /// The seed of all chance.
+    /// The seed for all randomness.
     pub seed: u64,
-    /// Whether a SHOULD that does not hold is a violation.
+    /// Whether a failed SHOULD counts as a violation.
     pub strict: bool,
-    /// What it came to.
+    /// The overall result.
     pub outcome: Outcome,
-    /// How many cases came to what.
+    /// The number of cases with each verdict.
     pub totals: Totals,
-    /// The cases, in the order of their ids.
+    /// The cases, sorted by id.
     pub cases: Vec<CaseReport>,
 }
 
-/// How many cases came to what.
+/// The number of cases with each verdict.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "kebab-case")]
 pub struct Totals {
-    /// All of them.
+    /// All cases.
     pub cases: usize,
     /// Passed.
     pub pass: usize,
-    /// Failed, whether that violates anything or not.
+    /// Failed, whether or not that is a violation.
     pub fail: usize,
-    /// Of those that failed, how many violate nothing: a SHOULD without `--strict`, a choice that varies.
+    /// Failures that are not violations: a SHOULD without `--strict`, or a choice that varies.
     pub tolerated: usize,
-    /// Passed against expectation.
+    /// Passed unexpectedly.
     pub xpass: usize,
     /// Failed as expected.
     pub xfail: usize,
-    /// Could not be told.
+    /// Gave no result.
     pub inconclusive: usize,
     /// Not played.
     pub skip: usize,
 }
 
 impl Totals {
-    /// How many cases came to this.
+    /// The number of cases with this verdict.
     pub fn of(&self, verdict: Verdict) -> usize {
         match verdict {
             Verdict::Pass => self.pass,
@@ -131,27 +132,27 @@ impl Totals {
     }
 }
 
-/// A case as it was played.
+/// The report of one case.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "kebab-case")]
 pub struct CaseReport {
     /// Its id, or the name of the scenario's file.
     pub id: String,
-    /// What it shows.
+    /// What the case demonstrates.
     pub title: String,
-    /// The clauses of `specs/` that demand it.
+    /// The clauses in `specs/` that require it.
     #[serde(default)]
     pub clauses: Vec<String>,
-    /// Where the requirement is from.
+    /// The source of the requirement.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub source: Option<String>,
-    /// How much is at stake.
+    /// The requirement level.
     pub demand: Demand,
-    /// What came of it.
+    /// The verdict.
     pub verdict: Verdict,
-    /// Whether the run is violated by it.
+    /// Whether it makes the run's outcome a violation.
     pub violates: bool,
-    /// Why it was skipped, could not be told, or was expected to fail.
+    /// Why it was skipped, inconclusive or expected to fail.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub because: Option<String>,
     /// Where it first went wrong.
@@ -161,18 +162,18 @@ pub struct CaseReport {
     pub repeat: String,
     /// How long it took.
     pub seconds: f64,
-    /// The scenario as it is written, to which the line of the failure refers.
+    /// The scenario's text, which the failure's line number refers to.
     pub scenario: String,
-    /// How it came to the failure.
+    /// The steps that led to the failure.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub story: Option<Story>,
-    /// What the nodes of a quorum were seen to do, for [`admission`](crate::admission); no part of the report.
+    /// The observed events of a quorum's nodes, for [`admission`](crate::admission). Not serialized.
     #[serde(skip)]
     pub events: Vec<crate::admission::Event>,
 }
 
 impl Report {
-    /// The report of these cases. What it comes to follows from them.
+    /// Builds a report from these cases, deriving the totals and outcome.
     pub fn of(target: &str, flaw: Option<&str>, seed: u64, strict: bool, cases: Vec<CaseReport>) -> Self {
         let count = |verdict| cases.iter().filter(|case| case.verdict == verdict).count();
         let totals = Totals {
@@ -204,7 +205,7 @@ impl Report {
         }
     }
 
-    /// The target, and the flaw that was on in it: `reference with A01`.
+    /// The target and its enabled flaw, such as `reference with A01`.
     pub fn subject(&self) -> String {
         match &self.flaw {
             Some(flaw) => format!("{} with {flaw}", self.target),
@@ -212,24 +213,24 @@ impl Report {
         }
     }
 
-    /// As JSON.
+    /// Serializes the report as JSON.
     pub fn json(&self) -> String {
         let text =
             serde_json::to_string_pretty(self).unwrap_or_else(|error| format!("{{\"error\": \"{error}\"}}"));
         format!("{text}\n")
     }
 
-    /// Reads what [`Report::json`] wrote.
+    /// Parses the output of [`Report::json`].
     ///
     /// # Errors
-    /// What makes no sense, and where.
+    /// What is invalid, and where.
     pub fn from_json(text: &str) -> Result<Self, String> {
         serde_json::from_str(text).map_err(|error| format!("is not a conformance report: {error}"))
     }
 }
 
 impl CaseReport {
-    /// Generated tests, a search or random schedules that have given no verdict.
+    /// Creates a case for generated tests, a search or random schedules that gave no verdict.
     pub fn inconclusive(id: &str, title: &str, because: &str, repeat: String) -> Self {
         Self {
             id: id.to_owned(),
@@ -249,12 +250,12 @@ impl CaseReport {
         }
     }
 
-    /// Whether it stands for generated tests, a search or random schedules, and not for a written case.
+    /// Whether it represents generated tests, a search or random schedules rather than a written case.
     fn is_explored(&self) -> bool {
         matches!(crate::suite::group(&self.id), "generated" | "search" | "fuzz" | "random")
     }
 
-    /// What stands beside its verdict: nothing, or how little is at stake.
+    /// The label shown beside its verdict if the case is not a MUST, and otherwise empty.
     pub fn stake(&self) -> &'static str {
         match self.demand {
             Demand::Must => "",
@@ -264,7 +265,7 @@ impl CaseReport {
     }
 }
 
-/// A word as a shell takes it.
+/// Quotes a word for the shell.
 pub fn quoted(word: &str) -> String {
     let plain = |byte: u8| byte.is_ascii_alphanumeric() || b"_-./:,=@+%".contains(&byte);
     if !word.is_empty() && word.bytes().all(plain) {
@@ -280,7 +281,7 @@ pub(crate) mod testing {
 
     use super::*;
 
-    /// A case of this id and verdict.
+    /// Builds a case with this id and verdict.
     pub(crate) fn case(id: &str, demand: Demand, verdict: Verdict, violates: bool) -> CaseReport {
         CaseReport {
             id: id.to_owned(),
@@ -306,7 +307,7 @@ pub(crate) mod testing {
         }
     }
 
-    /// A report of these.
+    /// Builds a report from these cases.
     pub(crate) fn report(cases: Vec<CaseReport>) -> Report {
         Report::of("t", None, 1, false, cases)
     }

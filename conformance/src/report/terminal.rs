@@ -1,12 +1,13 @@
-//! A run, for people.
+//! Renders a run for the terminal.
 //!
 //! ```text
 //! KH  commits and high watermarks of the quorum
 //!   pass  KH-01  A record of an older epoch on a majority is not yet committed
 //! ```
 //!
-//! Failures follow in full, the worst first: what was found, what was expected, in which line, and the command that repeats it. The last lines
-//! sum up. The text has colour escapes, which the output stream removes unless it is a terminal.
+//! Failures follow in full, worst first, with what was found, what was expected, the line, and the command
+//! that repeats the case. The last lines are a summary. The text contains colour escapes, which the output
+//! stream strips unless it is a terminal.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write as _;
@@ -23,7 +24,7 @@ const RED: Style = AnsiColor::Red.on_default().bold();
 const GREEN: Style = AnsiColor::Green.on_default();
 const YELLOW: Style = AnsiColor::Yellow.on_default();
 
-/// The whole report.
+/// Renders the whole report.
 pub fn render(report: &Report) -> String {
     let mut text = String::new();
     let width = |parts: bool| {
@@ -61,7 +62,7 @@ pub fn render(report: &Report) -> String {
     text
 }
 
-/// Whether a case stands for generated tests or a search, and has no file of its own.
+/// Whether a case represents generated tests or a search, and so has no file of its own.
 fn is_part(case: &CaseReport) -> bool {
     crate::explore::PARTS.iter().any(|part| part.id == case.id)
 }
@@ -87,7 +88,7 @@ fn style(case: &CaseReport) -> Style {
     }
 }
 
-/// Each reason once, with the cases that it was given for.
+/// Lists each reason once, with the cases it applies to.
 fn by_reason<'a>(cases: impl Iterator<Item = &'a CaseReport>, what: &str) -> String {
     let mut reasons: BTreeMap<&str, Vec<&str>> = BTreeMap::new();
     for case in cases {
@@ -101,7 +102,7 @@ fn by_reason<'a>(cases: impl Iterator<Item = &'a CaseReport>, what: &str) -> Str
     text
 }
 
-/// A case that failed, in full.
+/// Renders a failed case in full.
 pub fn failure(case: &CaseReport) -> String {
     let style = style(case);
     let word = case.verdict.word().to_uppercase();

@@ -1,4 +1,4 @@
-//! Steps of an application that uses a topic: an idempotent producer, a consumer group, and lookups of offsets.
+//! Steps of an application that uses a topic: an idempotent producer, a consumer group, and offset lookups.
 
 use std::fmt;
 
@@ -7,16 +7,17 @@ use serde::{Deserialize, Serialize};
 
 use super::{Fate, Step, Value, Who};
 
-/// [`Step`] cannot grow, so a [`Usage`] is stored as a [`Step::Configure`] with this key, and its [`Action`] as JSON for the value.
+/// [`Step`] cannot gain variants, so a [`Usage`] is stored as a [`Step::Configure`] with this key and its
+/// [`Action`] as a JSON value.
 const KEY: &str = "highwater.application";
 
 /// What an application does with a topic, or expects of it.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "kebab-case", deny_unknown_fields)]
 pub struct Usage {
-    /// Which topic.
+    /// The topic.
     pub topic: String,
-    /// What.
+    /// The action or expectation.
     pub action: Action,
 }
 
@@ -27,40 +28,41 @@ pub struct Usage {
 pub enum Action {
     /// The topic's idempotent producer writes records with acks=all.
     Send {
-        /// To which node; to the leader, if left out.
+        /// The node to send to. Defaults to the leader.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         to: Option<Who>,
         /// The records.
         values: Vec<Value>,
-        /// What must come of each.
+        /// The required outcome of each record.
         #[serde(default)]
         fate: Fate,
     },
-    /// It sends these again with the same sequence numbers, as if their answers were lost.
+    /// The producer resends these records with the same sequence numbers, as if the responses were lost.
     Retry(Vec<Value>),
-    /// The only member of this group joins it, or joins it again, and takes the topic.
+    /// This group's only member joins or rejoins it, and takes the topic.
     Join(String),
-    /// Finds this group's coordinator, which later steps name as `former`.
+    /// Finds this group's coordinator, which later steps refer to as `former`.
     Locate(String),
     /// A group commits an offset.
     Commit {
-        /// Which group.
+        /// The group.
         group: String,
-        /// Which offset.
+        /// The offset.
         offset: u64,
     },
     /// Expected: the group's coordinator returns this offset.
     Committed {
-        /// Which group.
+        /// The group.
         group: String,
-        /// Which offset.
+        /// The offset.
         offset: u64,
     },
-    /// Expected: the member of this group is still in its generation, and has the topic.
+    /// Expected: this group's member is still in its generation and is assigned the topic.
     Assigned(String),
-    /// Expected: the end offset, lookups by time and leader epochs agree with the log and with earlier answers.
+    /// Expected: the end offset, timestamp lookups and leader epochs agree with the log and with earlier
+    /// responses.
     OffsetsHold,
-    /// Expected: every node's Metadata names a leader that answers.
+    /// Expected: every node's Metadata names a leader that responds.
     Served,
 }
 
@@ -72,7 +74,7 @@ impl From<Usage> for Step {
 }
 
 impl Step {
-    /// What an application does in this step, if it is an application's.
+    /// This step as a [`Usage`], if it is one.
     pub fn usage(&self) -> Option<Usage> {
         let Self::Configure { topic, key, value, refused: None } = self else { return None };
         let action = (key == KEY).then(|| serde_json::from_str(value).ok())??;

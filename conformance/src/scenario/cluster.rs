@@ -1,4 +1,4 @@
-//! The words for clusters of brokers: nodes by what they are, producers, elections, and what is seen of partitions.
+//! Scenario vocabulary for broker clusters: node references, producers, elections and partition expectations.
 
 use std::fmt;
 use std::str::FromStr;
@@ -9,24 +9,25 @@ use serde::{Deserialize, Serialize};
 use super::{Client, Content, Member, Value};
 use crate::target::cluster::Acks;
 
-/// A node, by its name or by what it is; in a scenario of a quorum, by its name alone. Of an ensemble, a client as well.
+/// A reference to a node, by name or by role. Quorum scenarios allow only names. Ensemble scenarios also
+/// allow clients.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, JsonSchema)]
 #[schemars(with = "String")]
 pub enum Who {
     /// `n1`, `n2`, …
     Node(Member),
-    /// `controller`: whoever is the active controller when the step comes.
+    /// `controller`: the active controller when the step runs.
     Controller,
-    /// `leader`: whichever server leads the ensemble, or broker the cluster's first topic, when the step comes.
+    /// `leader`: the leader of the ensemble, or of the cluster's first topic, when the step runs.
     Leader,
-    /// `former`: whom `controller` or `leader` meant when it was last said, or whom `locate` found.
+    /// `former`: the node that `controller` or `leader` last resolved to, or that `locate` found.
     Former,
     /// `c1`, `c2`, …
     Client(Client),
 }
 
 impl Who {
-    /// The node, if it is named.
+    /// The node, if it is referred to by name.
     pub fn member(self) -> Option<Member> {
         match self {
             Self::Node(member) => Some(member),
@@ -84,80 +85,81 @@ impl<'de> Deserialize<'de> for Who {
     }
 }
 
-/// Records that a producer writes, one after another, each in a request of its own.
+/// Records that a producer writes one after another, each in its own request.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "kebab-case", deny_unknown_fields)]
 pub struct Produce {
-    /// To which topic.
+    /// The topic.
     pub topic: String,
-    /// To which node, whoever leads; to the leader, if left out.
+    /// The node to send to, whether or not it is the leader. Defaults to the leader.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub to: Option<Who>,
-    /// What it waits for.
+    /// The acknowledgement level to wait for.
     #[serde(default)]
     pub acks: Acks,
     /// The records.
     pub values: Vec<Value>,
-    /// What must come of each.
+    /// The required outcome of each record.
     #[serde(default)]
     pub fate: Fate,
 }
 
-/// What must come of a record that was sent.
+/// The required outcome of sending a record.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "kebab-case")]
 pub enum Fate {
-    /// It is acknowledged. What is refused meanwhile is sent again.
+    /// It is acknowledged. Refused attempts are retried until then.
     #[default]
     Acknowledged,
-    /// It is not acknowledged: refused, or in doubt.
+    /// It is not acknowledged, but refused or in doubt.
     Fails,
-    /// It is refused, by this name of Kafka's if there is one.
+    /// It is refused, with this Kafka error name if one is given.
     Refused(Option<String>),
-    /// Whatever comes of it.
+    /// Any outcome is accepted.
     Anyhow,
 }
 
-/// What is to be seen of a topic's partition.
+/// An expectation about a topic's partition.
 ///
-/// All nodes must say so that run and reach a majority of the cluster, and be reached by it; or the one node that the expectation names.
+/// It must hold at every running node with two-way links to a majority of the cluster, or at the one node
+/// that it names.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "kebab-case", deny_unknown_fields)]
 pub struct OfTopic {
-    /// Which topic.
+    /// The topic.
     pub topic: String,
-    /// What.
+    /// The expected state.
     pub sight: Sight,
-    /// As this node says.
+    /// Check only this node's view.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub at: Option<Member>,
-    /// Once it is so, it stays so for so many seconds.
+    /// Once true, it must stay true for this many seconds.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub for_seconds: Option<u32>,
 }
 
-/// What is to be seen of a partition.
+/// The expected state of a partition.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "kebab-case")]
 pub enum Sight {
-    /// This node leads.
+    /// This node is the leader.
     Leader(Who),
-    /// Somebody leads, and not this node.
+    /// There is a leader, and it is not this node.
     LeaderNot(Who),
-    /// Nobody leads.
+    /// There is no leader.
     NoLeader,
-    /// Somebody leads who runs.
+    /// There is a leader, and it is running.
     Led,
-    /// These are the in-sync replicas, in whatever order.
+    /// These are the in-sync replicas, in any order.
     Isr(Vec<Member>),
-    /// This one is not among the in-sync replicas.
+    /// This node is not an in-sync replica.
     IsrLacks(Member),
-    /// These are the eligible leader replicas (KIP-966), in whatever order.
+    /// These are the eligible leader replicas (KIP-966), in any order.
     Elr(Vec<Member>),
-    /// What a consumer is given that reads from the start.
+    /// The records that a consumer reads from the beginning.
     Reads(Content),
-    /// The high watermark: of the node that is named, or of the leader.
+    /// The high watermark of the named node, or else of the leader.
     HighWatermark(u64),
-    /// The end of the log: of the node that is named, or of the leader.
+    /// The log end offset of the named node, or else of the leader.
     LogEnd(u64),
 }

@@ -1,4 +1,5 @@
-//! The words for ensembles: servers of a coordination service, its clients, and candidates among them.
+//! Scenario vocabulary for ensembles: a coordination service's servers and its clients, some of which are
+//! election candidates.
 
 use std::fmt;
 use std::str::FromStr;
@@ -41,103 +42,104 @@ impl<'de> Deserialize<'de> for Client {
     }
 }
 
-/// What a client does, or what befalls it.
+/// Something that a client does, or that happens to it.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(tag = "does", rename_all = "kebab-case", deny_unknown_fields)]
 pub enum Deed {
-    /// It opens a new session. Who does something without one opens one first.
+    /// The client opens a new session. A client that acts without a session opens one first.
     Connect {
-        /// Which.
+        /// The client.
         client: Client,
-        /// With this server alone; with any, if left out.
+        /// The only server to connect to. Defaults to any server.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         to: Option<Who>,
     },
-    /// It becomes a candidate: it offers to lead, again with a new session should its session end, until it resigns.
+    /// The client becomes a candidate and offers to lead. Until it resigns, it offers again with a new
+    /// session whenever its session ends.
     Offer {
-        /// Which.
+        /// The client.
         client: Client,
     },
-    /// It withdraws its offer, and is a candidate no more.
+    /// The client withdraws its offer and stops being a candidate.
     Resign {
-        /// Which.
+        /// The client.
         client: Client,
     },
-    /// The service ends its session while it lives.
+    /// The service expires the client's session while the client is alive.
     Expire {
-        /// Which.
+        /// The client.
         client: Client,
     },
-    /// It changes nodes of the tree.
+    /// The client changes znodes.
     Change(Changes),
-    /// Its next message of a kind is held back on its way, and so is what follows it on that way.
+    /// The client's next message of a kind is held, along with everything that follows it in that direction.
     Hold(Letter),
-    /// What was held back arrives.
+    /// The held message is delivered.
     Deliver(Letter),
-    /// What was held back is lost, and the connection with it.
+    /// The held message is lost, along with the connection.
     Drop(Letter),
 }
 
-/// Changes of one request: all of them happen, or none.
+/// The changes in one atomic request.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "kebab-case", deny_unknown_fields)]
 pub struct Changes {
-    /// Who asks for them.
+    /// The client that requests them.
     pub client: Client,
-    /// Each.
+    /// The changes.
     pub changes: Vec<Change>,
-    /// What must come of them.
+    /// The required outcome.
     #[serde(default)]
     pub fate: Fate,
 }
 
-/// A change of one node.
+/// A change to one znode.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(tag = "change", rename_all = "kebab-case", deny_unknown_fields)]
 pub enum Change {
-    /// A node comes into being.
+    /// Creates a znode.
     Create {
-        /// Which.
+        /// Its path.
         path: String,
-        /// Its data; none if left out.
+        /// Its data. Empty by default.
         #[serde(default, skip_serializing_if = "String::is_empty")]
         value: Value,
-        /// It ends with the session.
+        /// Whether it is deleted when the session ends.
         #[serde(default)]
         ephemeral: bool,
-        /// The service puts a number behind its name.
+        /// Whether the service appends a sequence number to its name.
         #[serde(default)]
         sequential: bool,
     },
-    /// A node gets other data.
+    /// Sets a znode's data.
     Set {
-        /// Which.
+        /// Its path.
         path: String,
-        /// Its data.
+        /// Its new data.
         value: Value,
-        /// If it has this version; whichever it has, if left out.
+        /// The version it must have. Defaults to any version.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         version: Option<u32>,
     },
-    /// A node ends.
+    /// Deletes a znode.
     Delete {
-        /// Which.
+        /// Its path.
         path: String,
-        /// If it has this version; whichever it has, if left out.
+        /// The version it must have. Defaults to any version.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         version: Option<u32>,
     },
-    /// A node must have a version for the others to happen.
+    /// Makes the other changes conditional on a znode's version.
     Check {
-        /// Which.
+        /// Its path.
         path: String,
-        /// This one.
+        /// The version it must have.
         version: u32,
     },
 }
 
 impl Change {
-    /// The node that it is about.
+    /// The path of the znode that it applies to.
     pub fn path(&self) -> &str {
         match self {
             Self::Create { path, .. }
@@ -154,32 +156,32 @@ impl Change {
 pub struct Letter {
     /// Its kind.
     pub kind: Call,
-    /// Whose.
+    /// The client.
     pub client: Client,
 }
 
-/// What a message between a client and the service is.
+/// The kind of a message between a client and the service.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "kebab-case")]
 pub enum Call {
-    /// A node is to be created.
+    /// A request to create a znode.
     Create,
-    /// The answer.
+    /// The response to a create request.
     CreateAnswer,
-    /// Whether a node exists is asked, and it may be watched with that.
+    /// A request to check whether a znode exists, which may also set a watch.
     Exists,
-    /// The answer.
+    /// The response to an exists request.
     ExistsAnswer,
-    /// The children of a node are asked for.
+    /// A request for a znode's children.
     Children,
-    /// The answer.
+    /// The response to a children request.
     ChildrenAnswer,
     /// A watch has fired.
     Event,
 }
 
 impl Call {
-    /// All.
+    /// All kinds.
     pub const ALL: [Self; 7] = [
         Self::Create,
         Self::CreateAnswer,
@@ -190,7 +192,7 @@ impl Call {
         Self::Event,
     ];
 
-    /// Its word.
+    /// The kind's keyword.
     pub fn word(self) -> &'static str {
         match self {
             Self::Create => "create",
@@ -203,43 +205,43 @@ impl Call {
         }
     }
 
-    /// Whether the service says it.
+    /// Whether the service is the sender.
     pub fn is_of_service(self) -> bool {
         matches!(self, Self::CreateAnswer | Self::ExistsAnswer | Self::ChildrenAnswer | Self::Event)
     }
 }
 
-/// A notification of the election in the name of a server that never sent it.
+/// A forged election notification, in the name of a server that never sent it.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "kebab-case", deny_unknown_fields)]
 pub struct Rumour {
-    /// In whose name.
+    /// The claimed sender.
     pub from: Member,
-    /// Who is told.
+    /// The receiver.
     pub to: Member,
-    /// What the first says that it does.
+    /// The sender's claimed state.
     pub state: State,
-    /// For whom it votes, or whom it has elected.
+    /// The server that it votes for or has elected.
     pub leader: Member,
-    /// The round of that election. `current` is that in which the receiver is, here and below; it is meant where nothing is said.
+    /// The election round. Here and below, `current` means the receiver's own value and is the default.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub round: Option<Term>,
     /// The epoch of the vote.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub epoch: Option<Term>,
-    /// The last transaction of whom it votes for.
+    /// The last transaction of the server that it votes for.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub zxid: Option<Term>,
 }
 
 impl Rumour {
-    /// Its numbers, with the key of each.
+    /// Returns its numeric terms, each with its key.
     pub fn terms(&self) -> impl Iterator<Item = (&'static str, &Term)> {
         let terms = [("round", &self.round), ("epoch", &self.epoch), ("zxid", &self.zxid)];
         terms.into_iter().filter_map(|(key, term)| Some((key, term.as_ref()?)))
     }
 
-    /// Whether it makes sense.
+    /// Validates the notification.
     pub(super) fn check(&self) -> Result<(), String> {
         if self.from == self.to {
             return Err(format!("found {} twice, expected two different servers", self.from));
@@ -251,23 +253,23 @@ impl Rumour {
     }
 }
 
-/// What a server of an ensemble says that it does.
+/// The state that an ensemble server reports.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "kebab-case")]
 pub enum State {
-    /// It looks for a leader.
+    /// It is looking for a leader.
     Looking,
-    /// It follows one.
+    /// It is following a leader.
     Following,
-    /// It leads.
+    /// It is the leader.
     Leading,
 }
 
 impl State {
-    /// All.
+    /// All states.
     pub const ALL: [Self; 3] = [Self::Looking, Self::Following, Self::Leading];
 
-    /// Its word.
+    /// The state's keyword.
     pub fn word(self) -> &'static str {
         match self {
             Self::Looking => "looking",
@@ -277,70 +279,70 @@ impl State {
     }
 }
 
-/// What is to be seen of an ensemble.
+/// An expectation about an ensemble.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "kebab-case", deny_unknown_fields)]
 pub struct OfEnsemble {
-    /// What.
+    /// The expected state.
     pub prospect: Prospect,
-    /// As this server says; as all say that run and reach a majority, if left out.
+    /// Check only this server's view. Defaults to all running servers that reach a majority.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub at: Option<Who>,
-    /// Once it is so, it stays so for so many seconds.
+    /// Once true, it must stay true for this many seconds.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub for_seconds: Option<u32>,
 }
 
-/// What is to be seen of servers, candidates and the tree.
+/// The expected state of servers, candidates or the tree.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "kebab-case")]
 pub enum Prospect {
-    /// A server leads.
+    /// A server is the leader.
     Leader(Option<Who>),
-    /// A server leads, and not this one.
+    /// There is a leader, and it is not this server.
     LeaderNot(Who),
-    /// This candidate believes that it leads.
+    /// This candidate believes that it is the leader.
     Leads(Client),
-    /// This candidate has an offer, watches the one before it, and does not lead.
+    /// This candidate has an offer, watches its predecessor, and is not the leader.
     Waits(Client),
     /// One candidate leads, and all others wait.
     OneLeads,
     /// No candidate leads.
     NobodyLeads,
-    /// A message of a client is held back.
+    /// A client's message is held.
     Held(Letter),
-    /// Events of the last step that was no expectation reached these candidates, and no others.
+    /// Events from the last non-expectation step reached exactly these candidates.
     Woken(Vec<Client>),
-    /// A node has this data.
+    /// A znode has this data.
     Is {
-        /// Which node.
+        /// Its path.
         path: String,
         /// Its data.
         value: Value,
     },
-    /// There is no such node.
+    /// This znode does not exist.
     Missing(String),
-    /// The names of a node's children, in the order of names.
+    /// The names of a znode's children, sorted.
     Children {
-        /// Which node's.
+        /// The znode's path.
         path: String,
-        /// What of them.
+        /// The expectation on the names.
         content: Content,
     },
-    /// All servers have the same nodes, each with the same data and the same zxids.
+    /// All servers have the same znodes, with the same data and zxids.
     TreesAgree,
-    /// A server has accepted this epoch, and no later one: what a leader proposed to it.
+    /// This is the latest epoch that a server has accepted from a leader's proposal.
     Accepted(u64),
-    /// This is the last epoch in whose leader's history a server has its own.
+    /// This is the last epoch whose leader's history a server has synchronized with.
     Current(u64),
-    /// A server has elected this one, be it established or not.
+    /// A server has elected this leader, whether or not it is established.
     Elected(Who),
-    /// A server looks for a leader.
+    /// A server is looking for a leader.
     Looking,
 }
 
 impl Deed {
-    /// The client that it is about.
+    /// The client involved.
     pub fn client(&self) -> Client {
         match self {
             Self::Connect { client, .. }

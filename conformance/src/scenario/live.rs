@@ -1,4 +1,5 @@
-//! Steps for a live library that go beyond faults and proposals: membership changes, leadership transfers and races for a lease.
+//! Steps for a live library beyond faults and proposals: membership changes, leadership transfers and lease
+//! races.
 
 use std::fmt;
 
@@ -7,7 +8,8 @@ use serde::{Deserialize, Serialize};
 use super::{Member, Step, Who};
 use crate::target::Extension;
 
-/// [`Step`] cannot grow, so a [`LiveStep`] is stored as a [`Step::Configure`] with this key, no topic, and JSON for the value.
+/// [`Step`] cannot gain variants, so a [`LiveStep`] is stored as a [`Step::Configure`] with this key, no
+/// topic and a JSON value.
 const KEY: &str = "highwater.live";
 
 /// A step of a scenario with `needs: live`.
@@ -19,24 +21,25 @@ pub enum LiveStep {
     Reconfigure {
         /// The new voters.
         voters: Vec<Member>,
-        /// The node that is asked once, whatever comes of it. Without one, the change has to complete.
+        /// The node to ask once, accepting any outcome. If omitted, the change must complete.
         at: Option<Who>,
     },
-    /// A leadership transfer is requested once, whatever comes of it.
+    /// A leadership transfer is requested once, accepting any outcome.
     Transfer {
-        /// The leader.
+        /// The current leader.
         from: Who,
-        /// The node that is to lead.
+        /// The intended new leader.
         to: Member,
     },
-    /// Time passes, and clients do nothing.
+    /// Time passes with no client activity.
     Pass {
-        /// How much.
+        /// The duration in milliseconds.
         ms: u16,
     },
-    /// Time passes until a new leader has committed a record. It is read just before that, and every leader just after.
+    /// Time passes until a new leader has committed a record. A read goes to that leader just before, and to
+    /// every leader just after.
     Race {
-        /// The longest wait.
+        /// The maximum wait in milliseconds.
         ms: u16,
     },
 }
@@ -55,7 +58,7 @@ impl Step {
         (key == KEY).then(|| serde_json::from_str(value).ok())?
     }
 
-    /// What a live library must declare to take this step.
+    /// The extension that a live library must declare to take this step.
     pub(super) fn live_extension(&self) -> Option<Extension> {
         match self.live_step() {
             Some(LiveStep::Reconfigure { .. }) => Some(Extension::Reconfiguration),

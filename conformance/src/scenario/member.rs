@@ -1,4 +1,4 @@
-//! Names of nodes.
+//! Node names.
 
 use std::fmt;
 

@@ -6,7 +6,7 @@ use super::{Failure, Page, Row};
 
 const POLICY: &str = "default-src 'none'; style-src 'unsafe-inline'; script-src 'unsafe-inline'; base-uri 'none'; form-action 'none'";
 
-/// Opens every case for printing, and the case that the address names.
+/// Expands every case for printing, and the case named in the URL fragment.
 const SCRIPT: &str = r#"
 addEventListener("beforeprint", () => document.querySelectorAll("details").forEach((one) => { one.open = true; }));
 if (location.hash) { const one = document.getElementById(decodeURIComponent(location.hash.slice(1))); if (one) { one.open = true; } }

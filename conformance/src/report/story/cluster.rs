@@ -1,6 +1,7 @@
-//! Scenes of clusters as steps of a story: who fails and comes back, who leads, what clients are told.
+//! Converts cluster scenes into story steps: node failures and restarts, leader changes, and responses to
+//! clients.
 //!
-//! The last lane is that of the clients. A node's lane says of each topic what the node itself says.
+//! The last lane is for the clients. A node's lane shows its own view of each topic.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -11,16 +12,16 @@ use crate::play::cluster::{Outcome, Said, View};
 use crate::play::{Act, Played};
 use crate::scenario::{Member, Scenario, Step as Does};
 
-/// The steps.
+/// Builds the story's steps.
 pub(super) fn steps(scenario: &Scenario, played: &Played) -> Vec<Told> {
     let members = &scenario.cluster;
-    // Topics of the head are created first, and in the end everything is read.
+    // The head's topics are created first, and everything is read at the end.
     let in_head = scenario.topics.len();
     let mut before = View::default();
     let mut steps = Vec::new();
     for (place, scene) in played.scenes.iter().enumerate() {
         let step = place.checked_sub(in_head).and_then(|place| scenario.steps.get(place));
-        // What could not be looked at any more is told as it was.
+        // If the cluster could no longer be observed, reuse the previous view.
         let after = scene.cluster.clone().unwrap_or_else(|| before.clone());
         let states = |view: &View| (view.down.clone(), view.paused.clone(), view.cut.clone());
         let mut events = fates(members, step.map(|line| &line.step), &states(&before), &states(&after));
@@ -43,10 +44,10 @@ pub(super) fn steps(scenario: &Scenario, played: &Played) -> Vec<Told> {
     steps
 }
 
-/// Nodes that are down, that stand still, and links that are cut.
+/// Nodes that are down, nodes that are paused, and links that are cut.
 type States = (BTreeSet<Member>, BTreeSet<Member>, BTreeSet<(Member, Member)>);
 
-/// Nodes that fail and come back, links that are cut and work again.
+/// Returns events for nodes that fail or come back, and links that are cut or healed.
 pub(super) fn fates(members: &[Member], step: Option<&Does>, before: &States, after: &States) -> Vec<Event> {
     let mut events = Vec::new();
     for member in members {
@@ -84,7 +85,7 @@ pub(super) fn fates(members: &[Member], step: Option<&Does>, before: &States, af
     events
 }
 
-/// What becomes of a message that was held back.
+/// Returns the event for delivering or dropping a held message.
 fn late(members: &[Member], step: &Does) -> Option<Event> {
     let (post, fate) = match step {
         Does::Deliver(post) => (post, "arrives late"),
@@ -95,7 +96,7 @@ fn late(members: &[Member], step: &Does) -> Option<Event> {
     Some(Event::Note { lane: lane_of(members, post.to), mark: Mark::Plain, text })
 }
 
-/// What a client did, and what it was told.
+/// Returns the event for a client's request and its response.
 fn client(members: &[Member], act: &Act) -> Option<Event> {
     let note = |mark: Mark, text: String| Some(Event::Note { lane: members.len(), mark, text });
     match act {
@@ -120,7 +121,7 @@ fn client(members: &[Member], act: &Act) -> Option<Event> {
     }
 }
 
-/// What a node leads by its own word: topics, with the epochs.
+/// Returns the topics that a node claims to lead, with their epochs.
 fn led(member: Member, view: &View) -> BTreeMap<&str, u64> {
     let epoch = |said: &BTreeMap<Member, Said>| {
         let partition = said.get(&member)?.partition.as_ref()?;
@@ -172,7 +173,7 @@ fn lane(member: Member, view: &View) -> LaneView {
     let led = led(member, view);
     let mut lane = blank(true, if led.is_empty() { "broker" } else { "leader" });
     let mut field = |name: String, value: String| lane.fields.push((name, value));
-    // Pictures are coloured by the epoch.
+    // Diagrams are coloured by epoch.
     if let Some(epoch) = led.values().next() {
         field("epoch".to_owned(), epoch.to_string());
     }

@@ -1,6 +1,7 @@
-//! Scenes of ensembles as steps of a story: servers that fail, lead and follow; clients that change nodes; candidates that lead and wait.
+//! Converts ensemble scenes into story steps: servers failing, leading and following, clients changing
+//! znodes, and candidates leading and waiting.
 //!
-//! Lanes are the servers, and the clients behind them.
+//! The servers' lanes come first, then the clients'.
 
 use highwater_model::trace::{Event, LaneView, Mark};
 
@@ -10,7 +11,7 @@ use crate::play::ensemble::{Outcome, View};
 use crate::play::{Act, Played};
 use crate::scenario::{Client, Expectation, Member, OfEnsemble, Prospect, Role, Scenario, Step as Does, Who};
 
-/// The clients that a scenario names, in the order of their names.
+/// Returns the clients that a scenario names, sorted by name.
 pub(super) fn clients(scenario: &Scenario) -> Vec<Client> {
     let mut clients: Vec<Client> = scenario.steps.iter().filter_map(|line| client_of(&line.step)).collect();
     clients.sort_unstable();
@@ -33,7 +34,7 @@ fn client_of(step: &Does) -> Option<Client> {
     }
 }
 
-/// The steps.
+/// Builds the story's steps.
 pub(super) fn steps(scenario: &Scenario, played: &Played) -> Vec<Told> {
     let (members, clients) = (&scenario.ensemble, clients(scenario));
     let lane = |client: Client| members.len() + clients.iter().position(|one| *one == client).unwrap_or(0);
@@ -41,7 +42,7 @@ pub(super) fn steps(scenario: &Scenario, played: &Played) -> Vec<Told> {
     let mut steps = Vec::new();
     for (place, scene) in played.scenes.iter().enumerate() {
         let step = scenario.steps.get(place).map(|line| &line.step);
-        // What could not be looked at any more is told as it was.
+        // If the ensemble could no longer be observed, reuse the previous view.
         let after = scene.ensemble.clone().unwrap_or_else(|| before.clone());
         let states = |view: &View| (view.down.clone(), view.paused.clone(), view.cut.clone());
         let mut events = fates(members, step, &states(&before), &states(&after));
@@ -110,7 +111,7 @@ fn lanes(members: &[Member], clients: &[Client], view: &View) -> Vec<LaneView> {
             return lane(true, "paused");
         }
         let Some(server) = view.servers.get(member).copied().flatten() else { return lane(true, "") };
-        // Who serves nobody yet has perhaps elected somebody.
+        // A server that is not serving yet may already have elected a leader.
         let elected =
             view.zab.get(member).and_then(|zab| zab.elected).filter(|_| server.role == Role::Unattached);
         let role =

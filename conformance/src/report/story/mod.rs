@@ -1,8 +1,8 @@
-//! A scenario as it was played, as a story: what the renderers of the models' counterexamples draw.
+//! Converts a played scenario into a story, the format that the models' counterexample renderers draw.
 //!
-//! - A step of the scenario is a step of the story. Expectations that hold are left out: nothing happens in them.
-//! - What became of a node in a step is told behind its messages, from what was seen of it before and after.
-//! - A story that ends in a failure is told as a violation; one that passes, as a witness.
+//! - Each scenario step is a story step. Expectations that hold are omitted, since nothing happens in them.
+//! - A node's changes in a step are derived from its views before and after, and follow its messages.
+//! - A story that ends in a failure is shown as a violation, and one that passes as a witness.
 
 mod cluster;
 mod ensemble;
@@ -19,17 +19,17 @@ use crate::suite::Target;
 /// What a story is about.
 #[derive(Debug, Clone, Copy)]
 pub struct Subject<'a> {
-    /// The case.
+    /// The case's id.
     pub id: &'a str,
-    /// What was played.
+    /// The scenario that was played.
     pub scenario: &'a Scenario,
-    /// On what.
+    /// The target it was played on.
     pub target: &'a Target,
-    /// How it is played again.
+    /// The command that repeats it.
     pub repeat: &'a str,
 }
 
-/// A step, told.
+/// A story step under construction.
 struct Told {
     action: String,
     events: Vec<Event>,
@@ -40,7 +40,7 @@ struct Told {
     about: usize,
 }
 
-/// Tells how a scenario was played.
+/// Builds the story of a played scenario.
 pub fn tell(subject: &Subject<'_>, played: &Played) -> Story {
     let Subject { id, scenario, target, repeat } = subject;
     let node = |member: &Member| Lane { name: member.to_string(), kind: LaneKind::Node };
@@ -63,7 +63,7 @@ pub fn tell(subject: &Subject<'_>, played: &Played) -> Story {
     };
     if let (Some(last), Some(failure)) = (told.last_mut(), failure) {
         last.is_quiet = false;
-        // A note stands behind the name of its lane.
+        // A note is shown after its lane's name.
         let name = lanes.get(last.about).map(|lane| format!("{} ", lane.name)).unwrap_or_default();
         let text = match failure.found.strip_prefix(&name) {
             Some(rest) => rest.to_owned(),
@@ -82,7 +82,7 @@ pub fn tell(subject: &Subject<'_>, played: &Played) -> Story {
         LaneView { up: true, role: role.to_owned(), fields: Vec::new(), log: None }
     };
     let step = |told: Told| Step {
-        // An arrow is not to be broken at a line's end.
+        // Avoid a line break at an arrow.
         action: told.action.replace(" -> ", "→"),
         events: told.events,
         scene: scene(told.lanes),
@@ -103,7 +103,7 @@ pub fn tell(subject: &Subject<'_>, played: &Played) -> Story {
     }
 }
 
-/// Cuts a finding between words into notes that a picture shows in full.
+/// Splits a finding at word boundaries into notes short enough for a diagram to show in full.
 fn pieces(text: &str) -> Vec<String> {
     const NOTE_MAX: usize = 44;
     let mut pieces: Vec<String> = Vec::new();
@@ -116,7 +116,7 @@ fn pieces(text: &str) -> Vec<String> {
     pieces
 }
 
-/// A probe and its answer.
+/// Describes a probe and its response.
 fn probe(asked: &play::Asked) -> String {
     let play::Asked { node, question, answer } = asked;
     format!("{node} is asked \"{question}\", and answers: {answer}")

@@ -1,7 +1,7 @@
-//! Scenes of quorums as steps of a story.
+//! Converts quorum scenes into story steps.
 //!
-//! Messages stand where they were first seen under way, and where they arrived or were lost. Of a step in which very many arrive (a
-//! `settle`), only those are told that say something new: see [`MESSAGES_MAX`].
+//! A message appears where it was first seen in flight, and where it was delivered or lost. A step that
+//! delivers very many (such as `settle`) shows only those with new information. See [`MESSAGES_MAX`].
 
 use std::collections::{BTreeMap, HashSet};
 
@@ -12,18 +12,18 @@ use crate::play::{Act, Played};
 use crate::scenario::{Line, LiveStep, Member, Role, Scenario, Step as Does, VoterRequest, VoterStep, Who};
 use crate::target::{Entry, Envelope, NodeView};
 
-/// A step with more messages than this is told without those of them that only say that there is nothing new.
+/// A step with more messages than this omits those that carry nothing new.
 const MESSAGES_MAX: usize = 14;
 
-/// The steps.
+/// Builds the story's steps.
 pub(super) fn steps(scenario: &Scenario, played: &Played) -> Vec<Told> {
     let members = &scenario.quorum;
     let mut before: BTreeMap<Member, Option<NodeView>> = BTreeMap::new();
     let mut steps = Vec::new();
-    // The checks at the end have a scene of their own if they fail.
+    // The final checks get their own scene if they fail.
     let end = Line { line: 0, step: Does::Settle };
     for (scene, line) in played.scenes.iter().zip(scenario.steps.iter().chain([&end])) {
-        // What could not be looked at any more is told as it was.
+        // If the quorum could no longer be observed, reuse the previous views.
         let after = if scene.views.is_empty() { before.clone() } else { scene.views.clone() };
         let mut events = deeds(members, &line.step);
         events.extend(messages(members, &scene.acts));
@@ -43,7 +43,7 @@ pub(super) fn steps(scenario: &Scenario, played: &Played) -> Vec<Told> {
     steps
 }
 
-/// What the scenario itself does to a node.
+/// Returns events for what the step itself does to a node.
 fn deeds(members: &[Member], step: &Does) -> Vec<Event> {
     let on = |member: Member, mark: Mark, text: String| {
         vec![Event::Note { lane: lane_of(members, member), mark, text }]
@@ -133,7 +133,8 @@ fn messages(members: &[Member], acts: &[Act]) -> Vec<Event> {
     events
 }
 
-/// Messages that are sent and arrive in a step, and say what one before them in it said on the same way.
+/// Returns the messages that are sent and delivered within a step and repeat an earlier one in that step on
+/// the same link.
 fn idle(acts: &[Act]) -> HashSet<u64> {
     let sent: HashSet<u64> = acts
         .iter()
@@ -157,7 +158,7 @@ fn words(envelope: &Envelope) -> String {
     if envelope.text.is_empty() { kind } else { format!("{kind}: {}", envelope.text) }
 }
 
-/// What became of a node.
+/// Returns events for a node's state changes.
 fn changes(lane: usize, before: Option<&NodeView>, after: Option<&NodeView>) -> Vec<Event> {
     let Some(after) = after else { return Vec::new() };
     let mut events = Vec::new();
@@ -181,7 +182,7 @@ fn changes(lane: usize, before: Option<&NodeView>, after: Option<&NodeView>) -> 
     events
 }
 
-/// A node as it is seen; nothing of one that is down.
+/// Builds a node's lane. `view` is `None` if the node is down.
 fn lane(view: Option<&NodeView>) -> LaneView {
     let Some(view) = view else {
         return LaneView { up: false, role: String::new(), fields: Vec::new(), log: None };
@@ -199,7 +200,7 @@ fn lane(view: Option<&NodeView>) -> LaneView {
         epoch: entry.epoch,
         value: entry.value.clone().unwrap_or_else(|| "LC".to_owned()),
     };
-    // A log in a picture begins at 0: what a snapshot has taken away leaves a gap of one.
+    // A diagram's log starts at 0, so the records replaced by a snapshot are drawn as one placeholder.
     let gap = (view.log_start > 0).then(|| RecordView { epoch: 0, value: "…".to_owned() });
     let shift = view.log_start - u64::from(gap.is_some());
     LaneView {

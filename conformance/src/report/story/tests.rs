@@ -43,7 +43,7 @@ fn failure_is_told_with_its_messages_and_what_became_of_nodes() {
     ] {
         assert!(transcript.contains(part), "{part:?} is not in:\n{transcript}");
     }
-    // The expectation that holds is no step.
+    // An expectation that holds is not shown as a step.
     assert!(!transcript.contains("expect n3 log lacks x"), "{transcript}");
     assert!(svg::render(&story, &Frame::default()).contains("leads epoch 3"));
     assert!(html::render(&story).contains("leads epoch 3"));
