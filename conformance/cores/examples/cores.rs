@@ -1,9 +1,11 @@
 //! Exhaustively model-checks the reference's cores against all their properties.
 //!
-//! Usage: `cargo run --release -p highwater-conformance-cores --example cores -- [quorum|partition|zab]
-//! [NAME=NUMBER…]`. A name is a bound, `threads`, `seconds` or `mebibytes` (limits at which the search gives up), or `symmetry`
-//! (0 disables it). Exits with 0 if all properties hold, 1 if not, 2 on an invalid argument, and 3 if the
-//! search gave up.
+//! `cargo run --release -p highwater-conformance-cores --example cores -- [quorum|partition|zab]
+//! [NAME=NUMBER…]`
+//!
+//! A name is a bound, `threads`, `seconds` or `mebibytes` (the last two are limits at which the search gives
+//! up), or `symmetry` (0 disables it). Exits with 0 if all properties hold, 1 if not, 2 on an invalid
+//! argument, and 3 if the search gave up.
 #![expect(clippy::print_stdout, clippy::print_stderr, reason = "it reports to a terminal")]
 
 use std::fmt::Display;
