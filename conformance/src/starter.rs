@@ -1,4 +1,5 @@
-//! What `highwater conformance init` writes: a launch file or an adapter that works as it is, with a stand-in for the user's system.
+//! The templates for `highwater conformance init`: a launch file or an adapter that works out of the box,
+//! with a stand-in for the user's system.
 //!
 //! The files are in `conformance/starters`.
 

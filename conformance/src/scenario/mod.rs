@@ -1,9 +1,9 @@
-//! Scenarios: what is done to a system, and what must then be seen.
+//! Scenarios: the steps to apply to a system, and the expected results.
 //!
-//! A scenario is the suite's one currency. Directed cases are scenarios; so are counterexamples of the models and failures of the
-//! simulation, once written down; and each can be played on any target. There is one structure ([`Scenario`]) and two forms of it: text, which people write
-//! and read ([`parse`], and `Display` back), and JSON, which programs exchange. `specs/scenarios.md` is the language's page,
-//! `specs/scenario.schema.json` the schema.
+//! Scenarios are the suite's common format. Directed cases, model counterexamples and simulation failures are
+//! all written as scenarios, and each can be played on any target. The one structure ([`Scenario`]) has two
+//! forms: text for people ([`parse`] and `Display`), and JSON for programs. `specs/scenarios.md` describes
+//! the language, and `specs/scenario.schema.json` is the schema.
 //!
 //! ```text
 //! title: A record of an older epoch on a majority is not yet committed
@@ -17,7 +17,8 @@
 //! expect n3 log lacks x
 //! ```
 //!
-//! A scenario is about a **quorum**, a replicated log with a leader, or about a **cluster** of brokers with topics, producers and consumers:
+//! A scenario tests a **quorum** (a replicated log with a leader), or a **cluster** of brokers with topics,
+//! producers and consumers:
 //!
 //! ```text
 //! title: A leader that fails is followed by a member of the ISR
@@ -31,7 +32,8 @@
 //! expect t reads is a b
 //! ```
 //!
-//! Or about an **ensemble** of servers of a coordination service (ZooKeeper's), its clients, and candidates that elect a leader among themselves through it:
+//! Or it tests an **ensemble** of coordination (ZooKeeper) servers, with clients and with candidates that use
+//! the service to elect a leader among themselves:
 //!
 //! ```text
 //! title: The next candidate leads when the leader's session is over
@@ -45,16 +47,18 @@
 //! ```
 //!
 //! # What a step means
-//! Steps say what is to be so, not with which messages. `replicate n1 -> n3 until x` is a handful of fetches where followers pull, and an append
-//! with its answer where leaders push. What a target needs for it are a few single acts (`target`); the suite makes the steps of them.
-//! So the same scenario has the same meaning everywhere, and a record is named by its value, for offsets differ: one system begins each epoch
-//! with a record of its own, another does not.
+//! A step states an outcome, not the messages that produce it. `replicate n1 -> n3 until x` is a few fetches
+//! where followers pull, and an append and its response where leaders push. A target provides only a few
+//! primitive actions (`target`), and the suite builds the steps from them. So a scenario means the same on
+//! every system. Records are identified by value because offsets differ: only some systems begin each epoch
+//! with a control record.
 //!
-//! Nothing moves by itself: a message stays under way until a step delivers it, or its link is cut. Where a system's own clock
-//! moves things (real processes), steps wait for what they say, up to a deadline.
+//! Nothing happens by itself: a message stays in flight until a step delivers it or its link is cut. If a
+//! system runs on its own clock (real processes), a step waits for its outcome, up to a deadline.
 //!
-//! In a cluster time does move by itself. What is expected is waited for ([`Scenario::within_seconds`]), and what must not come is
-//! watched for as long as the scenario says (`for 5s`). Clients reach every node, whatever is cut between nodes.
+//! In a cluster, time does pass. An expectation is awaited ([`Scenario::within_seconds`]), and something that
+//! must not happen is watched for as long as the scenario specifies (`for 5s`). Cuts between nodes do not
+//! affect clients.
 
 mod application;
 mod cluster;
@@ -84,10 +88,10 @@ pub use voters::{VoterRequest, VoterStep};
 use crate::target::Extension;
 use crate::target::cluster::{Election, Topic};
 
-/// Reads a scenario in either of its forms. JSON begins with a brace, which no line of text does.
+/// Parses a scenario from text or JSON. JSON begins with a brace, which no line of the text form does.
 ///
 /// # Errors
-/// The first line that makes no sense.
+/// The first invalid line.
 pub fn read(text: &str) -> Result<Scenario, ParseError> {
     if !text.trim_start().starts_with('{') {
         return parse(text);
@@ -106,35 +110,35 @@ pub fn read(text: &str) -> Result<Scenario, ParseError> {
 /// The key of [`Scenario::config`] that lists the extensions in `needs:`, which [`Scenario::needs`] cannot hold.
 const EXTENSIONS: &str = "highwater.needs";
 
-/// A client's record, named by its value.
+/// A client record, identified by its value.
 pub type Value = String;
 
-/// How much is at stake.
+/// The requirement level of a scenario.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "kebab-case")]
 pub enum Demand {
-    /// Whoever fails it does not conform.
+    /// A system that fails it does not conform.
     #[default]
     Must,
-    /// Whoever fails it does not conform under `--strict`.
+    /// A system that fails it does not conform under `--strict`.
     Should,
-    /// A choice of a version or a configuration: reported, never a failure.
+    /// Depends on the version or configuration. Reported, but never a failure.
     Varies,
 }
 
-/// What a scenario is judged by.
+/// What decides a scenario's verdict.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "kebab-case")]
 pub enum Judge {
-    /// Each step has to go as it says, and all invariants have to hold.
+    /// Every step must go as written, and all invariants must hold.
     #[default]
     Steps,
-    /// Invariants and expectations alone: a step that cannot be taken is passed over, and reported.
+    /// Only invariants and expectations count. A step that cannot be taken is skipped and reported.
     Invariants,
 }
 
 impl Judge {
-    /// Whether each step has to go as it says.
+    /// Whether every step must go as written.
     pub fn is_steps(&self) -> bool {
         *self == Self::Steps
     }
@@ -144,65 +148,68 @@ impl Judge {
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "kebab-case", deny_unknown_fields)]
 pub struct Scenario {
-    /// What it shows, in a sentence.
+    /// One sentence on what the scenario shows.
     pub title: String,
-    /// The clauses of `specs/` that demand it.
+    /// The clauses in `specs/` that require this behaviour.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub clauses: Vec<String>,
-    /// Where the requirement is from.
+    /// The source of the requirement.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub source: Option<String>,
-    /// How much is at stake.
+    /// The requirement level.
     #[serde(default)]
     pub demand: Demand,
-    /// What a target must offer beyond what the steps need by themselves.
+    /// The capabilities a target needs beyond those implied by the steps.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub needs: Vec<crate::target::Capability>,
-    /// The flaws that it finds.
+    /// The flaws that the scenario detects.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub kills: Vec<String>,
-    /// The voters, all up and blank at the beginning.
+    /// The voters of a quorum. All are initially running and empty.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub quorum: Vec<Member>,
-    /// Or the brokers, controllers as well, all up and blank at the beginning.
+    /// The brokers of a cluster, which are also controllers. All are initially running and empty.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub cluster: Vec<Member>,
-    /// Or the servers of a coordination service, all up and blank at the beginning. The last one that votes leads.
+    /// The servers of an ensemble. All are initially running and empty, and the last voter leads.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub ensemble: Vec<Member>,
-    /// Those of them that only observe: they have no vote, and do not count. With `needs: voter-changes`, the nodes that are not voters at first.
+    /// The servers that only observe: they do not vote or count toward a quorum. With `needs: voter-changes`,
+    /// the nodes that are not initially voters.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub observers: Vec<Member>,
-    /// The only ones of the brokers that are controllers, where not all are.
+    /// The brokers that are also controllers, if not all of them are.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub controllers: Vec<Member>,
-    /// The topics that there are before the first step, every replica in sync.
+    /// The topics that exist before the first step, with every replica in sync.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub topics: Vec<Topic>,
-    /// The nodes' configuration, in Kafka's or ZooKeeper's names, beyond what the target sets by itself.
+    /// Node settings, under Kafka's or ZooKeeper's names, in addition to those the target sets itself.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub config: BTreeMap<String, String>,
-    /// How long a cluster or an ensemble has for what is expected of it; 60 seconds if left out.
+    /// How long a cluster or an ensemble has to meet an expectation. Defaults to 60 seconds.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub within_seconds: Option<u32>,
-    /// The topics of which records may be lost that were acknowledged: nothing is claimed of them but what the scenario expects.
+    /// The topics that may lose acknowledged records. Only the scenario's own expectations are checked for
+    /// them.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub loses: Vec<String>,
-    /// Whether candidates ask for the promise of votes first (KIP-996); as the target likes, if left out.
+    /// Whether candidates use pre-vote (KIP-996). If omitted, the target decides.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub pre_vote: Option<bool>,
-    /// What it is judged by.
+    /// What decides the verdict.
     #[serde(default, skip_serializing_if = "Judge::is_steps")]
     pub judge: Judge,
-    /// What happens.
+    /// The steps.
     pub steps: Vec<Line>,
 }
 
 impl Scenario {
-    /// How long a cluster has for what is expected of it, if nothing is said: three machines of real processes that share two processors are slow at times.
+    /// The default time a cluster has to meet an expectation. Three nodes of real processes sharing two CPUs
+    /// can be slow.
     pub const WITHIN_SECONDS: u32 = 60;
 
-    /// Its nodes.
+    /// The scenario's nodes.
     pub fn members(&self) -> &[Member] {
         match self.about() {
             About::Quorum => &self.quorum,
@@ -211,7 +218,7 @@ impl Scenario {
         }
     }
 
-    /// What it is about.
+    /// The kind of system that the scenario tests.
     pub fn about(&self) -> About {
         match (self.cluster.is_empty(), self.ensemble.is_empty()) {
             (true, true) => About::Quorum,
@@ -230,7 +237,7 @@ impl Scenario {
         self.extensions().contains(&Extension::VoterChanges)
     }
 
-    /// The extensions that a target needs for it: those that it names, and those of its steps.
+    /// The extensions that a target needs: those the scenario lists and those its steps imply.
     pub fn needed_extensions(&self) -> BTreeSet<Extension> {
         let mut all = self.extensions();
         let is_snapshot = |line: &Line| matches!(line.step.voter_step(), Some(VoterStep::Snapshot(_)));
@@ -241,7 +248,7 @@ impl Scenario {
         all
     }
 
-    /// What it needs of a target beyond [`needs`](Self::needs).
+    /// The extensions that the scenario lists in addition to [`needs`](Self::needs).
     pub fn extensions(&self) -> BTreeSet<Extension> {
         let words = self.config.get(EXTENSIONS).into_iter().flat_map(|words| words.split(','));
         words.filter_map(Extension::named).collect()
@@ -264,236 +271,246 @@ impl Scenario {
     /// The key in `config` of a number that is added to the seed of a live group.
     pub(crate) const SEED_OFFSET: &str = "live.seed.offset";
 
-    /// Whether it is about a cluster of brokers.
+    /// Whether it tests a cluster of brokers.
     pub fn is_of_cluster(&self) -> bool {
         self.about() == About::Cluster
     }
 }
 
-/// What a scenario is about.
+/// The kind of system that a scenario tests.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum About {
     /// A replicated log with a leader.
     Quorum,
     /// Brokers with topics, producers and consumers.
     Cluster,
-    /// Servers of a coordination service, and its clients.
+    /// The servers of a coordination service, and their clients.
     Ensemble,
 }
 
-/// A step, and where it was written.
+/// A step and its line number.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "kebab-case")]
 pub struct Line {
-    /// The line in the text; 0 if there is none.
+    /// The line number in the text, or 0 if there is none.
     #[serde(default)]
     pub line: usize,
-    /// What happens.
+    /// The step.
     #[serde(flatten)]
     pub step: Step,
 }
 
-/// What happens, or has to be seen.
+/// An action or an expectation.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(tag = "do", rename_all = "kebab-case", deny_unknown_fields)]
 pub enum Step {
-    /// The process ends at once. What it wrote stays, flushed or not.
+    /// Kills the process. Everything it wrote survives, flushed or not.
     Kill {
-        /// Which.
+        /// The node.
         node: Who,
     },
-    /// The machine fails: what was not flushed is lost.
+    /// Crashes the machine. Unflushed data is lost.
     Crash {
-        /// Which.
+        /// The node.
         node: Who,
     },
-    /// It ends in good order: of a cluster only.
+    /// Shuts the node down gracefully. Clusters only.
     Stop {
-        /// Which.
+        /// The node.
         node: Who,
     },
-    /// It comes back, over what is on its disk.
+    /// Restarts the node from its disk.
     Start {
-        /// Which.
+        /// The node.
         node: Who,
     },
-    /// Its disk is lost; it comes back on a blank one.
+    /// Wipes the node's disk, so that it comes back empty.
     Wipe {
-        /// Which.
+        /// The node.
         node: Who,
     },
-    /// What one says does not reach the other from now on, nor what is under way.
+    /// Cuts the link in one direction. Messages in flight on it are lost too.
     Cut {
-        /// Who is not heard.
+        /// The sender.
         from: Who,
-        /// By whom.
+        /// The receiver.
         to: Who,
     },
-    /// It hears nobody, and nobody hears it.
+    /// Cuts all links to and from the node.
     Isolate {
-        /// Which.
+        /// The node.
         node: Who,
     },
-    /// All links of a node work again; without one, all.
+    /// Restores the node's links, or all links if no node is given.
     Heal {
-        /// Which.
+        /// The node.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         node: Option<Who>,
     },
-    /// Its timer runs out: it has not heard of a leader, or of a majority, for too long. What it then says is under way.
+    /// Fires the node's timeout for not hearing from a leader or a majority. The messages it sends stay in
+    /// flight.
     Expire {
-        /// Which.
+        /// The node.
         node: Member,
     },
-    /// It does what it does from time to time, short of an election: it fetches, sends a heartbeat, asks again. What it then says is under way.
+    /// Runs the node's periodic work other than elections: a fetch, a heartbeat or a retry. The messages it
+    /// sends stay in flight.
     Beat {
-        /// Which.
+        /// The node.
         node: Member,
     },
-    /// Its timer runs out, and all that is said in the election is delivered on links that work; over again, while it does not lead.
+    /// Fires the node's timeout and delivers all election messages on working links. Repeats until the node
+    /// leads.
     Campaign {
-        /// Which.
+        /// The node.
         node: Member,
-        /// That it does not get to lead. Then its timer runs out once.
+        /// Whether the node must lose. If so, its timeout fires only once.
         #[serde(default)]
         loses: bool,
     },
-    /// The oldest message of a kind from one node to another arrives; one that was held back before others.
+    /// Delivers the oldest message of a kind from one node to another. Held messages go first.
     Deliver(Post),
-    /// The latest of a kind arrives; where nothing of the kind is under way, the sender beats first, which is what makes it say it. What it overtakes is lost.
+    /// Delivers the latest message of a kind. If none is in flight, the sender first beats to produce one.
+    /// The messages it overtakes are lost.
     Bring(Post),
-    /// It is lost.
+    /// Drops a message.
     Drop(Post),
-    /// The next message of a kind from one node to another is held back, until it is delivered or dropped by name.
+    /// Holds back the next message of a kind from one node to another, until a step explicitly delivers or
+    /// drops it.
     Hold(Post),
-    /// The next message of a kind that arrives from one node at another leaves a copy, which is held back until it is delivered or dropped by name.
+    /// Duplicates the next message of a kind to arrive from one node at another. The copy is held back until
+    /// a step explicitly delivers or drops it.
     Copy(Post),
-    /// All that two nodes have to say to each other arrives, until nothing changes or only what is held back is left. No timer of elections runs out.
+    /// Delivers all messages between two nodes, until nothing changes or only held messages remain. No
+    /// election timeout fires.
     Exchange {
-        /// The one.
+        /// One node.
         one: Member,
-        /// The other.
+        /// The other node.
         other: Member,
     },
-    /// A client's record is given to a node.
+    /// Submits a client record to a node.
     Append {
-        /// To which.
+        /// The node.
         node: Member,
         /// The record.
         value: Value,
-        /// That it is refused.
+        /// Whether the node must refuse it.
         #[serde(default)]
         refused: bool,
     },
-    /// A follower is brought up to its leader, by as many messages as it takes; or only until it holds a record and the leader has been told so.
+    /// Catches a follower up with its leader, using as many messages as needed. With `until`, stops once the
+    /// follower has that record and the leader knows it.
     Replicate {
-        /// From whom.
+        /// The leader.
         leader: Member,
-        /// To whom.
+        /// The follower.
         follower: Member,
-        /// Until this record is there.
+        /// The record to stop at.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         until: Option<Value>,
     },
-    /// A leader gives up its leadership in good order.
+    /// A leader resigns gracefully.
     Resign {
-        /// Which.
+        /// The node.
         node: Member,
     },
-    /// Everything is delivered on links that work, and whoever has something to send sends it, until nothing changes. No timer of elections runs out.
+    /// Lets every node send and delivers everything on working links, until nothing changes. No election
+    /// timeout fires.
     Settle,
-    /// The process stands still: of a cluster only, like all that follow but what is expected.
+    /// Pauses the process. Clusters only, like all the following steps except expectations.
     Pause {
-        /// Which.
+        /// The node.
         node: Who,
     },
-    /// It goes on.
+    /// Resumes a paused process.
     Resume {
-        /// Which.
+        /// The node.
         node: Who,
     },
-    /// A topic is created, and all that run know it.
+    /// Creates a topic and waits until all running nodes know it.
     Create(Topic),
     /// A producer writes. Without a topic, a client proposes records to a live library.
     Produce(Produce),
-    /// A leader is elected on request.
+    /// Requests a leader election.
     Elect {
-        /// Of which topic's partition.
+        /// The topic whose partition elects a leader.
         topic: String,
-        /// How.
+        /// The election type.
         election: Election,
-        /// That it is refused, by this name of Kafka's.
+        /// The Kafka error name, if the request must be refused.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         refused: Option<String>,
     },
-    /// A topic is deleted, and none that runs knows it any more. Its name is not used again.
+    /// Deletes a topic and waits until no running node knows it. The name is not reused.
     Delete {
-        /// Which.
+        /// The topic.
         topic: String,
     },
-    /// A topic's configuration is set.
+    /// Changes a topic setting.
     Configure {
-        /// Which topic's.
+        /// The topic.
         topic: String,
-        /// Its key.
+        /// The setting's key.
         key: String,
-        /// To what.
+        /// The new value.
         value: String,
-        /// That it is refused, by this name of Kafka's.
+        /// The Kafka error name, if the request must be refused.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         refused: Option<String>,
     },
-    /// A crafted request goes to a node, which must answer as said.
+    /// Sends a crafted request to a node, which must give the specified response.
     Ask(Box<Ask>),
-    /// A follower's fetch that is under way is answered in its leader's name, by these records behind what it has; the leader never sees it. Of a quorum only.
+    /// Answers a follower's in-flight fetch in its leader's name, with records that follow the end of its
+    /// log. The leader never sees the fetch. Quorums only.
     Forge {
-        /// In whose name.
+        /// The leader to impersonate.
         leader: Member,
-        /// Whose fetch.
+        /// The follower whose fetch is answered.
         follower: Member,
-        /// Each a batch of its own.
+        /// The records, each in its own batch.
         records: Vec<Forged>,
     },
-    /// A server of an ensemble is told something in another's name, which that one never said.
+    /// Sends an ensemble server a forged message in another server's name.
     Rumour(Rumour),
-    /// A client of an ensemble does something, or something befalls it.
+    /// An action by or on a client of an ensemble.
     Client(Deed),
-    /// Something has to be seen.
+    /// Checks an expectation.
     Expect(Expectation),
 }
 
-/// A record of an answer that is made up.
+/// A record in a forged response.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "kebab-case", deny_unknown_fields)]
 pub struct Forged {
     /// Its value.
     pub value: Value,
-    /// Its epoch, as the follower counts: `current` is the one that it is in.
+    /// Its epoch. `current` is the follower's current epoch.
     pub epoch: Term,
 }
 
-/// What a node is to its quorum.
+/// A node's role in its quorum.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "kebab-case")]
 pub enum Role {
-    /// It leads.
+    /// Leads the quorum.
     Leader,
-    /// It follows a leader.
+    /// Follows a leader.
     Follower,
-    /// It wants to lead, and asks for votes or for promises of them.
+    /// Is requesting votes or pre-votes.
     Candidate,
-    /// It knows no leader, or led the epoch once, and does not campaign at present.
+    /// Knows no leader or is the epoch's former leader, and is not campaigning.
     Unattached,
-    /// It does not vote.
+    /// Does not vote.
     Observer,
 }
 
 impl Role {
-    /// All.
+    /// All roles.
     pub const ALL: [Self; 5] =
         [Self::Leader, Self::Follower, Self::Candidate, Self::Unattached, Self::Observer];
 
-    /// Its word.
+    /// The role's keyword.
     pub fn word(self) -> &'static str {
         match self {
             Self::Leader => "leader",
@@ -505,100 +522,101 @@ impl Role {
     }
 }
 
-/// What has to be seen.
+/// An expected observation.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(tag = "see", rename_all = "kebab-case", deny_unknown_fields)]
 pub enum Expectation {
-    /// What a node is.
+    /// A node's role.
     Role {
-        /// Which node.
+        /// The node.
         node: Member,
-        /// What; or what not.
+        /// The role.
         role: Role,
-        /// That it is not that.
+        /// Whether the node must not have this role.
         #[serde(default)]
         not: bool,
     },
-    /// Whom a node takes for the leader of its epoch.
+    /// The leader that a node recognizes in its epoch.
     Follows {
-        /// Which node.
+        /// The node.
         node: Member,
-        /// Whom.
+        /// The leader.
         leader: Member,
     },
-    /// In which epoch a node is.
+    /// A node's current epoch.
     Epoch {
-        /// Which node.
+        /// The node.
         node: Member,
-        /// Which epoch.
+        /// The epoch.
         epoch: u64,
     },
-    /// For whom a node voted in its epoch.
+    /// A node's vote in its epoch.
     Voted {
-        /// Which node.
+        /// The node.
         node: Member,
-        /// For whom; nobody if left out.
+        /// The candidate it voted for. If omitted, it has not voted.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         candidate: Option<Member>,
     },
-    /// The clients' records in a node's log.
+    /// The client records in a node's log.
     Log {
-        /// Which node.
+        /// The node.
         node: Member,
-        /// What of them.
+        /// The expected records.
         #[serde(flatten)]
         content: Content,
     },
-    /// The epochs of all records in a node's log, those of the protocol's own included.
+    /// The epochs of all records in a node's log, including control records.
     LogEpochs {
-        /// Which node.
+        /// The node.
         node: Member,
-        /// Of its records, one after another.
+        /// The epoch of each record, in log order.
         epochs: Vec<u64>,
     },
-    /// The clients' records that are committed as far as a node knows.
+    /// The client records that a node knows to be committed.
     Committed {
-        /// Which node.
+        /// The node.
         node: Member,
-        /// What of them.
+        /// The expected records.
         #[serde(flatten)]
         content: Content,
     },
-    /// All nodes that are up have the same log.
+    /// All running nodes have the same log.
     LogsAgree,
-    /// No node that is up leads.
+    /// No running node is a leader.
     NoLeader,
-    /// What there is of a topic's partition.
+    /// The state of a topic's partition.
     Topic(OfTopic),
-    /// What there is of an ensemble.
+    /// The state of an ensemble.
     Ensemble(OfEnsemble),
-    /// A message of a cluster, or between servers of an ensemble, is held back.
+    /// A message between cluster nodes or ensemble servers is being held back.
     Held(Post),
-    /// None of a kind is held back, nor is one for so many seconds: none was sent, where `hold` waits for it.
+    /// No message of a kind is held back, now or for the given time. After a `hold`, this means that none was
+    /// sent.
     NotHeld {
-        /// Which.
+        /// The message.
         #[serde(flatten)]
         post: Post,
-        /// For how long.
+        /// How long to watch.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         for_seconds: Option<u32>,
     },
-    /// Who is the active controller, as all say that run and reach a majority.
+    /// The active controller, according to every running node that can reach a majority.
     Controller {
-        /// This node; anyone, if left out.
+        /// The expected node. If omitted, any node.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         node: Option<Who>,
-        /// That it is not this one.
+        /// Whether the controller must not be this node.
         #[serde(default)]
         not: bool,
     },
 }
 
-/// What there is of records.
+/// A condition on a list of records.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "kebab-case")]
 pub enum Content {
-    /// These and no others, in this order.
+    /// Exactly these, in this order.
     Is(Vec<Value>),
     /// All of these.
     Has(Vec<Value>),
@@ -607,7 +625,7 @@ pub enum Content {
 }
 
 impl Content {
-    /// Whether `values` are like that.
+    /// Whether `values` meet the condition.
     pub fn holds(&self, values: &[Value]) -> bool {
         match self {
             Self::Is(all) => values == all,

@@ -1,100 +1,105 @@
-//! Messages among nodes, by kind, sender and receiver.
+//! Messages between nodes, identified by kind, sender and receiver.
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::{About, Member};
 
-/// Which message.
+/// Identifies a message.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "kebab-case", deny_unknown_fields)]
 pub struct Post {
     /// Its kind.
     pub kind: Kind,
-    /// Who sent it.
+    /// The sender.
     pub from: Member,
-    /// To whom.
+    /// The receiver.
     pub to: Member,
 }
 
-/// What a message is.
+/// The kind of a message.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "kebab-case")]
 pub enum Kind {
-    /// A candidate asks for a vote, or for the promise of one.
+    /// A candidate requests a vote or a pre-vote.
     Vote,
-    /// The answer.
+    /// The response to a vote request.
     VoteAnswer,
-    /// A leader says that it leads, and nothing else (BeginQuorumEpoch).
+    /// A leader announces itself, and nothing else (BeginQuorumEpoch).
     Announcement,
-    /// The answer.
+    /// The response to an announcement.
     AnnouncementAnswer,
-    /// A leader says that it leads no more.
+    /// A leader announces that it has resigned.
     Resignation,
-    /// The answer.
+    /// The response to a resignation.
     ResignationAnswer,
-    /// From a leader: records, or that there are none, or where logs part. Where leaders push, a heartbeat as well.
+    /// From a leader: records, no records, or the point where the logs diverge. Where leaders push, this
+    /// includes heartbeats.
     Records,
-    /// To a leader: how far the log goes, which acknowledges what is before. Where followers pull, the request.
+    /// To a leader: the sender's log end, which acknowledges everything before it. Where followers pull, this
+    /// is the fetch request.
     Position,
-    /// Of a node to itself: what it has written gets to disk. At once, where it is not held back.
+    /// From a node to itself: its writes reach the disk. This is immediate unless held back.
     Flush,
-    /// Anything else: parts of snapshots.
+    /// Anything else, namely snapshot chunks.
     Other,
-    /// Of a cluster only, like all that follow: a follower asks for records of partitions, and says how far its logs go.
+    /// A follower fetches partition records and reports its log ends. This and the following kinds are for
+    /// clusters only.
     Fetch,
-    /// The answer.
+    /// The response to a fetch.
     FetchAnswer,
-    /// A leader asks the controller for another ISR.
+    /// A leader asks the controller to change the ISR.
     AlterPartition,
-    /// The answer.
+    /// The response to an ISR change.
     AlterPartitionAnswer,
-    /// A broker tells the controller that it lives.
+    /// A broker's heartbeat to the controller.
     Heartbeat,
-    /// The answer.
+    /// The response to a heartbeat.
     HeartbeatAnswer,
-    /// A broker that has started registers with the controller.
+    /// A newly started broker registers with the controller.
     Registration,
-    /// The answer.
+    /// The response to a registration.
     RegistrationAnswer,
     /// A node asks the controller for metadata.
     Metadata,
-    /// The answer.
+    /// The response to a metadata request.
     MetadataAnswer,
-    /// Of an ensemble only, like all that follow, by ZooKeeper's names: for whom a server votes, or whom it has elected.
+    /// A server's vote, or the leader it has elected. This and the following kinds are for ensembles only,
+    /// and use ZooKeeper's names.
     Notification,
-    /// A learner says who it is, and which epoch it has accepted (FOLLOWERINFO, OBSERVERINFO).
+    /// A learner identifies itself and reports its accepted epoch (FOLLOWERINFO, OBSERVERINFO).
     FollowerInfo,
     /// A leader proposes its epoch (LEADERINFO).
     LeaderInfo,
-    /// A learner has accepted it (ACKEPOCH).
+    /// A learner accepts the epoch (ACKEPOCH).
     AckEpoch,
-    /// The learner's history is the beginning of the leader's: what is missing follows (DIFF).
+    /// The learner's history is a prefix of the leader's, and the missing transactions follow (DIFF).
     Diff,
-    /// The learner is to cut its log (TRUNC).
+    /// The learner must truncate its log (TRUNC).
     Trunc,
-    /// The whole tree, with all its nodes (SNAP).
+    /// A snapshot of the whole tree (SNAP).
     Snap,
     /// A transaction is proposed (PROPOSAL; to observers INFORM).
     Proposal,
-    /// It is committed (COMMIT).
+    /// A transaction is committed (COMMIT).
     Commit,
-    /// All that was missing was sent (NEWLEADER).
+    /// The leader has sent everything the learner was missing (NEWLEADER).
     NewLeader,
-    /// The learner has it on disk (the ACK of NEWLEADER, and that of UPTODATE).
+    /// The learner has that history on disk (the ACK of NEWLEADER and of UPTODATE).
     AckNewLeader,
     /// The learner may serve clients (UPTODATE).
     UpToDate,
     /// A transaction is on the learner's disk (ACK).
     Ack,
-    /// A sign of life, either way (PING).
+    /// A ping in either direction (PING).
     Ping,
-    /// What clients ask of the leader by way of a learner, and the answers (REQUEST, REVALIDATE, SYNC).
+    /// Client requests that a learner forwards to the leader, and their responses (REQUEST, REVALIDATE,
+    /// SYNC).
     Request,
 }
 
 impl Kind {
-    /// All.
+    /// All kinds.
     pub const ALL: [Self; 35] = [
         Self::Vote,
         Self::VoteAnswer,
@@ -133,7 +138,7 @@ impl Kind {
         Self::Request,
     ];
 
-    /// Its word.
+    /// The kind's keyword.
     pub fn word(self) -> &'static str {
         match self {
             Self::Vote => "vote",
@@ -174,12 +179,12 @@ impl Kind {
         }
     }
 
-    /// Whether it is among brokers, and not among the voters of a quorum by itself.
+    /// Whether brokers exchange this kind, as opposed to the voters of a standalone quorum.
     pub fn is_of_clusters(self) -> bool {
         (Self::Fetch..Self::Notification).contains(&self)
     }
 
-    /// Whether there is such among those that a scenario is about.
+    /// Whether this kind occurs in the given kind of system.
     pub fn is_of(self, about: About) -> bool {
         match about {
             About::Quorum => self < Self::Fetch,
@@ -188,7 +193,7 @@ impl Kind {
         }
     }
 
-    /// Whether an election is made of it.
+    /// Whether this kind is part of an election.
     pub fn is_of_election(self) -> bool {
         matches!(self, Self::Vote | Self::VoteAnswer | Self::Announcement | Self::AnnouncementAnswer)
     }

@@ -1,7 +1,8 @@
-//! The words for probes: a question, what must be answered, and numbers that mean the same on every system.
+//! Probes: a request, the expected response, and symbolic numbers that mean the same on every system.
 //!
-//! Epochs and offsets differ between systems: one begins each epoch with a record of its own, another does not, and epochs are numbered as it comes. So a
-//! scenario says what is meant: the epoch that is in force, the offset behind a record that it names.
+//! Epochs and offsets differ between systems. Only some begin each epoch with a control record, and epoch
+//! numbers vary. So a scenario refers to them symbolically, for example as the current epoch or the offset
+//! after a named record.
 
 use std::fmt;
 use std::str::FromStr;
@@ -12,44 +13,45 @@ use serde::{Deserialize, Serialize};
 use super::{Value, Who};
 use crate::target::probe::{Answer, Landmark, Question};
 
-/// A question to a node, and what it must answer.
+/// A request to a node, and the expected response.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "kebab-case", deny_unknown_fields)]
 pub struct Ask {
-    /// Whom.
+    /// The node to ask.
     pub node: Who,
-    /// What.
+    /// The request.
     pub question: Question<Term>,
-    /// What must be answered.
+    /// The expected response.
     pub answer: Answer<Term>,
 }
 
-/// A number that means the same on every system: `current`, `of:VALUE`, `start`, `end`, each with `+N` or `-N` behind it, or a number.
+/// A number that means the same on every system: a literal, or `current`, `of:VALUE`, `start` or `end`,
+/// optionally followed by `+N` or `-N`.
 #[derive(Debug, Clone, PartialEq, Eq, JsonSchema)]
 #[schemars(with = "String")]
 pub struct Term {
-    /// From where it is counted.
+    /// The base value.
     pub base: Base,
-    /// How much is added.
+    /// The amount added to the base.
     pub plus: i64,
 }
 
-/// From where a number is counted.
+/// The base of a symbolic number.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Base {
-    /// From 0: a number as it stands.
+    /// Zero, for a literal number.
     Zero,
-    /// From the epoch that is in force.
+    /// The current epoch.
     Current,
-    /// From the epoch of this record, or its offset.
+    /// This record's epoch or offset.
     Of(Value),
-    /// From where the log begins.
+    /// The log start offset.
     Start,
-    /// From where the log ends.
+    /// The log end offset.
     End,
 }
 
-/// What a number is.
+/// What a number denotes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Sort {
     /// A leader epoch, or an epoch of the quorum.
@@ -63,10 +65,12 @@ pub enum Sort {
 }
 
 impl Term {
-    /// What has to be known of a system to say which number it is; nothing if it is one. `of` is whose broker epoch it may be.
+    /// Returns the landmark to look up in the system to resolve this term, or `None` for a literal. For a
+    /// broker epoch, `of` is the broker.
     ///
     /// # Errors
-    /// If it makes no sense for a number of this sort: what was found, and what was expected.
+    /// If the term is not valid for this sort of number. The message says what was found and what was
+    /// expected.
     pub fn landmark(&self, sort: Sort, of: Option<super::Member>) -> Result<Option<Landmark>, String> {
         let expected = match (sort, &self.base) {
             (_, Base::Zero) => return Ok(None),
@@ -107,7 +111,7 @@ impl FromStr for Term {
         if let Ok(plus) = text.parse() {
             return Ok(Self { base: Base::Zero, plus });
         }
-        // The last sign, so that a record's name may have one, as long as no digits end it.
+        // Split at the last sign, so a record's name may contain one unless only digits follow it.
         let sign = text.rfind(['+', '-']).filter(|at| *at > 0);
         let plus = sign.and_then(|at| text[at..].parse().ok());
         let (base, plus) = match (sign, plus) {
@@ -149,11 +153,11 @@ impl fmt::Display for Ask {
     }
 }
 
-/// Says which numbers the terms of a probe are.
+/// Resolves the terms of a probe to numbers.
 pub type Reckon<'a, E> = &'a mut dyn FnMut(Sort, Option<super::Member>, &Term) -> Result<i64, E>;
 
 impl<N> Question<N> {
-    /// The topic that it is about; none if it is about the quorum's log.
+    /// The topic of the request, or `None` if it concerns the quorum's log.
     pub fn topic(&self) -> Option<&str> {
         match self {
             Self::Fetch { topic, .. }
@@ -171,10 +175,10 @@ impl<N> Question<N> {
 }
 
 impl Question<Term> {
-    /// The same with numbers. Who asks is `other`, where the question does not say.
+    /// Resolves all terms to numbers. `other` is the sender if the request names none.
     ///
     /// # Errors
-    /// Those of `reckon`.
+    /// Any error from `reckon`.
     pub fn resolve<E>(&self, other: super::Member, reckon: Reckon<'_, E>) -> Result<Question, E> {
         use Sort::{BrokerEpoch, Epoch, Offset, PartitionEpoch};
         let mut maybe = |sort: Sort, of: Option<super::Member>, term: &Option<Term>| {
@@ -235,10 +239,10 @@ impl Question<Term> {
 }
 
 impl Answer<Term> {
-    /// The same with numbers.
+    /// Resolves all terms to numbers.
     ///
     /// # Errors
-    /// Those of `reckon`.
+    /// Any error from `reckon`.
     pub fn resolve<E>(&self, reckon: Reckon<'_, E>) -> Result<Answer, E> {
         Ok(match self {
             Self::Refused { error } => Answer::Refused { error: error.clone() },
@@ -267,7 +271,8 @@ impl Answer<Term> {
 }
 
 impl Question<Term> {
-    /// The nodes that it names as those of the cluster. A member of an ISR that is asked for need not be one, nor who campaigns or says that it leads.
+    /// The named nodes that must belong to the cluster. Members of a requested ISR, candidates and claimed
+    /// leaders need not.
     pub(super) fn members(&self) -> Vec<super::Member> {
         match self {
             Self::Fetch { reader, .. } | Self::QuorumFetch { reader, .. } => reader.iter().copied().collect(),
@@ -284,7 +289,7 @@ impl Question<Term> {
 }
 
 impl Ask {
-    /// Whether each number makes sense where it stands.
+    /// Checks that each term is valid for its field.
     pub(super) fn check(&self) -> Result<(), String> {
         let mut sense = |sort: Sort, of: Option<super::Member>, term: &Term| {
             term.landmark(sort, of).map(|_| 0).map_err(|because| format!("{because}, in \"ask {self}\""))
@@ -293,7 +298,7 @@ impl Ask {
         self.answer.resolve(&mut sense).map(drop)
     }
 
-    /// The records that it counts from.
+    /// The records that its terms refer to.
     pub(super) fn values(&self) -> Vec<Value> {
         let mut values = Vec::new();
         let mut note = |_: Sort, _: Option<super::Member>, term: &Term| {

@@ -14,15 +14,15 @@ const KEY: &str = "highwater.voters";
 #[serde(rename_all = "kebab-case", deny_unknown_fields)]
 #[non_exhaustive]
 pub enum VoterStep {
-    /// A node becomes a voter, with the disk that it has now.
+    /// A node becomes a voter, with its current disk.
     Add(VoterRequest),
     /// A voter is removed.
     Remove(VoterRequest),
     /// A node of a quorum takes a snapshot.
     Snapshot(Member),
-    /// Expected: these are the voters.
+    /// Expects this set of voters.
     Expect {
-        /// In a quorum, the node that acts on them. A cluster's nodes have to agree.
+        /// In a quorum, the node whose voter set is checked. In a cluster, all nodes must agree.
         at: Option<Member>,
         /// The voters.
         voters: Vec<Member>,
@@ -35,9 +35,9 @@ pub enum VoterStep {
 pub struct VoterRequest {
     /// The node to add or remove.
     pub voter: Who,
-    /// In a quorum, the node that is asked. A cluster finds its controller itself.
+    /// In a quorum, the node that receives the request. A cluster finds its controller itself.
     pub at: Option<Member>,
-    /// What must come of it.
+    /// The expected outcome.
     pub fate: Fate,
 }
 
@@ -49,7 +49,7 @@ impl From<VoterStep> for Step {
 }
 
 impl Step {
-    /// What this step does with voters or snapshots, if it is such a step.
+    /// Returns this step as a voter or snapshot step, if it is one.
     pub fn voter_step(&self) -> Option<VoterStep> {
         let Self::Configure { key, value, refused: None, .. } = self else { return None };
         (key == KEY).then(|| serde_json::from_str(value).ok())?
@@ -57,7 +57,7 @@ impl Step {
 }
 
 impl VoterStep {
-    /// The node that is asked.
+    /// The node that the step is addressed to.
     pub(crate) fn at(&self) -> Option<Member> {
         match self {
             Self::Add(request) | Self::Remove(request) => request.at,
@@ -66,7 +66,7 @@ impl VoterStep {
         }
     }
 
-    /// All nodes that it names, the one that is asked first.
+    /// All nodes that the step names, starting with the one it is addressed to.
     pub(crate) fn who(&self) -> Vec<Who> {
         let others = match self {
             Self::Add(request) | Self::Remove(request) => vec![request.voter],

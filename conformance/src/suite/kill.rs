@@ -1,10 +1,14 @@
-//! The kill matrix: every flaw of the reference's cores against every case. Without the cargo feature `flaws` there are none, and it is refused.
+//! The kill matrix: every flaw in the reference's cores against every case. It needs the cargo feature
+//! `flaws`.
 //!
-//! A suite that cannot fail proves nothing. A flaw dies when a case fails with it, be it by the case's own expectation or by an invariant, and whatever its
-//! demand: what a target chose to offer must work. What is only inconclusive kills nothing: a target that breaks is no verdict about it. The control, the reference as it ships, must pass everything.
+//! A suite that cannot fail proves nothing. A flaw is killed when a case fails with it, on an expectation or
+//! an invariant. The case's demand does not matter, because whatever a target offers must work. An
+//! inconclusive case kills nothing, since a broken target gives no verdict. The control, the unmodified
+//! reference, must pass everything.
 //!
-//! What survives stands in `conformance/survivors.txt`, each with the reason. A survivor that does not stand there is a violation, and so is one that
-//! stands there and dies, or a case that names a flaw (`kills:`) which passes it.
+//! `conformance/survivors.txt` lists the surviving flaws, each with a reason. It is a violation if an
+//! unlisted flaw survives, if a listed flaw is killed, or if a case passes with a flaw that it names in
+//! `kills:`.
 
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
@@ -13,7 +17,7 @@ use super::select::reasons;
 use super::{Item, Observer, Options, Registry, Silent, run};
 use crate::report::{Outcome, Report, Verdict};
 
-/// The survivors that are known.
+/// The known survivors.
 pub const SURVIVORS: &str = include_str!("../../survivors.txt");
 
 /// A flaw of the reference.
@@ -27,13 +31,15 @@ pub struct Flaw {
     pub cores: Vec<&'static str>,
 }
 
-/// All flaws of the reference, by id. One may be in more than one core. None without the feature `flaws`.
+/// All flaws of the reference, sorted by id. A flaw may be in several cores. Empty without the feature
+/// `flaws`.
 #[cfg(not(feature = "flaws"))]
 pub fn flaws() -> Vec<Flaw> {
     Vec::new()
 }
 
-/// All flaws of the reference, by id. One may be in more than one core. None without the feature `flaws`.
+/// All flaws of the reference, sorted by id. A flaw may be in several cores. Empty without the feature
+/// `flaws`.
 #[cfg(feature = "flaws")]
 pub fn flaws() -> Vec<Flaw> {
     let quorum = highwater_core::quorum::FLAWS.iter().map(|flaw| (flaw.id, flaw.name, "quorum"));
@@ -53,34 +59,34 @@ pub fn flaws() -> Vec<Flaw> {
     flaws.into_values().collect()
 }
 
-/// A flaw against all cases.
+/// The results of all cases for one flaw.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Row {
     /// The flaw.
     pub flaw: Flaw,
-    /// The cases that fail with it, in the order of their ids.
+    /// The cases that fail with it, sorted by id.
     pub killers: Vec<String>,
     /// Where the first of them fails.
     pub first: Option<String>,
-    /// The cases with which the target broke.
+    /// The cases in which the target broke.
     pub broke: Vec<String>,
-    /// Cases that say that they kill it, and kill it neither here nor in the model.
+    /// The cases that claim to kill it, but do so neither here nor in the model.
     pub missed: Vec<String>,
 }
 
-/// All flaws against all cases.
+/// The results of all cases for all flaws.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Matrix {
-    /// The reference as it ships.
+    /// The results for the unmodified reference.
     pub control: Report,
-    /// A row a flaw, by id.
+    /// One row per flaw, sorted by id.
     pub rows: Vec<Row>,
 }
 
 /// Plays `items` with each flaw.
 ///
 /// # Errors
-/// If the target cannot be had, or this program has no flaws.
+/// If the target cannot be opened, or this build has no flaws.
 pub fn matrix(
     registry: &Registry,
     items: &[Item],
@@ -99,13 +105,13 @@ pub fn matrix(
         if !observer.goes_on() {
             break;
         }
-        // The reference of quorums alone has no flaws of brokers: they survive.
+        // A quorum-only reference has no broker flaws, so those survive.
         let report = match registry.open("reference", Some(flaw.id)) {
             Ok(target) => Some(run(&target, items, options, observer)?),
             Err(_) => None,
         };
         let mut row = Row::of(flaw, report.as_ref(), items);
-        // What only the model can show is shown there.
+        // Some kills show only on the model, so check there too.
         row.missed.retain(|id| !fails_on_model(registry, items, id, row.flaw.id, options));
         rows.push(row);
     }
@@ -143,17 +149,18 @@ impl Row {
         }
     }
 
-    /// Whether a case fails with it.
+    /// Whether any case fails with the flaw.
     pub fn is_killed(&self) -> bool {
         !self.killers.is_empty()
     }
 }
 
 impl Matrix {
-    /// What is not as it should be, each with the cure; `survivors` are lines of a flaw and the reason why no case kills it.
+    /// Returns the violations, each with its fix. Each line of `survivors` has a flaw and the reason why no
+    /// case kills it.
     ///
     /// # Errors
-    /// If the lines make no sense.
+    /// If `survivors` is invalid.
     pub fn complaints(&self, survivors: &str) -> Result<Vec<String>, String> {
         let known = self.known(survivors)?;
         let mut complaints = Vec::new();
@@ -192,10 +199,10 @@ impl Matrix {
         })
     }
 
-    /// The table in Markdown, as it stands in `specs/conformance.md`.
+    /// Renders the Markdown table for `specs/conformance.md`.
     ///
     /// # Errors
-    /// If `survivors` makes no sense.
+    /// If `survivors` is invalid.
     pub fn table(&self, survivors: &str) -> Result<String, String> {
         let known = self.known(survivors)?;
         let mut text = String::from("| flaw | cores | killed by | where | and by |\n|---|---|---|---|---|\n");
@@ -249,7 +256,7 @@ mod tests {
             complaints
                 .contains(&"KH-01 should kill A06, but passes with it; correct its `kills:` line".to_owned())
         );
-        // With E40 a leader is elected alone, and with E41 it commits alone, whatever is played.
+        // In any scenario, a leader elects itself alone with E40 and commits alone with E41.
         let dies = |flaw: &&Flaw| matches!(flaw.id, "E40" | "E41");
         assert_eq!(flaws().iter().filter(dies).count(), 2);
         let known: String =

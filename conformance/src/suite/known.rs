@@ -1,4 +1,4 @@
-//! Failures that the user already knows, so that random schedules and the search go on past them.
+//! Failures that the user already knows about. Random schedules and the search continue past them.
 
 use std::collections::BTreeMap;
 
@@ -6,8 +6,8 @@ use super::select::is_within;
 use crate::play::Failure;
 use crate::report::quoted;
 
-/// The patterns of `--except`. One matches a failure if it is its clause (`kraft/commit/1`), a prefix of that clause (`kraft/commit`), or
-/// part of what was found.
+/// The `--except` patterns. A pattern matches a failure if it is the failure's clause (`kraft/commit/1`), a
+/// prefix of that clause (`kraft/commit`), or a substring of what was found.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Known(Vec<String>);
 
@@ -15,7 +15,7 @@ pub struct Known(Vec<String>);
 pub type Hits = BTreeMap<String, usize>;
 
 impl Known {
-    /// Failures that match one of `patterns` are known.
+    /// Treats failures that match one of `patterns` as known.
     ///
     /// # Errors
     /// If a pattern is blank, since it would hide every failure.
@@ -37,12 +37,12 @@ impl Known {
         self.0.iter().map(String::as_str).find(matches)
     }
 
-    /// The flags that give a command these patterns, each after a space.
+    /// These patterns as command-line flags, each preceded by a space.
     pub(crate) fn flags(&self) -> String {
         self.0.iter().map(|pattern| format!(" --except {}", quoted(pattern))).collect()
     }
 
-    /// What a report says about the patterns, a line each.
+    /// The report's notes, one line per pattern.
     pub(crate) fn notes(&self, hits: &Hits) -> Vec<String> {
         let note = |pattern: &String| match hits.get(pattern) {
             Some(count) => format!("--except {}: {count} schedules ended in this failure", quoted(pattern)),

@@ -1,4 +1,4 @@
-//! Many cases on one target.
+//! Runs many cases on one target.
 //!
 //! ```no_run
 //! use highwater_conformance::suite::{self, Target};
@@ -8,21 +8,22 @@
 //! suite::conforms(&Target::new("mine", 2, || Ok(Box::new(KraftModel::default())))).unwrap();
 //! ```
 //!
-//! # What a run comes to
-//! | of a case | when | the run |
+//! # The outcome of a run
+//! | case verdict | when | the run |
 //! |---|---|---|
-//! | pass | all went as it says | holds |
+//! | pass | everything went as written | holds |
 //! | fail | a MUST does not hold, or a SHOULD under `strict` | is violated |
-//! | fail | a SHOULD or a choice that varies | holds: it is reported |
+//! | fail | a SHOULD or a choice that varies | holds, and the failure is reported |
 //! | xfail | it fails as expected | holds |
-//! | xpass | it passes against expectation: the file of expected failures is out of date | is violated |
+//! | xpass | it passes unexpectedly, so the file of expected failures is out of date | is violated |
 //! | skip | the target lacks what it needs | holds, if something else was played |
 //! | inconclusive | the target itself failed | is incomplete |
 //!
-//! A violation counts more than what could not be told. A run in which nothing was played is incomplete, never a pass.
+//! A violation outranks an inconclusive result. A run in which nothing was played is incomplete, never a
+//! pass.
 //!
-//! Each case gets a fresh system, and results stand in the order of the cases, whatever thread played them. A case that panics fails, and the
-//! others go on; a builder that panicked is not used again.
+//! Each case gets a fresh system. Results are in case order, whichever thread played them. A case that panics
+//! fails and the others continue. A builder that panicked is not reused.
 //!
 //! # Not here
 //! Randomised schedules: see [`random`](crate::random).
@@ -49,22 +50,23 @@ use crate::report::{CaseReport, Report, Verdict, quoted, story, terminal};
 use crate::scenario::{Demand, Scenario};
 use crate::target::Builder;
 
-/// How a run goes.
+/// The options of a run.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Options {
-    /// For all chance in the systems.
+    /// Seeds all randomness in the systems.
     pub seed: u64,
     /// Whether a SHOULD that does not hold is a violation.
     pub strict: bool,
-    /// Whether no further case begins once one violates something.
+    /// Whether to stop starting cases after the first violation.
     pub fail_fast: bool,
-    /// How many cases are played at once, if the target can.
+    /// How many cases to play concurrently, if the target allows it.
     pub threads: usize,
     /// Cases that are expected to fail, each with the reason.
     pub expected: Expected,
-    /// How a case is repeated, where it is not by `highwater conformance`: without target, flaw and seed, which follow.
+    /// The command that replays a case, if it is not `highwater conformance`. Target, flaw and seed are
+    /// appended.
     pub command: Option<String>,
-    /// Whether a case that passes is told as a story, too.
+    /// Whether passing cases also get a story.
     pub tell_all: bool,
 }
 
@@ -83,24 +85,24 @@ impl Default for Options {
     }
 }
 
-/// Who watches a run.
+/// Receives the progress of a run.
 pub trait Observer: Sync {
-    /// A case was played; `done` of `total` are.
+    /// Called after each case, when `done` of `total` have been played.
     fn played(&self, _case: &CaseReport, _done: usize, _total: usize) {}
 
-    /// The generated tests of a model, or a search, have ended.
+    /// Called when a model's generated tests, or a search, have finished.
     fn explored(&self, _part: &CaseReport) {}
 
-    /// A line that says how far a search has got.
+    /// Called with a progress line from a search.
     fn progress(&self, _line: &str) {}
 
-    /// Whether the next case is to begin.
+    /// Whether to start the next case.
     fn goes_on(&self) -> bool {
         true
     }
 }
 
-/// Watches nothing.
+/// An observer that ignores everything.
 #[derive(Debug, Clone, Copy, Default)]
 pub struct Silent;
 
@@ -109,14 +111,14 @@ impl Observer for Silent {}
 /// Plays `items` on a target.
 ///
 /// # Errors
-/// If the target cannot be reached: its address, and the cause.
+/// If the target cannot be reached. The message gives its address and the cause.
 pub fn run(
     target: &Target,
     items: &[Item],
     options: &Options,
     observer: &dyn Observer,
 ) -> Result<Report, String> {
-    // Before anything is played: whoever mistyped an address wants to hear of that, and of nothing else.
+    // Connect before playing anything, so that a mistyped address is the only error reported.
     let first = target.builder()?;
     let threads = options.threads.min(target.at_once).min(items.len()).max(1);
     let shared = Shared {
@@ -152,16 +154,16 @@ pub fn run(
     Ok(Report::of(&target.name, flaw, options.seed, options.strict, cases.collect()))
 }
 
-/// The report of a case that was not played to its end.
+/// Builds the report for a case that did not finish.
 pub fn unfinished(target: &Target, item: &Item, options: &Options, because: &str) -> CaseReport {
     let verdict = play::Verdict::Inconclusive { because: because.to_owned() };
     Reporter { target, options }.told(item, &Played { verdict, scenes: Vec::new(), events: Vec::new() }, 0.0)
 }
 
-/// Holds a target to all cases: for a test.
+/// Runs all cases against a target, for use in a test.
 ///
 /// # Errors
-/// What a terminal would be told, if anything is violated, could not be told, or nothing was played.
+/// The terminal report, if a case is violated or inconclusive, or if nothing was played.
 pub fn conforms(target: &Target) -> Result<Report, String> {
     let report = run(target, &all()?, &Options::default(), &Silent)?;
     match report.outcome {
@@ -181,7 +183,7 @@ struct Shared<'a> {
 }
 
 impl Shared<'_> {
-    /// Plays what is next until nothing is.
+    /// Plays cases until none are left.
     fn work(&self, first: Option<Box<dyn Builder>>, keep: &dyn Fn(usize, CaseReport)) {
         let mut builder = first.map(Ok);
         while self.observer.goes_on() && !(self.options.fail_fast && self.violated.load(Ordering::Relaxed)) {
@@ -218,7 +220,7 @@ impl Shared<'_> {
     }
 }
 
-/// Makes the report of a case from what was played.
+/// Builds the report of a played case.
 struct Reporter<'a> {
     target: &'a Target,
     options: &'a Options,
@@ -269,7 +271,7 @@ impl Reporter<'_> {
         }
     }
 
-    /// The command that plays a case again.
+    /// The command that replays a case.
     fn repeat(&self, id: &str) -> String {
         let Target { name, flaw, .. } = self.target;
         let seed = self.options.seed;
@@ -283,7 +285,8 @@ impl Reporter<'_> {
     }
 }
 
-/// A live group of three that does not get going would make every further case wait for its deadline, too.
+/// Detects a live group of three that never starts, which would make every later case wait for its deadline
+/// too.
 fn never_starts(item: &Item, case: &CaseReport) -> Option<String> {
     let failure = case
         .failure
@@ -297,7 +300,7 @@ fn never_starts(item: &Item, case: &CaseReport) -> Option<String> {
     })
 }
 
-/// What could not be taken of a scenario that only invariants judge. A pass says less then.
+/// Describes the steps skipped in a scenario judged only by invariants. They make a pass weaker.
 fn passed_over(played: &Played) -> Option<String> {
     let mut steps = Vec::new();
     for scene in &played.scenes {
@@ -312,7 +315,8 @@ fn passed_over(played: &Played) -> Option<String> {
     Some(format!("{count} of {all} steps were not possible here, and were skipped; the first: {first}"))
 }
 
-/// Plays a scenario. A panic of whatever is not a step of it (the player sees to those) fails it too, and costs the builder.
+/// Plays a scenario. A panic outside a step also fails it, and the builder is discarded. The player handles
+/// panics inside steps.
 pub fn play_caught(
     scenario: &Scenario,
     builder: Box<dyn Builder>,

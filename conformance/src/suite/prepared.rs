@@ -1,4 +1,4 @@
-//! What all builders of one target share: its design, which is calibrated once, and whether it is still worth playing on.
+//! State shared by all builders of one target: its design, calibrated once, and whether it has been halted.
 
 use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex, OnceLock, PoisonError};
@@ -10,12 +10,12 @@ use crate::target::{Builder, Capability, Extension, Fault, Setup, System};
 #[derive(Default)]
 pub(super) struct Knowledge {
     design: Mutex<Option<Design>>,
-    /// Why no further case is played, and what the target had said of itself.
+    /// Why no more cases are played, and how the target had described itself.
     halted: OnceLock<Halted>,
 }
 
 impl Knowledge {
-    /// From now on every case is skipped for this reason.
+    /// Skips all later cases for this reason.
     pub(super) fn halt(&self, builder: &dyn Builder, because: String) {
         self.halted.get_or_init(|| Halted {
             name: builder.name(),

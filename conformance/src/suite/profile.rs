@@ -5,7 +5,7 @@ use crate::play::needs;
 use crate::scenario::{About, Scenario};
 use crate::target::Capability;
 
-/// What KRaft has and Raft libraries do not.
+/// The capabilities that KRaft has and Raft libraries lack.
 const OF_KRAFT: [Capability; 7] = [
     Capability::Pull,
     Capability::Announcements,
@@ -16,7 +16,7 @@ const OF_KRAFT: [Capability; 7] = [
     Capability::Forgeries,
 ];
 
-/// A kind of system, and with it a set of cases.
+/// A kind of system, which selects a set of cases.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Profile {

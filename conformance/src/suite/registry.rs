@@ -1,7 +1,8 @@
-//! Targets by name: what `--target` takes.
+//! Resolves the value of `--target` to a target.
 //!
-//! A [`Kind`] of target makes a [`Target`] from what stands behind `--target`; the part before the first colon chooses the kind. This crate knows
-//! `model`, `reference` and `textbook`; whoever links others (a cluster of processes, a real Kafka) adds their kinds.
+//! The part before the first colon selects a [`Kind`], which builds the [`Target`]. This crate provides
+//! `model`, `reference` and `textbook`. A program that links other targets (a cluster of processes, a real
+//! Kafka) adds their kinds.
 
 use std::fmt;
 use std::sync::Arc;
@@ -12,22 +13,22 @@ use crate::target::model::Models;
 use crate::target::reference::Reference;
 use crate::target::textbook::Textbook;
 
-/// What is asked for.
+/// A requested target.
 #[derive(Debug, Clone, Copy)]
 pub struct Wish<'a> {
-    /// All of it: `exec:./adapter --fast`.
+    /// The full name: `exec:./adapter --fast`.
     pub name: &'a str,
-    /// What stands behind the first colon: `./adapter --fast`.
+    /// The part after the first colon: `./adapter --fast`.
     pub argument: Option<&'a str>,
-    /// A flaw to switch on in it.
+    /// The flaw to enable.
     pub flaw: Option<&'a str>,
 }
 
 impl Wish<'_> {
-    /// Refuses a flaw, for kinds that cannot have any.
+    /// Rejects a flaw, for kinds that support none.
     ///
     /// # Errors
-    /// If one is wished for.
+    /// If a flaw was requested.
     pub fn no_flaw(&self) -> Result<(), String> {
         match self.flaw {
             None => Ok(()),
@@ -38,10 +39,10 @@ impl Wish<'_> {
         }
     }
 
-    /// Refuses what stands behind a colon, for kinds that take nothing there.
+    /// Rejects an argument after the colon, for kinds that take none.
     ///
     /// # Errors
-    /// If something stands there.
+    /// If an argument was given.
     pub fn no_argument(&self) -> Result<(), String> {
         match self.argument {
             None => Ok(()),
@@ -57,15 +58,15 @@ type Make = Box<dyn Fn() -> Result<Box<dyn Builder>, String> + Send + Sync>;
 
 /// A kind of target.
 pub struct Kind {
-    /// How it is written, such as `exec:COMMAND`.
+    /// Its syntax, such as `exec:COMMAND`.
     pub usage: &'static str,
-    /// What it is, in a line.
+    /// A one-line description.
     pub summary: &'static str,
     open: Open,
 }
 
 impl Kind {
-    /// A kind whose targets `open` makes, or says why not.
+    /// Creates a kind. `open` builds its targets or returns an error message.
     pub fn new(
         usage: &'static str,
         summary: &'static str,
@@ -74,7 +75,7 @@ impl Kind {
         Self { usage, summary, open: Box::new(open) }
     }
 
-    /// What stands before the colon.
+    /// The part before the colon.
     pub fn word(&self) -> &'static str {
         self.usage.split(':').next().unwrap_or(self.usage)
     }
@@ -86,22 +87,23 @@ impl fmt::Debug for Kind {
     }
 }
 
-/// A target: where builders of systems come from, one a thread.
+/// A target: a factory for system builders, one per thread.
 pub struct Target {
-    /// As `--target` says it.
+    /// The name given to `--target`.
     pub name: String,
-    /// The flaw that is on in it.
+    /// The enabled flaw.
     pub flaw: Option<String>,
-    /// How many cases it can play at once. 1 where systems share something: ports, processes, a machine's time.
+    /// How many cases it can play concurrently. 1 if systems share ports, processes or CPU time.
     pub at_once: usize,
     make: Make,
     pub(super) knowledge: Arc<Knowledge>,
-    /// Whether its design has to be found out. That of the models and the reference is known.
+    /// Whether its design must be calibrated. The designs of the models and the reference are known.
     is_foreign: bool,
 }
 
 impl Target {
-    /// A target whose builders `make` makes. It fails if the target cannot be reached, with its address and the cause.
+    /// Creates a target whose builders come from `make`. If the target cannot be reached, `make` fails with
+    /// its address and the cause.
     pub fn new(
         name: impl Into<String>,
         at_once: usize,
@@ -115,12 +117,12 @@ impl Target {
         Self { is_foreign: false, ..self }
     }
 
-    /// The same, with a flaw that is on in it.
+    /// Records the flaw that is enabled in the target.
     pub fn flawed(self, flaw: Option<&str>) -> Self {
         Self { flaw: flaw.map(str::to_owned), ..self }
     }
 
-    /// A builder.
+    /// Creates a builder.
     ///
     /// # Errors
     /// If the target cannot be reached.
@@ -183,10 +185,10 @@ impl Registry {
         &self.kinds
     }
 
-    /// The target of this name.
+    /// Opens the target with this name.
     ///
     /// # Errors
-    /// If there is none of the kind, or the kind refuses what stands behind the colon, or the flaw.
+    /// If the kind is unknown, or it rejects the argument or the flaw.
     pub fn open(&self, name: &str, flaw: Option<&str>) -> Result<Target, String> {
         let (word, argument) =
             name.split_once(':').map_or((name, None), |(word, argument)| (word, Some(argument)));
@@ -208,7 +210,7 @@ fn reference_with_flaw(id: &str) -> Result<Reference, String> {
     Err(not_built(id))
 }
 
-/// Why a program without flaws has none to switch on, and what to do.
+/// The error message for a flaw requested in a build without flaws, with the fix.
 pub fn not_built(id: &str) -> String {
     format!(
         "the flaw {id} is not in this build; build the flaws in with `cargo build --release --features flaws`"

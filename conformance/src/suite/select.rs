@@ -1,4 +1,4 @@
-//! Which cases, and which of them are expected to fail.
+//! Case selection and expected failures.
 
 use std::collections::BTreeMap;
 
@@ -6,18 +6,18 @@ use crate::case::{SOURCES, cases};
 use crate::explore::PARTS;
 use crate::scenario::Scenario;
 
-/// A scenario to be played under a name.
+/// A named scenario.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Item {
     /// The id of a case, or the name of a file.
     pub id: String,
-    /// What it is.
+    /// The parsed scenario.
     pub scenario: Scenario,
-    /// As it was written, to which its lines refer.
+    /// The source text that its line numbers refer to.
     pub text: String,
 }
 
-/// What begins the ids of cases that belong together, and what they are about.
+/// The id prefix and subject of each group of cases.
 const GROUPS: &[(&str, &str)] = &[
     ("KE", "elections of the quorum"),
     ("KH", "commits and high watermarks of the quorum"),
@@ -41,7 +41,7 @@ const GROUPS: &[(&str, &str)] = &[
     ("fuzz", "random inputs to single cores"),
 ];
 
-/// The group of an id: what stands before its number.
+/// Returns the group of an id: the part before its number.
 pub fn group(id: &str) -> &str {
     if id.starts_with("generated-") {
         return "generated";
@@ -49,12 +49,12 @@ pub fn group(id: &str) -> &str {
     id.rsplit_once('-').map_or(id, |(group, _)| group)
 }
 
-/// What the cases of a group are about.
+/// Returns the subject of a group.
 pub fn about(group: &str) -> &'static str {
     GROUPS.iter().find(|(name, _)| *name == group).map_or("", |(_, about)| about)
 }
 
-/// All cases, in the order of their ids.
+/// All cases, sorted by id.
 ///
 /// # Errors
 /// See [`cases`].
@@ -68,10 +68,11 @@ pub fn all() -> Result<Vec<Item>, String> {
     Ok(cases.into_iter().zip(SOURCES).map(item).collect())
 }
 
-/// Those of `items` that one of the words names: by id (`KH-01`), by what ids begin with (`KH`), or by clause (`kraft/commit/1`, `kraft/commit`). Without words, all.
+/// Returns the items that match one of `words` by id (`KH-01`), id prefix (`KH`) or clause (`kraft/commit/1`,
+/// `kraft/commit`). Returns all items if there are no words.
 ///
 /// # Errors
-/// A word that names none.
+/// If a word matches nothing.
 pub fn select(items: Vec<Item>, words: &[String]) -> Result<Vec<Item>, String> {
     for word in words {
         if !items.iter().any(|item| is_named(item, word)) {
@@ -114,10 +115,11 @@ fn nearest(items: &[Item], word: &str) -> String {
 /// The cases that are expected to fail, each with the reason.
 pub type Expected = BTreeMap<String, String>;
 
-/// Reads a file of expected failures: `CASE-ID reason…` a line; a line that begins with `#` is a comment.
+/// Parses a file of expected failures, with one `CASE-ID reason…` per line. A line that begins with `#` is a
+/// comment.
 ///
 /// # Errors
-/// The first line that makes no sense, or names no case.
+/// The first line that is invalid or names an unknown case.
 pub fn expected_failures(text: &str, items: &[Item]) -> Result<Expected, String> {
     let known = |id: &str| items.iter().any(|item| item.id == id) || PARTS.iter().any(|part| part.id == id);
     reasons(text, |id| {
@@ -125,7 +127,7 @@ pub fn expected_failures(text: &str, items: &[Item]) -> Result<Expected, String>
     })
 }
 
-/// Reads lines of an id and a reason.
+/// Parses lines that each hold an id and a reason.
 pub(super) fn reasons(
     text: &str,
     is_known: impl Fn(&str) -> Result<(), String>,

@@ -1,4 +1,4 @@
-//! Runs on targets that behave in every way.
+//! Tests of runs against targets with every kind of behaviour.
 
 use std::collections::BTreeSet;
 use std::sync::atomic::AtomicBool;
@@ -8,7 +8,7 @@ use crate::report::Outcome;
 use crate::scenario::{Member, Value, parse};
 use crate::target::{Capability, Fault, NodeView, Progress, Quorum, Setup, System};
 
-/// A target that appends to a log, and does what a record's value says.
+/// A target that appends to a log and behaves as each record's value directs.
 struct Odd;
 
 impl Builder for Odd {

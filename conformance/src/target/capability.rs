@@ -11,7 +11,8 @@ use super::*;
 
 macro_rules! capabilities {
     ($($(#[$doc:meta])* $variant:ident = $word:literal,)*) => {
-        /// What a system can do, or how it goes about it. A scenario that needs what a target has not is skipped, never passed.
+        /// A feature or design choice of a system. A scenario that needs a capability the target lacks is
+        /// skipped, never passed.
         #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize, JsonSchema)]
         pub enum Capability {
             $($(#[$doc])* #[serde(rename = $word)] $variant,)*
@@ -34,7 +35,7 @@ macro_rules! capabilities {
 capabilities! {
     /// [`Lifecycle::kill`] and [`Lifecycle::start`].
     Processes = "processes",
-    /// [`Lifecycle::crash`]: what was not flushed is lost.
+    /// [`Lifecycle::crash`]: unflushed data is lost.
     LostTails = "lost-tails",
     /// [`Lifecycle::wipe`].
     LostDisks = "lost-disks",
@@ -46,31 +47,31 @@ capabilities! {
     Quorum = "quorum",
     /// [`Quorum::resign`].
     Resign = "resign",
-    /// [`NodeView::voted`] is told.
+    /// [`NodeView::voted`] is reported.
     Votes = "votes",
-    /// Candidates can ask for the promise of votes first.
+    /// Candidates can use pre-vote.
     PreVote = "pre-vote",
-    /// Candidates can do without.
+    /// Candidates can run without pre-vote.
     NoPreVote = "no-pre-vote",
-    /// Followers fetch: a message of records answers one of position.
+    /// Followers fetch: a records message answers a position message.
     Pull = "pull",
-    /// Leaders send: a message of position answers one of records.
+    /// Leaders push: a position message answers a records message.
     Push = "push",
-    /// A leader's epoch begins with a record of its own: a LeaderChange record, or a no-op.
+    /// A leader begins its epoch with a control record: a LeaderChange record or a no-op.
     OpeningRecord = "opening-record",
-    /// A leader takes clients' records at once, before its opening record is committed.
+    /// A leader accepts client records immediately, before its opening record is committed.
     EagerAppends = "eager-appends",
-    /// A flush is a message of its own ([`Kind::Flush`]), which can be held back.
+    /// A flush is a separate message ([`Kind::Flush`]), which can be held back.
     Flushes = "flushes",
-    /// Leaders announce themselves by a message that carries nothing else.
+    /// Leaders announce themselves with a dedicated message.
     Announcements = "announcements",
-    /// A leader that restarts does not vote in its epoch again, nor lead it (KRaft's resigned).
+    /// A restarted leader neither votes nor leads again in its epoch (KRaft's Resigned state).
     ResignedAfterRestart = "resigned-after-restart",
-    /// A leader that a majority is silent to resigns when its timer runs out.
+    /// A leader that has not heard from a majority resigns when its timer fires.
     CheckQuorum = "check-quorum",
-    /// A disk that was lost comes back as another voter (KIP-853's directory ids).
+    /// A node that lost its disk comes back as a different voter (KIP-853's directory ids).
     DirectoryIds = "directory-ids",
-    /// [`Lifecycle::stop`]: a node ends in good order.
+    /// [`Lifecycle::stop`]: a node shuts down gracefully.
     GracefulStop = "graceful-stop",
     /// [`cluster::Partitions`], [`cluster::Clients`] and [`cluster::Clock`]: a cluster of brokers.
     Cluster = "cluster",
@@ -80,9 +81,9 @@ capabilities! {
     Pauses = "pauses",
     /// Eligible leader replicas (KIP-966).
     EligibleLeaders = "eligible-leaders",
-    /// Whoever knows of no leader asks the other voters who leads, and follows whom they name.
+    /// A node with no known leader asks the other voters for the leader, and follows the one they name.
     Searches = "searches",
-    /// Some nodes of a cluster can be brokers alone ([`Setup::controllers`]).
+    /// Some nodes of a cluster can be broker-only ([`Setup::controllers`]).
     BrokersAlone = "brokers-alone",
     /// [`cluster::Letters`]: messages between nodes of a cluster, or between servers of an ensemble, can be held back.
     LateMessages = "late-messages",
@@ -90,19 +91,20 @@ capabilities! {
     FollowerReads = "follower-reads",
     /// [`probe::Probes`].
     Probes = "probes",
-    /// [`probe::Forgeries`]: answers to fetches of a quorum can be made up; of an ensemble, [`ensemble::Servers::notify`].
+    /// [`probe::Forgeries`]: a quorum's fetch responses can be forged. For an ensemble,
+    /// [`ensemble::Servers::notify`].
     Forgeries = "forgeries",
-    /// [`ensemble::Servers`]: servers of a coordination service, with a tree of nodes.
+    /// [`ensemble::Servers`]: servers of a coordination service, with a tree of znodes.
     Ensemble = "ensemble",
     /// [`ensemble::Sessions`] and [`ensemble::Candidates`]: clients that elect a leader among themselves through a coordination service.
     Candidates = "candidates",
-    /// [`ensemble::Lines`]: what clients and a coordination service say to each other can be held back.
+    /// [`ensemble::Lines`]: messages between clients and a coordination service can be held back.
     Lines = "lines",
-    /// [`ensemble::Servers::zab`]: servers tell which epochs they have on their disks, and whom they have elected.
+    /// [`ensemble::Servers::zab`]: servers report their persisted epochs and the leader they elected.
     Epochs = "epochs",
     /// Some servers of an ensemble can be observers ([`Setup::observers`]).
     Observers = "observers",
-    /// [`Events`]: the nodes of a quorum write down each of their steps.
+    /// [`Events`]: the nodes of a quorum record each of their steps.
     Events = "events",
 }
 

@@ -1,7 +1,7 @@
-//! What the suite asks of a cluster of brokers: what its clients can do, and what can be seen of its partitions.
+//! The interface to a cluster of brokers: client operations and the observable state of partitions.
 //!
-//! Nodes have both roles, controller and broker. Time moves by itself (real processes), or when the suite lets it
-//! pass (simulated): either way the suite asks again and again until a deadline, and never sleeps for a fixed time.
+//! Nodes act as both controller and broker. Time passes by itself (real processes) or when the suite advances
+//! it (simulation). Either way the suite polls until a deadline, and never sleeps for a fixed time.
 
 pub mod application;
 
@@ -13,17 +13,17 @@ use serde::{Deserialize, Serialize};
 use super::Fault;
 use crate::scenario::{Member, Post, Step, Value};
 
-/// A topic of one partition.
+/// A topic with one partition.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "kebab-case", deny_unknown_fields)]
 pub struct Topic {
     /// Its name.
     pub name: String,
-    /// Who has it, the preferred leader first.
+    /// The replicas, with the preferred leader first.
     pub replicas: Vec<Member>,
     /// `min.insync.replicas`.
     pub min_isr: u8,
-    /// `unclean.leader.election.enable`; as the cluster has it, if left out.
+    /// `unclean.leader.election.enable`. Defaults to the cluster's setting.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub unclean: Option<bool>,
 }
@@ -34,35 +34,35 @@ pub struct Topic {
 pub enum Acks {
     /// Nothing: acks=0.
     None,
-    /// That the leader has it: acks=1.
+    /// The leader's write: acks=1.
     Leader,
-    /// That the in-sync replicas have it: acks=all.
+    /// Replication to the in-sync replicas: acks=all.
     #[default]
     All,
 }
 
-/// How a leader is elected on request.
+/// The type of a requested leader election.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "kebab-case")]
 pub enum Election {
     /// The first replica, if it is in the ISR.
     Preferred,
-    /// Any replica that lives, if there is no leader.
+    /// Any live replica, if there is no leader.
     Unclean,
 }
 
-/// What a node says of a partition.
+/// A node's view of a partition.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "kebab-case", deny_unknown_fields)]
 pub struct PartitionView {
     /// The leader.
     #[serde(default)]
     pub leader: Option<Member>,
-    /// Its epoch.
+    /// The leader epoch.
     pub leader_epoch: u64,
-    /// The in-sync replicas, in the order of their names.
+    /// The in-sync replicas, sorted by name.
     pub isr: Vec<Member>,
-    /// The eligible leader replicas (KIP-966), where the cluster has them.
+    /// The eligible leader replicas (KIP-966), if the cluster supports them.
     #[serde(default)]
     pub elr: Vec<Member>,
 }
@@ -75,8 +75,8 @@ pub trait Partitions {
     /// See [`Fault`].
     fn create(&mut self, topic: &Topic) -> Result<(), Fault>;
 
-    /// Whether the system has what a step needs, where that shows only once it runs: versions of requests, or a say in where replicas are.
-    /// Asked of the steps to come after each topic is created.
+    /// Checks a step's requirements that are known only at run time, such as request versions or control over
+    /// replica placement. Called for the remaining steps after each topic is created.
     ///
     /// # Errors
     /// [`Fault::Unsupported`] with what is missing, which skips the scenario.
@@ -84,26 +84,29 @@ pub trait Partitions {
         Ok(())
     }
 
-    /// Deletes a topic, and returns once the controller has done it. [`Fault::Refused`] with Kafka's name of the error, such as
-    /// `UNKNOWN_TOPIC_OR_PARTITION`.
+    /// Deletes a topic, and returns once the controller has done so. A refusal is [`Fault::Refused`] with the
+    /// Kafka error name, such as `UNKNOWN_TOPIC_OR_PARTITION`.
     ///
     /// # Errors
     /// See [`Fault`].
     fn delete(&mut self, topic: &str) -> Result<(), Fault>;
 
-    /// What a node says of partition 0 of a topic; nothing if it does not answer or does not know the topic.
+    /// Returns a node's view of partition 0 of a topic, or `None` if the node does not respond or does not
+    /// know the topic.
     ///
     /// # Errors
     /// See [`Fault`].
     fn partition(&mut self, node: Member, topic: &str) -> Result<Option<PartitionView>, Fault>;
 
-    /// The end of the log and the high watermark of a node's own replica of partition 0, as far as the node tells.
+    /// Returns the log end and high watermark of a node's own replica of partition 0, as far as the node
+    /// reports them.
     ///
     /// # Errors
     /// See [`Fault`].
     fn replica(&mut self, node: Member, topic: &str) -> Result<Option<ReplicaView>, Fault>;
 
-    /// Why acknowledged records of a topic may be lost by right, if the target can tell: more replicas lost what they had not flushed than the protocol can bear.
+    /// Returns why a topic may legitimately have lost acknowledged records, if the target can tell: more
+    /// replicas lost unflushed data than the protocol tolerates.
     fn lost_by_right(&mut self, _topic: &str) -> Option<String> {
         None
     }
@@ -114,30 +117,31 @@ pub trait Partitions {
         Vec::new()
     }
 
-    /// Asks for an election. [`Fault::Refused`] with Kafka's name of the error, such as `ELECTION_NOT_NEEDED`.
+    /// Requests an election. A refusal is [`Fault::Refused`] with the Kafka error name, such as
+    /// `ELECTION_NOT_NEEDED`.
     ///
     /// # Errors
     /// See [`Fault`].
     fn elect(&mut self, topic: &str, election: Election) -> Result<(), Fault>;
 
-    /// Sets a configuration of a topic. [`Fault::Refused`] with Kafka's name of the error.
+    /// Changes a topic setting. A refusal is [`Fault::Refused`] with the Kafka error name.
     ///
     /// # Errors
     /// See [`Fault`].
     fn configure(&mut self, topic: &str, key: &str, value: &str) -> Result<(), Fault>;
 
-    /// The active controller as a node knows it.
+    /// Returns the active controller according to a node.
     ///
     /// # Errors
     /// See [`Fault`].
     fn controller(&mut self, node: Member) -> Result<Option<Member>, Fault>;
 }
 
-/// What a node says of its own replica.
+/// A node's view of its own replica.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "kebab-case", deny_unknown_fields)]
 pub struct ReplicaView {
-    /// The end of its log (LEO).
+    /// Its log end offset (LEO).
     #[serde(default)]
     pub log_end: Option<u64>,
     /// Its high watermark.
@@ -147,9 +151,10 @@ pub struct ReplicaView {
 
 /// Producers and consumers.
 pub trait Clients {
-    /// Writes records, one after another, each in a request of its own, without repeating any, to whoever the metadata says leads. Their offsets, in order; without any
-    /// for acks=0. Ends at the first that is not acknowledged within the time: [`Fault::Refused`] with Kafka's name of the error if it is known not to be written,
-    /// [`Fault::InDoubt`] otherwise. Either text begins with Kafka's name of the error, if there was one.
+    /// Produces records in order to the leader named in the metadata, one request each and without retries.
+    /// Returns their offsets, or none for acks=0. Stops at the first record that is not acknowledged in time,
+    /// with [`Fault::Refused`] if it was definitely not written and [`Fault::InDoubt`] otherwise. Either
+    /// message begins with the Kafka error name, if there was one.
     ///
     /// # Errors
     /// See [`Fault`].
@@ -161,7 +166,7 @@ pub trait Clients {
         within: Duration,
     ) -> Result<Vec<u64>, Fault>;
 
-    /// The same, to one node, whoever leads.
+    /// Like `produce`, but sends to the given node, whether or not it leads.
     ///
     /// # Errors
     /// See [`Fault`].
@@ -174,14 +179,16 @@ pub trait Clients {
         within: Duration,
     ) -> Result<Vec<u64>, Fault>;
 
-    /// What a consumer is given that reads partition 0 from its first offset up to the high watermark: offset and value of each record. Nothing of it is kept
-    /// if the leader cannot be read within the time: [`Fault::Refused`] or [`Fault::InDoubt`].
+    /// Consumes partition 0 from its first offset up to the high watermark, and returns each record's offset
+    /// and value. If the leader cannot be read in time, the partial result is discarded and the error is
+    /// [`Fault::Refused`] or [`Fault::InDoubt`].
     ///
     /// # Errors
     /// See [`Fault`].
     fn consume(&mut self, topic: &str, within: Duration) -> Result<Vec<(u64, Value)>, Fault>;
 
-    /// The same, of one node, whoever leads: up to the high watermark that it knows of (KIP-392).
+    /// Like `consume`, but reads from the given node, whether or not it leads, up to the high watermark it
+    /// knows (KIP-392).
     ///
     /// # Errors
     /// See [`Fault`].
@@ -194,84 +201,88 @@ pub trait Clients {
         Err(Fault::Unsupported(format!("reading from {node}, whoever leads")))
     }
 
-    /// The single requests of idempotent producers, lookups and groups, if the system has them.
+    /// The individual requests for idempotent producers, lookups and groups, if the system supports them.
     fn applications(&mut self) -> Option<&mut dyn application::Applications> {
         None
     }
 }
 
-/// Time of the cluster.
+/// The cluster's clock.
 pub trait Clock {
-    /// Lets so much time pass: virtual time, or real time.
+    /// Lets `time` pass, in virtual or real time.
     ///
     /// # Errors
     /// See [`Fault`].
     fn pass(&mut self, time: Duration) -> Result<(), Fault>;
 
-    /// How much time has passed in the system since it was built, in requests too, where its time is not that of the wall.
+    /// The time elapsed in the system since it was built, including during requests, if it does not run on
+    /// wall-clock time.
     fn elapsed(&mut self) -> Option<Duration> {
         None
     }
 }
 
-/// The network between nodes. Clients are not cut off by it.
+/// The network between nodes. Cuts do not affect clients.
 pub trait Links {
-    /// What one says does not reach the other from now on.
+    /// Cuts the link from one node to another.
     ///
     /// # Errors
     /// See [`Fault`].
     fn cut(&mut self, from: Member, to: Member) -> Result<(), Fault>;
 
-    /// It does again.
+    /// Restores the link.
     ///
     /// # Errors
     /// See [`Fault`].
     fn heal(&mut self, from: Member, to: Member) -> Result<(), Fault>;
 }
 
-/// Processes that stand still: SIGSTOP and SIGCONT.
+/// Pausing and resuming processes: SIGSTOP and SIGCONT.
 pub trait Pauses {
-    /// The node stands still.
+    /// Pauses the node.
     ///
     /// # Errors
     /// See [`Fault`].
     fn pause(&mut self, node: Member) -> Result<(), Fault>;
 
-    /// It goes on.
+    /// Resumes the node.
     ///
     /// # Errors
     /// See [`Fault`].
     fn resume(&mut self, node: Member) -> Result<(), Fault>;
 }
 
-/// Messages between nodes of a cluster, or between servers of an ensemble, held back one by one. What is held back is on its way, whatever becomes of its sender and of the link; an answer
-/// is lost with the process that asked. Between servers of an ensemble there are connections: what follows on the same one waits, too, and what is lost there ends it.
+/// Holds back individual messages between cluster nodes or ensemble servers. A held message stays in flight
+/// whatever happens to its sender or the link, but a response is lost with the process that sent the request.
+/// Ensemble servers use connections, so later messages on the same connection wait too, and losing a message
+/// closes the connection.
 pub trait Letters {
-    /// The next of these that would arrive is held back, until it is delivered or lost.
+    /// Holds back the next matching message until it is delivered or lost.
     ///
     /// # Errors
     /// See [`Fault`].
     fn hold(&mut self, post: &Post) -> Result<(), Fault>;
 
-    /// The next of these that arrives leaves a copy, which is held back.
+    /// Duplicates the next matching message that arrives, and holds back the copy.
     ///
     /// # Errors
     /// See [`Fault`].
     fn copy(&mut self, post: &Post) -> Result<(), Fault>;
 
-    /// How many of these are held back.
+    /// Returns the number of matching messages that are held back.
     ///
     /// # Errors
     /// See [`Fault`].
     fn held(&mut self, post: &Post) -> Result<usize, Fault>;
 
-    /// The oldest of these that is held back arrives. [`Fault::Refused`] if it cannot: its receiver is down, or has started anew since it asked.
+    /// Delivers the oldest matching held message. Fails with [`Fault::Refused`] if its receiver is down or
+    /// has restarted since sending the request.
     ///
     /// # Errors
     /// See [`Fault`].
     fn deliver(&mut self, post: &Post) -> Result<(), Fault>;
 
-    /// The oldest of these that is held back is lost.
+    /// Drops the oldest matching held message.
     ///
     /// # Errors
     /// See [`Fault`].

@@ -1,4 +1,5 @@
-//! How a Raft library differs from the textbook in ways that safety does not care about. The suite finds this out by itself.
+//! Ways in which a Raft library differs from the textbook without affecting safety. The suite detects them
+//! automatically.
 
 use std::collections::BTreeSet;
 use std::fmt;
@@ -46,7 +47,7 @@ pub(crate) enum Quirk {
 }
 
 impl Quirk {
-    /// The capability that declares a design without any difference.
+    /// The capability that declares a design with no differences.
     pub(crate) const NONE: &str = "design:textbook";
 
     fn words(self) -> &'static str {
@@ -71,15 +72,15 @@ impl Quirk {
     }
 }
 
-/// What a calibration has found. The default is the textbook's design, on which every check is strict.
+/// The result of calibration. The default is the textbook design, for which every check is strict.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Design {
     pub(crate) quirks: BTreeSet<Quirk>,
-    /// The epoch that the nodes are in before any election.
+    /// The nodes' epoch before any election.
     pub(crate) first_epoch: u64,
-    /// Where the declared capabilities do not fit what was seen, each with the cure.
+    /// Mismatches between the declared capabilities and the observed behaviour, each with its fix.
     pub(crate) advice: Vec<String>,
-    /// Whether a capability is declared that the target did not show.
+    /// Whether the target declares a capability that it did not show.
     pub(crate) lacks_capability: bool,
     /// All differences, if the adapter declares them.
     pub(crate) declared: Option<BTreeSet<Quirk>>,
@@ -90,12 +91,12 @@ impl Design {
         self.quirks.contains(&quirk)
     }
 
-    /// Whether this many copies commit an entry. Half of the voters meet every majority that elects.
+    /// Whether this many copies commit an entry. Half of the voters intersect every election majority.
     pub(crate) fn commits(&self, copies: usize, voters: usize) -> bool {
         2 * copies + usize::from(voters > 2 && self.has(Quirk::FlexibleQuorums)) > voters
     }
 
-    /// Fails if the differences that were found are not the declared ones.
+    /// Fails if the detected differences do not match the declared ones.
     pub(crate) fn check_declared(&self) -> Result<(), Fault> {
         let Some(declared) = self.declared.as_ref().filter(|declared| **declared != self.quirks) else {
             return Ok(());

@@ -1,6 +1,7 @@
-//! What the suite asks of a coordination service: what its servers say, what its clients can do, and who of them leads.
+//! The interface to a coordination service: server state, client operations, and which client leads.
 //!
-//! The service speaks ZooKeeper's protocol, or is a model of one. Time moves by itself, as in a cluster: whatever is expected is asked for again and again.
+//! The service speaks ZooKeeper's protocol, or is a model of one that does. As in a cluster, time passes by
+//! itself and the suite polls for each expectation.
 
 mod transition;
 pub(crate) mod tree;
@@ -14,61 +15,62 @@ pub use self::transition::{Peer, Transition};
 use super::Fault;
 use crate::scenario::{Change, Client, Letter, Member, Role, State, Value};
 
-/// What a server says of itself.
+/// The state that a server reports.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "kebab-case", deny_unknown_fields)]
 pub struct ServerView {
-    /// What it is: leader, follower, observer, or unattached while it serves nobody.
+    /// Its role: leader, follower, observer, or unattached while it is not serving.
     pub role: Role,
-    /// The last transaction that it has delivered. The upper half is the epoch of the leader that proposed it.
+    /// The zxid of the last transaction it delivered. The upper half is the epoch of the leader that proposed
+    /// it.
     pub zxid: u64,
 }
 
 impl ServerView {
-    /// The epoch of the last transaction that it has delivered.
+    /// The epoch of the last transaction it delivered.
     pub fn epoch(&self) -> u64 {
         self.zxid >> 32
     }
 }
 
-/// Where a server is on its way to a leader and its epoch.
+/// A server's progress through leader election and epoch establishment.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "kebab-case", deny_unknown_fields)]
 pub struct ZabView {
-    /// The last epoch that it has accepted: `acceptedEpoch`.
+    /// The last epoch it accepted: `acceptedEpoch`.
     pub accepted: u64,
-    /// The last in whose leader's history it has its own: `currentEpoch`.
+    /// The last epoch whose leader it synchronized its history with: `currentEpoch`.
     pub current: u64,
     /// The last transaction in its log.
     pub logged: u64,
-    /// The round of the election in which it is, or was last.
+    /// Its current or most recent election round.
     pub round: u64,
-    /// Whom it has elected, be it established or not; nobody while it looks for a leader.
+    /// The leader it elected, established or not. Absent while it is looking for a leader.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub elected: Option<Member>,
 }
 
-/// A notification of the election that no server has sent.
+/// A forged election notification.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "kebab-case", deny_unknown_fields)]
 pub struct Notice {
-    /// In whose name.
+    /// The claimed sender.
     pub from: Member,
-    /// Who is told.
+    /// The receiver.
     pub to: Member,
-    /// What that one does.
+    /// The sender's claimed state.
     pub state: State,
-    /// For whom it votes, or whom it has elected.
+    /// The server it votes for or has elected.
     pub leader: Member,
     /// The round.
     pub round: u64,
     /// The epoch of the vote.
     pub epoch: u64,
-    /// The last transaction of whom it votes for.
+    /// The last transaction of the server it votes for.
     pub zxid: u64,
 }
 
-/// A node of the tree, as a server has it.
+/// A znode as one server sees it.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "kebab-case", deny_unknown_fields)]
 pub struct Znode {
@@ -76,23 +78,24 @@ pub struct Znode {
     pub value: Value,
     /// The zxid that created it.
     pub created: u64,
-    /// The zxid that changed its data last.
+    /// The zxid that last changed its data.
     pub modified: u64,
-    /// Whether it ends with a session.
+    /// Whether it is deleted when its session ends.
     pub ephemeral: bool,
-    /// The names of its children, in the order of names.
+    /// The names of its children, sorted.
     pub children: Vec<String>,
 }
 
-/// The servers, and the tree that they keep.
+/// The servers and their data tree.
 pub trait Servers {
-    /// What a server says of itself; nothing if it does not answer.
+    /// Returns the state that a server reports, or `None` if it does not respond.
     ///
     /// # Errors
     /// See [`Fault`].
     fn server(&mut self, node: Member) -> Result<Option<ServerView>, Fault>;
 
-    /// Which epochs a server has on its disk, and whom it has elected; nothing if it does not answer ([`Capability::Epochs`](super::Capability::Epochs)).
+    /// Returns a server's persisted epochs and elected leader, or `None` if it does not respond
+    /// ([`Capability::Epochs`](super::Capability::Epochs)).
     ///
     /// # Errors
     /// See [`Fault`].
@@ -100,7 +103,8 @@ pub trait Servers {
         Err(Fault::Unsupported(format!("the epochs of {node}")))
     }
 
-    /// A server is told something in another's name, at once ([`Capability::Forgeries`](super::Capability::Forgeries)).
+    /// Immediately delivers a forged notification to a server
+    /// ([`Capability::Forgeries`](super::Capability::Forgeries)).
     ///
     /// # Errors
     /// See [`Fault`].
@@ -108,8 +112,9 @@ pub trait Servers {
         Err(Fault::Unsupported(format!("notifications in the name of {}", notice.from)))
     }
 
-    /// Called once before a scenario with `judge: invariants`. From now on the target may record [`transitions`](Self::transitions), and
-    /// its clients may send further requests that change no node, if the target checks the answers itself.
+    /// Called once before a scenario with `judge: invariants`. The target may then record
+    /// [`transitions`](Self::transitions). Its clients may also send extra requests that change no znode, if
+    /// the target checks the responses itself.
     fn audit(&mut self) {}
 
     /// The classes of the messages that have arrived since the last call. Without them, only messages that a step delivers count as covered.
@@ -117,14 +122,16 @@ pub trait Servers {
         Vec::new()
     }
 
-    /// A node as a server has it; nothing if it has none there. [`Fault::InDoubt`] if the server does not answer.
+    /// Returns a server's copy of a znode, or `None` if it has none at that path. Fails with
+    /// [`Fault::InDoubt`] if the server does not respond.
     ///
     /// # Errors
     /// See [`Fault`].
     fn znode(&mut self, node: Member, path: &str) -> Result<Option<Znode>, Fault>;
 
-    /// A client changes nodes in one request, and is told the zxid. Waits for a session for as long as it may.
-    /// [`Fault::Refused`] with ZooKeeper's name of the error if it is known that nothing happened, [`Fault::InDoubt`] otherwise.
+    /// Changes znodes in one client request and returns the zxid. Waits up to `within` for a session. Fails
+    /// with [`Fault::Refused`] and the ZooKeeper error name if the request definitely had no effect, and with
+    /// [`Fault::InDoubt`] otherwise.
     ///
     /// # Errors
     /// See [`Fault`].
@@ -133,119 +140,121 @@ pub trait Servers {
 
 /// Clients and their sessions.
 pub trait Sessions {
-    /// A client opens a new session, with one server alone if it is named. Returns when it has it, or the time is up.
+    /// Opens a new session for a client, with only the server `to` if given. Returns once the session is open
+    /// or the time is up.
     ///
     /// # Errors
     /// See [`Fault`].
     fn connect(&mut self, client: Client, to: Option<Member>, within: Duration) -> Result<(), Fault>;
 
-    /// A client closes its session and ends.
+    /// Closes a client's session and stops the client.
     ///
     /// # Errors
     /// See [`Fault`].
     fn close(&mut self, client: Client) -> Result<(), Fault>;
 
-    /// A client ends without a word: its session stays until the service has waited for it long enough.
+    /// Kills a client. Its session remains until it times out.
     ///
     /// # Errors
     /// See [`Fault`].
     fn kill(&mut self, client: Client) -> Result<(), Fault>;
 
-    /// The service ends the session of a client that lives. Returns when it has.
+    /// Makes the service expire a live client's session, and returns once it has.
     ///
     /// # Errors
     /// See [`Fault`].
     fn expire(&mut self, client: Client) -> Result<(), Fault>;
 }
 
-/// What a candidate is at a moment.
+/// A candidate's current state.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "kebab-case", deny_unknown_fields)]
 pub struct Standing {
-    /// Whether it knows of an offer of its own.
+    /// Whether it knows that it has an offer.
     pub offers: bool,
-    /// Whether the service tells it when the node goes that it asked for last.
+    /// Whether it has a watch for the deletion of the znode it last asked for.
     pub watches: bool,
-    /// The token that it believes to lead with, if it does.
+    /// Its token, if it believes that it leads.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub leads: Option<u64>,
-    /// How many events have reached it since it was first connected.
+    /// The number of events it has received since it first connected.
     pub events: u64,
 }
 
-/// That a candidate believed to lead.
+/// An interval during which a candidate believed that it led.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Belief {
-    /// Who.
+    /// The candidate.
     pub client: Client,
-    /// With which token: larger with every leader.
+    /// Its token, which increases with each leader.
     pub token: u64,
-    /// From when on, by one clock for all.
+    /// The start, on a clock shared by all candidates.
     pub from: Duration,
-    /// Until when; it does still, if there is nothing.
+    /// The end, or `None` if it still believes that it leads.
     pub until: Option<Duration>,
 }
 
-/// Clients that elect a leader among themselves, by the recipe of `specs/zk-election.md`.
+/// Clients that elect a leader among themselves, using the recipe in `specs/zk-election.md`.
 pub trait Candidates {
-    /// A client becomes a candidate. It offers to lead, and again should its session end.
+    /// Makes a client a candidate. It offers to lead, and offers again if its session ends.
     ///
     /// # Errors
     /// See [`Fault`].
     fn offer(&mut self, client: Client) -> Result<(), Fault>;
 
-    /// A candidate withdraws its offer, and is none any more. Returns when it has, or the time is up.
+    /// Withdraws a candidate's offer, so that it is no longer a candidate. Returns once that is done or the
+    /// time is up.
     ///
     /// # Errors
     /// See [`Fault`].
     fn resign(&mut self, client: Client, within: Duration) -> Result<(), Fault>;
 
-    /// What a candidate is now.
+    /// Returns a candidate's current state.
     ///
     /// # Errors
     /// See [`Fault`].
     fn standing(&mut self, client: Client) -> Result<Standing, Fault>;
 
-    /// Who believed to lead, and when, in the order in which it began.
+    /// Returns the intervals during which candidates believed that they led, sorted by start.
     ///
     /// # Errors
     /// See [`Fault`].
     fn beliefs(&mut self) -> Result<Vec<Belief>, Fault>;
 }
 
-/// The lines between clients and the service.
+/// The connections between clients and the service.
 pub trait Lines {
-    /// Nothing that a client and the service say to each other arrives from now on, and no connection breaks by it.
+    /// Blocks all traffic between a client and the service, without closing any connection.
     ///
     /// # Errors
     /// See [`Fault`].
     fn isolate(&mut self, client: Client) -> Result<(), Fault>;
 
-    /// It does again, what was on its way included.
+    /// Unblocks the traffic, including what was in flight.
     ///
     /// # Errors
     /// See [`Fault`].
     fn heal(&mut self, client: Client) -> Result<(), Fault>;
 
-    /// The next of these is held back, and what follows it on that way, but for signs of life.
+    /// Holds back the next matching message, and everything after it in that direction except pings.
     ///
     /// # Errors
     /// See [`Fault`].
     fn hold(&mut self, letter: Letter) -> Result<(), Fault>;
 
-    /// Whether one of these is held back.
+    /// Whether a matching message is held back.
     ///
     /// # Errors
     /// See [`Fault`].
     fn is_held(&mut self, letter: Letter) -> Result<bool, Fault>;
 
-    /// What is held back arrives.
+    /// Delivers the held messages.
     ///
     /// # Errors
     /// See [`Fault`].
     fn deliver(&mut self, letter: Letter) -> Result<(), Fault>;
 
-    /// What is held back is lost, and the connection with it.
+    /// Drops the held messages and their connection.
     ///
     /// # Errors
     /// See [`Fault`].

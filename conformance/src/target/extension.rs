@@ -29,7 +29,7 @@ pub enum Extension {
 }
 
 impl Extension {
-    /// All.
+    /// All extensions.
     pub const ALL: &[Self] = &[
         Self::Live,
         Self::LinearizableReads,
@@ -41,7 +41,7 @@ impl Extension {
         Self::Reconfiguration,
     ];
 
-    /// The one with this name.
+    /// Returns the extension with this name.
     pub fn named(word: &str) -> Option<Self> {
         Self::ALL.iter().copied().find(|one| one.word() == word)
     }

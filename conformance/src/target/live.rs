@@ -17,13 +17,13 @@ pub trait Live {
     /// [`Fault::Refused`] if the node does not lead, [`Fault::InDoubt`] if `within` passes first.
     fn propose(&mut self, node: Member, value: &Value, within: Duration) -> Result<(), Fault>;
 
-    /// The state of a node; nothing if it is down or cannot tell yet.
+    /// Returns a node's state, or `None` if it is down or cannot tell yet.
     ///
     /// # Errors
     /// See [`Fault`].
     fn status(&mut self, node: Member) -> Result<Option<Status>, Fault>;
 
-    /// The list, by a linearizable read at this node.
+    /// Returns the list of records, using a linearizable read at this node.
     ///
     /// # Errors
     /// As [`propose`](Self::propose).
@@ -31,7 +31,8 @@ pub trait Live {
         Err(Fault::Unsupported(format!("a linearizable read at {node}")))
     }
 
-    /// Ends the faults and membership changes that the target makes up by itself. Returns nothing until the last one is over.
+    /// Stops the faults and membership changes that the target generates itself. Returns `None` until the
+    /// last one is over.
     ///
     /// # Errors
     /// See [`Fault`].
@@ -55,7 +56,7 @@ pub trait Live {
         Err(Fault::Unsupported(format!("a membership change at {node}")))
     }
 
-    /// The voters that a node acts on; nothing if it is down or in a joint configuration.
+    /// Returns a node's effective voters, or `None` if it is down or in a joint configuration.
     ///
     /// # Errors
     /// See [`Fault`].
@@ -76,16 +77,16 @@ pub struct Timing {
     /// A node raises its term only after a majority has granted a pre-vote.
     #[serde(default)]
     pub pre_vote: bool,
-    /// A leader that hears no majority steps down.
+    /// A leader steps down if it does not hear from a majority.
     #[serde(default)]
     pub check_quorum: bool,
-    /// Voters ignore or refuse candidates while they hear a leader.
+    /// Voters ignore or refuse candidates while they hear from a leader.
     #[serde(default)]
     pub sticky: bool,
 }
 
 impl Timing {
-    /// With all options off.
+    /// Creates a timing with all options off.
     pub fn new(heartbeat_ms: NonZeroU16, election_timeout_ms: NonZeroU16) -> Self {
         Self { heartbeat_ms, election_timeout_ms, pre_vote: false, check_quorum: false, sticky: false }
     }
@@ -105,7 +106,7 @@ impl Timing {
 pub struct Status {
     /// Whether it believes that it leads.
     pub leads: bool,
-    /// Its term, if the library shows it.
+    /// Its term, if the library exposes it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub term: Option<u64>,
     /// The records in its state machine.

@@ -1,27 +1,28 @@
-//! What the suite asks of a system: small traits, by what a system can do.
+//! The interface to a system under test: small traits, grouped by capability.
 //!
-//! Whoever wants a system tested implements [`Builder`], which makes a fresh [`System`] for each scenario, and those of the traits below that the
-//! system can honour; in another language, the same over standard input and output ([`exec`]). All the rest, from elections to
-//! invariants, the suite makes out of these.
+//! To test a system, implement [`Builder`], which creates a fresh [`System`] for each scenario, and whichever
+//! of the traits below the system supports. Other languages do the same over standard input and output
+//! ([`exec`]). The suite builds everything else from these, from elections to invariants.
 //!
 //! | trait | acts |
 //! |---|---|
-//! | [`Lifecycle`] | a process ends, a machine fails, a node comes back, a disk is lost |
-//! | [`Timers`] | an election timer runs out; a node does what it does from time to time |
-//! | [`Messages`] | what is under way; one arrives, is lost, arrives twice |
-//! | [`Quorum`] | a record is given to a node, a leader gives up; what a node is, and what is in its log |
+//! | [`Lifecycle`] | kill a process, crash a machine, restart a node, wipe a disk |
+//! | [`Timers`] | fire an election timeout, run a node's periodic work |
+//! | [`Messages`] | list the messages in flight, and deliver, drop or duplicate one |
+//! | [`Quorum`] | append a record, make a leader resign, read a node's state and log |
 //! | [`Live`](live::Live) | a library that runs its own timers: proposals, and what each node has applied |
-//! | [`Voters`](voters::Voters) | a voter is added or removed; the voter sets of a node |
-//! | [`Events`] | what nodes write down of their own steps |
-//! | [`Probes`](probe::Probes) | a crafted request goes to a node, and is answered |
-//! | [`Servers`](ensemble::Servers), [`Sessions`](ensemble::Sessions), [`Candidates`](ensemble::Candidates), [`Lines`](ensemble::Lines) | of a coordination service |
-//! | [`Partitions`](cluster::Partitions), [`Clients`](cluster::Clients), [`Clock`](cluster::Clock), [`Links`](cluster::Links), [`Pauses`](cluster::Pauses), [`Letters`](cluster::Letters) | of a cluster of brokers |
+//! | [`Voters`](voters::Voters) | add or remove a voter, read a node's voter sets |
+//! | [`Events`] | the steps that nodes record themselves |
+//! | [`Probes`](probe::Probes) | send a crafted request to a node and get its response |
+//! | [`Servers`](ensemble::Servers), [`Sessions`](ensemble::Sessions), [`Candidates`](ensemble::Candidates), [`Lines`](ensemble::Lines) | for a coordination service |
+//! | [`Partitions`](cluster::Partitions), [`Clients`](cluster::Clients), [`Clock`](cluster::Clock), [`Links`](cluster::Links), [`Pauses`](cluster::Pauses), [`Letters`](cluster::Letters) | for a cluster of brokers |
 //!
 //! # Errors
-//! An error is **definite** only where it is known that nothing happened: [`Fault::Refused`]; else it is indefinite, [`Fault::InDoubt`]. [`Fault::Unsupported`] says that the system has no such
-//! thing, and is always legal: the scenario is skipped, with the reason. A system that watches itself may find that an
-//! invariant does not hold: [`Fault::Violated`] fails the scenario, and so does an adapter that breaks its protocol, [`Fault::Misbehaved`]. All
-//! else ([`Fault::Broken`]) is a failure of the target, not a verdict about it.
+//! An error is **definite** ([`Fault::Refused`]) only if it is known that nothing happened. Otherwise it is
+//! indefinite ([`Fault::InDoubt`]). [`Fault::Unsupported`] means that the system lacks the feature. It is
+//! always legal, and skips the scenario with the reason. The scenario fails on [`Fault::Violated`], from a
+//! system that checks its own invariants, and on [`Fault::Misbehaved`], from an adapter that breaks the
+//! protocol. Anything else ([`Fault::Broken`]) is a failure of the target, not a verdict on it.
 
 mod capability;
 pub mod cluster;
@@ -48,23 +49,24 @@ pub use extension::Extension;
 use crate::admission::Event;
 use crate::scenario::{Kind, Member, Role, Value};
 
-/// Why something was not done.
+/// Why an act failed.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(tag = "kind", content = "message", rename_all = "kebab-case")]
 pub enum Fault {
-    /// The system has no such thing: what it is that it has not.
+    /// The system lacks a feature. Holds what is missing.
     Unsupported(String),
-    /// The system refused, and nothing happened: in its words.
+    /// The system refused, and nothing happened. Holds the system's message.
     Refused(String),
-    /// It may have been done, or may be done still.
+    /// The act may have taken effect, or may still do so.
     InDoubt(String),
-    /// The target failed, or what it did makes no sense.
+    /// The target failed or did something nonsensical.
     Broken(String),
-    /// The system watches invariants of its own, and one does not hold: which, what was found, what was expected.
+    /// An invariant that the system checks itself does not hold. Holds the invariant, what was found and what
+    /// was expected.
     Violated(String),
-    /// The target is an adapter that does not keep to its protocol, which fails the scenario ([`exec`]).
+    /// The target is an adapter that broke the protocol, which fails the scenario ([`exec`]).
     Misbehaved {
-        /// What was sent and what came.
+        /// What was sent and what came back.
         found: String,
         /// What was expected.
         expected: String,
@@ -86,40 +88,42 @@ impl fmt::Display for Fault {
 
 impl std::error::Error for Fault {}
 
-/// What a scenario begins with: a quorum, a cluster of brokers, or an ensemble of a coordination service's servers.
+/// The initial system of a scenario: a quorum, a cluster of brokers, or an ensemble of coordination servers.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "kebab-case", deny_unknown_fields)]
 pub struct Setup {
-    /// The voters, all of them to be up, on blank disks; none if a cluster is asked for.
+    /// The voters, all initially running on empty disks. Empty for a cluster.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub quorum: Vec<Member>,
-    /// The brokers, each a controller as well, all of them to be up, on blank disks; none if a quorum is asked for.
+    /// The brokers, each also a controller, all initially running on empty disks. Empty for a quorum.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub cluster: Vec<Member>,
-    /// The servers of a coordination service, all of them to be up, without nodes that clients have made. The last of them that votes leads.
+    /// The servers of a coordination service, all initially running with no client-created znodes. The last
+    /// voter leads.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub ensemble: Vec<Member>,
-    /// Those of them that have no vote ([`Capability::Observers`]). In a quorum or cluster whose voters change, the nodes that are not voters at first.
+    /// The servers that do not vote ([`Capability::Observers`]). In a quorum or cluster whose voters change,
+    /// the nodes that are not initially voters.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub observers: Vec<Member>,
-    /// The only ones of them that are controllers; none if all are ([`Capability::BrokersAlone`]).
+    /// The brokers that are also controllers, or empty if all are ([`Capability::BrokersAlone`]).
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub controllers: Vec<Member>,
-    /// Configuration of all nodes, in Kafka's or ZooKeeper's names: `unclean.leader.election.enable` and the like.
+    /// Settings for all nodes, under Kafka's or ZooKeeper's names, such as `unclean.leader.election.enable`.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub config: BTreeMap<String, String>,
-    /// Whether candidates ask for the promise of votes first.
+    /// Whether candidates use pre-vote.
     #[serde(default)]
     pub pre_vote: bool,
-    /// For all chance in the system.
+    /// Seeds all randomness in the system.
     pub seed: u64,
 }
 
 impl Setup {
-    /// For builders whose systems cannot be configured.
+    /// Checks that there are no settings, for builders whose systems cannot be configured.
     ///
     /// # Errors
-    /// [`Fault::Unsupported`] if they are to be.
+    /// [`Fault::Unsupported`] if there are any.
     pub fn without_config(&self) -> Result<(), Fault> {
         match self.config.first_key_value() {
             None => Ok(()),
@@ -130,22 +134,24 @@ impl Setup {
     }
 }
 
-/// Makes systems: the entry of whoever wants one tested.
+/// Builds systems. This is the entry point for a system under test.
 pub trait Builder {
-    /// What it is called in reports.
+    /// Its name in reports.
     fn name(&self) -> String;
 
     /// What its systems can do.
     fn capabilities(&self) -> BTreeSet<Capability>;
 
-    /// A fresh system.
+    /// Builds a fresh system.
     ///
     /// # Errors
-    /// If there is none to be had, or none of this setup: [`Fault::Unsupported`] of who builds quorums alone, or clusters alone.
+    /// If no system can be built. [`Fault::Unsupported`] if the setup is of the wrong kind, such as a cluster
+    /// for a quorum-only builder.
     fn build(&mut self, setup: &Setup) -> Result<Box<dyn System>, Fault>;
 
-    /// A fresh system for a scenario with `needs: live`. Only a target that has both [`Extension::Live`] and [`Capability::Quorum`] has to tell
-    /// this from [`build`](Self::build); its live groups run in simulated time.
+    /// Builds a fresh system for a scenario with `needs: live`. Only a target with both [`Extension::Live`]
+    /// and [`Capability::Quorum`] has to distinguish this from [`build`](Self::build). Its live groups run in
+    /// simulated time.
     ///
     /// # Errors
     /// As [`build`](Self::build).
@@ -153,7 +159,8 @@ pub trait Builder {
         self.build(setup)
     }
 
-    /// A fresh quorum or cluster whose voters can change ([`Extension::VoterChanges`]). All nodes but [`Setup::observers`] are its first voters.
+    /// Builds a fresh quorum or cluster whose voters can change ([`Extension::VoterChanges`]). All nodes
+    /// except [`Setup::observers`] are initially voters.
     ///
     /// # Errors
     /// As [`build`](Self::build).
@@ -166,26 +173,29 @@ pub trait Builder {
         BTreeSet::new()
     }
 
-    /// How its quorums differ from textbook Raft. Leave this alone: a [`Target`](crate::suite::Target) finds it out.
+    /// How its quorums differ from textbook Raft. Do not override this: a [`Target`](crate::suite::Target)
+    /// detects it.
     fn design(&self) -> design::Design {
         design::Design::default()
     }
 
-    /// Why further cases would only repeat the last failure, if that is so. A run skips them then.
+    /// Returns a reason if further cases would only repeat the last failure. A run then skips them.
     fn unusable(&self) -> Option<String> {
         None
     }
 
-    /// Gives a new core (`quorum`, `voters`, `partition`, `controller` or `zab`) the random inputs that the seed determines, and judges each step.
+    /// Feeds a new core (`quorum`, `voters`, `partition`, `controller` or `zab`) random inputs derived from
+    /// the seed, and checks each step.
     ///
     /// # Errors
-    /// [`Fault::Violated`] in the form `CLAUSE: FOUND`, with the last inputs on further lines. [`Fault::Unsupported`] by default.
+    /// [`Fault::Violated`] in the form `CLAUSE: FOUND`, with the last inputs on further lines.
+    /// [`Fault::Unsupported`] by default.
     fn fuzz(&mut self, _core: &str, _seed: u64) -> Result<(), Fault> {
         Err(Fault::Unsupported("cores that can be fuzzed".to_owned()))
     }
 }
 
-/// A system under test, by what it can do. Each default says that it cannot.
+/// A system under test, with one accessor per capability. Each defaults to unsupported.
 pub trait System {
     /// Checks what only the system itself can see, without changing its state. Called after the steps of a scenario with `judge: invariants`.
     ///
@@ -291,15 +301,15 @@ pub trait System {
     }
 }
 
-/// Nodes end and begin.
+/// Stopping and starting nodes.
 pub trait Lifecycle {
-    /// The process ends at once; what it has written stays.
+    /// Kills the process. Everything it wrote survives.
     ///
     /// # Errors
-    /// As all here: see [`Fault`].
+    /// See [`Fault`].
     fn kill(&mut self, node: Member) -> Result<(), Fault>;
 
-    /// It ends in good order: leaderships are moved away first, as far as the system does that.
+    /// Shuts the node down gracefully, first moving its leaderships away if the system does that.
     ///
     /// # Errors
     /// See [`Fault`].
@@ -307,79 +317,80 @@ pub trait Lifecycle {
         Err(Fault::Unsupported(format!("a graceful stop of {node}")))
     }
 
-    /// The machine fails: what was not flushed is lost.
+    /// Crashes the machine. Unflushed data is lost.
     ///
     /// # Errors
     /// See [`Fault`].
     fn crash(&mut self, node: Member) -> Result<(), Fault>;
 
-    /// A node that is down comes up, over what is on its disk.
+    /// Restarts a down node from its disk.
     ///
     /// # Errors
     /// See [`Fault`].
     fn start(&mut self, node: Member) -> Result<(), Fault>;
 
-    /// A node loses its disk, and is up on a blank one afterwards.
+    /// Wipes a node's disk. Afterwards the node is running on an empty one.
     ///
     /// # Errors
     /// See [`Fault`].
     fn wipe(&mut self, node: Member) -> Result<(), Fault>;
 }
 
-/// Time, as far as it decides something.
+/// The timers that drive the protocol.
 pub trait Timers {
-    /// The election timer of a node runs out: it campaigns, or begins to; of a leader: it looks whether a majority still hears it.
+    /// Fires a node's election timeout, so that it starts to campaign. A leader instead checks whether it is
+    /// still in contact with a majority.
     ///
     /// # Errors
     /// See [`Fault`].
     fn expire(&mut self, node: Member) -> Result<(), Fault>;
 
-    /// The node does what it does from time to time, short of an election: a follower that pulls fetches, a leader that pushes sends a
-    /// heartbeat, whoever was not answered asks again.
+    /// Runs a node's periodic work other than elections: a pulling follower fetches, a pushing leader sends a
+    /// heartbeat, and unanswered requests are retried.
     ///
     /// # Errors
     /// See [`Fault`].
     fn beat(&mut self, node: Member) -> Result<(), Fault>;
 }
 
-/// A message under way.
+/// A message in flight.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "kebab-case", deny_unknown_fields)]
 pub struct Envelope {
-    /// Names it: never used again for another.
+    /// A unique id, never reused.
     pub id: u64,
-    /// What it is.
+    /// The message kind.
     pub kind: Kind,
-    /// Who sent it.
+    /// The sender.
     pub from: Member,
-    /// To whom.
+    /// The receiver.
     pub to: Member,
-    /// What it says, for people.
+    /// A human-readable description.
     #[serde(default)]
     pub text: String,
 }
 
 /// The network.
 pub trait Messages {
-    /// What is under way, oldest first.
+    /// Returns the messages in flight, oldest first.
     ///
     /// # Errors
     /// See [`Fault`].
     fn pending(&mut self) -> Result<Vec<Envelope>, Fault>;
 
-    /// A message arrives.
+    /// Delivers a message.
     ///
     /// # Errors
     /// See [`Fault`].
     fn deliver(&mut self, id: u64) -> Result<(), Fault>;
 
-    /// A message is lost.
+    /// Drops a message.
     ///
     /// # Errors
     /// See [`Fault`].
     fn lose(&mut self, id: u64) -> Result<(), Fault>;
 
-    /// A message arrives, and a copy of it stays under way.
+    /// Delivers a message and leaves a copy in flight.
     ///
     /// # Errors
     /// See [`Fault`].
@@ -388,19 +399,20 @@ pub trait Messages {
 
 /// A replicated log with a leader.
 pub trait Quorum {
-    /// Gives a client's record to a node, and does not wait until it is committed. [`Fault::Refused`] if it does not lead.
+    /// Submits a client record to a node, without waiting for it to commit. Fails with [`Fault::Refused`] if
+    /// the node does not lead.
     ///
     /// # Errors
     /// See [`Fault`].
     fn append(&mut self, node: Member, value: &Value) -> Result<(), Fault>;
 
-    /// A leader gives up in good order.
+    /// Makes a leader resign gracefully.
     ///
     /// # Errors
     /// See [`Fault`].
     fn resign(&mut self, node: Member) -> Result<(), Fault>;
 
-    /// What a node is, and what is in its log; nothing of one that is down.
+    /// Returns a node's state and log, or `None` if it is down.
     ///
     /// # Errors
     /// See [`Fault`].
@@ -414,7 +426,7 @@ pub trait Quorum {
         Err(Fault::Unsupported("snapshots on request".to_owned()))
     }
 
-    /// How far a node has got with its records, where that is told; nothing of one that is down.
+    /// Returns a node's progress through its log, or `None` if it is down or does not report this.
     ///
     /// # Errors
     /// See [`Fault`].
@@ -423,38 +435,40 @@ pub trait Quorum {
     }
 }
 
-/// What nodes of a quorum write down of their own steps, for [`admission`](crate::admission). Of a system that has no such thing the suite notes what it sees after each act.
+/// The steps that a quorum's nodes record themselves, for [`admission`](crate::admission). For a system
+/// without them, the suite records what it observes after each act.
 pub trait Events {
-    /// The steps of all nodes since this was last asked, in an order that is possible. A node writes down a step once what it tells is persistent.
+    /// Returns the steps of all nodes since the last call, in an order in which they could have happened. A
+    /// node records a step once the state it reports is durable.
     ///
     /// # Errors
     /// See [`Fault`].
     fn events(&mut self) -> Result<Vec<Event>, Fault>;
 }
 
-/// How far a node has got with its records: offsets, below which it is so.
+/// A node's progress through its log, as exclusive end offsets.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Progress {
-    /// In its latest snapshot; 0 if it has none.
+    /// The end of its latest snapshot, or 0 if it has none.
     pub snapshot: u64,
-    /// In its state machine.
+    /// The end of what its state machine has applied.
     pub applied: u64,
-    /// Committed as far as it knows, be it by its snapshot alone.
+    /// The end of what it knows to be committed, even if only from its snapshot.
     pub committed: u64,
 }
 
-/// What can be seen of a node that is up.
+/// The observable state of a running node.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "kebab-case", deny_unknown_fields)]
 pub struct NodeView {
-    /// What it is.
+    /// Its role.
     pub role: Role,
-    /// The epoch (term) that it is in.
+    /// Its current epoch (term).
     pub epoch: u64,
-    /// Whom it takes for the leader of its epoch.
+    /// The leader that it recognizes in its epoch.
     #[serde(default)]
     pub leader: Option<Member>,
-    /// For whom it voted in its epoch, where that is told ([`Capability::Votes`]).
+    /// Its vote in its epoch, if reported ([`Capability::Votes`]).
     #[serde(default)]
     pub voted: Option<Member>,
     /// The offset of the first entry of `log`.
@@ -462,7 +476,7 @@ pub struct NodeView {
     pub log_start: u64,
     /// Its log.
     pub log: Vec<Entry>,
-    /// Entries below this offset are committed as far as it knows: the high watermark.
+    /// The high watermark: it knows that entries below this offset are committed.
     pub committed: u64,
 }
 
@@ -472,24 +486,24 @@ pub struct NodeView {
 pub struct Entry {
     /// The epoch of the leader that appended it.
     pub epoch: u64,
-    /// The client's value; none of a record of the protocol's own.
+    /// The client's value. Absent for a control record.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub value: Option<Value>,
 }
 
 impl NodeView {
-    /// The clients' values in its log.
+    /// The client values in its log.
     pub fn values(&self) -> Vec<Value> {
         self.log.iter().filter_map(|entry| entry.value.clone()).collect()
     }
 
-    /// Those of them that are committed as far as it knows.
+    /// The client values that it knows to be committed.
     pub fn committed_values(&self) -> Vec<Value> {
         let known = usize::try_from(self.committed.saturating_sub(self.log_start)).unwrap_or(usize::MAX);
         self.log.iter().take(known).filter_map(|entry| entry.value.clone()).collect()
     }
 
-    /// The offset behind its last entry.
+    /// The offset after its last entry.
     pub fn log_end(&self) -> u64 {
         self.log_start + self.log.len() as u64
     }

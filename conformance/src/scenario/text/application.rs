@@ -1,4 +1,4 @@
-//! The steps of applications, as text.
+//! Parsing of application steps.
 
 use std::collections::BTreeSet;
 
@@ -6,7 +6,7 @@ use super::super::{Action, Fate, Line, Scenario, Step, Usage, Who};
 use super::check::Wrong;
 use super::words::Words;
 
-/// What follows `send`, `retry`, `join`, `locate` or `commit`.
+/// Parses the rest of a `send`, `retry`, `join`, `locate` or `commit` step.
 pub(super) fn step(verb: &str, words: &mut Words<'_>) -> Result<Step, String> {
     let is_of_group = matches!(verb, "join" | "locate" | "commit");
     let group = if is_of_group { words.word("a group name")? } else { "" }.to_owned();
@@ -28,7 +28,7 @@ pub(super) fn step(verb: &str, words: &mut Words<'_>) -> Result<Step, String> {
     Ok(Usage { topic, action }.into())
 }
 
-/// What follows `expect`, if it is an application's expectation. Otherwise no word is taken.
+/// Parses the rest of an `expect` step if it is an application expectation. Otherwise consumes nothing.
 pub(super) fn expectation(all: &mut Words<'_>) -> Result<Option<Step>, String> {
     let mut words = all.clone();
     let Some(topic) = words.maybe().map(str::to_owned) else { return Ok(None) };
@@ -50,7 +50,7 @@ pub(super) fn expectation(all: &mut Words<'_>) -> Result<Option<Step>, String> {
     Ok(Some(Usage { topic, action }.into()))
 }
 
-/// Refuses steps that refer to what no earlier step has done.
+/// Rejects steps that depend on something no earlier step has done.
 pub(super) fn check(scenario: &Scenario) -> Result<(), Wrong> {
     let (mut sent, mut joined) = (BTreeSet::new(), BTreeSet::new());
     let mut has_topic = !scenario.topics.is_empty();

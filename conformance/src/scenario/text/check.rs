@@ -1,4 +1,4 @@
-//! What no single line of a scenario shows.
+//! Validation of a scenario as a whole.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -8,10 +8,10 @@ use super::super::{
 };
 use crate::target::cluster::Topic;
 
-/// The line, if it is one, and what is wrong.
+/// The line number, if any, and the error message.
 pub(in super::super) type Wrong = (Option<usize>, String);
 
-/// Refuses what makes no sense as a whole.
+/// Rejects a scenario that is inconsistent as a whole.
 pub(in super::super) fn check(scenario: &Scenario) -> Result<(), Wrong> {
     if scenario.title.is_empty() {
         return Err((
@@ -100,7 +100,7 @@ fn quorum(scenario: &Scenario) -> Result<(), Wrong> {
     Ok(())
 }
 
-/// Whether an answer that is made up makes sense.
+/// Validates a forged response.
 fn forged(leader: Member, follower: Member, records: &[Forged]) -> Result<(), String> {
     if leader == follower {
         return Err(format!(
@@ -235,7 +235,7 @@ fn cluster(scenario: &Scenario) -> Result<(), Wrong> {
     Ok(())
 }
 
-/// Whether the records that a probe counts from were written before.
+/// Checks that the records a probe refers to have already been written.
 fn of_known(ask: &Ask, is_known: impl Fn(&str) -> bool) -> Result<(), String> {
     let unknown = ask.values().into_iter().find(|value| !is_known(value));
     unknown.map_or(Ok(()), |value| {
@@ -259,7 +259,7 @@ fn new_topic<'a>(
 }
 
 impl Step {
-    /// The nodes that it names by name.
+    /// The nodes that the step names explicitly.
     pub fn members(&self) -> Vec<Member> {
         match self {
             Self::Campaign { node, .. }
@@ -287,7 +287,7 @@ impl Step {
         }
     }
 
-    /// The nodes that it may name by what they are.
+    /// The nodes that the step may refer to by role.
     pub(super) fn who(&self) -> Vec<Who> {
         match self {
             Self::Kill { node }
@@ -314,7 +314,7 @@ impl Step {
         }
     }
 
-    /// The topic that it names, which has to be there.
+    /// The topic that the step names, which must exist.
     fn topic(&self) -> Option<&str> {
         match self {
             _ if self.voter_step().is_some() => None,
@@ -326,7 +326,7 @@ impl Step {
         }
     }
 
-    /// What it says of a message, if it is about one.
+    /// The message that the step refers to, if any.
     fn post(&self) -> Option<&Post> {
         match self {
             Self::Deliver(post)
@@ -339,7 +339,7 @@ impl Step {
         }
     }
 
-    /// Whether it makes sense of an ensemble.
+    /// Whether the step is valid in an ensemble.
     fn is_for_ensembles(&self) -> bool {
         match self {
             Self::Kill { .. }
@@ -370,7 +370,7 @@ impl Step {
         }
     }
 
-    /// Whether it can befall clients of an ensemble as well as servers.
+    /// Whether the step applies to an ensemble's clients as well as its servers.
     fn is_for_clients(&self) -> bool {
         matches!(self, Self::Kill { .. } | Self::Stop { .. } | Self::Isolate { .. } | Self::Heal { .. })
     }
@@ -425,7 +425,7 @@ impl Step {
 }
 
 impl Expectation {
-    /// The nodes that it names.
+    /// The nodes that the expectation names.
     pub fn members(&self) -> Vec<Member> {
         match self {
             Self::Role { node, .. }
@@ -445,7 +445,7 @@ impl Expectation {
 }
 
 impl OfEnsemble {
-    /// The servers that it names.
+    /// The servers that the expectation names.
     fn who(&self) -> Vec<Who> {
         let named = match &self.prospect {
             Prospect::Leader(who) => *who,

@@ -1,4 +1,4 @@
-//! The words for clusters, as text.
+//! Parsing of cluster steps.
 
 use super::super::{About, Expectation, Fate, OfTopic, Produce, Sight, Step, Who};
 use super::words::Words;

@@ -1,4 +1,4 @@
-//! The words for ensembles, as text, and back.
+//! Parsing and formatting of ensemble steps.
 
 use std::fmt;
 
@@ -9,12 +9,12 @@ use super::super::{
 use super::cluster;
 use super::words::Words;
 
-/// Between the changes of one request.
+/// Separates the changes of one request.
 const AND: &str = "&";
-/// What a fate begins with.
+/// The keywords that introduce an expected outcome.
 const FATES: [&str; 3] = ["fails", "refused", "anyhow"];
 
-/// A step that is an ensemble's alone; nothing if the verb is that of others, too, and means the same.
+/// Parses an ensemble-only step. Returns `None` if the verb means the same in other kinds of scenario.
 pub(super) fn step(verb: &str, words: &mut Words<'_>) -> Result<Option<Step>, String> {
     let deed = match verb {
         "connect" => {
@@ -39,7 +39,7 @@ pub(super) fn step(verb: &str, words: &mut Words<'_>) -> Result<Option<Step>, St
             }
             Deed::Change(Changes { client, changes, fate: fate(words) })
         }
-        // Between servers it is as in a cluster.
+        // Messages between servers are parsed as in a cluster.
         "hold" | "deliver" | "drop" if is_post(words) => return Ok(None),
         "hold" => Deed::Hold(letter(words)?),
         "deliver" => Deed::Deliver(letter(words)?),
@@ -51,7 +51,7 @@ pub(super) fn step(verb: &str, words: &mut Words<'_>) -> Result<Option<Step>, St
     Ok(Some(Step::Client(deed)))
 }
 
-/// `/a VALUE…`, as the verb has it.
+/// `/a VALUE…`, depending on the verb.
 fn change(verb: &str, words: &mut Words<'_>) -> Result<Change, String> {
     const AFTER: [&str; 7] = ["ephemeral", "sequential", "version", AND, "fails", "refused", "anyhow"];
     let path = path(words)?;
@@ -149,7 +149,7 @@ fn letter(words: &mut Words<'_>) -> Result<Letter, String> {
     Ok(Letter { kind, client: words.client()? })
 }
 
-/// `NODE ROLE…` as of quorums, or what an ensemble alone has, `[at NODE] [for Ns]`.
+/// `NODE ROLE…` as in a quorum, or an ensemble-only expectation with `[at NODE] [for Ns]`.
 fn expectation(words: &mut Words<'_>) -> Result<Expectation, String> {
     const ENDS: [&str; 2] = ["at", "for"];
     let first = words.peek().unwrap_or_default();
@@ -271,7 +271,7 @@ impl Change {
         }
     }
 
-    /// What stands behind the verb, with a blank before each word.
+    /// The text after the verb, with a space before each word.
     fn rest(&self) -> String {
         let version =
             |version: &Option<u32>| version.map_or_else(String::new, |version| format!(" version {version}"));

@@ -1,4 +1,4 @@
-//! The head of a scenario as text.
+//! Parsing of the scenario header.
 
 use std::str::FromStr;
 
@@ -7,7 +7,7 @@ use super::cluster;
 use super::words::Words;
 use crate::target::{Capability, Extension};
 
-/// Its keys.
+/// The header keys.
 pub const HEAD: [&str; 17] = [
     "title",
     "clauses",
@@ -28,7 +28,7 @@ pub const HEAD: [&str; 17] = [
     "judge",
 ];
 
-/// Takes one line of it.
+/// Parses one header line into `scenario`.
 pub(super) fn take(scenario: &mut Scenario, key: &str, value: &str) -> Result<(), String> {
     let words = || value.split_whitespace().map(str::to_owned).collect::<Vec<String>>();
     match key {

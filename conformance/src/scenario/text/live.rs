@@ -1,4 +1,4 @@
-//! Scenarios for libraries that run their own timers, as text.
+//! Parsing of steps for libraries that run their own timers.
 
 use std::collections::BTreeSet;
 
@@ -29,7 +29,7 @@ pub(super) fn proposal(words: &mut Words<'_>) -> Result<Produce, String> {
     Ok(Produce::proposal(to, values, fate))
 }
 
-/// What follows `pass`, `race`, `reconfigure` or `transfer`.
+/// Parses the rest of a `pass`, `race`, `reconfigure` or `transfer` step.
 pub(super) fn step(verb: &str, words: &mut Words<'_>) -> Result<LiveStep, String> {
     const TIME: &str = "a number of milliseconds, at most 65535";
     Ok(match verb {

@@ -1,4 +1,4 @@
-//! Scenarios as text: one line a step, `#` begins a comment.
+//! The text form of scenarios: one step per line, and `#` begins a comment.
 
 mod application;
 mod check;
@@ -23,10 +23,10 @@ pub use steps::{VERBS, verbs};
 use super::{Line, Scenario};
 use words::Words;
 
-/// Why a text is no scenario.
+/// An error in a scenario's text.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ParseError {
-    /// The line, from 1.
+    /// The line number, starting at 1.
     pub line: usize,
     /// What was found there, what was expected, and what to do.
     pub because: String,
@@ -40,10 +40,10 @@ impl fmt::Display for ParseError {
 
 impl std::error::Error for ParseError {}
 
-/// Reads a scenario.
+/// Parses a scenario.
 ///
 /// # Errors
-/// The first line that makes no sense.
+/// The first invalid line.
 pub fn parse(text: &str) -> Result<Scenario, ParseError> {
     let mut scenario = Scenario::default();
     let mut in_head = true;

@@ -1,4 +1,4 @@
-//! Probes, as text: `NODE REQUEST KEY=VALUE… -> ANSWER`.
+//! Parsing of probes: `NODE REQUEST KEY=VALUE… -> ANSWER`.
 
 use std::collections::BTreeMap;
 use std::str::FromStr;
@@ -7,7 +7,7 @@ use super::super::{Ask, Member, Sort, Term};
 use super::words::Words;
 use crate::target::probe::{Answer, Edge, Question};
 
-/// The requests, each with how it goes on.
+/// Each request and its syntax.
 const REQUESTS: [(&str, &str); 11] = [
     ("fetch", "fetch TOPIC [as=NODE] [epoch=E] offset=O [last-epoch=E] [broker-epoch=E]"),
     ("end-offset", "end-offset TOPIC epoch=E [current=E]"),
@@ -25,7 +25,7 @@ const REQUESTS: [(&str, &str); 11] = [
     ("end-epoch", "end-epoch from=NODE epoch=E"),
 ];
 
-/// How an answer is written.
+/// The syntax of a response.
 const ANSWERS: &str = "a Kafka error name, records VALUE…, nothing, diverging epoch=E end=O, snapshot, epoch=E end=O, epoch=E offset=O, \
     leader=NODE epoch=E, granted, denied or done";
 
@@ -43,11 +43,11 @@ pub(super) fn ask(words: &mut Words<'_>) -> Result<Ask, String> {
     Ok(Ask { node, question, answer })
 }
 
-/// What was said of a request, by key. What is not taken is unknown.
+/// The `KEY=VALUE` fields of a request. Any key left unconsumed is unknown.
 struct Fields(BTreeMap<String, String>);
 
 impl Fields {
-    /// Up to the arrow.
+    /// Parses the fields before the arrow.
     fn read(words: &[String]) -> Result<Self, String> {
         let mut fields = BTreeMap::new();
         for word in words {
@@ -74,7 +74,7 @@ impl Fields {
 
     fn maybe_term(&mut self, key: &str, sort: Sort) -> Result<Option<Term>, String> {
         let Some(term) = self.maybe::<Term>(key)? else { return Ok(None) };
-        // Whose broker epoch it is does not matter yet.
+        // It does not matter yet which broker the epoch belongs to.
         let sense = term.landmark(sort, Some(Member(1)));
         sense.map_err(|because| format!("{key}: {because}"))?;
         Ok(Some(term))

@@ -1,10 +1,11 @@
-//! Steps as text.
+//! Parsing of steps.
 
 use super::super::{About, Expectation, Forged, Kind, Post, Role, Step, Who};
 use super::words::Words;
 use super::{application, cluster, ensemble, probe, voters};
 
-/// The words that most steps begin with, each with how it goes on. Its length is part of its type, so [`verbs`] has the rest.
+/// Most step verbs, each with its syntax. The array's length is part of its type, so the rest are only in
+/// [`verbs`].
 pub const VERBS: [(&str, &str); 36] = [
     ("append", "append NODE VALUE [refused]"),
     ("ask", "ask NODE REQUEST KEY=VALUE… -> ANSWER"),
@@ -62,7 +63,7 @@ pub const VERBS: [(&str, &str); 36] = [
     ("wipe", "wipe NODE"),
 ];
 
-/// The words of applications, live libraries and voter changes.
+/// The verbs for applications, live libraries and voter changes.
 const MORE_VERBS: &[(&str, &str)] = &[
     (
         "add-voter",
@@ -85,12 +86,12 @@ const MORE_VERBS: &[(&str, &str)] = &[
     ("transfer", "transfer NODE -> NODE"),
 ];
 
-/// All words that steps begin with, each with how it goes on.
+/// All step verbs, each with its syntax.
 pub fn verbs() -> impl Iterator<Item = (&'static str, &'static str)> {
     VERBS.into_iter().chain(MORE_VERBS.iter().copied())
 }
 
-/// The steps of a line's part: two for a word that stands for two.
+/// Parses one `;`-separated part of a line. A shorthand may expand to two steps.
 pub(super) fn read(words: &mut Words<'_>, about: About) -> Result<Vec<Step>, String> {
     let Some(verb) = words.maybe() else {
         return Err("found nothing before or after a ';', expected a step".to_owned());

@@ -1,4 +1,4 @@
-//! Reading, writing, and errors.
+//! Tests of parsing, formatting and error messages.
 
 use super::*;
 

@@ -1,10 +1,10 @@
-//! Voter changes and snapshots, as text.
+//! Parsing of voter changes and snapshots.
 
 use super::super::{About, Fate, Line, Scenario, Step, VoterRequest, VoterStep};
 use super::check::{Wrong, known};
 use super::words::Words;
 
-/// What follows `add-voter`, `remove-voter` or `snapshot`.
+/// Parses the rest of an `add-voter`, `remove-voter` or `snapshot` step.
 pub(super) fn step(verb: &str, words: &mut Words<'_>) -> Result<Step, String> {
     if verb == "snapshot" {
         return Ok(VoterStep::Snapshot(words.node()?).into());
@@ -22,7 +22,8 @@ pub(super) fn step(verb: &str, words: &mut Words<'_>) -> Result<Step, String> {
     Ok(if verb == "add-voter" { VoterStep::Add(request) } else { VoterStep::Remove(request) }.into())
 }
 
-/// What follows `expect`, if it is `[NODE] voters NODE…`. Otherwise no word is taken, so a topic may still be called `voters`.
+/// Parses the rest of an `expect` step if it is `[NODE] voters NODE…`. Otherwise consumes nothing, so a topic
+/// may still be named `voters`.
 pub(super) fn expectation(all: &mut Words<'_>) -> Option<Step> {
     let mut words = all.clone();
     let at = if words.peek() == Some("voters") { None } else { Some(words.node().ok()?) };
@@ -32,7 +33,7 @@ pub(super) fn expectation(all: &mut Words<'_>) -> Option<Step> {
     Some(VoterStep::Expect { at, voters }.into())
 }
 
-/// Refuses steps and observers that do not fit the kind of system.
+/// Rejects steps and observers that do not fit the kind of system.
 pub(super) fn check(scenario: &Scenario) -> Result<(), Wrong> {
     let is_quorum = scenario.about() == About::Quorum;
     if scenario.is_dynamic() {

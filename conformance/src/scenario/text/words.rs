@@ -1,8 +1,8 @@
-//! The words of a step.
+//! Tokenizing of steps.
 
 use super::super::{Client, Content, Member, Who};
 
-/// The words of a step, one after another.
+/// A cursor over the words of a step.
 #[derive(Clone)]
 pub(super) struct Words<'a> {
     words: Vec<&'a str>,
@@ -20,7 +20,7 @@ impl<'a> Words<'a> {
         word
     }
 
-    /// The next word, which stays.
+    /// Returns the next word without consuming it.
     pub(super) fn peek(&self) -> Option<&'a str> {
         self.words.get(self.next).copied()
     }
@@ -37,7 +37,7 @@ impl<'a> Words<'a> {
         self.word("a node name")?.parse()
     }
 
-    /// A node by its name or by what it is.
+    /// Parses a node, given by name or by role.
     pub(super) fn who(&mut self) -> Result<Who, String> {
         self.word("a node name")?.parse()
     }
@@ -54,14 +54,14 @@ impl<'a> Words<'a> {
         }
     }
 
-    /// `->`, or nothing but the end.
+    /// Parses `NODE -> NODE`.
     pub(super) fn arrow(&mut self) -> Result<(Member, Member), String> {
         let from = self.node()?;
         self.exactly("->")?;
         Ok((from, self.node()?))
     }
 
-    /// All that follows, up to one of these words.
+    /// Consumes all words up to one of `ends`.
     pub(super) fn values(&mut self, ends: &[&str]) -> Vec<String> {
         let rest = &self.words[self.next..];
         let values: Vec<String> =
@@ -70,12 +70,12 @@ impl<'a> Words<'a> {
         values
     }
 
-    /// Nodes, up to one of these words.
+    /// Parses nodes up to one of `ends`.
     pub(super) fn nodes(&mut self, ends: &[&str]) -> Result<Vec<Member>, String> {
         self.values(ends).iter().map(|word| word.parse()).collect()
     }
 
-    /// What there is of records.
+    /// Parses `is|has|lacks VALUE…`.
     pub(super) fn content(&mut self, ends: &[&str]) -> Result<Content, String> {
         let word = self.word("is, has or lacks")?;
         let values = self.values(ends);
@@ -90,7 +90,7 @@ impl<'a> Words<'a> {
         }
     }
 
-    /// Whether the next word is this; then it is taken.
+    /// Consumes the next word if it is `word`, and returns whether it was.
     pub(super) fn flag(&mut self, word: &str) -> bool {
         let is_there = self.words.get(self.next) == Some(&word);
         self.next += usize::from(is_there);

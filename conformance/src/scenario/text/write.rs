@@ -1,4 +1,4 @@
-//! Scenarios back to text.
+//! Formatting of scenarios as text.
 
 use std::fmt;
 
@@ -222,7 +222,7 @@ impl fmt::Display for Produce {
     }
 }
 
-/// With a blank before it, if there is anything to say.
+/// Writes a leading space unless the output is empty.
 impl fmt::Display for Fate {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {

@@ -1,14 +1,15 @@
-//! The single requests of an idempotent producer, a consumer and a group's member.
+//! The individual requests of an idempotent producer, a consumer and a group member.
 //!
-//! Each goes once to one node. The suite finds leaders and coordinators, retries, and judges the answers. The text of [`Fault::Refused`] or
-//! [`Fault::InDoubt`] begins with Kafka's name of the error, if there was one.
+//! Each is sent once, to one node. The suite finds leaders and coordinators, retries, and checks the
+//! responses. The message of [`Fault::Refused`] or [`Fault::InDoubt`] begins with the Kafka error name, if
+//! there was one.
 
 use std::time::Duration;
 
 use crate::scenario::Member;
 use crate::target::Fault;
 
-/// A place in partition 0 of a topic. Each number is -1 if the broker does not tell it.
+/// A position in partition 0 of a topic. A field is -1 if the broker does not report it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Position {
     /// The offset.
@@ -19,42 +20,43 @@ pub struct Position {
     pub epoch: i32,
 }
 
-/// What makes a batch of an idempotent producer unique.
+/// Identifies a batch from an idempotent producer.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Sequence {
     /// The producer's id.
     pub producer: i64,
     /// The producer's epoch.
     pub epoch: i16,
-    /// The batch's number, from 0.
+    /// The batch's sequence number, starting at 0.
     pub number: i32,
 }
 
 /// A member of a consumer group.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Membership {
-    /// The id that the coordinator gave it.
+    /// The member id assigned by the coordinator.
     pub id: String,
-    /// The generation that it is in.
+    /// The member's generation.
     pub generation: i32,
 }
 
 /// Producers and consumers, request by request.
 #[expect(clippy::missing_errors_doc, reason = "the module says it for all")]
 pub trait Applications {
-    /// The leader that a node's Metadata names, and lists among the brokers.
+    /// Returns the leader that a node's Metadata response names and lists among the brokers.
     fn leader(&mut self, node: Member, topic: &str) -> Result<Member, Fault>;
 
-    /// ListOffsets as a consumer: the first record at or after a time, or without one the end of the log.
+    /// ListOffsets as a consumer: the first record at or after `time`, or the log end if no time is given.
     fn lookup(&mut self, node: Member, topic: &str, time: Option<i64>) -> Result<Position, Fault>;
 
-    /// The records that the leader gives a consumer.
+    /// Returns the positions of the records that the leader serves to a consumer.
     fn positions(&mut self, topic: &str) -> Result<Vec<Position>, Fault>;
 
     /// InitProducerId: the first sequence of a new producer.
     fn producer(&mut self, node: Member) -> Result<Sequence, Fault>;
 
-    /// Produces one record with acks=all. Returns its offset, or nothing if the broker says only that it has the record already.
+    /// Produces one record with acks=all. Returns its offset, or `None` if the broker only reports it as a
+    /// duplicate.
     fn send(
         &mut self,
         node: Member,
@@ -64,7 +66,7 @@ pub trait Applications {
         within: Duration,
     ) -> Result<Option<u64>, Fault>;
 
-    /// The requests of consumer groups, if the system has them.
+    /// The consumer group requests, if the system supports them.
     fn groups(&mut self) -> Option<&mut dyn Groups> {
         None
     }
@@ -73,10 +75,10 @@ pub trait Applications {
 /// A consumer group with one member, request by request.
 #[expect(clippy::missing_errors_doc, reason = "the module says it for all")]
 pub trait Groups {
-    /// The coordinator that a node names.
+    /// Returns the group's coordinator according to a node.
     fn coordinator(&mut self, node: Member, group: &str) -> Result<Member, Fault>;
 
-    /// JoinGroup and SyncGroup: the member, or a new one, takes the topic.
+    /// JoinGroup and SyncGroup: assigns the topic to `member`, or to a new member.
     fn join(
         &mut self,
         node: Member,
@@ -85,7 +87,7 @@ pub trait Groups {
         member: Option<&Membership>,
     ) -> Result<Membership, Fault>;
 
-    /// Heartbeat and SyncGroup: whether the member has the topic.
+    /// Heartbeat and SyncGroup: whether the topic is assigned to the member.
     fn is_assigned(
         &mut self,
         node: Member,

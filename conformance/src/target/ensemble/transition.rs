@@ -1,4 +1,5 @@
-//! Classes of Zab's transitions. The generator computes them from model states, the search from what it sees of a target.
+//! Classes of Zab's transitions. The generator computes them from model states, and the search from its
+//! observations of a target.
 
 use std::cmp::Ordering;
 use std::fmt;
@@ -6,10 +7,10 @@ use std::fmt;
 use super::{Notice, ZabView};
 use crate::scenario::{Kind, Member, State};
 
-/// A server at the moment when a message arrives.
+/// A server's state when a message arrives.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Peer {
-    /// Which.
+    /// The server.
     pub node: Member,
     /// Its epochs, log and leader.
     pub zab: ZabView,
@@ -17,14 +18,14 @@ pub struct Peer {
     pub serves: bool,
     /// Whether it is an observer.
     pub observes: bool,
-    /// Whether it has restarted, and not served since.
+    /// Whether it has restarted and not served since.
     pub restarted: bool,
 }
 
 const ROLES: [&str; 5] = ["looking", "elected", "leading", "joining", "following"];
 
 impl Peer {
-    /// Its place in `ROLES`.
+    /// Its index in `ROLES`.
     pub(crate) fn role(&self) -> u8 {
         match self.zab.elected {
             None => 0,
@@ -39,7 +40,7 @@ impl Peer {
 pub struct Transition {
     role: u8,
     kind: Kind,
-    /// Of a notification: its state and round.
+    /// For a notification, its state and round.
     ballot: Option<(State, Ordering)>,
     epoch: Ordering,
     log: Ordering,
@@ -50,7 +51,8 @@ pub struct Transition {
 const REMARKS: [&str; 4] = [" by an epoch", ", with an observer", ", late", ", after a restart"];
 
 impl Transition {
-    /// A packet or a flush arrives. It is late if its sender has another leader by now, or none.
+    /// Classifies the arrival of a packet or a flush. It is late if its sender has since elected another
+    /// leader, or has none.
     pub fn of_packet(kind: Kind, from: &Peer, to: &Peer) -> Self {
         let (theirs, own) = (&from.zab, &to.zab);
         let epoch = match kind {
@@ -66,7 +68,8 @@ impl Transition {
         Self { role: to.role(), kind, ballot: None, epoch, log: theirs.logged.cmp(&own.logged), remarks }
     }
 
-    /// A notification arrives. Its vote is compared with the receiver's history, if the receiver is looking.
+    /// Classifies the arrival of a notification. If the receiver is looking, the vote is compared with its
+    /// history.
     pub fn of_notice(notice: &Notice, to: &Peer) -> Self {
         let own = &to.zab;
         let (epoch, log) = match own.elected {
@@ -77,7 +80,7 @@ impl Transition {
         Self { role: to.role(), kind: Kind::Notification, ballot, epoch, log, remarks: [false; 4] }
     }
 
-    /// A number that no other class has.
+    /// A number unique to this class.
     pub fn number(&self) -> u64 {
         let (state, round) = match self.ballot {
             Some((state, round)) => (state as u8, round as u8),

@@ -10,7 +10,7 @@ pub(crate) struct Entry {
     pub(crate) path: String,
     pub(crate) value: String,
     pub(crate) version: u32,
-    /// The session of an ephemeral node.
+    /// The owning session of an ephemeral znode.
     pub(crate) owner: Option<i64>,
     pub(crate) children: i32,
     /// How many children were ever created.
@@ -20,7 +20,7 @@ pub(crate) struct Entry {
     pub(crate) pzxid: i64,
 }
 
-/// The znodes in the order of their creation, the root first. Copies share unchanged nodes.
+/// The znodes in creation order, starting with the root. Clones share unchanged znodes.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Tree(pub(crate) Vec<Rc<Entry>>);
 
@@ -30,11 +30,11 @@ impl Default for Tree {
     }
 }
 
-/// The refusals that depend on the tree alone.
+/// The errors that depend only on the tree.
 pub(crate) const REFUSALS: [&str; 5] =
     ["NONODE", "NODEEXISTS", "BADVERSION", "NOTEMPTY", "NOCHILDRENFOREPHEMERALS"];
 
-/// The path of a node's parent, and its own name.
+/// Splits a path into the parent's path and the znode's name.
 pub(crate) fn split(path: &str) -> (&str, &str) {
     let (parent, name) = path.rsplit_once('/').unwrap_or(("", path));
     (if parent.is_empty() { "/" } else { parent }, name)
@@ -45,7 +45,7 @@ impl Tree {
         self.find(path, None).ok().map(|at| &*self.0[at])
     }
 
-    /// The tree after one request, or ZooKeeper's name for its refusal.
+    /// Returns the tree after one request, or the ZooKeeper error name if it is refused.
     pub(crate) fn after(&self, changes: &[Change], session: i64, zxid: i64) -> Result<Self, &'static str> {
         let mut tree = self.clone();
         for change in changes {

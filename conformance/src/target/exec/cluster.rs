@@ -1,4 +1,4 @@
-//! Clusters of brokers over the protocol: topics, their clients, and probes.
+//! The adapter protocol for clusters of brokers: topics, clients and probes.
 
 use std::time::Duration;
 
@@ -15,105 +15,109 @@ use crate::target::cluster::{Acks, Clients, Election, PartitionView, Partitions,
 use crate::target::probe::{Answer, Landmark, Probes, Question};
 use crate::target::{Capability, Fault, System};
 
-/// What clients ask of a cluster of brokers, and what is to be seen of it.
+/// Client operations and queries on a cluster of brokers.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(tag = "do", rename_all = "kebab-case", rename_all_fields = "kebab-case")]
 pub enum ClusterAct {
-    /// A topic of one partition comes into being.
+    /// Creates a topic with one partition.
     Create(Topic),
-    /// A topic ends.
+    /// Deletes a topic.
     Delete {
-        /// Which.
+        /// The topic.
         topic: String,
     },
-    /// A topic gets a setting.
+    /// Changes a topic setting.
     Configure {
-        /// Which.
+        /// The topic.
         topic: String,
-        /// The setting, by Kafka's name.
+        /// The setting's name in Kafka.
         key: String,
-        /// What it is to be.
+        /// The new value.
         value: String,
     },
-    /// Somebody asks for the election of a leader.
+    /// Requests a leader election.
     Elect {
-        /// Of which topic.
+        /// The topic.
         topic: String,
-        /// Which kind.
+        /// The election type.
         election: Election,
     },
-    /// What a node says of a topic's partition: the answer is a [`PartitionView`], or `null` if the node does not answer or does not know the topic.
+    /// Returns a node's [`PartitionView`] of a topic, or `null` if the node does not respond or does not know
+    /// the topic.
     Partition {
-        /// Which node.
+        /// The node.
         node: Member,
-        /// Which topic.
+        /// The topic.
         topic: String,
     },
-    /// How far a node's own replica goes: the answer is a [`ReplicaView`], or `null`.
+    /// Returns the [`ReplicaView`] of a node's own replica, or `null`.
     Replica {
-        /// Which node.
+        /// The node.
         node: Member,
-        /// Which topic.
+        /// The topic.
         topic: String,
     },
-    /// The active controller as a node knows it: its name, or `null`.
+    /// Returns the name of the active controller according to a node, or `null`.
     Controller {
-        /// Which node.
+        /// The node.
         node: Member,
     },
-    /// A producer writes records, each in a request of its own, without repeating any: the answer is a list of their offsets, without any where nothing is waited for.
+    /// Produces records, one request each and without retries. Returns the list of their offsets, which is
+    /// empty for acks=0.
     Produce {
-        /// To this node, whoever leads; to the leader, if left out.
+        /// The node to send to, whether or not it leads. Defaults to the leader.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         node: Option<Member>,
-        /// To which topic.
+        /// The topic.
         topic: String,
-        /// What it waits for.
+        /// The acknowledgement to wait for.
         acks: Acks,
         /// The records.
         values: Vec<Value>,
-        /// For how long it waits at most, in milliseconds.
+        /// The timeout in milliseconds.
         within_ms: u64,
     },
-    /// A consumer reads all that is committed: the answer is a list of pairs, offset and record.
+    /// Consumes all committed records. Returns a list of (offset, record) pairs.
     Consume {
-        /// From this node, whoever leads; from the leader, if left out.
+        /// The node to read from, whether or not it leads. Defaults to the leader.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         node: Option<Member>,
-        /// Which topic.
+        /// The topic.
         topic: String,
-        /// For how long it waits at most, in milliseconds.
+        /// The timeout in milliseconds.
         within_ms: u64,
     },
-    /// Why acknowledged records of a topic may be lost by right, or `null`: more replicas lost what they had not flushed than the protocol can bear. Asked in random schedules alone.
+    /// Returns why a topic may legitimately have lost acknowledged records, or `null`. The reason is that
+    /// more replicas lost unflushed data than the protocol tolerates. Used only in random schedules.
     LostByRight {
-        /// Which topic.
+        /// The topic.
         topic: String,
     },
-    /// A crafted request goes to a node once: the answer is what the node answers.
+    /// Sends a crafted request to a node once, and returns the node's response.
     Ask {
-        /// Which node.
+        /// The node.
         node: Member,
-        /// What it is asked.
+        /// The request.
         question: Question,
     },
-    /// A number that a request is crafted of, as a node has it, or `null`.
+    /// Returns a node's value of a number needed to craft a request, or `null`.
     Landmark {
-        /// Which node.
+        /// The node.
         node: Member,
-        /// Of which topic; of the quorum's log, if left out.
+        /// The topic. If omitted, the quorum's log.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         topic: Option<String>,
-        /// Which number.
+        /// The number to look up.
         landmark: Landmark,
     },
 }
 
 impl Adapter {
-    /// The hosts and ports of the `count` brokers that were built last, of an adapter with the capability `kafka-protocol`.
+    /// Returns the hosts and ports of the `count` most recently built brokers. The adapter must have the
+    /// capability `kafka-protocol`.
     ///
     /// # Errors
-    /// If it does not name that many.
+    /// If the adapter does not list that many.
     pub fn brokers(&self, count: usize) -> Result<Vec<(String, u16)>, Fault> {
         let mut session = lock(&self.session);
         let process = session.process.as_mut().ok_or_else(|| Fault::Broken("no adapter runs".to_owned()))?;
@@ -124,7 +128,7 @@ impl Adapter {
     }
 }
 
-/// Reads the answer to `brokers`, or says what was expected instead.
+/// Parses the response to `brokers`. The error says what was expected.
 pub(super) fn addresses(listed: &[String], count: usize) -> Result<Vec<(String, u16)>, String> {
     let address = |text: &String| {
         let (host, port) =
@@ -138,7 +142,7 @@ pub(super) fn addresses(listed: &[String], count: usize) -> Result<Vec<(String, 
 }
 
 impl ClusterAct {
-    /// The act's word in `do`, and the capabilities each of which promises it.
+    /// The act's name in `do`, and the capabilities that each imply support for it.
     pub(super) fn promise(&self) -> (&'static str, &'static [Capability]) {
         use Capability as C;
         match self {
@@ -158,7 +162,7 @@ impl ClusterAct {
         }
     }
 
-    /// How long it takes at most by what it says.
+    /// The longest the act may take, according to its arguments.
     pub(super) fn takes(&self) -> Duration {
         match self {
             Self::Produce { within_ms, .. } | Self::Consume { within_ms, .. } => {
@@ -168,7 +172,7 @@ impl ClusterAct {
         }
     }
 
-    /// Does it with a target of the suite.
+    /// Performs the act on one of the suite's targets.
     pub(super) fn answer(self, system: &mut dyn System) -> Result<Json, Fault> {
         let (word, _) = self.promise();
         let missing = || missing(word);
@@ -238,7 +242,7 @@ impl Partitions for Remote {
     }
 
     fn lost_by_right(&mut self, topic: &str) -> Option<String> {
-        // Who cannot tell has no excuse. Whoever does not answer any more says so at the next act, too.
+        // A target that cannot tell gets no excuse. An unresponsive adapter will fail the next act anyway.
         self.ask(ClusterAct::LostByRight { topic: topic.to_owned() }).ok().flatten()
     }
 

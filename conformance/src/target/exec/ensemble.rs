@@ -1,4 +1,5 @@
-//! Coordination services over the protocol: servers and their tree, clients and their sessions, and who of them leads.
+//! The adapter protocol for coordination services: servers and their tree, clients and their sessions, and
+//! which client leads.
 
 use std::time::Duration;
 
@@ -14,113 +15,116 @@ use crate::target::ensemble::{
 };
 use crate::target::{Capability, Fault, System};
 
-/// What clients ask of an ensemble, what befalls them, and what is to be seen of servers and clients.
+/// Client operations, client faults and queries on an ensemble.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(tag = "do", rename_all = "kebab-case", rename_all_fields = "kebab-case")]
 pub enum EnsembleAct {
-    /// What a server says of itself: the answer is a [`ServerView`], or `null` if it does not answer.
+    /// Returns a server's [`ServerView`], or `null` if it does not respond.
     Server {
-        /// Which.
+        /// The server.
         node: Member,
     },
-    /// Which epochs a server has on its disk, and whom it has elected: the answer is a [`ZabView`], or `null` if it does not answer.
+    /// Returns a server's persisted epochs and elected leader as a [`ZabView`], or `null` if it does not
+    /// respond.
     Epochs {
-        /// Which.
+        /// The server.
         node: Member,
     },
-    /// A node of the tree as a server has it: the answer is a [`Znode`], or `null` if it has none there.
+    /// Returns a server's copy of a [`Znode`], or `null` if it has none at that path.
     Znode {
-        /// Which server.
+        /// The server.
         node: Member,
-        /// Which node of the tree.
+        /// The znode's path.
         path: String,
     },
-    /// A server is told something in another's name.
+    /// Delivers a forged notification to a server.
     Notify(Notice),
-    /// A client changes nodes of the tree, all or none: the answer is the zxid.
+    /// A client changes znodes atomically. Returns the zxid.
     Change {
-        /// Which.
+        /// The client.
         client: Client,
-        /// What.
+        /// The changes.
         changes: Vec<Change>,
-        /// For how long it waits at most, in milliseconds.
+        /// The timeout in milliseconds.
         within_ms: u64,
     },
     /// A client opens a new session.
     Connect {
-        /// Which.
+        /// The client.
         client: Client,
-        /// With this server alone; with any, if left out.
+        /// The only server to connect to. If omitted, any server.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         to: Option<Member>,
-        /// For how long it waits at most, in milliseconds.
+        /// The timeout in milliseconds.
         within_ms: u64,
     },
-    /// A client closes its session and ends.
+    /// A client closes its session and stops.
     Close {
-        /// Which.
+        /// The client.
         client: Client,
     },
-    /// A client ends without a word.
+    /// A client dies without closing its session.
     Vanish {
-        /// Which.
+        /// The client.
         client: Client,
     },
-    /// The service ends the session of a client that lives.
+    /// The service expires a live client's session.
     ExpireSession {
-        /// Which.
+        /// The client.
         client: Client,
     },
-    /// A client becomes a candidate: it offers to lead.
+    /// A client becomes a candidate and offers to lead.
     Offer {
-        /// Which.
+        /// The client.
         client: Client,
     },
     /// A candidate withdraws its offer.
     Withdraw {
-        /// Which.
+        /// The client.
         client: Client,
-        /// For how long it waits at most, in milliseconds.
+        /// The timeout in milliseconds.
         within_ms: u64,
     },
-    /// What a candidate is now: the answer is a [`Standing`].
+    /// Returns a candidate's current [`Standing`].
     Standing {
-        /// Which.
+        /// The client.
         client: Client,
     },
-    /// Who believed to lead, and when: the answer is a list of [`Reign`]s, in the order in which they began.
+    /// Returns the intervals during which candidates believed that they led, as a list of [`Reign`]s sorted
+    /// by start.
     Beliefs,
-    /// Nothing that a client and the service say to each other arrives from now on.
+    /// Blocks all traffic between a client and the service.
     Isolate {
-        /// Which.
+        /// The client.
         client: Client,
     },
-    /// It does again.
+    /// Unblocks a client's traffic.
     Rejoin {
-        /// Which.
+        /// The client.
         client: Client,
     },
-    /// The next of these letters is held back, and what follows it on that way.
+    /// Holds back the next matching message, and everything after it in that direction.
     HoldLetter(Letter),
-    /// Whether one of these letters is held back: `true` or `false`.
+    /// Returns whether a matching message is held back: `true` or `false`.
     LetterHeld(Letter),
-    /// What is held back arrives.
+    /// Delivers the held messages.
     ReleaseLetter(Letter),
-    /// What is held back is lost, and the connection with it.
+    /// Drops the held messages and their connection.
     DiscardLetter(Letter),
 }
 
-/// That a candidate believed to lead, with times in microseconds, by one clock for all.
+/// An interval during which a candidate believed that it led. Times are in microseconds, on a clock shared by
+/// all candidates.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "kebab-case", deny_unknown_fields)]
 pub struct Reign {
-    /// Who.
+    /// The candidate.
     pub client: Client,
-    /// With which token: larger with every leader.
+    /// Its token, which increases with each leader.
     pub token: u64,
-    /// From when on.
+    /// The start.
     pub from_us: u64,
-    /// Until when; it does still, if there is nothing.
+    /// The end. Omitted if it still believes that it leads.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub until_us: Option<u64>,
 }
@@ -140,7 +144,7 @@ impl From<Reign> for Belief {
 }
 
 impl EnsembleAct {
-    /// The act's word in `do`, and the capabilities each of which promises it.
+    /// The act's name in `do`, and the capabilities that each imply support for it.
     pub(super) fn promise(&self) -> (&'static str, &'static [Capability]) {
         use Capability as C;
         match self {
@@ -166,7 +170,7 @@ impl EnsembleAct {
         }
     }
 
-    /// How long it takes at most by what it says.
+    /// The longest the act may take, according to its arguments.
     pub(super) fn takes(&self) -> Duration {
         match self {
             Self::Change { within_ms, .. }
@@ -176,7 +180,7 @@ impl EnsembleAct {
         }
     }
 
-    /// Does it with a target of the suite.
+    /// Performs the act on one of the suite's targets.
     pub(super) fn answer(self, system: &mut dyn System) -> Result<Json, Fault> {
         let (word, _) = self.promise();
         let missing = || missing(word);

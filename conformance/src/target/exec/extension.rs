@@ -27,9 +27,10 @@ pub(super) struct Numbered {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(tag = "do", rename_all = "kebab-case")]
 pub(super) enum Call {
-    /// Where the brokers listen: the answer is a list of `HOST:PORT`, in the order of the nodes in `build`.
+    /// Returns the brokers' addresses as a list of `HOST:PORT`, in the order of the nodes in `build`.
     Brokers,
-    /// Like `build`, for an adapter that declares both `quorum` and `live`: the new group runs by its own timers, in simulated time.
+    /// Like `build`, for an adapter that declares both `quorum` and `live`. The new group runs on its own
+    /// timers, in simulated time.
     BuildLive(Setup),
     /// Like `build`, with voters that can change. The nodes in `observers` are not voters at first.
     BuildDynamic(Setup),
@@ -69,7 +70,7 @@ impl Call {
         }
     }
 
-    /// The name of a declared capability that promises it.
+    /// The name of a declared capability that implies support for this request.
     pub(super) fn promised_by(
         &self,
         capabilities: &BTreeSet<Capability>,
@@ -88,7 +89,7 @@ impl Call {
         }
     }
 
-    /// How long it may wait before it is answered.
+    /// How long the request may block before it is answered.
     pub(super) fn takes(&self) -> Duration {
         match self {
             Self::Brokers | Self::BuildLive(_) | Self::BuildDynamic(_) | Self::Voters(_) => Duration::ZERO,
@@ -107,7 +108,8 @@ pub(super) fn take_extensions(hello: &mut Json) -> BTreeSet<Extension> {
     extensions
 }
 
-/// Removes the `design:` words from the capabilities in the answer to `hello`. Returns the design that they declare, if there are any.
+/// Removes the `design:` entries from the capabilities in the answer to `hello`. Returns the design they
+/// declare, if there are any.
 pub(super) fn take_design(hello: &mut Json) -> Option<BTreeSet<Quirk>> {
     let declared = hello.get_mut("capabilities")?.as_array_mut()?;
     let (count, mut quirks) = (declared.len(), BTreeSet::new());
@@ -133,15 +135,15 @@ pub(super) enum Declared {
 #[serde(untagged)]
 #[expect(dead_code, reason = "only its schema is used")]
 pub(super) enum AnyOutcome {
-    /// Of `status`, for a node that is up.
+    /// For `status` on a running node.
     Status(Status),
-    /// Of `steady`.
+    /// For `steady`.
     Timing(Timing),
-    /// Of `voters`, for a node that is up.
+    /// For `voters` on a running node.
     Voters(VoterView),
-    /// Of `read`, `members` and `brokers`.
+    /// For `read`, `members` and `brokers`.
     List(Vec<String>),
-    /// Of every other request.
+    /// For every other request.
     Outcome(Outcome),
 }
 

@@ -1,4 +1,5 @@
-//! What clusters and ensembles have in common, over the protocol: time, links, processes that stand still, and messages that are held back.
+//! The part of the adapter protocol shared by clusters and ensembles: time, links, paused processes and held
+//! messages.
 
 use std::time::Duration;
 
@@ -12,55 +13,55 @@ use crate::scenario::{Member, Post};
 use crate::target::cluster::{Clock, Letters, Links, Pauses};
 use crate::target::{Capability, Fault, System};
 
-/// What befalls machines and the network between them.
+/// Acts on machines and the network between them.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(tag = "do", rename_all = "kebab-case")]
 pub enum GroundAct {
-    /// So much time passes, on the wall or in the system alone.
+    /// Lets time pass, on the wall clock or only in the system.
     Pass {
         /// Milliseconds.
         ms: u64,
     },
-    /// How much time has passed in the system since `build`: milliseconds, or `null` where its time is that of the wall.
+    /// Returns the milliseconds elapsed in the system since `build`, or `null` if it runs on wall-clock time.
     Elapsed,
-    /// What one node says does not reach another from now on.
+    /// Cuts the link from one node to another.
     Cut {
-        /// Who says it.
+        /// The sender.
         from: Member,
-        /// Whom it does not reach.
+        /// The receiver.
         to: Member,
     },
-    /// It does again.
+    /// Restores the link from one node to another.
     Heal {
-        /// Who says it.
+        /// The sender.
         from: Member,
-        /// Whom it reaches.
+        /// The receiver.
         to: Member,
     },
-    /// The process of a node stands still.
+    /// Pauses a node's process.
     Pause {
-        /// Which.
+        /// The node.
         node: Member,
     },
-    /// It goes on.
+    /// Resumes a node's process.
     Resume {
-        /// Which.
+        /// The node.
         node: Member,
     },
-    /// The next of these messages that would arrive is held back.
+    /// Holds back the next matching message.
     Hold(Post),
-    /// The next of these messages that arrives leaves a copy, which is held back.
+    /// Duplicates the next matching message that arrives, and holds back the copy.
     Copy(Post),
-    /// How many of these messages are held back: the answer is a number.
+    /// Returns the number of matching messages that are held back.
     Held(Post),
-    /// The oldest of these messages that is held back arrives.
+    /// Delivers the oldest matching held message.
     Release(Post),
-    /// The oldest of these messages that is held back is lost.
+    /// Drops the oldest matching held message.
     Discard(Post),
 }
 
 impl GroundAct {
-    /// The act's word in `do`, and the capabilities each of which promises it.
+    /// The act's name in `do`, and the capabilities that each imply support for it.
     pub(super) fn promise(&self) -> (&'static str, &'static [Capability]) {
         use Capability as C;
         match self {
@@ -78,7 +79,7 @@ impl GroundAct {
         }
     }
 
-    /// How long it takes by what it says.
+    /// How long the act takes, according to its arguments.
     pub(super) fn takes(&self) -> Duration {
         match self {
             Self::Pass { ms } => Duration::from_millis(*ms),
@@ -86,7 +87,7 @@ impl GroundAct {
         }
     }
 
-    /// Does it with a target of the suite.
+    /// Performs the act on one of the suite's targets.
     pub(super) fn answer(self, system: &mut dyn System) -> Result<Json, Fault> {
         let (word, _) = self.promise();
         let missing = || missing(word);
@@ -137,7 +138,7 @@ impl Clock for Remote {
         if self.is_on_wall_time {
             return None;
         }
-        // Whoever does not answer any more says so at the next act, too.
+        // An unresponsive adapter will fail the next act anyway.
         let elapsed: Option<u64> = self.ask(GroundAct::Elapsed).ok().flatten();
         self.is_on_wall_time = elapsed.is_none();
         elapsed.map(Duration::from_millis)

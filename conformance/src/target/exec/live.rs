@@ -13,44 +13,46 @@ use crate::scenario::{Member, Value};
 use crate::target::live::{Live, Status, Timing};
 use crate::target::{Extension, Fault, Setup, System};
 
-/// The request for a live group. An adapter that also has the message level has to be told which of the two is meant.
+/// Returns the request that builds a live group. An adapter that also supports the message level must be told
+/// which is meant.
 pub(super) fn build(setup: &Setup, has_both_levels: bool) -> Call {
     if has_both_levels { Call::BuildLive(setup.clone()) } else { Act::Build(setup.clone()).into() }
 }
 
-/// What is asked of a live library.
+/// A request to a live library.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(tag = "do", rename_all = "kebab-case", rename_all_fields = "kebab-case")]
 #[non_exhaustive]
 pub enum LiveAct {
     /// Submits a record once, and waits until it is committed.
     Propose {
-        /// To which node.
+        /// The node.
         node: Member,
         /// The record.
         value: Value,
         /// How long to wait.
         within_ms: u64,
     },
-    /// The answer is a [`Status`], or `null` if the node is down.
+    /// Returns a node's [`Status`], or `null` if it is down.
     Status {
-        /// Of which node.
+        /// The node.
         node: Member,
     },
-    /// A linearizable read: the answer is the list of records.
+    /// Performs a linearizable read and returns the list of records.
     Read {
-        /// At which node.
+        /// The node.
         node: Member,
         /// How long to wait.
         within_ms: u64,
     },
-    /// Ends the adapter's own faults. The answer is a [`Timing`], or `null` until the last one is over.
+    /// Stops the faults that the adapter injects itself. Returns a [`Timing`], or `null` until the last fault
+    /// is over.
     Steady,
     /// Starts a leadership transfer.
     Transfer {
         /// The leader.
         from: Member,
-        /// The node that is to lead.
+        /// The new leader.
         to: Member,
     },
     /// Starts the next change towards exactly these voters. All other nodes stay as non-voters.
@@ -60,15 +62,15 @@ pub enum LiveAct {
         /// The voters.
         voters: Vec<Member>,
     },
-    /// The answer is the list of voters, or `null` if the node is down or in a joint configuration.
+    /// Returns the list of voters, or `null` if the node is down or in a joint configuration.
     Members {
-        /// Of which node.
+        /// The node.
         node: Member,
     },
 }
 
 impl LiveAct {
-    /// The act's word in `do`, and the capability that promises it.
+    /// The act's name in `do`, and the capability that implies support for it.
     pub(super) fn promise(&self) -> (&'static str, Extension) {
         match self {
             Self::Propose { .. } => ("propose", Extension::Live),
@@ -81,7 +83,7 @@ impl LiveAct {
         }
     }
 
-    /// How long it may wait.
+    /// How long the act may block.
     pub(super) fn takes(&self) -> Duration {
         match self {
             Self::Propose { within_ms, .. } | Self::Read { within_ms, .. } => {
@@ -91,7 +93,7 @@ impl LiveAct {
         }
     }
 
-    /// Does it with a target of the suite.
+    /// Performs the act on one of the suite's targets.
     pub(super) fn answer(self, system: &mut dyn System) -> Result<Json, Fault> {
         let (live, within) = (system.live().ok_or_else(|| missing(self.promise().0))?, self.takes());
         match self {

@@ -1,26 +1,31 @@
-//! Adapters: programs that speak the suite's protocol over standard input and output, in any language.
+//! Adapters: programs in any language that speak the suite's protocol over standard input and output.
 //!
-//! | part | is |
+//! | part | contents |
 //! |---|---|
-//! | [`protocol`] | the lines, as types: `specs/adapter.md` says what they mean, `specs/adapter.schema.json` how they look |
-//! | `ground`, `live`, `voters`, `cluster`, `ensemble` | the acts of live libraries, of voter changes, of clusters and of coordination services: each as a type, as it is asked for, and as it is answered |
-//! | `process` | the process: asked within time limits, ended with all its descendants |
-//! | [`check`](check()) | helps an adapter's author: tries what the adapter promises, step by step |
-//! | [`serve`](serve()) | the other side: a target of the suite, offered by the protocol |
+//! | [`protocol`] | the message types. `specs/adapter.md` gives their meaning, `specs/adapter.schema.json` their format |
+//! | `ground`, `live`, `voters`, `cluster`, `ensemble` | the acts for live libraries, voter changes, clusters and coordination services, each with its type, client side and server side |
+//! | `process` | the adapter process: requests with timeouts, and killing it with all its descendants |
+//! | [`check`](check()) | helps an adapter's author by trying each declared capability, step by step |
+//! | [`serve`](serve()) | the other side: serves one of the suite's targets over the protocol |
 //!
-//! One request, one answer, a line each; logs go to standard error. There are no unsolicited lines: events, for traces, are the answer
-//! to an act of their own.
+//! Each request gets one response, one line each. Logs go to standard error. There are no unsolicited lines:
+//! trace events are the response to a dedicated act.
 //!
 //! # One process for all scenarios
-//! `build` starts afresh within the process, since to start one may take seconds (a virtual machine, a JIT) and there are many scenarios. What leaks from one
-//! system into the next is the adapter's bug; [`check`](check()) looks for it. After a misbehaviour the process is ended, and the next `build` is asked of a new one.
+//! `build` starts a new system in the same process, because starting a process may take seconds (a virtual
+//! machine, a JIT) and there are many scenarios. State that leaks from one system into the next is a bug in
+//! the adapter, and [`check`](check()) looks for it. A process that misbehaves is killed, and the next
+//! `build` goes to a new one.
 //!
 //! # Misbehaviour
-//! An adapter that hangs, dies, prints garbage, answers a request that is not the last one, says more than one line, a line of megabytes, or what is not of
-//! the answer's type, fails the case by [`Fault::Misbehaved`], with what was sent and what came. So does a broken promise: `unsupported` as the answer
-//! to an act of a declared capability that has not worked once since `build`. Once it has, `unsupported` is a limit of
-//! the system (no more room, no timer for a leader), and the scenario is skipped. The rule looks at one system only, so that a verdict does not depend
-//! on what was played before.
+//! An adapter fails the case with [`Fault::Misbehaved`] if it hangs, dies, prints garbage, answers any
+//! request but the latest, or sends more than one line, a line of megabytes or a result of the wrong type.
+//! The fault shows what was sent and received.
+//!
+//! It also fails the case if it answers `unsupported` to an act of a declared capability that has not worked
+//! once since `build`. Once the act has worked, `unsupported` means a limit of the system (no more room, no
+//! timer for a leader), and the scenario is skipped. This rule applies per system, so a verdict does not
+//! depend on earlier scenarios.
 
 mod check;
 mod cluster;
@@ -82,7 +87,7 @@ impl From<Error> for Fault {
     }
 }
 
-/// A third party's system behind an adapter.
+/// A third-party system behind an adapter.
 pub struct Adapter {
     command: String,
     limits: Limits,
@@ -92,16 +97,17 @@ pub struct Adapter {
     session: Arc<Mutex<Session>>,
 }
 
-/// The process there is, and the systems that it has built.
+/// The current process and the systems it has built.
 struct Session {
     process: Option<Process>,
-    /// Counts systems: only the last is there.
+    /// The number of systems built. Only the last one still exists.
     systems: u64,
-    /// How the process before this one misbehaved, and at which act.
+    /// How the previous process misbehaved, and at which act.
     earlier: Option<(Offence, &'static str)>,
 }
 
-/// Of how many kinds the systems are that an adapter builds. What one kind can do another need not, so that a promise of several is broken by none alone.
+/// The number of kinds of system that an adapter builds. With several, a declared capability may apply to
+/// only one, so `unsupported` is not misbehaviour.
 fn kinds(capabilities: &BTreeSet<Capability>, is_live: bool) -> usize {
     use Capability as C;
     let kinds: [&[C]; 3] = [&[C::Quorum], &[C::Cluster], &[C::Ensemble, C::Candidates]];
@@ -110,10 +116,10 @@ fn kinds(capabilities: &BTreeSet<Capability>, is_live: bool) -> usize {
 }
 
 impl Adapter {
-    /// Starts `sh -c COMMAND`, and asks it who it is.
+    /// Starts `sh -c COMMAND` and sends `hello`.
     ///
     /// # Errors
-    /// If it does not say so in the protocol's form.
+    /// If the adapter does not give a valid response.
     pub fn start(command: &str, limits: Limits) -> Result<Self, Misbehaviour> {
         let (process, (hello, extensions, declared)) = greet(command, limits)?;
         let session = Session { process: Some(process), systems: 0, earlier: None };
@@ -128,7 +134,7 @@ impl Adapter {
     }
 
     fn build_by(&mut self, setup: &Setup, call: Call) -> Result<Box<dyn System>, Fault> {
-        // Adapters of quorums alone are told of no settings, and would pass over them.
+        // Quorum-only adapters are not sent settings, and would ignore them.
         if !self
             .hello
             .capabilities
@@ -155,7 +161,7 @@ impl Adapter {
         Ok(Box::new(remote))
     }
 
-    /// A process that is alive: the one there is, or another.
+    /// Starts a new process unless the current one is alive.
     fn revive(&self, session: &mut Session) -> Result<(), Misbehaviour> {
         if session.process.as_ref().is_some_and(|process| !process.has_ended()) {
             return Ok(());
@@ -170,10 +176,10 @@ impl Adapter {
     }
 }
 
-/// What an adapter says of itself.
+/// An adapter's description of itself.
 type Greeting = (Hello, BTreeSet<Extension>, Option<BTreeSet<Quirk>>);
 
-/// Starts an adapter and says hello.
+/// Starts an adapter and sends `hello`.
 fn greet(command: &str, limits: Limits) -> Result<(Process, Greeting), Misbehaviour> {
     let mut process = Process::start(command, limits)?;
     let exchange = process.ask(Act::Hello { versions: vec![VERSION] })?;
@@ -184,10 +190,10 @@ fn greet(command: &str, limits: Limits) -> Result<(Process, Greeting), Misbehavi
     }
 }
 
-/// The longest name, in characters.
+/// The maximum length of a name, in characters.
 const NAME_MAX: usize = 60;
 
-/// Reads who an adapter is, or says what was expected instead.
+/// Parses the response to `hello`. The error says what was expected.
 fn hello_of(exchange: &Exchange) -> Result<Greeting, String> {
     let answer = exchange.answer.as_ref();
     let ok = answer.map_err(|error| format!("version {VERSION} to be spoken ({})", shown(&error.message)))?;
@@ -206,7 +212,7 @@ fn hello_of(exchange: &Exchange) -> Result<Greeting, String> {
     Ok((hello, extensions, declared))
 }
 
-/// Reads what came of an act, or says what was expected instead.
+/// Parses the result of an act. The error says what was expected.
 fn typed<T: DeserializeOwned>(ok: &serde_json::Value) -> Result<T, String> {
     T::deserialize(ok).map_err(|error| {
         format!("the result that specs/adapter.md defines for this act ({})", shown(&error.to_string()))
@@ -245,7 +251,7 @@ impl Builder for Adapter {
     fn unusable(&self) -> Option<String> {
         let session = lock(&self.session);
         let (offence, act) = session.process.as_ref()?.offence()?;
-        // One exit may be an assertion of the library that only this case reaches.
+        // A single exit may be a library assertion that only this case reaches.
         let is_general = act.starts_with("build") || session.earlier == Some((offence, act));
         match offence {
             Offence::Noise => {
@@ -264,13 +270,14 @@ struct Remote {
     system: u64,
     capabilities: BTreeSet<Capability>,
     extensions: BTreeSet<Extension>,
-    /// Acts that have worked, by their words.
+    /// The names of the acts that have succeeded.
     worked: BTreeSet<&'static str>,
-    /// Whether it has said that it has no time of its own.
+    /// Whether it has reported that it runs on wall-clock time.
     is_on_wall_time: bool,
     /// Whether it leaves `pass` to the suite, as a live library may.
     sleeps: bool,
-    /// Whether it is a Raft core that the suite drives. No port, disk or clock can be to blame if that fails.
+    /// Whether it is a Raft core driven by the suite. If so, a failure cannot be blamed on a port, disk or
+    /// clock.
     is_simulated: bool,
 }
 

@@ -1,12 +1,14 @@
-//! An adapter's process: started, asked, watched, ended.
+//! Starts an adapter's process, sends it requests, monitors it and kills it.
 //!
-//! Whatever the other side does, a request comes back within its time limit, and what it costs is bounded: lines are written and read by threads of
-//! their own, a line has a longest length, a reader that is not listened to stops reading, and of standard error the last part is kept.
+//! Whatever the adapter does, a request returns within its timeout and uses bounded resources. Dedicated
+//! threads write and read the lines, line length is limited, the reader stops when nobody consumes its
+//! output, and only the tail of standard error is kept.
 //!
-//! **Ended** means the whole process group, by SIGKILL, before the child is waited for: so no number is used that the kernel may have given to another.
-//! It happens when an adapter misbehaves, when the last handle on it is dropped, also by a panic, and in [`end_all`].
+//! **Killing** sends SIGKILL to the whole process group before reaping the child, so it never uses a pid that
+//! the kernel may have recycled. It happens when an adapter misbehaves, when its last handle is dropped (also
+//! during a panic), and in [`end_all`].
 //!
-//! **Not here**: a descendant that moves to a process group of its own is beyond reach.
+//! **Not here**: a descendant that moves to its own process group is out of reach.
 
 use std::collections::{BTreeSet, VecDeque};
 use std::fmt;
@@ -25,16 +27,17 @@ use serde_json::Value as Json;
 use super::extension::{Call, Numbered};
 use super::protocol::{Act, Error, read_answer};
 
-/// How long an adapter may take, and how much it may say.
+/// Time and size limits for an adapter.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Limits {
-    /// For the answer to a request.
+    /// The timeout for a response.
     pub answer: Duration,
-    /// For the answer to acts by which processes start or end: `hello`, `build`, `kill`, `crash`, `start`, `stop` and `wipe`.
+    /// The timeout for acts that start or stop processes: `hello`, `build`, `kill`, `crash`, `start`, `stop`
+    /// and `wipe`.
     pub hello: Duration,
-    /// For its end after `bye`.
+    /// The timeout for exiting after `bye`.
     pub bye: Duration,
-    /// The longest line, in bytes.
+    /// The maximum line length, in bytes.
     pub line_bytes_max: usize,
 }
 
@@ -49,12 +52,12 @@ impl Default for Limits {
     }
 }
 
-/// What an adapter did that the protocol does not allow.
+/// A protocol violation by an adapter.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Misbehaviour {
-    /// The line that was sent; empty if none was.
+    /// The line that was sent, or empty if none was.
     pub sent: String,
-    /// What came of it.
+    /// What came back.
     pub came: String,
     /// What was expected.
     pub expected: String,
@@ -63,7 +66,7 @@ pub struct Misbehaviour {
 }
 
 impl Misbehaviour {
-    /// What was found, for a report: what was sent, what came, and the last words on standard error.
+    /// Describes for a report what was sent, what came back, and the end of standard error.
     pub fn found(&self) -> String {
         let mut found = self.came.clone();
         if !self.sent.is_empty() {
@@ -84,28 +87,29 @@ impl fmt::Display for Misbehaviour {
 
 impl std::error::Error for Misbehaviour {}
 
-/// A request and its answer.
+/// A request and its response.
 #[derive(Debug, Clone)]
 pub(super) struct Exchange {
     /// The line sent.
     pub(super) sent: String,
-    /// The line that came.
+    /// The line received.
     line: String,
-    /// What it says.
+    /// The parsed response.
     pub(super) answer: Result<Json, Error>,
 }
 
 impl Exchange {
-    /// The line that came, as far as it is shown.
+    /// The received line, shortened for display.
     pub(super) fn came(&self) -> String {
         shown(&self.line)
     }
 }
 
-/// The groups that are alive.
+/// The live process groups.
 static GROUPS: Mutex<BTreeSet<i32>> = Mutex::new(BTreeSet::new());
 
-/// Kills all adapters of this process, with their descendants: for whoever is told to end and will not unwind.
+/// Kills all of this process's adapters and their descendants. Call it when the program must exit without
+/// unwinding.
 pub fn end_all() {
     for group in lock(&GROUPS).iter() {
         kill_group(*group);
@@ -114,7 +118,7 @@ pub fn end_all() {
 
 fn kill_group(group: i32) {
     if let Some(pid) = Pid::from_raw(group) {
-        // It fails if none of the group is left, which is what is wanted.
+        // This fails if the group is already gone, which is fine.
         let _ = kill_process_group(pid, Signal::KILL);
     }
 }
@@ -122,13 +126,13 @@ fn kill_group(group: i32) {
 /// The kinds of misbehaviour.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Offence {
-    /// Output that is no answer.
+    /// Output that is not a response.
     Noise,
-    /// No answer in time.
+    /// No response in time.
     Silence,
-    /// It ended, or closed its output.
+    /// It exited or closed its output.
     Exit,
-    /// An answer of the wrong form.
+    /// A malformed response.
     Form,
 }
 
@@ -147,7 +151,7 @@ impl Offence {
     }
 }
 
-/// An adapter that runs, or did.
+/// An adapter process, running or exited.
 pub(super) struct Process {
     child: Child,
     limits: Limits,
@@ -155,9 +159,9 @@ pub(super) struct Process {
     heard: Receiver<Heard>,
     errors: Arc<Errors>,
     last: u64,
-    /// Why nothing more is asked of it.
+    /// Why it gets no more requests.
     ended: Option<Misbehaviour>,
-    /// The word of the last act.
+    /// The name of the last act.
     act: &'static str,
     /// The kind of its misbehaviour.
     offence: Offence,
@@ -183,7 +187,7 @@ impl Process {
             .map_err(|error| cannot(&error))?;
         let (stdin, stdout, stderr) = (child.stdin.take(), child.stdout.take(), child.stderr.take());
         let (requests, to_write) = channel::<Vec<u8>>();
-        // So few that an adapter that never stops is stopped by its own pipe.
+        // Keep the buffer small, so that an adapter that never stops writing blocks on its pipe.
         let (to_hear, heard) = sync_channel(4);
         let errors = Arc::new(Errors::default());
         let process = Self {
@@ -202,7 +206,7 @@ impl Process {
             return Err(cannot(&"it has no pipes"));
         };
         thread::spawn(move || {
-            // A pipe that is closed shows on the other side: no answer comes.
+            // A closed pipe shows up on the reading side as a missing response.
             while let Ok(line) = to_write.recv() {
                 if stdin.write_all(&line).and_then(|()| stdin.flush()).is_err() {
                     break;
@@ -219,7 +223,7 @@ impl Process {
         self.child.id().cast_signed()
     }
 
-    /// Whether it has misbehaved or ended, so that another has to be started.
+    /// Whether it has misbehaved or exited, so that a new one must be started.
     pub(super) fn has_ended(&self) -> bool {
         self.ended.is_some()
     }
@@ -229,7 +233,7 @@ impl Process {
         self.ended.as_ref().map(|_| (self.offence, self.act))
     }
 
-    /// Sends a request and waits for its answer.
+    /// Sends a request and waits for the response.
     pub(super) fn ask(&mut self, call: impl Into<Call>) -> Result<Exchange, Misbehaviour> {
         let call = call.into();
         if let Some(ended) = &self.ended {
@@ -260,7 +264,7 @@ impl Process {
             Err(TryRecvError::Disconnected) => return Err(self.closed(&sent)),
         }
         let request = format!("{sent}\n").into_bytes();
-        // If nobody writes any more, no answer comes, and that is told.
+        // If the writer thread is gone, no response comes, and that gets reported.
         let _ = self.requests.as_ref().map(|requests| requests.send(request));
         match self.heard.recv_timeout(within) {
             Ok(Heard::Line(line)) => match read_answer(&line, id) {
@@ -283,7 +287,7 @@ impl Process {
         }
     }
 
-    /// Says goodbye and waits for its end.
+    /// Sends `bye` and waits for the process to exit.
     pub(super) fn bye(&mut self) -> Result<(Exchange, ExitStatus), Misbehaviour> {
         let exchange = self.ask(Act::Bye)?;
         self.requests = None;
@@ -304,7 +308,7 @@ impl Process {
         self.misbehaves(sent, came, &format!("{expected}{}", offence.cure()))
     }
 
-    /// Notes what it did, and ends it.
+    /// Records the misbehaviour and kills the process.
     pub(super) fn misbehaves(&mut self, sent: &str, came: String, expected: &str) -> Misbehaviour {
         self.end();
         let log = self.errors.last_lines();
@@ -316,7 +320,7 @@ impl Process {
         misbehaviour
     }
 
-    /// Its standard output is closed: it has ended, or is about to, or will not speak again.
+    /// Handles a closed standard output: the process has exited, is about to, or will never respond again.
     fn closed(&mut self, sent: &str) -> Misbehaviour {
         let by_itself = self.ends_within(Duration::from_millis(500));
         self.end();
@@ -327,7 +331,7 @@ impl Process {
         self.offends(Offence::Exit, sent, came, "an answer")
     }
 
-    /// Whether the process ends by itself within a time. It is not waited for, so that its number stays its own.
+    /// Whether the process exits by itself within `time`. It is not reaped, so its pid is not recycled.
     fn ends_within(&self, time: Duration) -> bool {
         let deadline = Instant::now() + time;
         let options = WaitIdOptions::EXITED | WaitIdOptions::NOHANG | WaitIdOptions::NOWAIT;
@@ -336,7 +340,7 @@ impl Process {
             match pid.map(|pid| waitid(WaitId::Pid(pid), options)) {
                 Some(Ok(None)) if Instant::now() < deadline => thread::sleep(Duration::from_millis(2)),
                 Some(Ok(None)) => return false,
-                // It cannot be waited for any more: it has ended.
+                // It can no longer be waited for, so it has exited.
                 _ => return true,
             }
         }
@@ -368,25 +372,26 @@ impl Process {
 impl Drop for Process {
     fn drop(&mut self) {
         if self.ended.is_none() && !thread::panicking() {
-            // In good order if it can; it is ended either way, and there is nobody to tell.
+            // Try a graceful exit. It is killed either way, and there is nobody to report an error to.
             let _ = self.bye();
         }
         self.end();
     }
 }
 
-/// What comes on standard output.
+/// The result of reading a line from standard output.
 enum Heard {
     Line(String),
-    /// The line as far as it can be shown.
+    /// The displayable part of a line that is not UTF-8.
     Bytes(String),
     Unfinished(String),
     TooLong(String),
-    /// Nothing more; the error, if it was one.
+    /// End of output, with the error if there was one.
     Closed(Option<String>),
 }
 
-/// Reads lines and passes them on, until one is none. Nobody listens any more once the process is ended.
+/// Reads and forwards lines until one is invalid or the output ends. The receiver is gone once the process is
+/// killed.
 fn hear(from: impl Read, bytes_max: usize, to: &SyncSender<Heard>) {
     let mut from = BufReader::new(from);
     loop {
@@ -412,12 +417,12 @@ fn hear(from: impl Read, bytes_max: usize, to: &SyncSender<Heard>) {
     }
 }
 
-/// So many bytes of standard error are kept.
+/// The number of bytes of standard error to keep.
 const ERRORS_MAX: usize = 8_192;
-/// So many lines of it are told.
+/// The number of lines of standard error to report.
 const LOG_LINES_MAX: usize = 12;
 
-/// The end of what came on standard error.
+/// The tail of standard error.
 #[derive(Default)]
 struct Errors {
     kept: Mutex<VecDeque<u8>>,
@@ -443,7 +448,7 @@ impl Errors {
         self.is_done.store(true, Ordering::Release);
     }
 
-    /// Waits until nobody can write any more: soon after the group was killed.
+    /// Waits until all writers are gone, which is soon after the group is killed.
     fn wait(&self, time: Duration) {
         let deadline = Instant::now() + time;
         while !self.is_done.load(Ordering::Acquire) && Instant::now() < deadline {
@@ -459,10 +464,10 @@ impl Errors {
     }
 }
 
-/// So many characters of a line are shown.
+/// The number of characters of a line to show.
 const EXCERPT_MAX: usize = 400;
 
-/// A line as a report shows it: not too long, and without what a terminal would obey.
+/// Formats a line for a report, truncated and with control characters escaped.
 pub(super) fn shown(line: &str) -> String {
     let clean = |c: char| if c.is_control() { c.escape_default().collect() } else { c.to_string() };
     let mut shown: String = line.chars().take(EXCERPT_MAX).map(clean).collect();
@@ -472,7 +477,7 @@ pub(super) fn shown(line: &str) -> String {
     shown
 }
 
-/// Locks, though another thread may have panicked meanwhile: what is kept here is whole at any time.
+/// Locks a mutex, ignoring poisoning. The data guarded here is always consistent.
 pub(super) fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }

@@ -1,4 +1,5 @@
-//! The lines that suite and adapter exchange, as types. `specs/adapter.md` is the protocol's page, `specs/adapter.schema.json` is made of these.
+//! The message types of the adapter protocol. `specs/adapter.md` describes the protocol, and
+//! `specs/adapter.schema.json` is generated from these types.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -18,7 +19,7 @@ use crate::target::{Capability, Envelope, Fault, NodeView, Setup, probe};
 /// The version of the protocol that the suite speaks.
 pub const VERSION: u32 = 1;
 
-/// A line: from the suite a request, from the adapter an answer.
+/// One line: a request from the suite or a response from the adapter.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(untagged)]
 pub enum Message {
@@ -31,118 +32,120 @@ pub enum Message {
 /// A line on the adapter's standard input.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct Request {
-    /// Names it: one more than that of the request before.
+    /// The request id, one higher than the previous request's.
     pub id: u64,
-    /// What is to be done.
+    /// The act to perform.
     #[serde(flatten)]
     #[schemars(with = "Call")]
     pub act: Act,
 }
 
-/// What is to be done.
+/// An act to perform.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(tag = "do", rename_all = "kebab-case", rename_all_fields = "kebab-case")]
 pub enum Act {
-    /// The first: the answer is a [`Hello`].
+    /// The first request. Returns a [`Hello`].
     Hello {
         /// The versions of the protocol that the suite speaks.
         versions: Vec<u32>,
     },
-    /// Another system takes the place of the one there was: all its nodes up, on blank disks, and nothing under way.
+    /// Replaces the current system with a new one: all nodes running, disks empty, and no messages in flight.
     Build(Setup),
-    /// The process of a node ends at once; what it has written stays.
+    /// Kills a node's process. Everything it wrote survives.
     Kill {
-        /// Which.
+        /// The node.
         node: Member,
     },
-    /// The machine of a node fails: what was not flushed is lost.
+    /// Crashes a node's machine. Unflushed data is lost.
     Crash {
-        /// Which.
+        /// The node.
         node: Member,
     },
-    /// A node that is down comes up, over what is on its disk.
+    /// Restarts a down node from its disk.
     Start {
-        /// Which.
+        /// The node.
         node: Member,
     },
-    /// A node loses its disk, and is up on a blank one afterwards.
+    /// Wipes a node's disk. Afterwards the node is running on an empty one.
     Wipe {
-        /// Which.
+        /// The node.
         node: Member,
     },
-    /// A node ends in good order.
+    /// Shuts a node down gracefully.
     Stop {
-        /// Which.
+        /// The node.
         node: Member,
     },
-    /// The election timer of a node runs out.
+    /// Fires a node's election timeout.
     Expire {
-        /// Which.
+        /// The node.
         node: Member,
     },
-    /// A node does what it does from time to time, short of an election.
+    /// Runs a node's periodic work other than elections.
     Beat {
-        /// Which.
+        /// The node.
         node: Member,
     },
-    /// What is under way, oldest first: the answer is a list of [`Envelope`]s.
+    /// Returns the messages in flight as a list of [`Envelope`]s, oldest first.
     Pending,
-    /// A message arrives.
+    /// Delivers a message.
     Deliver {
         /// Its id.
         message: u64,
     },
-    /// A message is lost.
+    /// Drops a message.
     Lose {
         /// Its id.
         message: u64,
     },
-    /// A message arrives, and a copy of it stays under way.
+    /// Delivers a message and leaves a copy in flight.
     Duplicate {
         /// Its id.
         message: u64,
     },
-    /// A client's record is given to a node, which does not wait until it is committed.
+    /// Submits a client record to a node, without waiting for it to commit.
     Append {
-        /// To which.
+        /// The node.
         node: Member,
         /// The record.
         value: Value,
     },
-    /// A leader gives up in good order.
+    /// A leader resigns gracefully.
     Resign {
-        /// Which.
+        /// The node.
         node: Member,
     },
-    /// What a node is, and what is in its log: the answer is a [`NodeView`], or `null` of a node that is down.
+    /// Returns a node's state and log as a [`NodeView`], or `null` if it is down.
     View {
-        /// Of which.
+        /// The node.
         node: Member,
     },
-    /// A fetch of a follower is answered in the name of whom it went to, with records of these epochs, and is under way no more.
+    /// Answers a follower's fetch in its receiver's name, with records of the given epochs. The fetch is then
+    /// no longer in flight.
     Forge {
         /// The fetch's id.
         message: u64,
-        /// Each record, and its epoch.
+        /// The records, each with its epoch.
         records: Vec<(Value, u64)>,
     },
-    /// What the nodes have written down of their steps since this was last asked: the answer is a list of [`Event`]s.
+    /// Returns the list of [`Event`]s that the nodes have recorded since the last `events` request.
     Events,
-    /// The last: the adapter answers, and ends.
+    /// The last request. The adapter responds and exits.
     Bye,
-    /// What befalls machines and the network between them.
+    /// An act on machines or the network between them.
     #[serde(untagged)]
     Ground(GroundAct),
-    /// Of a cluster of brokers.
+    /// An act on a cluster of brokers.
     #[serde(untagged)]
     Cluster(ClusterAct),
-    /// Of a coordination service.
+    /// An act on a coordination service.
     #[serde(untagged)]
     Ensemble(EnsembleAct),
 }
 
 impl Act {
-    /// The act's word in `do`, and the capabilities each of which promises it; `hello`, `build` and `bye` are everyone's.
+    /// The act's name in `do`, and the capabilities that each imply support for it. Every adapter supports
+    /// `hello`, `build` and `bye`.
     pub fn promise(&self) -> (&'static str, &'static [Capability]) {
         use Capability as C;
         match self {
@@ -171,7 +174,7 @@ impl Act {
         }
     }
 
-    /// How long it takes by what it says: an answer may come so much later.
+    /// How long the act takes, according to its arguments. The response timeout is extended by this much.
     pub(super) fn takes(&self) -> Duration {
         match self {
             Self::Ground(act) => act.takes(),
@@ -181,7 +184,7 @@ impl Act {
         }
     }
 
-    /// Whether processes begin or end by it, which takes some systems seconds.
+    /// Whether the act starts or stops processes, which takes seconds on some systems.
     pub(super) fn is_slow(&self) -> bool {
         matches!(
             self,
@@ -196,12 +199,12 @@ impl Act {
     }
 }
 
-/// A result, for the line that goes out.
+/// Serializes a result for the response line.
 pub(super) fn told(result: Result<impl Serialize, Fault>) -> Result<Json, Fault> {
     serde_json::to_value(result?).map_err(|error| Fault::Broken(error.to_string()))
 }
 
-/// That a target has no such act.
+/// The fault for an act that a target does not support.
 pub(super) fn missing(word: &str) -> Fault {
     Fault::Unsupported(format!("no {word}"))
 }
@@ -210,115 +213,115 @@ pub(super) fn missing(word: &str) -> Fault {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(untagged)]
 pub enum Answer {
-    /// It is done.
+    /// Success.
     Done(Done),
-    /// It is not.
+    /// Failure.
     Failed(Failed),
 }
 
-/// It is done.
+/// The response to an act that succeeded.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Done {
     /// The request's id.
     pub id: u64,
-    /// What came of it.
+    /// The result.
     #[schemars(with = "AnyOutcome")]
     pub ok: Json,
 }
 
-/// It is not done, or nobody knows.
+/// The response to an act that failed, or whose outcome is unknown.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Failed {
     /// The request's id.
     pub id: u64,
-    /// Why.
+    /// The error.
     pub error: Error,
 }
 
-/// What comes of an act.
+/// The result of an act.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(untagged)]
 pub enum Outcome {
-    /// Of `hello`.
+    /// For `hello`.
     Hello(Hello),
-    /// Of `pending`.
+    /// For `pending`.
     Pending(Vec<Envelope>),
-    /// Of `view`, of a node that is up.
+    /// For `view` on a running node.
     View(NodeView),
-    /// Of `events`.
+    /// For `events`.
     Events(Vec<Event>),
-    /// Of `partition`.
+    /// For `partition`.
     Partition(PartitionView),
-    /// Of `server`.
+    /// For `server`.
     Server(ServerView),
-    /// Of `epochs`.
+    /// For `epochs`.
     Epochs(ZabView),
-    /// Of `znode`.
+    /// For `znode`.
     Znode(Znode),
-    /// Of `standing`.
+    /// For `standing`.
     Standing(Standing),
-    /// Of `beliefs`.
+    /// For `beliefs`.
     Beliefs(Vec<Reign>),
-    /// Of `ask`.
+    /// For `ask`.
     Asked(probe::Answer),
-    /// Of `replica`.
+    /// For `replica`.
     Replica(ReplicaView),
-    /// Of `consume`.
+    /// For `consume`.
     Consumed(Vec<(u64, Value)>),
-    /// Of `produce`.
+    /// For `produce`.
     Produced(Vec<u64>),
-    /// Of `controller`.
+    /// For `controller`.
     Controller(Member),
-    /// Of `lost-by-right`.
+    /// For `lost-by-right`.
     Why(String),
-    /// Of `elapsed`, `held`, `landmark` and `change`.
+    /// For `elapsed`, `held`, `landmark` and `change`.
     Number(i64),
-    /// Of `letter-held`.
+    /// For `letter-held`.
     Whether(bool),
-    /// `null`: where there is nothing of what was asked for, and of every other act.
+    /// `null`, if the requested item does not exist, and for every other act.
     Nothing(()),
 }
 
-/// Who an adapter is.
+/// An adapter's description of itself.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Hello {
-    /// The version of the protocol that it will speak: one of those it was offered.
+    /// The protocol version it will speak, chosen from those offered.
     pub version: u32,
-    /// What the system is called in reports.
+    /// The system's name in reports.
     pub name: String,
-    /// What it can do, and how it goes about it.
+    /// Its features and design choices.
     #[schemars(with = "BTreeSet<Declared>")]
     pub capabilities: BTreeSet<Capability>,
 }
 
-/// Why an act was not done.
+/// Why an act failed.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "kebab-case", deny_unknown_fields)]
 pub struct Error {
-    /// What is known of it.
+    /// The kind of failure.
     pub kind: ErrorKind,
-    /// Why, for people.
+    /// A human-readable reason.
     pub message: String,
 }
 
-/// What is known of an act that was not done.
+/// The kind of an act's failure.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "kebab-case")]
 pub enum ErrorKind {
-    /// The system has no such thing.
+    /// The system does not support the act.
     Unsupported,
     /// The system refused, and nothing happened.
     Refused,
-    /// It may have been done, or may be done still.
+    /// The act may have taken effect, or may still do so.
     InDoubt,
     /// The system failed.
     Broken,
 }
 
-/// Reads a line as the answer to request `id`.
+/// Parses a line as the response to request `id`.
 ///
 /// # Errors
 /// What was expected instead.

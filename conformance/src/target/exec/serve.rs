@@ -1,7 +1,8 @@
-//! The other side: a target of the suite, offered to others by the protocol.
+//! The other side of the protocol: serves one of the suite's targets as an adapter.
 //!
-//! It shows an author what a sound adapter says, and holds the protocol to the targets at hand: what is played through it ends as it does without.
-//! Acts on what is not there (an unknown message, a node that is down) are refused here, since the suite never asks such things of a target itself.
+//! It shows authors how a correct adapter responds. It also tests the protocol, since a scenario must end the
+//! same way with and without it. Invalid acts (on an unknown message or a down node) are refused here,
+//! because the suite never sends them to a target directly.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::{self, BufRead, Write};
@@ -14,10 +15,10 @@ use crate::admission::{Cause, Recorder};
 use crate::scenario::Member;
 use crate::target::{Builder, Capability, Fault, Setup, System};
 
-/// Answers requests until `bye`, or until there are no more.
+/// Answers requests until `bye` or the end of input.
 ///
 /// # Errors
-/// If a line cannot be read or written, or is no request.
+/// If a line cannot be read or written, or is not a valid request.
 pub fn serve(builder: &mut dyn Builder, input: impl BufRead, mut output: impl Write) -> io::Result<()> {
     let mut server = Server {
         builder,
@@ -64,7 +65,7 @@ struct Server<'a> {
     system: Option<Box<dyn System>>,
     members: Vec<Member>,
     down: BTreeSet<Member>,
-    /// Writes down the steps of a quorum's nodes in their place.
+    /// Records events on behalf of a quorum's nodes.
     recorder: Recorder,
 }
 
@@ -128,7 +129,8 @@ impl Server<'_> {
         }
     }
 
-    /// What a quorum's nodes do upon an act comes of this; nothing if they do nothing upon it.
+    /// The cause to record for what a quorum's nodes do on an act, or `None` if the act makes them do
+    /// nothing.
     fn cause(&mut self, act: &Act) -> Result<Option<Cause>, Fault> {
         let system = self.system.as_mut();
         let Some(system) = system.filter(|_| !matches!(act, Act::View { .. } | Act::Pending)) else {
@@ -148,7 +150,7 @@ impl Server<'_> {
         }))
     }
 
-    /// Writes down what is new of the nodes.
+    /// Records the changes in the nodes' state.
     fn write_down(&mut self, cause: &Cause, wiped: Option<Member>) -> Result<(), Fault> {
         let Some(quorum) = self.system.as_mut().and_then(|system| system.quorum()) else { return Ok(()) };
         let mut views = BTreeMap::new();

@@ -1,4 +1,4 @@
-//! Adapters that break the protocol, each in a way of its own: a shell script that begins well.
+//! Tests with shell-script adapters that start correctly and then each break the protocol in a different way.
 
 use std::time::{Duration, Instant};
 
@@ -9,11 +9,11 @@ use crate::play::{Failure, Played, Verdict, play};
 use crate::scenario::parse;
 
 const CAPABILITIES: &str = r#""timers","messages","quorum","no-pre-vote","push""#;
-/// What looks at a node and at the network, answered: for `case`.
+/// The arms of a shell `case` that answer `view` and `pending`.
 const LOOKED: &str = r#"*view*) say '"ok":{"role":"unattached","epoch":0,"log":[],"committed":0}';; *pending*) say '"ok":[]';; *) say '"ok":null';;"#;
 const BLANK: &str = r#""ok":{"role":"unattached","epoch":0,"log":[],"committed":0}"#;
 
-/// Time limits for tests: what hangs, hangs for a second.
+/// Short limits for tests: a hang times out after a second.
 fn limits() -> Limits {
     let second = Duration::from_secs(1);
     Limits {
@@ -24,7 +24,7 @@ fn limits() -> Limits {
     }
 }
 
-/// A script that answers `hello` and `build`, and goes on with `rest`. `ask` reads a request, `say` answers it.
+/// A script that answers `hello` and `build`, then runs `rest`. `ask` reads a request and `say` answers it.
 fn script(rest: &str) -> String {
     format!(
         r#"n=0
@@ -36,12 +36,12 @@ ask; say '"ok":null'
     )
 }
 
-/// Answers the look at one node before the first step, and goes on with `rest`.
+/// Answers the inspection of one node before the first step, then runs `rest`.
 fn looked_at(rest: &str) -> String {
     format!("ask; say '{BLANK}'; ask; say '\"ok\":[]'\n{rest}")
 }
 
-/// Plays a first step, which the rest of the script answers, and looks that no process is left.
+/// Plays a first step, which `rest` answers, and checks that no process is left.
 fn played(rest: &str) -> Played {
     played_as("quorum: n1\nexpire n1\nexpect n1 not leader", &looked_at(rest))
 }
@@ -56,7 +56,8 @@ fn played_as(steps: &str, rest: &str) -> Played {
     played
 }
 
-/// Killed processes go soon: it is for the kernel, and for whoever inherits them, to say when.
+/// Waits for killed processes to disappear. The timing is up to the kernel and whichever process inherits
+/// them.
 fn assert_gone(group: i32) {
     let pid = Pid::from_raw(group).expect("a process");
     let deadline = Instant::now() + Duration::from_secs(20);
@@ -73,7 +74,7 @@ fn failure(rest: &str) -> Failure {
     }
 }
 
-/// That a case fails at its first step, and says what was sent, what came, and what was expected.
+/// Asserts that a case fails at its first step, and reports what was sent, received and expected.
 #[track_caller]
 fn fails(rest: &str, came: &str, expected: &str) {
     let failure = failure(rest);
@@ -92,7 +93,7 @@ fn adapter_that_keeps_to_the_protocol_passes() {
     assert_eq!(played(&rest).verdict, Verdict::Pass);
 }
 
-/// It answers everything, and always has one more message.
+/// The adapter answers everything, but always has one more message in flight.
 #[test]
 fn adapter_whose_election_never_ends_fails() {
     let rest = format!(
@@ -260,7 +261,8 @@ fn adapter_that_does_not_say_hello_is_not_started() {
     assert_eq!(refusal.expected, "version 1 to be spoken (only 9)");
 }
 
-/// A script that has the capabilities `events` and `quorum`, whose node does something at each act, and tells it as `events` says.
+/// Plays against a script with the capabilities `events` and `quorum`, whose node changes state at each act
+/// and reports `events`.
 fn told_by(events: &str) -> Verdict {
     let scenario = parse("title: t\nquorum: n1\nexpire n1\n").expect("a scenario");
     let script = script(&format!(

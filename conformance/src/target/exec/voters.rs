@@ -11,38 +11,38 @@ use crate::scenario::Member;
 use crate::target::voters::{VoterView, Voters};
 use crate::target::{Extension, Fault, System};
 
-/// What is asked about voters and snapshots.
+/// A request about voters or snapshots.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(tag = "do", rename_all = "kebab-case")]
 pub(super) enum VoterAct {
     /// The leader appends a voter set with one more voter.
     AddVoter {
-        /// The node that is asked.
+        /// The node that receives the request.
         node: Member,
         /// The new voter.
         voter: Member,
     },
     /// The leader appends a voter set without this voter.
     RemoveVoter {
-        /// The node that is asked.
+        /// The node that receives the request.
         node: Member,
         /// The voter.
         voter: Member,
     },
-    /// The answer is the node's voters and the voter sets in its log, or `null` if it is down.
+    /// Returns the node's voters and the voter sets in its log, or `null` if it is down.
     Voters {
-        /// Which node.
+        /// The node.
         node: Member,
     },
     /// The node takes a snapshot of what it has applied, and discards its log before that.
     Snapshot {
-        /// Which node.
+        /// The node.
         node: Member,
     },
 }
 
 impl VoterAct {
-    /// The act's word in `do`, and the capability that promises it.
+    /// The act's name in `do`, and the capability that implies support for it.
     pub(super) fn promise(&self) -> (&'static str, Extension) {
         match self {
             Self::AddVoter { .. } => ("add-voter", Extension::VoterChanges),
@@ -52,7 +52,7 @@ impl VoterAct {
         }
     }
 
-    /// Does it with a target of the suite.
+    /// Performs the act on one of the suite's targets.
     pub(super) fn answer(&self, system: &mut dyn System) -> Result<Json, Fault> {
         let missing = || missing(self.promise().0);
         match *self {

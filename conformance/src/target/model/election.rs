@@ -1,11 +1,14 @@
-//! The model `zk-election`: candidates on a coordination service that is one atomic state machine.
+//! The model `zk-election` as a target: candidates on a coordination service that is one atomic state
+//! machine.
 //!
-//! Nobody chooses its actions one by one: while time passes, candidates do what is theirs to do and the service ends the sessions of who has ended, until there
-//! is nothing left to do. What befalls candidates is what the scenario says. After each action the model's own claims are asked.
+//! Its actions are not chosen one by one. While time passes, candidates run their recipe and the service
+//! expires the sessions of dead clients, until nothing is left to do. The scenario decides what happens to
+//! the candidates. The model's own properties are checked after each action.
 //!
-//! # What it has no room for
-//! Four candidates and eight offers in a scenario. There are no servers and no other nodes. Who withdraws an offer without leading ends, and comes back with a new
-//! session if it offers again: the model has no other word for it.
+//! # Limits
+//! A scenario may have four candidates and eight offers. There are no servers and no other znodes. A
+//! candidate that withdraws its offer without leading dies, and gets a new session if it offers again,
+//! because the model has no other action for this.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -23,22 +26,22 @@ use crate::target::cluster::Clock;
 use crate::target::ensemble::{Belief, Candidates, Sessions, Standing};
 use crate::target::{Builder, Capability, Fault, Setup, System};
 
-/// So many actions are done at most until nothing is left to do.
+/// The maximum number of actions before the model must settle.
 const SETTLING_MAX: usize = 1_000;
-/// So long does an action take, that what comes later is later.
+/// The duration of an action, so that later actions get later times.
 const ACTION: Duration = Duration::from_micros(1);
 
-/// Builds candidates of the model.
+/// Builds systems of candidates on the model.
 #[derive(Debug, Clone, Copy, Default)]
 pub struct ElectionModel {
     rules: Rules,
 }
 
 impl ElectionModel {
-    /// The model with a flaw of its catalogue.
+    /// The model with a flaw from its catalogue.
     ///
     /// # Errors
-    /// If it has no flaw of this id.
+    /// If it has no flaw with this id.
     pub fn with_flaw(id: &str) -> Result<Self, String> {
         let found = ZkElection::flaws().iter().find(|flaw| flaw.id.eq_ignore_ascii_case(id));
         let none = || format!("the model zk-election has no flaw {id}; `highwater flaws` lists them");
@@ -74,13 +77,13 @@ impl Builder for ElectionModel {
     }
 }
 
-/// The model in one of its states.
+/// The model and its current state.
 struct Driven {
     model: ZkElection,
     state: State,
-    /// Who is which candidate of the model.
+    /// The client for each of the model's candidates.
     names: Vec<Client>,
-    /// Who is to have an offer.
+    /// The candidates that should have an offer.
     wants: BTreeSet<u8>,
     events: BTreeMap<u8, u64>,
     beliefs: Vec<Belief>,
@@ -101,7 +104,7 @@ impl Driven {
         Ok(self.names.len() as u8 - 1)
     }
 
-    /// Takes an action, if it changes anything, and asks what must hold.
+    /// Takes an action if it changes anything, and checks the invariants.
     fn take(&mut self, action: Action) -> Result<(), Fault> {
         let Some(state) = self.model.next_state(&self.state, action) else { return Ok(()) };
         self.state = state;
@@ -123,7 +126,7 @@ impl Driven {
         }
     }
 
-    /// Notes down who leads by now, and who no longer.
+    /// Records which candidates have started or stopped leading.
     fn believe(&mut self) {
         for (index, name) in self.names.iter().enumerate() {
             let client = self.state.clients[index];
@@ -140,7 +143,7 @@ impl Driven {
         }
     }
 
-    /// Whether it is done without being told.
+    /// Whether the action happens by itself, without a scenario step.
     fn is_natural(&self, action: &Action) -> bool {
         let wants = |client: &u8| self.wants.contains(client);
         match action {
@@ -155,7 +158,7 @@ impl Driven {
         }
     }
 
-    /// Everybody does what is theirs to do, until nothing is left.
+    /// Takes spontaneous actions until none are left.
     fn settle(&mut self) -> Result<(), Fault> {
         let mut actions = Vec::new();
         for _ in 0..SETTLING_MAX {
@@ -169,7 +172,7 @@ impl Driven {
         Err(Fault::Broken("the model does not come to rest".to_owned()))
     }
 
-    /// A candidate ends; the service hears of it, or not yet.
+    /// Stops a candidate. If `is_told`, the service finds out at once.
     fn end(&mut self, client: Client, is_told: bool) -> Result<(), Fault> {
         let client = self.index(client)?;
         self.wants.remove(&client);
@@ -240,7 +243,7 @@ impl Candidates for Driven {
             return self.end(client, true);
         }
         self.take(Action::Resign { client: index })?;
-        // Whatever others can do between the two steps of it, they do.
+        // Let the others do all they can between the two steps of resigning.
         self.settle()?;
         self.take(Action::Leave { client: index })
     }

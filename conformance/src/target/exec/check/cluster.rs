@@ -1,4 +1,4 @@
-//! What is tried of a cluster of brokers, in order.
+//! The adapter checks for a cluster of brokers, in order.
 
 use std::collections::BTreeSet;
 
@@ -26,7 +26,7 @@ fn consume(node: Option<Member>) -> Act {
 }
 
 impl Inspector {
-    /// Of an adapter whose brokers the suite reaches itself.
+    /// Checks an adapter whose brokers the suite connects to directly.
     fn try_faults_alone(&mut self, promised: &BTreeSet<Capability>) -> Tried<()> {
         self.part = "kafka-protocol: addresses and faults";
         if let Some(listed) = self.get::<Vec<String>>(Call::Brokers)?
@@ -152,7 +152,8 @@ impl Inspector {
         Ok(())
     }
 
-    /// What a node says of the topic once somebody leads and all are in sync, but for one that is down.
+    /// Waits for a leader and for all replicas except `down` to be in sync, and returns the node's view of
+    /// the topic.
     fn led(&mut self, node: Member, down: Option<Member>) -> Tried<Option<PartitionView>> {
         let in_sync: Vec<Member> = ALL.into_iter().filter(|member| Some(*member) != down).collect();
         let expected = format!(

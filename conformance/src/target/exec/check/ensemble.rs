@@ -1,4 +1,4 @@
-//! What is tried of a coordination service and of its clients, in order.
+//! The adapter checks for a coordination service and its clients, in order.
 
 use std::collections::BTreeSet;
 
@@ -72,7 +72,7 @@ impl Inspector {
         Ok(())
     }
 
-    /// The leader ends, and another leads a later epoch.
+    /// Kills the leader and checks that another server leads a later epoch.
     fn servers(&mut self, promised: &BTreeSet<Capability>) -> Tried<()> {
         let Some((leader, epoch)) = self.leader(&ALL)? else { return Ok(()) };
         if promised.contains(&Capability::Epochs) {
@@ -95,7 +95,7 @@ impl Inspector {
         Ok(())
     }
 
-    /// Who of these leads, and the epoch of its last transaction.
+    /// Returns the leader among `nodes`, and the epoch of its last transaction.
     fn leader(&mut self, nodes: &[Member]) -> Tried<Option<(Member, u64)>> {
         let so_far = self.findings.len();
         for _ in 0..LOOKS_MAX {

@@ -1,4 +1,4 @@
-//! What is tried of a library that runs its own timers.
+//! The adapter checks for a library that runs its own timers.
 
 use std::collections::BTreeSet;
 
@@ -10,7 +10,7 @@ use crate::scenario::{Member, Value};
 use crate::target::live::{Status, Timing};
 use crate::target::{Capability, Extension, Setup};
 
-/// How often a leader is looked for, a tenth of a second apart.
+/// How many times to poll for a leader, 100 ms apart.
 const ROUNDS: usize = 300;
 
 fn propose(node: Member, value: &str, within_ms: u64) -> Call {
@@ -80,7 +80,7 @@ impl Inspector {
         Ok(())
     }
 
-    /// Asks the leader for these voters until all nodes have them. Only the last round is noted.
+    /// Asks the leader for these voters until all nodes have them. Only the last round is recorded.
     fn try_reconfigure(&mut self, voters: &[Member]) -> Tried<()> {
         let so_far = self.findings.len();
         for round in 0..ROUNDS {
@@ -90,7 +90,7 @@ impl Inspector {
             let Some((node, _)) = self.commit(&ALL, &format!("v{}-{round}-", voters.len()))? else {
                 return Ok(());
             };
-            // A leader may refuse while the last change is under way.
+            // A leader may refuse while the previous change is in progress.
             self.call(LiveAct::Reconfigure { node, voters: voters.to_vec() }.into())?;
             let mut is_done = true;
             for node in ALL {
@@ -140,7 +140,8 @@ impl Inspector {
         }))
     }
 
-    /// Proposes to whichever of `nodes` leads until a record is acknowledged. Only the last round is noted.
+    /// Proposes to whichever of `nodes` leads until a record is acknowledged. Only the last round is
+    /// recorded.
     fn commit(&mut self, nodes: &[Member], name: &str) -> Tried<Option<(Member, Value)>> {
         let so_far = self.findings.len();
         for round in 0..ROUNDS {
@@ -184,7 +185,8 @@ impl Inspector {
         Ok(true)
     }
 
-    /// The others commit a record during a fault of `node`, which applies it only after the repair.
+    /// Checks that the others commit a record during a fault of `node`, and that `node` applies it only after
+    /// the repair.
     fn misses(&mut self, node: Member, fault: Vec<Act>, repair: Vec<Act>, name: &str) -> Tried<()> {
         let can_ask = !matches!(fault[..], [Act::Ground(GroundAct::Pause { .. })]);
         for act in fault {
@@ -206,7 +208,7 @@ impl Inspector {
             self.done(act)?;
         }
         if let Some((_, value)) = committed {
-            // Some libraries bring a node up to date only with a later record.
+            // Some libraries catch a node up only when there is a later record.
             self.commit(&ALL, &format!("after-{name}"))?;
             self.applies(node, &value)?;
         }

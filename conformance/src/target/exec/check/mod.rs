@@ -1,13 +1,16 @@
-//! Helps an adapter's author: tries what the adapter promises, act by act, and says of each answer whether it makes sense.
+//! Helps an adapter's author by trying each declared capability, act by act, and checking each response.
 //!
-//! It is no conformance test: whether elections are safe is what the cases find. It asks whether the adapter itself can be believed: roles are what
-//! was done, epochs grow, a message that was delivered is gone, an id names one message for ever, what is not there is refused, a node that is down shows nothing,
-//! the same seed does the same, and `build` leaves nothing of the system before.
+//! This is not a conformance test: the cases decide whether elections are safe. It checks that the adapter
+//! itself can be trusted: roles match the acts performed, epochs increase, a delivered message is gone,
+//! message ids are never reused, acts on things that do not exist are refused, a down node has no view, the
+//! same seed gives the same run, and `build` leaves nothing of the previous system.
 //!
-//! Every answer is judged against all that is known by then ([`Inspector`]); what is tried of each kind of system is in a file of its own. The first breach of the protocol's form ends it, since no answer after it can be
-//! related to its request.
+//! [`Inspector`] checks every response against everything known so far. Each kind of system has its own file
+//! of checks. The first malformed response ends the check, since later responses cannot be matched to their
+//! requests.
 //!
-//! **Not here**: whether what is written is on a disk. A crash that loses nothing looks like one that had nothing to lose.
+//! **Not here**: whether writes reach the disk. A crash that loses nothing looks like one that had nothing to
+//! lose.
 
 mod cluster;
 mod ensemble;
@@ -33,65 +36,66 @@ const TWO: Member = Member(2);
 const THREE: Member = Member(3);
 const ALL: [Member; 3] = [ONE, TWO, THREE];
 
-/// Whatever takes time is asked for so often at most, a tenth of a second apart.
+/// The maximum number of polls, 100 ms apart.
 const LOOKS_MAX: usize = 600;
 
-/// For how long clients wait at most.
+/// The client timeout.
 const WITHIN_MS: u64 = 20_000;
-/// So many flushes follow one upon another at most.
+/// The maximum number of consecutive flushes.
 const FLUSHES_MAX: usize = 20;
 
-/// What was found out about an adapter.
+/// The result of checking an adapter.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "kebab-case")]
 pub struct Report {
-    /// What the adapter calls its system; nothing if it did not get to say so.
+    /// The system's name, if the adapter got as far as reporting it.
     pub name: Option<String>,
-    /// What it promises.
+    /// The capabilities it declares.
     pub capabilities: BTreeSet<Capability>,
-    /// Each act.
+    /// One finding per act.
     pub findings: Vec<Finding>,
-    /// What ended the check early.
+    /// The error that ended the check early.
     pub broke: Option<String>,
 }
 
-/// An act, its answer, and what is to be said of it.
+/// An act, its response, and the judgement on it.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "kebab-case")]
 pub struct Finding {
-    /// What was being tried.
+    /// The part of the check that was running.
     pub part: &'static str,
     /// The line sent.
     pub sent: String,
-    /// The line that came.
+    /// The line received.
     pub came: String,
-    /// Whether it makes sense.
+    /// Whether the response is valid.
     pub judgement: Judgement,
 }
 
-/// Whether an answer makes sense.
+/// Whether a response is valid.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Judgement {
-    /// It does.
+    /// Valid.
     Sense,
-    /// It does not: what was expected.
+    /// Invalid. Holds what was expected.
     Nonsense(String),
 }
 
 impl Report {
-    /// Whether all that was promised made sense.
+    /// Whether everything that the adapter declares passed the check.
     pub fn is_fine(&self) -> bool {
         self.broke.is_none() && self.wrong().count() == 0
     }
 
-    /// What it promises beyond [`capabilities`](Self::capabilities), read from its first answer.
+    /// The extensions it declares in addition to [`capabilities`](Self::capabilities), read from its first
+    /// response.
     pub fn extensions(&self) -> BTreeSet<Extension> {
         let hello = self.findings.first().and_then(|first| first.came.parse::<serde_json::Value>().ok());
         hello.and_then(|mut answer| answer.get_mut("ok").map(take_extensions)).unwrap_or_default()
     }
 
-    /// What did not make sense.
+    /// The findings with an invalid response.
     pub fn wrong(&self) -> impl Iterator<Item = &Finding> {
         self.findings.iter().filter(|finding| finding.judgement != Judgement::Sense)
     }
@@ -146,7 +150,7 @@ impl fmt::Display for Finding {
     }
 }
 
-/// Starts an adapter, tries everything that it promises, and ends it.
+/// Starts an adapter, checks everything it declares, and stops it.
 pub fn check(command: &str, limits: Limits) -> Report {
     let mut report = Report { name: None, capabilities: BTreeSet::new(), findings: Vec::new(), broke: None };
     let process = match Process::start(command, limits) {
@@ -166,18 +170,18 @@ pub fn check(command: &str, limits: Limits) -> Report {
     Report { broke: broke.map(|misbehaviour| misbehaviour.to_string()), ..report }
 }
 
-/// What is known of the system that was built last.
+/// What is known about the most recently built system.
 #[derive(Default)]
 struct Known {
-    /// What each node was like when last seen.
+    /// The last view of each node.
     views: BTreeMap<Member, NodeView>,
-    /// All messages ever under way.
+    /// Every message that has ever been in flight.
     messages: BTreeMap<u64, Envelope>,
-    /// Those that were, and are no more.
+    /// The ids of those that are no longer in flight.
     gone: BTreeSet<u64>,
 }
 
-/// Asks, and judges.
+/// Sends requests and checks the responses.
 struct Inspector {
     process: Process,
     part: &'static str,
@@ -188,7 +192,7 @@ struct Inspector {
     sleeps: bool,
 }
 
-/// The first breach of the protocol's form ends the check.
+/// The first malformed response ends the check.
 type Tried<T> = Result<T, Misbehaviour>;
 
 impl Inspector {
@@ -226,7 +230,7 @@ impl Inspector {
         self.leave()
     }
 
-    /// Capabilities that say how a system goes about it come in sets.
+    /// Checks that capabilities that belong together are declared together.
     fn consistency(&mut self, promised: &BTreeSet<Capability>) {
         use Capability as C;
         let has = |one: C| promised.contains(&one);
@@ -264,7 +268,7 @@ impl Inspector {
         Ok(exchange)
     }
 
-    /// Notes on the last answer what was expected instead, unless it is as it should be.
+    /// Unless `is_so`, marks the last response as wrong and records what was expected.
     fn judge(&mut self, is_so: bool, expected: impl Into<String>) {
         if let Some(last) = self.findings.last_mut().filter(|_| !is_so) {
             last.judgement = match std::mem::replace(&mut last.judgement, Judgement::Sense) {
@@ -276,7 +280,7 @@ impl Inspector {
         }
     }
 
-    /// An act that has to be done, and what came of it.
+    /// Performs an act that must succeed, and returns its result.
     fn get<T: DeserializeOwned>(&mut self, call: impl Into<Call>) -> Tried<Option<T>> {
         let exchange = self.call(call.into())?;
         match exchange.answer {
@@ -294,12 +298,12 @@ impl Inspector {
         }
     }
 
-    /// An act that has to be done.
+    /// Performs an act that must succeed.
     fn done(&mut self, act: Act) -> Tried<bool> {
         self.get::<()>(act).map(|done| done.is_some())
     }
 
-    /// An act that makes no sense here.
+    /// Performs an act that must be refused.
     fn refused(&mut self, act: Act, why: &str) -> Tried<()> {
         let exchange = self.ask(act)?;
         let is_refused = exchange.answer.is_err_and(|error| error.kind == ErrorKind::Refused);
@@ -307,12 +311,12 @@ impl Inspector {
         Ok(())
     }
 
-    /// Another quorum.
+    /// Builds a new quorum.
     fn build(&mut self, quorum: &[Member], pre_vote: bool) -> Tried<bool> {
         self.build_of(&Setup { quorum: quorum.to_vec(), pre_vote, seed: 1, ..Setup::default() })
     }
 
-    /// Another system.
+    /// Builds a new system.
     fn build_of(&mut self, setup: &Setup) -> Tried<bool> {
         self.known = Known::default();
         let is_built = self.done(Act::Build(setup.clone()))?;
@@ -320,7 +324,7 @@ impl Inspector {
         Ok(is_built)
     }
 
-    /// Lets a tenth of a second pass before another look, and forgets this one: what was found out since `so_far`.
+    /// Lets 100 ms pass before the next poll, and discards the findings since `so_far`.
     fn passes(&mut self, so_far: usize) -> Tried<bool> {
         self.findings.truncate(so_far);
         let pass = GroundAct::Pass { ms: 100 }.into();
@@ -338,7 +342,7 @@ impl Inspector {
         Ok(passes)
     }
 
-    /// Asks again and again until the answer is as expected, and time passes meanwhile. Of all looks only the last is noted.
+    /// Polls, letting time pass, until the response is as expected. Only the last poll is recorded.
     fn wait<T: DeserializeOwned>(
         &mut self,
         call: impl Into<Call>,
@@ -361,7 +365,7 @@ impl Inspector {
         Ok(None)
     }
 
-    /// What is under way, judged, once all nodes have flushed what they want flushed.
+    /// Delivers all pending flushes, then checks and returns the messages in flight.
     fn pending(&mut self) -> Tried<Vec<Envelope>> {
         let mut pending = self.under_way()?;
         for _ in 0..FLUSHES_MAX {
@@ -397,13 +401,13 @@ impl Inspector {
                 format!("message {id} to go to another node than its sender, or to be a flush"),
             );
         }
-        // What goes without having been delivered or lost went down with a node.
+        // A message that vanished without being delivered or lost went down with a node.
         let all: Vec<u64> = self.known.messages.keys().copied().collect();
         self.known.gone.extend(all.into_iter().filter(|id| !ids.contains(id)));
         Ok(pending)
     }
 
-    /// A message arrives, and is gone.
+    /// Delivers a message and records it as gone.
     fn deliver(&mut self, envelope: &Envelope) -> Tried<bool> {
         let done = self.done(Act::Deliver { message: envelope.id })?;
         if done {
@@ -412,7 +416,7 @@ impl Inspector {
         Ok(done)
     }
 
-    /// A node that is up, judged.
+    /// Checks and returns the view of a running node.
     fn up(&mut self, node: Member) -> Tried<Option<NodeView>> {
         let Some(view) = self.get::<Option<NodeView>>(Act::View { node })? else { return Ok(None) };
         self.judge(view.is_some(), format!("a view of {node}, which is up"));
@@ -444,7 +448,7 @@ impl Inspector {
         Ok(Some(view))
     }
 
-    /// A node that is down.
+    /// Checks that a node is down.
     fn down(&mut self, node: Member) -> Tried<()> {
         if let Some(view) = self.get::<Option<NodeView>>(Act::View { node })? {
             self.judge(view.is_none(), format!("null, since {node} is down"));
@@ -452,7 +456,7 @@ impl Inspector {
         Ok(())
     }
 
-    /// The last part: it says goodbye, and ends.
+    /// The last check: the adapter answers `bye` and exits.
     fn leave(&mut self) -> Tried<()> {
         self.part = "bye";
         let (exchange, status) = self.process.bye()?;

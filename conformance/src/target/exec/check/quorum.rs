@@ -1,4 +1,4 @@
-//! What is tried of a quorum, in order.
+//! The adapter checks for a quorum, in order.
 
 use std::collections::BTreeSet;
 
@@ -9,11 +9,11 @@ use crate::admission::{Event, Recorder};
 use crate::scenario::{Kind, Member, Role};
 use crate::target::{Capability, Envelope, Extension, NodeView};
 
-/// How often a node campaigns at most until it leads.
+/// The maximum number of campaigns before a node must lead.
 const ROUNDS: usize = 4;
-/// So many messages or beats an exchange of two nodes takes at most.
+/// The maximum number of messages or beats in an exchange between two nodes.
 const EXCHANGE_MAX: usize = 60;
-/// Nobody has named a message so.
+/// An id that no message has.
 const NOBODYS: u64 = 9_007_199_254_740_991;
 
 impl Inspector {
@@ -61,7 +61,7 @@ impl Inspector {
         Ok(())
     }
 
-    /// All that the nodes have written down since the system was built.
+    /// Checks all events that the nodes have recorded since the system was built.
     fn events(&mut self) -> Tried<()> {
         self.part = "events: the nodes' recorded events";
         let mut views = std::collections::BTreeMap::new();
@@ -79,7 +79,7 @@ impl Inspector {
         Ok(())
     }
 
-    /// A system that has just been built.
+    /// Checks a newly built system.
     fn blank(&mut self) -> Tried<()> {
         for node in ALL {
             let Some(view) = self.up(node)? else { continue };
@@ -88,7 +88,8 @@ impl Inspector {
         Ok(())
     }
 
-    /// A timer runs out, and what is said in the election is delivered, until the node leads; one that leads already goes on.
+    /// Fires the node's timer and delivers the election messages until it leads. Does nothing if it already
+    /// leads.
     fn campaign(&mut self, node: Member) -> Tried<Option<NodeView>> {
         let view = self.up(node)?;
         if view.as_ref().is_none_or(|view| view.role == Role::Leader) {
@@ -121,7 +122,7 @@ impl Inspector {
         self.part = "timers: an election timer runs out";
         let before = self.up(ONE)?;
         if before.as_ref().is_some_and(|view| view.role == Role::Leader) {
-            // The bootstrap has made it the leader.
+            // It became the leader during bootstrap.
             return Ok(());
         }
         self.done(Act::Expire { node: ONE })?;
@@ -178,7 +179,7 @@ impl Inspector {
         Ok(())
     }
 
-    /// Where only n1 was bootstrapped, n2 does not campaign until n1 has sent it the configuration.
+    /// If only n1 was bootstrapped, n2 does not campaign until n1 has sent it the configuration.
     fn enrol(&mut self) -> Tried<()> {
         let (Some(one), Some(two)) = (self.up(ONE)?, self.up(TWO)?) else { return Ok(()) };
         let is_seed =
@@ -195,7 +196,7 @@ impl Inspector {
         Ok(())
     }
 
-    /// A message is lost, another is duplicated, and one is not there.
+    /// Checks losing a message, duplicating one, and acting on an unknown one.
     fn letters(&mut self) -> Tried<()> {
         self.part = "messages: lost, duplicated, unknown";
         let unknown = "no message has this id";
@@ -229,7 +230,7 @@ impl Inspector {
         Ok(())
     }
 
-    /// Records are brought from one to another until it holds one, and the first knows it.
+    /// Replicates until the follower has `value` and the leader knows it.
     fn replicate(&mut self, leader: Member, follower: Member, value: &str) -> Tried<()> {
         for _ in 0..EXCHANGE_MAX {
             let (Some(from), Some(at)) = (self.up(leader)?, self.up(follower)?) else { return Ok(()) };
@@ -267,7 +268,7 @@ impl Inspector {
         if promised.contains(&Capability::EagerAppends) {
             self.done(append("x"))?;
         } else {
-            // What opens the epoch has to be committed first: it is refused until it is.
+            // Appends are refused until the epoch's opening record is committed.
             for _ in 0..EXCHANGE_MAX {
                 let answer = self.ask(append("x"))?.answer;
                 let is_refused = answer.as_ref().is_err_and(|error| error.kind == ErrorKind::Refused);
@@ -305,7 +306,7 @@ impl Inspector {
         Ok(())
     }
 
-    /// A node that holds a committed record goes down and comes back with it.
+    /// Checks that a node keeps a committed record across a restart.
     fn down_and_up(&mut self, end: Act, node: Member) -> Tried<()> {
         let Some(before) = self.up(node)? else { return Ok(()) };
         if !self.done(end.clone())? {
@@ -332,7 +333,7 @@ impl Inspector {
         Ok(())
     }
 
-    /// Who led does not lead when it comes back.
+    /// Checks that a former leader does not lead after a restart.
     fn fallen_leader(&mut self, promised: &BTreeSet<Capability>) -> Tried<()> {
         if !promised.contains(&Capability::Processes) {
             return Ok(());
@@ -353,13 +354,13 @@ impl Inspector {
         Ok(())
     }
 
-    /// After this act, the leader leads its epoch no more.
+    /// Checks that the leader no longer leads its epoch after `act`.
     fn gives_up(&mut self, pre_vote: bool, act: Act) -> Tried<()> {
         if !self.build(&ALL, pre_vote)? {
             return Ok(());
         }
         let Some(leader) = self.campaign(ONE)? else { return Ok(()) };
-        // Some libraries count the votes as signs of life, and resign at the second timeout.
+        // Some libraries count the votes as heartbeats, and resign only at the second timeout.
         if matches!(act, Act::Expire { .. })
             && self.done(act.clone())?
             && self.up(ONE)?.is_some_and(|view| view.role != Role::Leader)
@@ -427,7 +428,8 @@ impl Inspector {
         Ok(())
     }
 
-    /// The same is done twice with the same seed: the same states and messages come of it. Texts, ids and the order of sending may differ.
+    /// Checks that two runs with the same seed give the same states and messages. Texts, ids and send order
+    /// may differ.
     fn same_seed(&mut self, pre_vote: bool) -> Tried<()> {
         self.part = "build: the same seed gives the same run";
         let mut courses = Vec::new();

@@ -1,4 +1,4 @@
-//! What is tried of a quorum whose voters change.
+//! The adapter checks for a quorum whose voters change.
 
 use super::super::extension::Call;
 use super::super::protocol::{Act, ErrorKind};
@@ -8,11 +8,11 @@ use crate::scenario::Role;
 use crate::target::voters::VoterView;
 use crate::target::{Capability, Envelope, NodeView, Setup};
 
-/// How often the only voter's timer runs out, and messages flow, until its log is committed.
+/// The maximum rounds of timeouts and deliveries until the sole voter's log is committed.
 const ROUNDS: usize = 20;
 
 impl Inspector {
-    /// n1 is the only voter, and adds n2.
+    /// Starts with n1 as the only voter, and adds n2.
     pub(super) fn try_voters(&mut self, promised: &std::collections::BTreeSet<Capability>) -> Tried<()> {
         let [leader, joiner, _] = ALL;
         self.part = "voter-changes: build-dynamic";
@@ -35,7 +35,7 @@ impl Inspector {
         let add = Call::Voters(VoterAct::AddVoter { node: leader, voter: joiner });
         let start = self.findings.len();
         for _ in 0..ROUNDS {
-            // Only the last round is noted.
+            // Only the last round is recorded.
             self.findings.truncate(start);
             let Some(view) = self.get::<NodeView>(Act::View { node: leader })? else { return Ok(()) };
             self.done(if view.role == Role::Leader {
