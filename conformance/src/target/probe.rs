@@ -1,14 +1,15 @@
-//! Probes: a crafted request goes to a node, as if of another node or of a client, and its answer is looked at.
+//! Probes: crafted requests sent to a node in the name of another node or a client, to check the response.
 //!
-//! Rules that no correct node ever puts to the test, because it never asks so, are seen in no other way: what a leader says to who is in an older epoch,
-//! what a voter says to a candidate that contradicts itself.
+//! Probes are the only way to test rules that no correct node ever triggers, such as how a leader answers a
+//! request from an older epoch, or how a voter answers a candidate that contradicts itself.
 //!
-//! A probe is taken for what it says that it is. A fetch as a follower tells a leader how far that follower's log goes, true or not; a vote that is granted
-//! is given. Whoever writes a scenario chooses requests that are refused, or that tell nothing new, or means what comes of it.
+//! A node takes a probe at face value. A follower fetch tells the leader that follower's log end, true or
+//! not, and a granted vote is really cast. So a scenario should use requests that are refused or carry no new
+//! information, unless it intends the effect.
 //!
-//! # What is not here
-//! Answers: a node asks for them when it likes, so that one can be crafted only where messages can be held back ([`Forgeries`]). Requests that cannot
-//! even be decoded.
+//! # Not here
+//! Responses: a node decides when to request them, so they can be crafted only where messages can be held
+//! back ([`Forgeries`]). Requests that cannot be decoded.
 
 use std::fmt;
 
@@ -18,7 +19,8 @@ use serde::{Deserialize, Serialize};
 use super::Fault;
 use crate::scenario::{Member, Value};
 
-/// What a node is asked, with numbers as `N` has them. [`Member`]s stand for ids of nodes; one that is no member of the cluster is an id that no node has.
+/// A probe request, with numbers of type `N`. [`Member`]s stand for node ids. A member outside the cluster
+/// stands for an id that no node has.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(
     tag = "ask",
@@ -28,62 +30,62 @@ use crate::scenario::{Member, Value};
 )]
 #[schemars(rename = "Question")]
 pub enum Question<N = i64> {
-    /// Fetch of partition 0, without waiting.
+    /// Fetch from partition 0, without waiting.
     Fetch {
-        /// Of which topic.
+        /// The topic.
         topic: String,
-        /// As which follower; as a consumer, if left out.
+        /// The follower to fetch as. If omitted, fetches as a consumer.
         #[serde(rename = "as", default, skip_serializing_if = "Option::is_none")]
         reader: Option<Member>,
-        /// The leader epoch that it believes in; it does not say, if left out.
+        /// The fetcher's current leader epoch. Optional.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         epoch: Option<N>,
-        /// From where on.
+        /// The fetch offset.
         offset: N,
-        /// The epoch of its last record (KIP-595); it does not say, if left out.
+        /// The epoch of the fetcher's last record (KIP-595). Optional.
         #[serde(rename = "last-epoch", default, skip_serializing_if = "Option::is_none")]
         last_epoch: Option<N>,
-        /// Its broker epoch (KIP-903); it does not say, if left out.
+        /// The fetcher's broker epoch (KIP-903). Optional.
         #[serde(rename = "broker-epoch", default, skip_serializing_if = "Option::is_none")]
         broker_epoch: Option<N>,
     },
-    /// OffsetForLeaderEpoch: where an epoch ends.
+    /// OffsetForLeaderEpoch: the end offset of an epoch.
     EndOffset {
-        /// Of which topic.
+        /// The topic.
         topic: String,
-        /// Which epoch.
+        /// The epoch to look up.
         epoch: N,
-        /// The leader epoch that who asks believes in; it does not say, if left out.
+        /// The sender's current leader epoch. Optional.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         current: Option<N>,
     },
     /// ListOffsets, as a client.
     ListOffsets {
-        /// Of which topic.
+        /// The topic.
         topic: String,
-        /// Which offset.
+        /// The offset to look up.
         at: Edge,
-        /// The leader epoch that who asks believes in; it does not say, if left out.
+        /// The sender's current leader epoch. Optional.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         epoch: Option<N>,
     },
-    /// Metadata: who leads, in which epoch.
+    /// Metadata: the leader and its epoch.
     Metadata {
-        /// Of which topic.
+        /// The topic.
         topic: String,
     },
-    /// DeleteRecords: the log begins at this offset from now on. This one does something.
+    /// DeleteRecords: moves the log start to this offset. This probe changes state.
     DeleteRecords {
-        /// Of which topic.
+        /// The topic.
         topic: String,
         /// The offset of the first record to keep.
         before: N,
     },
-    /// AlterPartition, to the active controller: another ISR.
+    /// AlterPartition: asks the active controller to change the ISR.
     AlterPartition {
-        /// Of which topic.
+        /// The topic.
         topic: String,
-        /// Who asks.
+        /// The sender.
         from: Member,
         /// Its leader epoch.
         #[serde(rename = "leader-epoch")]
@@ -91,15 +93,15 @@ pub enum Question<N = i64> {
         /// The partition epoch that it knows.
         #[serde(rename = "partition-epoch")]
         partition_epoch: N,
-        /// Its broker epoch; that which it really has, if left out.
+        /// Its broker epoch. Defaults to its real one.
         #[serde(rename = "broker-epoch", default, skip_serializing_if = "Option::is_none")]
         broker_epoch: Option<N>,
-        /// The ISR that it wants.
+        /// The requested ISR.
         isr: Vec<Member>,
     },
-    /// Vote, of the quorum.
+    /// The quorum's Vote request.
     Vote {
-        /// Who asks, which need not be a voter; some other node than the one that is asked, if left out.
+        /// The candidate, which need not be a voter. Defaults to some node other than the receiver.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         from: Option<Member>,
         /// The candidate's epoch.
@@ -107,108 +109,110 @@ pub enum Question<N = i64> {
         /// The epoch of its last record.
         #[serde(rename = "last-epoch")]
         last_epoch: N,
-        /// The end of its log.
+        /// Its log end offset.
         end: N,
-        /// Whether it is a promise only that it asks for (KIP-996).
+        /// Whether this is a pre-vote (KIP-996).
         #[serde(default)]
         pre: bool,
     },
-    /// Fetch of the quorum's log, without waiting.
+    /// Fetch from the quorum's log, without waiting.
     QuorumFetch {
-        /// As whom; as some other node than the one that is asked, if left out.
+        /// The node to fetch as. Defaults to some node other than the receiver.
         #[serde(rename = "as", default, skip_serializing_if = "Option::is_none")]
         reader: Option<Member>,
-        /// The epoch in which it follows.
+        /// The fetcher's epoch.
         epoch: N,
-        /// From where on.
+        /// The fetch offset.
         offset: N,
         /// The epoch of its last record.
         #[serde(rename = "last-epoch")]
         last_epoch: N,
     },
-    /// BeginQuorumEpoch: somebody says that it leads the quorum.
+    /// BeginQuorumEpoch: a node claims to lead the quorum.
     BeginEpoch {
-        /// Who says so.
+        /// The sender.
         from: Member,
-        /// In which epoch.
+        /// The epoch it claims to lead.
         epoch: N,
     },
-    /// EndQuorumEpoch: somebody says that it leads the quorum no more.
+    /// EndQuorumEpoch: a node announces that it no longer leads the quorum.
     EndEpoch {
-        /// Who says so.
+        /// The sender.
         from: Member,
-        /// Of which epoch.
+        /// The epoch it resigns from.
         epoch: N,
     },
 }
 
-/// Which end of a log.
+/// One end of a log.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "kebab-case")]
 pub enum Edge {
-    /// Where it begins.
+    /// The log start.
     Earliest,
-    /// Where it ends for consumers: the high watermark.
+    /// The end for consumers: the high watermark.
     Latest,
 }
 
-/// What a node answers, with numbers as `N` has them; -1 is Kafka's for none.
+/// A node's response to a probe, with numbers of type `N`. As in Kafka, -1 means none.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(tag = "is", rename_all = "kebab-case", deny_unknown_fields)]
 #[schemars(rename = "Answer")]
 pub enum Answer<N = i64> {
     /// An error.
     Refused {
-        /// Kafka's name of it.
+        /// The Kafka error name.
         error: String,
     },
-    /// To a fetch: the position is as the node's own log has it there, and these are the clients' records that come next; as far as the node tells, where it is an answer,
-    /// the first of them, where it is expected, and none if there are none.
+    /// For a fetch: the position matches the node's log, and these client records come next. An actual
+    /// response has as many as the node returns. An expected response lists a prefix of them, and is empty
+    /// only if there must be none.
     Records {
         /// The records.
         values: Vec<Value>,
     },
-    /// To a fetch: the log of who asks is another.
+    /// For a fetch: the fetcher's log has diverged.
     Diverging {
-        /// The largest epoch not above the asked one that the node knows.
+        /// The largest epoch known to the node that is not above the requested one.
         epoch: N,
-        /// Where that ends.
+        /// That epoch's end offset.
         end: N,
     },
-    /// To a fetch of the quorum's log: what is asked for is in a snapshot.
+    /// For a fetch from the quorum's log: the requested offset is in a snapshot.
     Snapshot,
-    /// To `end-offset`.
+    /// For `end-offset`.
     EpochEnd {
-        /// The largest epoch not above the asked one that the node knows.
+        /// The largest epoch known to the node that is not above the requested one.
         epoch: N,
-        /// Where that ends.
+        /// That epoch's end offset.
         end: N,
     },
-    /// To `list-offsets`.
+    /// For `list-offsets`.
     Offset {
-        /// The leader epoch of what is there.
+        /// The leader epoch at that offset.
         epoch: N,
-        /// Where it is.
+        /// The offset.
         offset: N,
     },
-    /// To `metadata`.
+    /// For `metadata`.
     Leader {
-        /// Who leads, if anybody.
+        /// The leader, if any.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         node: Option<Member>,
-        /// In which leader epoch.
+        /// The leader epoch.
         epoch: N,
     },
-    /// To `vote`: it is given, or promised.
+    /// For `vote`: the vote or pre-vote is granted.
     Granted,
-    /// To `vote`: it is not.
+    /// For `vote`: it is denied.
     Denied,
-    /// To `alter-partition`, `delete-records`, `begin-epoch` and `end-epoch`: it was done, or heard.
+    /// For `alter-partition`, `delete-records`, `begin-epoch` and `end-epoch`: the request was carried out or
+    /// acknowledged.
     Done,
 }
 
 impl Question {
-    /// In whose name it is asked, where it says that.
+    /// The node in whose name the request is sent, if it names one.
     pub fn sender(&self) -> Option<Member> {
         match self {
             Self::Fetch { reader, .. } | Self::QuorumFetch { reader, .. } => *reader,
@@ -225,7 +229,7 @@ impl Question {
 }
 
 impl Answer {
-    /// Whether an answer is as this one is expected.
+    /// Whether `found` satisfies this expected response.
     pub fn is_met_by(&self, found: &Self) -> bool {
         match (self, found) {
             (Self::Records { values: expected }, Self::Records { values: found }) => {
@@ -239,7 +243,7 @@ impl Answer {
         }
     }
 
-    /// Whether it says that the node is not, or not yet, what it is taken for.
+    /// Whether this is a transient error: the node does not have the assumed role, or not yet.
     pub fn passes(&self) -> bool {
         const PASSING: [&str; 7] = [
             "NOT_LEADER_OR_FOLLOWER",
@@ -254,35 +258,37 @@ impl Answer {
     }
 }
 
-/// A number that a node is to be asked for, before a probe is made of it.
+/// A number that must be looked up on a node before a probe can be built from it.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "kebab-case")]
 pub enum Landmark {
     /// The leader epoch of a topic, or the epoch of the quorum.
     Epoch,
-    /// The partition epoch of a topic, as the active controller has it.
+    /// The partition epoch of a topic, according to the active controller.
     PartitionEpoch,
-    /// The broker epoch of a node, as the active controller has it.
+    /// The broker epoch of a node, according to the active controller.
     BrokerEpoch(Member),
     /// The leader epoch of this record in the node's log.
     EpochOf(Value),
     /// The offset of this record in the node's log.
     OffsetOf(Value),
-    /// Where the node's log begins.
+    /// The node's log start offset.
     Start,
-    /// Where the node's log ends.
+    /// The node's log end offset.
     End,
 }
 
 /// Crafted requests.
 pub trait Probes {
-    /// Asks a node once, and returns its answer. No answer is [`Fault::InDoubt`].
+    /// Sends a request to a node once and returns its response. Fails with [`Fault::InDoubt`] if there is
+    /// none.
     ///
     /// # Errors
     /// See [`Fault`].
     fn ask(&mut self, node: Member, question: &Question) -> Result<Answer, Fault>;
 
-    /// A number of a topic, or of the quorum's log, as a node has it; nothing if there is none such, or not yet.
+    /// Looks up a landmark of a topic, or of the quorum's log, on a node. Returns `None` if it does not
+    /// exist, or not yet.
     ///
     /// # Errors
     /// See [`Fault`].
@@ -294,17 +300,18 @@ pub trait Probes {
     ) -> Result<Option<i64>, Fault>;
 }
 
-/// Answers that are made up.
+/// Forged responses.
 pub trait Forgeries {
-    /// A fetch of a quorum's follower that is under way, by its message's id, is answered in the name of whom it went to, who never sees it. The answer
-    /// is of the fetch's epoch, brings these records, each a batch of its own with this epoch, from the fetch's offset on, and arrives.
+    /// Answers a quorum follower's in-flight fetch, given by message id, in the name of its receiver, which
+    /// never sees it. The response has the fetch's epoch and is delivered. It carries `records` from the
+    /// fetch offset on, each in its own batch with the given epoch.
     ///
     /// # Errors
     /// See [`Fault`].
     fn forge(&mut self, fetch: u64, records: &[(Value, u64)]) -> Result<(), Fault>;
 }
 
-// ---- the one way to write them ----
+// ---- canonical text form ----
 
 impl<N: fmt::Display> fmt::Display for Question<N> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {

@@ -1,12 +1,13 @@
-//! The model `kraft`, one action at a time.
+//! The model `kraft` as a target, driven one action at a time.
 //!
-//! - A restart is one action there; here a node is down from the crash to the start, and takes no part.
-//! - Vote requests and announcements last in the model, so that they may arrive again and again. Here each is sent once, and a leader that is made
-//!   to beat announces itself anew.
+//! - In the model, a restart is one action. Here a node is down from the crash until the start, and takes no
+//!   part.
+//! - In the model, vote requests and announcements persist, so they may arrive repeatedly. Here each is sent
+//!   once, and a leader announces itself again on each beat.
 //!
-//! # What it has no room for
-//! Four voters, three clients' records in a scenario, six records in a log, epoch 7, four fetches, answers and votes under way. No pre-vote. For whom a
-//! follower voted is forgotten, since it no longer matters.
+//! # Limits
+//! Four voters, three client records per scenario, six records per log, epoch 7, and four fetches, responses
+//! and votes in flight. There is no pre-vote. A follower's vote is forgotten, since it no longer matters.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -22,7 +23,7 @@ use crate::target::{
     Builder, Capability, Entry, Envelope, Fault, Lifecycle, Messages, NodeView, Quorum, Setup, System, Timers,
 };
 
-/// Builds quorums of the model.
+/// Builds quorums on the model.
 #[derive(Debug, Clone, Copy, Default)]
 pub struct KraftModel {
     rules: Rules,
@@ -34,10 +35,10 @@ impl KraftModel {
         Self { rules }
     }
 
-    /// The model with a flaw of its catalogue.
+    /// The model with a flaw from its catalogue.
     ///
     /// # Errors
-    /// If it has no flaw of this id.
+    /// If it has no flaw with this id.
     pub fn with_flaw(id: &str) -> Result<Self, String> {
         let found = Kraft::flaws().iter().find(|flaw| flaw.id.eq_ignore_ascii_case(id));
         let flaw =
@@ -98,25 +99,25 @@ impl Builder for KraftModel {
     }
 }
 
-/// A quorum of the model in one of its states.
+/// A quorum of the model and its current state.
 struct Driven {
     kraft: Kraft,
     state: State,
     members: Vec<Member>,
-    /// Indices of nodes that crashed and have not come back. In the model they have not crashed yet, or have come back already: it makes no difference, since
-    /// nothing happens to them.
+    /// The indices of nodes that crashed and have not restarted. The model may see them as not yet crashed or
+    /// as already restarted. It makes no difference, since nothing happens to them.
     down: BTreeSet<u8>,
-    /// The clients' values, 1 first.
+    /// The client values, starting with the model's value 1.
     values: Vec<Value>,
-    /// Of what lasts, what is under way no more.
+    /// The persistent items that are no longer in flight.
     gone: BTreeSet<Item>,
-    /// How often each leader, by epoch, has announced itself.
+    /// How many times each epoch's leader has announced itself.
     rounds: BTreeMap<u8, u8>,
     names: BTreeMap<Item, u64>,
     last: u64,
 }
 
-/// What can be under way.
+/// Something that can be in flight.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum Item {
     Flying(Message),
@@ -147,7 +148,8 @@ impl Driven {
         if may && let Some(next) = self.kraft.next_state(&self.state, action) {
             self.state = next;
             self.commit_alone();
-            // Each has a name from the beginning, by which it is known when it means nothing any more.
+            // Give each message an id at once, so it can still be identified after the model drops it as
+            // stale.
             for message in self.state.in_flight().collect::<Vec<_>>() {
                 self.name(Item::Flying(message));
             }
@@ -175,7 +177,7 @@ impl Driven {
         })
     }
 
-    /// Whether the model has room for what may come.
+    /// Checks that the model has room for the next action.
     fn has_room(&self) -> Result<(), Fault> {
         let full = |node: &Node| node.log.len() >= LOG_MAX;
         if self.state.nodes.iter().any(full) {
@@ -206,7 +208,8 @@ impl Driven {
             }
         }
         items.extend(self.state.in_flight().map(Item::Flying));
-        // The model drops what would change nothing any more; here it is under way until it arrives.
+        // The model drops messages that can no longer change anything. Here they stay in flight until they
+        // arrive.
         let dead = |item: &Item| matches!(item, Item::Flying(_)) && !items.contains(item);
         let dead: Vec<Item> = self.names.keys().copied().filter(dead).collect();
         items.extend(dead);
@@ -244,13 +247,13 @@ impl Driven {
     fn arrive(&mut self, item: Item, stays: bool) -> Result<(), Fault> {
         match item {
             Item::Flying(message) if stays => {
-                // The answer needs a slot beside the fetch that stays.
+                // The response needs a slot next to the fetch that stays in flight.
                 if message.fields().kind == kind::FETCH && self.state.in_flight().count() == MESSAGES_MAX {
                     return Err(Fault::Unsupported(format!(
                         "a copy of a fetch: the model has room for {MESSAGES_MAX} messages"
                     )));
                 }
-                // A copy that would change nothing is not kept in the model's state, but its name is.
+                // The model's state does not keep a copy that would change nothing, but its id is kept.
                 match self.kraft.next_state(&self.state, Action::Duplicate { message }) {
                     Some(next) => self.state = next,
                     None => drop(self.take(Action::Deliver { message })),
@@ -260,7 +263,8 @@ impl Driven {
                 self.names.remove(&item);
                 self.take(Action::Deliver { message });
             }
-            // What changes nothing is not enabled: it arrives, and is refused or known already.
+            // An action that changes nothing is not enabled. The message then arrives, and is refused or
+            // already known.
             Item::Vote { candidate, voter, .. } => {
                 self.take(Action::RequestVote { voter, candidate });
             }
@@ -331,7 +335,7 @@ impl Timers for Driven {
         if self.node(node).leads() {
             return Err(Fault::Unsupported("a leader's timer: in the model a leader resigns".to_owned()));
         }
-        // Who is no voter does nothing when its timer runs out.
+        // A non-voter does nothing when its timer fires.
         let _ = self.take(Action::FetchTimeout { node }) || self.take(Action::ElectionTimeout { node });
         Ok(())
     }
@@ -363,7 +367,7 @@ impl Messages for Driven {
     fn lose(&mut self, id: u64) -> Result<(), Fault> {
         let item = self.item(id)?;
         match item {
-            // It is always possible that a message is lost; the model lists it only where it makes room.
+            // A message can always be lost, though the model lists that action only when it frees a slot.
             Item::Flying(message) => {
                 self.names.remove(&item);
                 if self.state.in_flight().any(|other| other == message)

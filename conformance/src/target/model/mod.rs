@@ -1,7 +1,8 @@
-//! The models as targets: what the suite demands of others is possible here, and a case that the model cannot play is a wrong case.
+//! The models as targets. They show that the suite's demands can be met: a case that the model cannot play is
+//! wrong.
 //!
-//! A model decides nothing by itself: a step of a scenario chooses among the actions that are enabled. What is not enabled is refused, or
-//! is beyond the room that the model's state has, which is said.
+//! A model decides nothing by itself. Each scenario step chooses among the enabled actions. An action that is
+//! not enabled is refused, or reported as exceeding the model's bounds.
 
 mod election;
 mod kraft;
@@ -13,7 +14,7 @@ pub use kraft::KraftModel;
 
 use super::{Builder, Capability, Fault, Setup, System};
 
-/// The models, each for the scenarios that it can play: `kraft` for quorums, `zk-election` for candidates.
+/// The models, each used for the scenarios it can play: `kraft` for quorums, `zk-election` for candidates.
 #[derive(Debug, Clone, Copy)]
 pub struct Models {
     kraft: Option<KraftModel>,
@@ -27,10 +28,10 @@ impl Default for Models {
 }
 
 impl Models {
-    /// The model that has this flaw, with it.
+    /// The model that has this flaw, with the flaw enabled.
     ///
     /// # Errors
-    /// If none has a flaw of this id.
+    /// If no model has a flaw with this id.
     pub fn with_flaw(id: &str) -> Result<Self, String> {
         match ElectionModel::with_flaw(id) {
             Ok(election) => Ok(Self { kraft: None, election: Some(election) }),

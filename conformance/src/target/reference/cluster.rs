@@ -1,11 +1,12 @@
-//! A cluster of the reference in simulated time: nodes as they ship, controllers and brokers at once, over simulated disks and a simulated network.
+//! A cluster of the reference in simulated time: the shipped nodes, each both controller and broker, on
+//! simulated disks and a simulated network.
 //!
-//! The simulation's invariants and the rules in `watch` are checked after every step of a node; one that does not hold fails the scenario ([`Fault::Violated`]).
-//! Requests of clients take virtual time, everything that is only looked at takes none.
+//! The simulation's invariants and the rules in `watch` are checked after every step of a node. A violation
+//! fails the scenario ([`Fault::Violated`]). Client requests take virtual time. Inspecting state takes none.
 //!
-//! # What is not here
-//! Transactions, groups. Configuration of brokers other than `min.insync.replicas` and `unclean.leader.election.enable`. Brokers and
-//! controllers in processes of their own.
+//! # Not here
+//! Transactions and groups. Broker settings other than `min.insync.replicas` and
+//! `unclean.leader.election.enable`. Brokers and controllers in separate processes.
 
 mod applications;
 mod clients;
@@ -40,7 +41,7 @@ use watch::Watch;
 
 const MIN_ISR: &str = "min.insync.replicas";
 const UNCLEAN: &str = "unclean.leader.election.enable";
-/// How long the controller may take for what it is asked.
+/// The timeout for a controller request.
 const DECISION: Duration = Duration::from_secs(5);
 
 /// Builds clusters of the reference.
@@ -50,10 +51,10 @@ pub struct ReferenceCluster {
 }
 
 impl ReferenceCluster {
-    /// The reference with a flaw of its quorum, its partitions or its controller.
+    /// The reference with a flaw in its quorum, partitions or controller.
     ///
     /// # Errors
-    /// If it has no flaw of this id.
+    /// If it has no flaw with this id.
     #[cfg(feature = "flaws")]
     pub fn with_flaw(id: &str) -> Result<Self, String> {
         if highwater_simulation::flaws().any(|(known, _)| known == id) {
@@ -160,13 +161,14 @@ impl Cluster {
         self.members.iter().filter(runs).copied().collect()
     }
 
-    /// The partition of a topic, as a node knows it.
+    /// A topic's partition, according to a node.
     fn partition_of(&self, node: Member, topic: &str) -> Option<TopicPartition> {
         let topic = self.stage.node(node.0.into())?.image().topic_id(topic)?;
         Some(TopicPartition { topic, partition: 0 })
     }
 
-    /// Who is asked for decisions: whoever takes itself for the leader of the quorum's newest epoch, or else whoever runs.
+    /// The node to send controller requests to: the one that believes it leads the quorum's newest epoch, or
+    /// else any running node.
     fn adviser(&self) -> Result<Member, Fault> {
         let standing = |node: &Member| {
             let view = self.stage.node(node.0.into())?.metadata();
@@ -177,7 +179,7 @@ impl Cluster {
         best.ok_or_else(|| Fault::InDoubt("no node is running".to_owned()))
     }
 
-    /// Asks the controller for something.
+    /// Sends a request to the controller.
     fn decide(&mut self, request: ControllerRequest) -> Result<ControllerResponse, Fault> {
         let node = self.adviser()?;
         let request = ClientRequest::Controller(request);
@@ -197,7 +199,7 @@ impl Cluster {
     }
 }
 
-/// What the controller said of the one thing that it was asked for.
+/// Extracts the controller's result for a request with a single item.
 fn decided<T>(answer: Result<Vec<Result<T, ControllerError>>, ControllerError>) -> Result<T, Fault> {
     let refused = |error: ControllerError| Fault::Refused(errors::told(error.code, &error.message));
     let mut answers = answer.map_err(refused)?;
@@ -425,7 +427,7 @@ impl Partitions for Cluster {
     }
 
     fn controller(&mut self, node: Member) -> Result<Option<Member>, Fault> {
-        // The player asks this after every step.
+        // The player calls this after every step.
         if let Some(finding) = &self.watch().finding {
             return Err(Fault::Violated(finding.clone()));
         }

@@ -1,4 +1,5 @@
-//! Idempotent producers and lookups in a simulated cluster. Groups are the server's, which is not simulated.
+//! Idempotent producers and lookups in a simulated cluster. Groups are part of the server, which is not
+//! simulated.
 
 use std::time::Duration;
 
@@ -15,7 +16,8 @@ use crate::target::Fault;
 use crate::target::cluster::application::{Applications, Position, Sequence};
 use crate::target::cluster::{Acks, Partitions};
 
-/// Far above the ids that `Cluster::next_producer` counts through. Each topic has one producer, so they can share it.
+/// Far above the ids that `Cluster::next_producer` hands out. Each topic has one producer, so they can all
+/// share this id.
 pub(super) const PRODUCER: i64 = 1 << 40;
 
 impl Applications for Cluster {

@@ -17,10 +17,10 @@ use crate::target::Fault;
 use crate::target::cluster::application::{Applications, Sequence};
 use crate::target::cluster::{Acks, Clients};
 
-/// How many bytes a consumer asks for at once.
+/// The number of bytes that a consumer requests per fetch.
 const FETCH_BYTES: u32 = 64 << 10;
 
-/// A leader, as the metadata say.
+/// A partition's leader, according to the metadata.
 pub(super) struct Led {
     pub(super) node: Member,
     pub(super) partition: TopicPartition,
@@ -28,7 +28,7 @@ pub(super) struct Led {
 }
 
 impl Cluster {
-    /// Who leads, by the newest of what nodes say that run.
+    /// Returns the leader according to the newest metadata among the running nodes.
     pub(super) fn led(&self, topic: &str) -> Result<Led, Fault> {
         let mut newest: Option<(i32, Option<highwater_core::NodeId>, TopicPartition)> = None;
         for node in self.running() {
@@ -71,7 +71,7 @@ impl Cluster {
                 Acks::Leader => partition::Acks::Leader,
                 Acks::All => partition::Acks::All,
             },
-            // The leader gives up a little before its client does.
+            // The leader times out slightly before its client does.
             timeout_ms: u32::try_from(within.as_millis() * 9 / 10).unwrap_or(u32::MAX),
             partitions: vec![(partition, Bytes::from(builder.build()))],
         };
@@ -99,11 +99,11 @@ impl Cluster {
         }
     }
 
-    /// Reads all that a node gives to consumers, in the epoch that is known.
+    /// Reads everything that a node serves to consumers, using the known leader epoch.
     fn read(&mut self, led: &Led, within: Duration) -> Result<Vec<(u64, Value)>, Fault> {
         let Led { node, partition, epoch } = *led;
         let until = self.stage.now() + within;
-        // As a consumer finds it by ListOffsets.
+        // The offset that a consumer would get from ListOffsets.
         let replica = self.stage.node(node.0.into()).and_then(|node| node.replica(partition));
         let start = replica.map_or(0, |replica| replica.log.start());
         let (mut position, mut read) = (start, Vec::new());
@@ -141,7 +141,8 @@ impl Cluster {
     }
 }
 
-/// Whether records may have been appended in spite of an error. Who waits for all may have waited already.
+/// Whether the records may have been appended despite the error. With acks=all, it may have come while
+/// waiting for replication.
 fn is_open(error: PartitionError, acks: Acks) -> bool {
     match error {
         PartitionError::RequestTimedOut
@@ -203,7 +204,7 @@ impl Clients for Cluster {
     }
 }
 
-/// Takes the records of whole batches from a position on.
+/// Collects the records at or after `position` from complete batches.
 fn take(bytes: &[u8], position: &mut i64, read: &mut Vec<(u64, Value)>) -> Result<(), Fault> {
     let unsound =
         |error: &dyn std::fmt::Display| Fault::Broken(format!("a consumer received invalid data: {error}"));

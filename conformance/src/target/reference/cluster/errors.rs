@@ -1,13 +1,13 @@
-//! Kafka's names of errors, by code.
+//! Kafka error names, by code.
 
-/// What an error says: its name, and a sentence if there is one.
+/// Formats an error as its name, followed by its message if it has one.
 pub(in crate::target::reference) fn told(code: i16, message: &str) -> String {
     let name = NAMES.iter().find(|(known, _)| *known == code).map(|(_, name)| *name);
     let name = name.map_or_else(|| format!("error {code}"), str::to_owned);
     if message.is_empty() { name } else { format!("{name}: {message}") }
 }
 
-/// Those that the reference answers with.
+/// The errors that the reference returns.
 const NAMES: [(i16, &str); 50] = [
     (-1, "UNKNOWN_SERVER_ERROR"),
     (1, "OFFSET_OUT_OF_RANGE"),

@@ -1,4 +1,4 @@
-//! Messages between the nodes of a simulated cluster, held back one by one.
+//! Holding back individual messages between the nodes of a simulated cluster.
 
 use highwater_simulation::stage::{Delivery, Letter};
 
@@ -7,7 +7,7 @@ use crate::scenario::{Kind, Post};
 use crate::target::Fault;
 use crate::target::cluster::Letters;
 
-/// A message by kind, sender and receiver, as the stage has it.
+/// Converts a message's kind, sender and receiver to the stage's types.
 fn way(post: &Post) -> Result<(Letter, i32, i32), Fault> {
     let letter = match post.kind {
         Kind::Fetch => Letter::Fetch,

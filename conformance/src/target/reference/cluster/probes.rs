@@ -1,4 +1,4 @@
-//! Probes of a simulated cluster: requests in the name of clients or of other nodes.
+//! Probes of a simulated cluster: requests sent in the name of clients or other nodes.
 
 use std::time::Duration;
 
@@ -19,9 +19,9 @@ use crate::target::Fault;
 use crate::target::probe::{Answer, Edge, Landmark, Probes, Question};
 use crate::target::reference::probes::{Placed, epoch, quorum_answer, quorum_request, records};
 
-/// How long a node may take for an answer.
+/// The timeout for a node's response.
 const PATIENCE: Duration = Duration::from_secs(3);
-/// As much as a fetch takes.
+/// The maximum size of a fetch.
 const FETCH_BYTES: u32 = 1 << 20;
 
 impl Probes for Cluster {
@@ -143,7 +143,7 @@ impl Probes for Cluster {
                 let request =
                     request.ok_or_else(|| Fault::Broken(format!("{question} is not a quorum request")))?;
                 match self.peer(question.sender().unwrap_or(node), node, PeerRequest::Quorum(request))? {
-                    // Of the metadata log nothing is a client's.
+                    // The metadata log has no client records.
                     PeerResponse::Quorum(response, _) => quorum_answer(&response, &[]),
                     other => nonsense(node, &other),
                 }
@@ -210,7 +210,7 @@ fn nonsense<T>(node: Member, answer: &impl std::fmt::Debug) -> Result<T, Fault> 
     Err(Fault::Broken(format!("unexpected response to a probe from {node}: {answer:?}")))
 }
 
-/// What a fetch of a partition says.
+/// Converts a partition's fetch response to a probe answer.
 fn said(answer: &partition::PartitionFetched, bytes: &[u8], from: Offset) -> Result<Answer, Fault> {
     if let Some(error) = answer.error {
         return Ok(refused(error));
@@ -223,7 +223,7 @@ fn said(answer: &partition::PartitionFetched, bytes: &[u8], from: Offset) -> Res
 }
 
 impl Cluster {
-    /// The partition as the asked node knows it, or as anybody does.
+    /// A topic's partition according to `node`, or else according to any running node.
     pub(super) fn known(&self, node: Member, topic: &str) -> Result<TopicPartition, Fault> {
         let nodes = std::iter::once(node).chain(self.running());
         let found = nodes.filter_map(|node| self.partition_of(node, topic)).next();
@@ -235,12 +235,12 @@ impl Cluster {
         Some(ReplicaKey { id: id_of(node), directory })
     }
 
-    /// The broker epoch of a node, as another knows it.
+    /// The broker epoch of `of`, according to `node`.
     fn broker_epoch(&self, node: Member, of: Member) -> Option<i64> {
         Some(self.stage.node(node.0.into())?.image().broker(id_of(of))?.epoch)
     }
 
-    /// What a node answers a client.
+    /// Sends a client request to a node and returns its response.
     pub(super) fn client(&mut self, node: Member, request: ClientRequest) -> Result<ClientResponse, Fault> {
         match self.stage.ask(node.0.into(), request, PATIENCE).map_err(violated)? {
             Reply::Answer(answer) => Ok(*answer),
@@ -249,7 +249,7 @@ impl Cluster {
         }
     }
 
-    /// What a node answers another.
+    /// Sends a peer request to a node and returns its response.
     fn peer(&mut self, from: Member, node: Member, request: PeerRequest) -> Result<PeerResponse, Fault> {
         let answer = self.stage.ask_as(from.0.into(), node.0.into(), request, PATIENCE).map_err(violated)?;
         answer.ok_or_else(|| Fault::InDoubt(format!("{node} does not respond")))
@@ -314,7 +314,7 @@ impl Cluster {
         }
     }
 
-    /// All that a node has from an offset on.
+    /// Returns all of a node's records from an offset on.
     fn records_from(
         &mut self,
         node: Member,

@@ -1,4 +1,5 @@
-//! Clients of the service: sessions and writes. In an audit they also read, watch and sync, for the monitor to judge.
+//! Clients of the service: sessions and writes. In an audit they also read, watch and sync, and the monitor
+//! checks the results.
 
 use std::collections::BTreeMap;
 use std::net::{IpAddr, Ipv4Addr};
@@ -26,23 +27,23 @@ const SESSION: Duration = Duration::from_secs(4);
 const TICK: u64 = 50_000;
 /// The delay from a client to a server, in microseconds.
 const WAY: u64 = 1_000;
-/// How long a client that is bound to a server waits between attempts to connect.
+/// How long a client that is bound to a server waits between connection attempts.
 const BACKOFF: u64 = 500_000;
 /// How long a session may take to end.
 const ENDING: Duration = Duration::from_secs(20);
 /// The client that closes other clients' sessions. No scenario uses this name.
 const GHOST: Name = Name(0);
 
-/// What a client tries in an audit, and no server may accept.
+/// A password that clients try in an audit. No server may accept it.
 pub(super) const WRONG_PASSWORD: [u8; 16] = [0xff; 16];
 
-/// All clients, and their connections.
+/// All clients and their connections.
 #[derive(Default)]
 pub(super) struct Clients {
     all: BTreeMap<Name, Client>,
     connections: BTreeMap<u64, Connection>,
     last_number: u64,
-    /// Whether clients pipeline further requests around their writes.
+    /// Whether clients pipeline extra requests around their writes.
     pub(super) audits: bool,
 }
 
@@ -50,7 +51,7 @@ struct Connection {
     client: Name,
     server: Member,
     life: u32,
-    /// Whether the server knows of it: the first frame comes with the connection.
+    /// Whether the server knows about it. It opens with the first frame.
     is_open: bool,
 }
 
@@ -71,7 +72,7 @@ struct Client {
     /// Its last request.
     asked: Option<(i32, OpCode)>,
     answer: Option<Result<u64, Fault>>,
-    /// In an audit, the node that it wrote last.
+    /// In an audit, the znode that it last wrote.
     watched: Option<String>,
     heard: u64,
     said: u64,
@@ -89,7 +90,7 @@ impl Client {
 }
 
 impl Stage {
-    /// A client opens a new session.
+    /// Opens a new session for a client.
     pub(super) fn connect(
         &mut self,
         name: Name,
@@ -115,7 +116,7 @@ impl Stage {
         Err(Fault::Refused(format!("{name} got no session within {} s", within.as_secs())))
     }
 
-    /// Changes nodes in one request.
+    /// Changes znodes in one request.
     pub(super) fn change(&mut self, name: Name, changes: &[Change], within: Duration) -> Result<u64, Fault> {
         // Varies the requests around the write.
         let dice = fastrand::Rng::with_seed(self.lab.now.0).u8(..18);
@@ -156,7 +157,7 @@ impl Stage {
         answer.unwrap_or_else(|| Err(Fault::InDoubt(format!("no response within {} s", within.as_secs()))))
     }
 
-    /// A client that is bound to no server takes its session to the next one, and tries a wrong password at the old one.
+    /// Moves an unbound client's session to the next server, and tries a wrong password at the old one.
     fn move_on(&mut self, name: Name) {
         let Some(client) =
             self.clients.all.get_mut(&name).filter(|client| client.only.is_none() && client.is_connected)
@@ -177,7 +178,7 @@ impl Stage {
         self.kill(GHOST);
     }
 
-    /// Closes a session, and ends the client.
+    /// Closes a client's session and stops the client.
     pub(super) fn close(&mut self, name: Name) -> Result<(), Fault> {
         self.ask(name, &Request::CloseSession(()));
         if self.clients.audits {
@@ -196,14 +197,14 @@ impl Stage {
         Ok(())
     }
 
-    /// Ends the client without closing its session.
+    /// Kills the client without closing its session.
     pub(super) fn kill(&mut self, name: Name) {
         if let Some(connection) = self.clients.all.remove(&name).and_then(|client| client.connection) {
             self.push(WAY, Event::FromClient { connection, frame: None });
         }
     }
 
-    /// Ends the session of a live client, by taking it over with its password and closing it.
+    /// Ends a live client's session by taking it over with its password and closing it.
     pub(super) fn expire(&mut self, name: Name) -> Result<(), Fault> {
         let client = self.clients.all.get(&name);
         let Some((session, password)) = client.and_then(|client| client.session.clone()) else {
@@ -230,7 +231,7 @@ impl Stage {
         Err(Fault::InDoubt(format!("the session of {name} did not end when it was closed")))
     }
 
-    // ---- what clients do by themselves ----
+    // ---- client timers ----
 
     /// Each client connects if it has no connection, drops a silent one, and pings.
     pub(super) fn tick(&mut self) {
@@ -239,7 +240,7 @@ impl Stage {
         for name in self.clients.all.keys().copied().collect::<Vec<_>>() {
             let Some(client) = self.clients.all.get_mut(&name) else { continue };
             match client.connection {
-                // In an audit, a client that is turned away backs off: its attempts would be most of the work.
+                // In an audit, a rejected client backs off. Otherwise its attempts would be most of the work.
                 None if self.clients.audits
                     && client.only.is_some()
                     && self.lab.now.0 < client.said + BACKOFF => {}
@@ -258,7 +259,7 @@ impl Stage {
         }
     }
 
-    /// Connects to the next server that is up, or to the one that it is bound to.
+    /// Connects to the next running server, or to the one that the client is bound to.
     fn dial_server(&mut self, name: Name) {
         let up: Vec<Member> =
             self.servers.iter().map(|server| server.name).filter(|node| self.is_up(*node)).collect();
@@ -301,7 +302,7 @@ impl Stage {
         }
     }
 
-    /// Sends a write, and tells the monitor of it.
+    /// Sends a write and reports it to the monitor.
     fn write(&mut self, name: Name, changes: &[Change]) -> Option<(i32, OpCode)> {
         let request = match changes {
             [change] if !matches!(change, Change::Check { .. }) => request(change),
@@ -325,7 +326,7 @@ impl Stage {
         Some((session, xid))
     }
 
-    // ---- what arrives ----
+    // ---- incoming data ----
 
     pub(super) fn take_from_client(&mut self, connection: u64, frame: Option<Bytes>) -> Result<(), Fault> {
         let client = ClientId(connection);
@@ -378,7 +379,7 @@ impl Stage {
         Ok(())
     }
 
-    /// Disconnects the clients of a server that has ended.
+    /// Disconnects the clients of a server that has stopped.
     pub(super) fn lose_clients_of(&mut self, node: Member) {
         let known = std::mem::take(&mut self.clients.connections);
         let (lost, kept) = known.into_iter().partition(|(_, known)| known.server == node);
@@ -443,7 +444,8 @@ pub(super) fn failed(response: &Response) -> Option<ErrorCode> {
     errors.find(|error| *error != ErrorCode::RuntimeInconsistency)
 }
 
-/// The service's error by its ZooKeeper name, if the request is known to have had no effect.
+/// Converts an error to a fault. It is a refusal, under its ZooKeeper name, if the request definitely had no
+/// effect.
 fn told(error: ErrorCode) -> Fault {
     refusal(error)
         .map_or_else(|| Fault::InDoubt(error.name().to_owned()), |name| Fault::Refused(name.to_owned()))

@@ -34,10 +34,10 @@ use crate::target::cluster::{Clock, Letters, Links, Pauses};
 use crate::target::ensemble::{Notice, ServerView, Servers, Sessions, Transition, ZabView, Znode};
 use crate::target::{Builder, Capability, Fault, Lifecycle, Setup, System};
 
-/// How long the ensemble may take until it serves.
+/// How long the ensemble may take to start serving.
 const SERVING: Duration = Duration::from_secs(30);
 
-/// How long it takes until a leader has pinged everybody.
+/// How long it takes a leader to ping every learner.
 const HEARD: Duration = Duration::from_secs(1);
 
 /// Builds ensembles of the reference.
@@ -47,10 +47,10 @@ pub struct ReferenceEnsemble {
 }
 
 impl ReferenceEnsemble {
-    /// The reference with a flaw of its Zab or of its coordination core.
+    /// The reference with a flaw in its Zab or coordination core.
     ///
     /// # Errors
-    /// If it has no flaw of this id.
+    /// If it has no flaw with this id.
     #[cfg(feature = "flaws")]
     pub fn with_flaw(id: &str) -> Result<Self, String> {
         let mut rules = Rules::default();
@@ -142,7 +142,7 @@ fn configs(setup: &Setup) -> Result<Vec<Config>, Fault> {
         config.snapshot_every = snapshot_every.unwrap_or(config.snapshot_every);
         config.snapshots_kept = snapshots_kept;
         config.recent_max = recent_max.unwrap_or(config.recent_max);
-        // One node a slice, so that transactions overlap the snapshot of even a small tree.
+        // One znode per slice, so that transactions overlap the snapshot of even a small tree.
         config.snapshot_slice = 1;
         config.log_preallocated = 0;
         config.clock_origin_ms = 1_700_000_000_000;
@@ -154,7 +154,7 @@ fn configs(setup: &Setup) -> Result<Vec<Config>, Fault> {
 struct Ensemble {
     stage: Stage,
     trials: Trials,
-    /// The database that was read last, with its server, the time and its zxid.
+    /// A copy of the most recently read database, keyed by server, time and zxid.
     copy: Option<((Member, u64, Zxid), Database)>,
 }
 
@@ -203,7 +203,7 @@ impl Lifecycle for Ensemble {
         self.stage.end(node, Loss::Nothing)
     }
 
-    /// ZooKeeper has no graceful shutdown: a server ends at once.
+    /// ZooKeeper has no graceful shutdown, so this kills the server.
     fn stop(&mut self, node: Member) -> Result<(), Fault> {
         self.stage.end(node, Loss::Nothing)
     }
@@ -289,7 +289,7 @@ impl Servers for Ensemble {
                 Mode::Observing => Role::Observer,
                 Mode::Leading | Mode::Standalone => Role::Leader,
             };
-            // In ZooKeeper, an epoch begins with a zxid of its own.
+            // In ZooKeeper, each epoch begins with its own zxid.
             let begun = node.zab().established().map_or(Zxid::ZERO, |epoch| Zxid { epoch, counter: 0 });
             ServerView { role, zxid: i64::from(status.zxid.max(begun)).cast_unsigned() }
         }))

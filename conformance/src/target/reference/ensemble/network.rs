@@ -1,7 +1,8 @@
-//! Ways between servers, on which things arrive one after another, and what is held back there.
+//! Ordered channels between servers, and the messages held back on them.
 //!
-//! A connection is a stream, as TCP has it: whoever holds back a packet holds back what follows it on that way. What a cut link stops is sent again once the link is healed, as TCP would. Of
-//! notifications that cannot be delivered only the latest is kept, as the service does.
+//! A connection is a stream, as in TCP: holding back a packet also holds back everything behind it, and data
+//! blocked by a cut link is retransmitted once the link is healed. As in the real service, only the latest
+//! undeliverable notification is kept.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
@@ -14,21 +15,21 @@ use highwater_log::disk::SimulatedDisk;
 
 use crate::scenario::{Kind, Member, Post};
 
-/// What follows a snapshot on a stream: a string of ten letters.
+/// The size of the signature that follows a snapshot on a stream: a string of ten letters.
 const SIGNATURE: usize = 14;
 
-/// From one to another, in one direction.
+/// A one-way channel.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Way {
-    /// Notifications of the election.
+    /// Election notifications.
     Election { from: Member, to: Member },
     /// To this end of a connection between a learner and its leader.
     Link { connection: u64, to: usize },
-    /// What a server has written gets to its disk.
+    /// Carries a server's writes to its disk.
     Disk { node: Member, life: u32 },
 }
 
-/// Something on its way.
+/// An item in flight.
 pub(super) struct Piece {
     pub(super) kind: Kind,
     pub(super) load: Load,
@@ -37,21 +38,21 @@ pub(super) struct Piece {
 pub(super) enum Load {
     /// A notification, or packets.
     Bytes(Bytes),
-    /// The connection has ended.
+    /// The connection has closed.
     End,
-    /// With the end of the log when it was begun.
+    /// A flush, with the log end at the time it began.
     Flush(Flusher<SimulatedDisk>, u64),
 }
 
-/// What waits on a way.
+/// The queue of one channel.
 #[derive(Default)]
 struct Line {
     waiting: VecDeque<Piece>,
-    /// Whether the first is held back by name; else it waits for the link.
+    /// Whether the first item is explicitly held back. Otherwise it is waiting for the link.
     is_held: bool,
 }
 
-/// An end of a connection.
+/// One end of a connection.
 pub(super) struct End {
     pub(super) node: Member,
     pub(super) life: u32,
@@ -65,9 +66,9 @@ pub(super) struct Network {
     lines: BTreeMap<Way, Line>,
     connections: BTreeMap<u64, [End; 2]>,
     pub(super) cut: BTreeSet<(Member, Member)>,
-    /// The next of these is held back.
+    /// The next message that matches each of these is held back.
     holding: Vec<Post>,
-    /// The latest notification from one to another that is down.
+    /// The latest notification from each server to each server that is down.
     kept: BTreeMap<(Member, Member), Bytes>,
     last_number: u64,
 }
@@ -78,7 +79,7 @@ impl Network {
         self.last_number
     }
 
-    /// A connection between two servers, each in a life of its own. The first has dialled.
+    /// Connects two servers, each given with its incarnation. The first is the one that dialled.
     pub(super) fn connect(&mut self, ends: [(Member, u32); 2]) -> [LinkId; 2] {
         let links = [LinkId(self.number()), LinkId(self.number())];
         let end = |place: usize| End {
@@ -93,7 +94,7 @@ impl Network {
         links
     }
 
-    /// Who is at both ends of a way.
+    /// The sender and receiver of a channel.
     pub(super) fn ends_of(&self, way: Way) -> Option<(Member, Member)> {
         match way {
             Way::Election { from, to } => Some((from, to)),
@@ -105,12 +106,13 @@ impl Network {
         }
     }
 
-    // ---- what is sent ----
+    // ---- sending ----
 
-    /// What a server wants written to a link, as packets on their way.
+    /// Splits the bytes that a server writes to a link into packets in flight.
     pub(super) fn send(&mut self, link: LinkId, bytes: &Bytes) -> Result<Vec<(Way, Piece)>, String> {
         let Some((connection, from)) = self.end_of(link) else {
-            // The connection was severed while the server stood still. What it sends is still judged, on a way that leads nowhere.
+            // The connection was severed while the server was paused. Its output is still checked, on a
+            // channel that leads nowhere.
             let nowhere = Way::Link { connection: 0, to: 0 };
             return Ok(Cutter::default().cut(bytes)?.into_iter().map(|piece| (nowhere, piece)).collect());
         };
@@ -120,7 +122,7 @@ impl Network {
         Ok(pieces.into_iter().map(|piece| (way, piece)).collect())
     }
 
-    /// A server closes a link.
+    /// Closes one server's end of a link.
     pub(super) fn close(&mut self, link: LinkId) -> Option<(Way, Piece)> {
         let (connection, from) = self.end_of(link)?;
         self.close_end(connection, from)
@@ -145,12 +147,12 @@ impl Network {
         was_open.then_some((Way::Link { connection, to: 1 - place }, end))
     }
 
-    /// Keeps a notification for who is down.
+    /// Keeps a notification for a server that is down.
     pub(super) fn keep(&mut self, from: Member, to: Member, frame: Bytes) {
         self.kept.insert((from, to), frame);
     }
 
-    /// A server has started: what was kept for it is on its way.
+    /// Handles a server's start by sending the notifications kept for it.
     pub(super) fn begins(&mut self, node: Member) -> Vec<(Way, Piece)> {
         let kept = std::mem::take(&mut self.kept);
         let (own, others) = kept.into_iter().partition(|((_, to), _)| *to == node);
@@ -160,7 +162,8 @@ impl Network {
         own.into_iter().map(|((from, to), frame)| (Way::Election { from, to }, piece(frame))).collect()
     }
 
-    /// A server has ended. What was on its way to it is lost; what it has sent arrives, and then the end of its connections.
+    /// Handles a server's exit. Messages in flight to it are lost. Those it sent still arrive, and then its
+    /// connections close.
     pub(super) fn ends(&mut self, node: Member) -> Vec<(Way, Piece)> {
         self.kept.retain(|(from, _), _| *from != node);
         self.lines.retain(|way, _| match way {
@@ -175,9 +178,9 @@ impl Network {
         own.into_iter().filter_map(|(connection, place)| self.close_end(connection, place)).collect()
     }
 
-    // ---- what arrives ----
+    // ---- receiving ----
 
-    /// Something has come to the end of its way. It is given back if nothing stops it there.
+    /// Handles an item that has reached the end of its channel. Returns it unless something blocks it.
     pub(super) fn admit(&mut self, way: Way, piece: Piece) -> Option<Piece> {
         let (from, to) = self.ends_of(way)?;
         let is_cut = self.cut.contains(&(from, to));
@@ -195,7 +198,7 @@ impl Network {
         if line.waiting.len() > 1 { None } else { self.next(way) }
     }
 
-    /// The next that nothing stops.
+    /// Takes the next item from a channel, unless it is blocked.
     pub(super) fn next(&mut self, way: Way) -> Option<Piece> {
         let (from, to) = self.ends_of(way)?;
         let line = self.lines.get_mut(&way)?;
@@ -212,7 +215,8 @@ impl Network {
         line.waiting.pop_front()
     }
 
-    /// The end of a connection that something has reached, if that is open. It is open no more if that was the other's end.
+    /// Returns the receiving end of a connection if it is open. Closes it if `is_end`, which means that the
+    /// other end has closed.
     pub(super) fn reach(&mut self, way: Way, is_end: bool) -> Option<(Member, u32, LinkId)> {
         let Way::Link { connection, to } = way else { return None };
         let end = self.connections.get(&connection)?.get(to).filter(|end| end.is_open)?;
@@ -223,18 +227,18 @@ impl Network {
         Some(reached)
     }
 
-    /// Ways between these two, once their link is healed.
+    /// The channels that have a queue, to be drained once a link is healed.
     pub(super) fn ways(&self) -> Vec<Way> {
         self.lines.keys().copied().collect()
     }
 
-    // ---- what is held back ----
+    // ---- held messages ----
 
     pub(super) fn hold(&mut self, post: &Post) {
         self.holding.push(*post);
     }
 
-    /// Ways on which such a message is held back.
+    /// The channels on which a matching message is held back.
     fn held_ways(&self, post: &Post) -> Vec<Way> {
         let is_it = |(way, line): (&Way, &Line)| {
             let kind = line.waiting.front().filter(|_| line.is_held)?.kind;
@@ -253,7 +257,7 @@ impl Network {
         self.held_ways(post).len()
     }
 
-    /// The oldest of these that is held back is taken off its line, with the way on which it was.
+    /// Removes the oldest matching held message from its queue, and returns it with its channel.
     pub(super) fn release(&mut self, post: &Post) -> Option<(Way, Piece)> {
         let way = *self.held_ways(post).first()?;
         let line = self.lines.get_mut(&way)?;
@@ -261,7 +265,7 @@ impl Network {
         Some((way, line.waiting.pop_front()?))
     }
 
-    /// A connection breaks: both ends hear of it at once.
+    /// Breaks a connection. Both ends notice at once.
     pub(super) fn sever(&mut self, way: Way) -> Vec<(Member, u32, LinkId)> {
         let Way::Link { connection, .. } = way else { return Vec::new() };
         let ends = self.connections.remove(&connection).into_iter().flatten();
@@ -270,11 +274,11 @@ impl Network {
     }
 }
 
-/// Cuts what a server writes into packets. A server writes whole ones, but for snapshots. Those of one kind that it writes together go together: a run of
-/// proposals is one message here, as it is to the core.
+/// Splits a server's output into packets. Except for snapshots, a server writes whole packets. Packets of one
+/// kind that are written together stay together, so a run of proposals is one message, as it is in the core.
 #[derive(Default)]
 struct Cutter {
-    /// A SNAP with what has come of its tree, and how much of that was read.
+    /// A SNAP with the part of its tree received so far, and how much of that has been parsed.
     tree: Option<(Vec<u8>, usize, Loader)>,
 }
 
@@ -291,7 +295,7 @@ impl Cutter {
                 *read += progress.used;
                 let end = *read + SIGNATURE;
                 if progress.is_complete && end <= come.len() {
-                    // What follows the snapshot came with it.
+                    // The same write also holds what follows the snapshot.
                     let behind = bytes.len() - (come.len() - end);
                     rest = &bytes[behind..];
                     come.truncate(end);
@@ -329,7 +333,7 @@ fn kind_of(sent: &QuorumPacket) -> Kind {
         packet::PROPOSAL | packet::INFORM => Kind::Proposal,
         packet::COMMIT => Kind::Commit,
         packet::NEW_LEADER => Kind::NewLeader,
-        // The zxid of the first is that of the epoch's beginning.
+        // The ACK of NEWLEADER carries the zxid that begins the epoch.
         packet::ACK if sent.zxid.trailing_zeros() >= 32 => Kind::AckNewLeader,
         packet::ACK => Kind::Ack,
         packet::UP_TO_DATE => Kind::UpToDate,

@@ -1,4 +1,4 @@
-//! What a broker must answer, given its replica.
+//! Rules for a broker's responses, given the state of its replica.
 
 use std::cmp::Ordering;
 use std::time::Duration;
@@ -19,7 +19,7 @@ use super::words::Words;
 use super::{Check, Watch, answered, broker_epoch};
 use crate::explore::cluster::class::{Class, Position};
 
-/// A request that waits for its answer. The suite's clients ask for one partition at a time.
+/// A pending request. The suite's clients ask for one partition at a time.
 pub(super) enum Asked {
     Follower { from: NodeId, incarnation: i64, since: Duration, parts: Vec<(TopicPartition, PartitionFetch)> },
     Client(TopicPartition, Query),
@@ -34,10 +34,10 @@ pub(super) enum Query {
     Delete(Offset, bool),
 }
 
-/// A producer's record, and how the replica stood when it arrived.
+/// A producer's record, and the replica's state when it arrived.
 pub(super) struct Write {
     acks: Acks,
-    /// Whether its producer retries, so that the log may have it already.
+    /// Whether its producer retries, in which case the log may already have it.
     may_repeat: bool,
     refusal: Option<PartitionError>,
     offset: Offset,
@@ -45,7 +45,7 @@ pub(super) struct Write {
     deadline: Duration,
 }
 
-/// Where a fetch stands against a log.
+/// A fetch position relative to a log.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) enum Located {
     Within,
@@ -79,7 +79,7 @@ pub(super) fn locate(replica: &Snapshot, fetch: &PartitionFetch) -> Located {
     }
 }
 
-/// Why a request that states this leader epoch is refused.
+/// The error, if any, for a request that states this leader epoch.
 fn fence(replica: &Snapshot, stated: Epoch, needs_leader: bool) -> Option<PartitionError> {
     match stated.cmp(&replica.state.leader_epoch) {
         Ordering::Less if stated >= 0 => Some(PartitionError::FencedLeaderEpoch),
@@ -89,7 +89,7 @@ fn fence(replica: &Snapshot, stated: Epoch, needs_leader: bool) -> Option<Partit
     }
 }
 
-/// Judges the answer to a fetch by a reader that is `barred`, or may read below `limit`.
+/// Checks the response to a fetch by a reader that is either `barred` or may read below `limit`.
 fn serves(
     (node, replica): (NodeId, &Snapshot),
     fetch: &PartitionFetch,
@@ -136,7 +136,7 @@ fn serves(
     Ok(())
 }
 
-/// Judges what an answer to a fetch says of the replica itself.
+/// Checks what a fetch response reports about the replica itself.
 fn describes(node: NodeId, replica: &Snapshot, answer: &PartitionFetched) -> Check {
     let own = (replica.state.leader_epoch, replica.log.start(), replica.high_watermark);
     let stated = (answer.leader_epoch, answer.log_start, answer.high_watermark);
@@ -265,7 +265,7 @@ impl Watch {
                 // The leader forgets the idle fetches of the session that this one replaces.
                 replica.in_sync_at.remove(&from);
             }
-            // Probes do not wait, and are no coverage.
+            // Probes do not wait, and do not count as coverage.
             if fetch.max_wait_ms > 0 {
                 let own = &*replica.now;
                 let matches = locate(own, &part.fetch) == Located::Within;
@@ -312,7 +312,7 @@ impl Watch {
                 serves((node, own), fetch, (barred, own.log.end()), answer)
             })?;
         }
-        // With several partitions, an empty answer does not tell which of them the session holds.
+        // With several partitions, an empty response does not show which of them are in the session.
         let is_idle = |answer: &PartitionFetched| answer.error.is_none() && answer.diverging.is_none();
         if fetched.session != 0
             && at.committed.topics().len() == 1
@@ -376,7 +376,7 @@ impl Watch {
         }
     }
 
-    /// Judges the producers that a node has left waiting.
+    /// Checks the produce requests that a node has left pending.
     pub(super) fn producers_wait(&self, at: &Moment<'_>) -> Check {
         for (node, _, asked) in &self.asked {
             if let Asked::Client(id, Query::Write(Write { offset, .. })) = asked

@@ -1,4 +1,4 @@
-//! How one committed batch of metadata may change a partition.
+//! Rules for how one committed batch of metadata may change a partition.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -10,18 +10,19 @@ use highwater_node::message::TopicPartition;
 
 use super::{Check, broker_epoch, is_active, min_isr, names, setting};
 
-/// The metadata committed last, and the requests that can justify the next decision.
+/// The most recently committed metadata, and the requests that can justify the next decision.
 #[derive(Default)]
 pub(super) struct Decisions {
     unclean_by_default: bool,
-    /// Requests for an unclean election that have not led to one.
+    /// The number of requests for an unclean election that have not yet led to one.
     pub(super) unclean_requests: usize,
-    /// When each broker's last heartbeat arrived, and for how long that protects it.
+    /// When each broker's last heartbeat arrived, and how long that keeps it from being fenced.
     pub(super) sessions: BTreeMap<NodeId, (Duration, Duration)>,
     broker_epochs: BTreeMap<NodeId, i64>,
     partitions: BTreeMap<TopicPartition, Known>,
     proposals: Vec<(TopicPartition, AlterPartition)>,
-    /// The broker epoch of the last clean shutdown, as each process stated it; none if it stated several.
+    /// The broker epoch of the last clean shutdown, as stated by each process. `None` if a process stated
+    /// several.
     clean_shutdowns: BTreeMap<Uuid, Option<i64>>,
 }
 

@@ -1,7 +1,8 @@
-//! Judges every step of the reference's brokers and controllers against `specs/isr.md`.
+//! Checks every step of the reference's brokers and controllers against `specs/isr.md`.
 //!
-//! The simulation's invariants wait for damage. These rules name the step that could cause it. They need each message and the state
-//! around it, so they apply to the simulated reference alone. `specs/search/clusters.md` lists them.
+//! The simulation's invariants fire only once damage is done. These rules catch the step that could cause it.
+//! They need each message and the state around it, so they apply only to the simulated reference.
+//! `specs/search/clusters.md` lists them.
 
 mod answers;
 mod decisions;
@@ -34,13 +35,13 @@ pub(super) struct Watch {
     /// The transition classes seen since they were last taken.
     pub(super) classes: BTreeSet<Class>,
     replicas: Vec<Replica>,
-    /// Requests to brokers that are not answered yet.
+    /// Pending requests to brokers.
     asked: Vec<(NodeId, Token, Asked)>,
-    /// The same for controllers.
+    /// Pending requests to controllers.
     requests: Vec<(NodeId, Token, Request)>,
-    /// The answers to a fetch that arrived last, each with its step.
+    /// The most recent fetch responses, each with the step in which it arrived.
     fetched: Vec<(u64, TopicPartition, PartitionFetched)>,
-    /// The highest offset before which a leader was rightly asked to delete.
+    /// The highest offset before which a leader was validly asked to delete.
     deletable: BTreeMap<TopicPartition, Offset>,
     decisions: Decisions,
 }
@@ -87,7 +88,7 @@ impl Watch {
         self.replicas.iter().position(|replica| replica.node == node && replica.id == id)
     }
 
-    /// The replica of a running node, unless the node knows that the topic is gone.
+    /// The replica on a running node, unless the node knows that the topic is deleted.
     fn replica(&self, at: &Moment<'_>, id: TopicPartition) -> Option<&Replica> {
         state_of(at.node.image(), id)?;
         Some(&self.replicas[self.place(at.node.id(), id)?]).filter(|replica| replica.runs)
@@ -183,7 +184,7 @@ impl Monitor for Watch {
     }
 }
 
-/// Removes the request that a node answers now.
+/// Removes and returns the pending request that a node is answering.
 fn answered<T>(open: &mut Vec<(NodeId, Token, T)>, token: Token) -> Option<T> {
     let place = open.iter().position(|(_, other, _)| *other == token)?;
     Some(open.swap_remove(place).2)

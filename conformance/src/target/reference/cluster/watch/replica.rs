@@ -1,4 +1,4 @@
-//! How one replica may change in one step.
+//! Rules for how a replica may change in one step.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -16,34 +16,35 @@ use super::words::Words;
 use super::{Check, broker_epoch, is_active, min_isr, names, setting, state_of};
 use crate::explore::cluster::class::{self, Class};
 
-/// A replica, and what is remembered of its past.
+/// A replica and its remembered history.
 pub(super) struct Replica {
     pub(super) node: NodeId,
     pub(super) id: TopicPartition,
     pub(super) runs: bool,
     pub(super) now: Arc<Snapshot>,
-    /// Its state before the last change, which was in step `changed_in`.
+    /// Its state before the last change, which happened in step `changed_in`.
     before: Arc<Snapshot>,
     changed_in: u64,
     /// Its log end when its leader epoch began.
     pub(super) epoch_start: Offset,
-    /// The highest log start that it ever had.
+    /// The highest log start it has ever had.
     pub(super) deleted: Offset,
-    /// The fetches that reached this process, with sender and broker epoch. Those of past leader epochs are dropped.
+    /// The fetches that reached this process, with sender and broker epoch. Those from past leader epochs are
+    /// dropped.
     pub(super) claims: Vec<(NodeId, i64, PartitionFetch)>,
     /// When each member joined the ISR, or the epoch began.
     joined_at: BTreeMap<NodeId, Duration>,
     /// When each follower last fetched from the log end in its current fetch session.
     pub(super) in_sync_at: BTreeMap<NodeId, Duration>,
-    /// `min.insync.replicas` by the node's metadata.
+    /// `min.insync.replicas` according to the node's metadata.
     pub(super) min_isr: usize,
     /// The last broker epoch of an earlier process.
     former_broker_epoch: i64,
-    /// It ended uncleanly, and has had no role since.
+    /// Whether it shut down uncleanly and has had no role since.
     unclean: bool,
 }
 
-/// The log end and broker epoch that a leader has noted for a follower.
+/// The log end and broker epoch that a leader has recorded for a follower.
 pub(super) fn noted(leader: &Snapshot, follower: NodeId) -> Option<(Offset, i64)> {
     leader.followers.iter().find(|(id, _)| *id == follower).map(|(_, noted)| *noted)
 }
@@ -79,7 +80,8 @@ impl Replica {
         self.claims.clear();
     }
 
-    /// Judges a message by the state after this step or, failing that, before it: it may have been written in between.
+    /// Checks a message against the state after this step or, failing that, before it, since it may have been
+    /// built in between.
     pub(super) fn judge(&self, at: &Moment<'_>, rule: impl Fn(&Snapshot) -> Check) -> Check {
         match rule(&self.now) {
             Err(_) if self.changed_in == at.step && rule(&self.before).is_ok() => Ok(()),
@@ -87,7 +89,7 @@ impl Replica {
         }
     }
 
-    /// Takes its new state. `answer` is the answer to a fetch that arrived in this step.
+    /// Records and checks the replica's new state. `answer` is the fetch response that arrived in this step.
     pub(super) fn change(
         &mut self,
         at: &Moment<'_>,
@@ -282,7 +284,7 @@ impl Replica {
             "a leader's high watermark never to fall",
             "the leader {node} going from high watermark {was} to {high_watermark}"
         );
-        // On the controller's node, one step can bring the grant of a proposal and a later change.
+        // On the controller's node, one step can apply both an accepted proposal and a later change.
         let passed =
             self.before.proposal.as_ref().filter(|it| now.state.partition_epoch > it.partition_epoch + 1);
         let largest = passed.map_or(0, |proposal| proposal.isr.len()).max(isr.len());
@@ -388,7 +390,7 @@ impl Replica {
         Ok(())
     }
 
-    /// Judges a fetch that it sends.
+    /// Checks a fetch that the replica sends.
     pub(super) fn fetches(
         &self,
         at: &Moment<'_>,

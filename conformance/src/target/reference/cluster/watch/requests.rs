@@ -1,4 +1,4 @@
-//! What a controller must answer brokers, given its metadata when the request arrives.
+//! Rules for a controller's responses to brokers, given its metadata when the request arrives.
 
 use std::time::Duration;
 
@@ -12,7 +12,7 @@ use super::words::Words;
 use super::{Check, Watch, answered, broker_epoch, is_active, state_of};
 use crate::explore::cluster::class::{Class, Defect};
 
-/// A request that waits for its answer.
+/// A pending request.
 pub(super) enum Request {
     /// For each partition, every error that applies.
     Alter(Vec<Vec<PartitionError>>),
@@ -26,7 +26,7 @@ pub(super) struct Beat {
     stays_fenced: bool,
 }
 
-/// All that is wrong with a proposal.
+/// Returns every defect of a proposal.
 fn defects(image: &Image, state: &PartitionState, wish: &AlterPartition) -> Vec<(Defect, PartitionError)> {
     let count = |node| wish.isr.iter().filter(|(id, _)| *id == node).count();
     let recovering = wish.recovery == LeaderRecovery::Recovering;
@@ -142,7 +142,7 @@ impl Watch {
             request.broker_epoch,
             request.metadata_offset
         );
-        // Among several controllers, the one that answers may be deposed.
+        // With several controllers, the one that responds may have been deposed.
         let config = at.node.config();
         if config.voters.len() == 1 && !standing.fenced && is_active(at.committed, request.id) {
             let session = self.decisions.sessions.entry(request.id).or_default();

@@ -1,4 +1,4 @@
-//! Messages and answers as a finding names them.
+//! Formats requests and responses for findings.
 
 use highwater_core::partition::{Acks, PartitionError, PartitionFetch, Role};
 use highwater_core::{Epoch, EpochEnd, Offset};

@@ -1,4 +1,4 @@
-//! The rules on what a server tells its clients: the order of answers, their contents, and watch events.
+//! Rules for what a server sends its clients: the order and content of responses, and watch events.
 
 use std::collections::VecDeque;
 
@@ -19,12 +19,12 @@ use crate::target::ensemble::tree::{Entry, Tree, split};
 #[derive(Default)]
 pub(super) struct Connection {
     pub(super) id: u64,
-    /// Once the server has granted it.
+    /// The session, once the server has granted it.
     session: Option<i64>,
-    /// The latest zxid that the client was told.
+    /// The latest zxid reported to the client.
     seen: u64,
     has_wrong_password: bool,
-    /// Whether it was heard since the server last answered a ping of its leader.
+    /// Whether the client was active since the server last answered its leader's ping.
     is_touched: bool,
     waiting: VecDeque<Waiting>,
     watches: Vec<Watch>,
@@ -33,7 +33,7 @@ pub(super) struct Connection {
 struct Waiting {
     xid: i32,
     request: Request,
-    /// What the server's leader had committed when the request came.
+    /// What the server's leader had committed when the request arrived.
     committed: u64,
 }
 
@@ -62,7 +62,7 @@ fn unreadable(error: DecodeError) -> String {
 impl Server {
     pub(super) fn hear_client(&mut self, id: u64, mut frame: &[u8], ledger: &Ledger, now: u64) {
         let Some(connection) = self.connections.iter_mut().find(|known| known.id == id) else {
-            // Other frames may still come on a connection that the server has closed.
+            // Other frames may still arrive on a connection that the server has closed.
             if let Ok(ConnectRequest { protocol_version: 0, last_zxid_seen, password, .. }) =
                 ConnectRequest::read(&mut frame)
             {
@@ -154,7 +154,7 @@ impl Server {
         Ok(())
     }
 
-    /// A learner's ping names the sessions that it has heard of, each with its time-out.
+    /// Checks that a learner's ping lists its active sessions, each with its timeout.
     pub(super) fn judge_touches(&mut self, ping: &[u8]) -> Judged {
         for connection in &mut self.connections {
             let names_it = |entry| Some(number(entry, 0, 8).cast_signed()) == connection.session;
@@ -168,7 +168,7 @@ impl Server {
         Ok(())
     }
 
-    /// Nothing is owed to a client at the end of a step.
+    /// Checks that no client is owed anything at the end of a step.
     pub(super) fn judge_waiting_clients(&self, service: &Service) -> Judged {
         for connection in &self.connections {
             let (Some(session), Some(state)) = (connection.session, service.states.get(&self.committed))
@@ -204,7 +204,7 @@ impl Connection {
         let count = self.watches.len();
         self.watches.retain(|watch| match watch.event {
             _ if watch.path != *path => true,
-            // The node may be gone again by the end of the step.
+            // The znode may be gone again by the end of the step.
             event::NODE_CREATED => *kind != event::NODE_CREATED,
             awaited => !([awaited, event::NODE_DELETED].contains(kind) && watch.is_due(tree)),
         });
@@ -296,7 +296,7 @@ fn is_read_of(tree: &Tree, path: &str, response: Option<&Response>) -> bool {
         (Some(Response::GetData(read)), Some(entry)) => {
             is_stat_of(entry, &read.stat) && read.data.as_deref() == Some(entry.value.as_bytes())
         }
-        // The root has `/zookeeper` too.
+        // The root also contains `/zookeeper`.
         (Some(Response::GetChildren2(read)), Some(entry)) if path == "/" => {
             read.children.len() as i32 == entry.children + 1 && read.stat.pzxid == entry.pzxid
         }

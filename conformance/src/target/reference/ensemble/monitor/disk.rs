@@ -1,8 +1,8 @@
-//! Reads a server's files, so that durability is judged by the disk and not by what the server believes.
+//! Reads a server's files, so that durability is judged from the disk and not from what the server believes.
 
 use highwater_log::disk::{Loss, SimulatedDisk};
 
-/// The header of a log file, and the checksum and length before each record.
+/// The sizes of a log file's header, and of the checksum and length before each record.
 const FILE_HEADER: usize = 16;
 const RECORD_HEADER: usize = 12;
 
@@ -17,7 +17,7 @@ pub(super) struct Files {
     logs: Vec<(u64, Vec<u8>)>,
 }
 
-/// The big-endian number in some bytes; 0 if they are not all there.
+/// Reads a big-endian number, or returns 0 if it is out of bounds.
 pub(super) fn number(bytes: &[u8], mut at: usize, length: usize) -> u64 {
     let (end, mut number) = (at + length, 0);
     while at < end && end <= bytes.len() {
@@ -28,14 +28,14 @@ pub(super) fn number(bytes: &[u8], mut at: usize, length: usize) -> u64 {
 }
 
 impl Files {
-    /// What a power failure would leave now.
+    /// The files as a power failure would leave them now.
     pub(super) fn durable(disk: &SimulatedDisk) -> Self {
         let copy = disk.snapshot();
         copy.crash(Loss::Everything);
         Self::written(&copy)
     }
 
-    /// All that was written.
+    /// The files with everything written, flushed or not.
     pub(super) fn written(disk: &SimulatedDisk) -> Self {
         let mut files = Self::default();
         let epoch = |bytes: &[u8]| String::from_utf8_lossy(bytes).trim_ascii().parse().unwrap_or(0);

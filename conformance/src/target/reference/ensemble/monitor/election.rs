@@ -1,11 +1,12 @@
-//! The rules of fast leader election. Each uses only what the server itself was told, so forged notifications are judged too.
+//! Rules for fast leader election. Each uses only what the server itself received, so they also apply to
+//! forged notifications.
 
 use super::disk::number;
 use super::{Judged, Sent, Server, Voters, bit};
 use crate::scenario::{Member, State};
 use crate::target::ensemble::Notice;
 
-/// Epoch, zxid and server, in the order of `zab/vote/1`.
+/// Epoch, zxid and server, ordered as in `zab/vote/1`.
 type Vote = (u64, u64, u8);
 
 fn vote(notice: &Notice) -> Vote {
@@ -16,13 +17,13 @@ fn vote(notice: &Notice) -> Vote {
 pub(super) struct Ballots {
     /// The input of the step in progress.
     pub(super) arrived: Option<Notice>,
-    /// What voters have said since the server began to look.
+    /// The notifications from voters since the server started looking.
     heard: Vec<Notice>,
     /// The round and vote that it last sent while looking.
     cast: Option<(u64, Vote)>,
 }
 
-/// Reads a notification. That of an observer which has a leader says nothing that counts.
+/// Parses a notification. One from an observer that has a leader is ignored.
 pub(super) fn read(from: Member, to: Member, frame: &[u8]) -> Option<Notice> {
     let state = *State::ALL.get(number(frame, 0, 4) as usize)?;
     let (zxid, round, epoch) = (number(frame, 12, 8), number(frame, 20, 8), number(frame, 28, 8));
@@ -31,7 +32,7 @@ pub(super) fn read(from: Member, to: Member, frame: &[u8]) -> Option<Notice> {
 }
 
 impl Ballots {
-    /// The servers whose last word, in one round or in any, fits.
+    /// The servers whose latest notification, in the given round or in any, `fits`.
     fn senders(&self, round: Option<u64>, fits: impl Fn(&Notice) -> bool) -> u64 {
         let heard = self.heard.iter().filter(|notice| round.is_none_or(|round| round == notice.round));
         heard.fold(

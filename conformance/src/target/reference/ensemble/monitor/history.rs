@@ -1,4 +1,4 @@
-//! The rules on epochs, logs and deliveries, which hold whatever a server's role is.
+//! Rules for epochs, logs and deliveries, which hold in every role.
 
 use std::collections::BTreeMap;
 
@@ -13,7 +13,7 @@ pub(super) struct Epoch {
     pub(super) last: u64,
 }
 
-/// All transactions that were proposed. They form a tree: each has one predecessor.
+/// All proposed transactions. Each has one predecessor, so they form a tree.
 #[derive(Default)]
 pub(super) struct Ledger {
     pub(super) epochs: BTreeMap<u64, Epoch>,
@@ -120,7 +120,8 @@ impl Server {
         {
             self.judge_new_epoch(voters)?;
         }
-        // A server that starts may take the epoch of its last transaction: it has the whole history before that.
+        // A starting server may adopt the epoch of its last transaction, since it has the whole history
+        // before that.
         if current == was.current || self.starts() && current == is.logged >> 32 {
             Ok(())
         } else if learns {

@@ -1,4 +1,4 @@
-//! The rules for a server that was elected.
+//! Rules for an elected leader.
 
 use highwater_jute::quorum::packet;
 
@@ -9,7 +9,7 @@ use super::link::{Link, Packet};
 use super::{Judged, Node, Server, Voters, bit, wide};
 use crate::scenario::Member;
 
-/// How many ticks a leader may take to notice that a time limit has passed.
+/// How many ticks a leader may take to notice a timeout.
 const SLACK_TICKS: u64 = 4;
 
 impl Server {
@@ -23,7 +23,7 @@ impl Server {
         set
     }
 
-    /// Whether it makes a quorum with the learners that fit.
+    /// Whether it forms a quorum with the learners whose link `fits`.
     fn has_quorum(&self, voters: Voters, fits: impl Fn(&Link) -> bool) -> bool {
         voters.is_quorum(bit(self.is.node) | self.learners(fits))
     }
@@ -43,7 +43,7 @@ impl Server {
             }
             packet::ACK if zxid as u32 == 0 => learner.synced = true,
             packet::ACK => (learner.acked, *owes_since) = (learner.acked.max(zxid), now),
-            // Sessions, each with its time-out.
+            // A list of sessions, each with its timeout.
             packet::PING | packet::REVALIDATE if !packet.data.is_empty() => {
                 if packet.kind == packet::REVALIDATE {
                     self.adopted.insert(number(&packet.data, 0, 8).cast_signed(), *peer);
@@ -55,7 +55,7 @@ impl Server {
         }
     }
 
-    /// It has raised its accepted epoch by itself.
+    /// Checks a leader that has raised its own accepted epoch.
     pub(super) fn judge_new_epoch(&self, voters: Voters) -> Judged {
         let epoch = self.is.zab.accepted;
         require!(
@@ -71,7 +71,7 @@ impl Server {
         Ok(())
     }
 
-    /// It has raised its current epoch by itself.
+    /// Checks a leader that has raised its own current epoch.
     pub(super) fn judge_discovery(&mut self, voters: Voters, ledger: &mut Ledger) -> Judged {
         let (epoch, last) = (self.is.zab.current, self.was.zab.logged);
         let counts = |link: &Link| link.leader.epoch == epoch && link.learner.promised;
@@ -185,7 +185,7 @@ impl Server {
         Ok(())
     }
 
-    /// It is established.
+    /// Checks an established leader.
     pub(super) fn judge_leading(
         &mut self,
         voters: Voters,

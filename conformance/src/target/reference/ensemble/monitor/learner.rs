@@ -7,19 +7,19 @@ use super::history::Ledger;
 use super::link::{FromLeader, Packet};
 use super::{Judged, Node, Server, wide};
 
-/// The current epoch in an ACKEPOCH; none if the answer is not to be counted.
+/// The current epoch in an ACKEPOCH, or `None` if the acknowledgement must not be counted.
 pub(super) fn promised(packet: &Packet) -> Option<u64> {
     Some(number(&packet.data, 0, 4)).filter(|epoch| epoch >> 31 == 0)
 }
 
 impl Server {
-    /// What the leader of its current epoch has said.
+    /// What the leader of its current epoch has sent.
     fn told(&self) -> FromLeader {
         let link = self.links.iter().rfind(|link| link.to_leader && link.leader.epoch == self.is.zab.current);
         link.map(|link| link.leader).unwrap_or_default()
     }
 
-    /// It has raised its current epoch.
+    /// Checks a learner that has raised its current epoch.
     pub(super) fn judge_joined_epoch(&mut self) -> Judged {
         let (epoch, history) = (self.is.zab.current, self.told().history);
         require!(history.is_some(), "zab/sync/9", "enters epoch {epoch} before NEWLEADER");
@@ -57,7 +57,7 @@ impl Server {
                     "zab/discovery/4",
                     "acknowledges epoch {epoch}, which is not on its disk"
                 );
-                // An empty history in an answer that does not count asks for a snapshot.
+                // An uncounted acknowledgement with an empty history requests a snapshot.
                 let is_true = zxid == was.logged && current.is_none_or(|epoch| epoch == was.current)
                     || (current, zxid) == (None, 0);
                 require!(
@@ -104,7 +104,7 @@ impl Server {
         Ok(())
     }
 
-    /// It serves clients.
+    /// Checks a learner that serves clients.
     pub(super) fn judge_following(&self, node: &Node, delivered_before: u64) -> Judged {
         let FromLeader { up_to_date, committed, proposed, .. } = self.told();
         require!(up_to_date, "zab/sync/14", "serves clients before UPTODATE");

@@ -1,4 +1,4 @@
-//! One end of a connection between a learner and its leader, and what has passed through it.
+//! One end of a connection between a learner and its leader, and the traffic seen on it.
 
 use highwater_ensemble::LinkId;
 use highwater_jute::codec::Record;
@@ -12,7 +12,8 @@ pub(super) struct Packet {
     pub(super) data: Vec<u8>,
 }
 
-/// The packets of a piece that the network has cut. A piece with a snapshot holds nothing else.
+/// The packets in one piece of the stream, as split by the network. A piece with a snapshot holds nothing
+/// else.
 pub(super) fn packets(mut bytes: &[u8]) -> impl Iterator<Item = Packet> {
     std::iter::from_fn(move || {
         if bytes.is_empty() {
@@ -30,18 +31,18 @@ pub(super) struct Link {
     pub(super) id: LinkId,
     /// Whether this is the learner's end.
     pub(super) to_leader: bool,
-    /// The other end; `n0` until a learner has said who it is.
+    /// The other end. `n0` until a learner has identified itself.
     pub(super) peer: Member,
     pub(super) is_open: bool,
     pub(super) has_backlog: bool,
     pub(super) heard_at: u64,
-    /// When the learner last acknowledged something, or owed nothing.
+    /// When the learner last acknowledged something, or had nothing to acknowledge.
     pub(super) owes_since: u64,
     pub(super) learner: FromLearner,
     pub(super) leader: FromLeader,
 }
 
-/// What the learner has said.
+/// What the learner has sent.
 #[derive(Default, Clone, Copy)]
 pub(super) struct FromLearner {
     /// From FOLLOWERINFO.
@@ -55,7 +56,7 @@ pub(super) struct FromLearner {
     pub(super) acked: u64,
 }
 
-/// What the leader has said.
+/// What the leader has sent.
 #[derive(Default, Clone, Copy)]
 pub(super) struct FromLeader {
     /// From LEADERINFO.

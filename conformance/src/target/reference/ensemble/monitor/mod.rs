@@ -1,6 +1,7 @@
-//! Judges each step of each server by what it received, what it sent and what is on its disk. `specs/search/ensembles.md` lists the rules.
+//! Checks each step of each server against what it received, what it sent and what is on its disk.
+//! `specs/search/ensembles.md` lists the rules.
 
-/// Fails with a clause, and with what was found, unless a condition holds.
+/// Unless the condition holds, fails with the clause and what was found.
 macro_rules! require {
     ($holds:expr, $clause:literal, $($found:tt)+) => {
         let holds: bool = $holds;
@@ -36,38 +37,38 @@ use super::stage::{Node, member};
 use crate::scenario::{Kind, Member};
 use crate::target::ensemble::{Peer, Transition, ZabView};
 
-/// What is wrong, with its clause.
+/// The error is the violation and its clause.
 type Judged = Result<(), String>;
 
 /// An output of a server.
 pub(super) enum Sent {
     Notification(Member, Bytes),
     Packets(LinkId, Bytes),
-    /// More waits to be written to this link.
+    /// More data is waiting to be written to this link.
     Backlog(LinkId),
     LinkClosed(LinkId),
     Answers(u64, Bytes),
     ClientClosed(u64),
 }
 
-/// What is known of one life of a server.
+/// What is known about one incarnation of a server.
 struct Server {
-    /// Its state before the step that is being judged, and after it.
+    /// Its state before and after the step being checked.
     was: Peer,
     is: Peer,
     committed: u64,
     disk: SimulatedDisk,
-    /// What was durable after so many syncs.
+    /// A sync count, and the files that were durable at that count.
     durable: (u64, Files),
-    /// In the step that ends a flush: the count of syncs, and how far the log is sure to be durable.
+    /// In the step that completes a flush: the sync count, and how far the log is guaranteed to be durable.
     flush: Option<(u64, u64)>,
     ballots: Ballots,
     links: Vec<Link>,
     connections: Vec<Connection>,
-    /// Of a leader: when it last had a quorum, and when it last heard of each session.
+    /// For a leader: when it last had a quorum, and when it last heard from each session.
     quorum_at: u64,
     touched: BTreeMap<i64, u64>,
-    /// Of a leader: the server at which each session was resumed last.
+    /// For a leader: the server at which each session was last resumed.
     adopted: BTreeMap<i64, Member>,
     /// When it began to serve.
     serves_since: u64,
@@ -97,7 +98,7 @@ impl Server {
     }
 }
 
-/// Sets of servers, a bit each.
+/// A set of servers, one bit each.
 #[derive(Clone, Copy, Default)]
 struct Voters(u64);
 
@@ -132,7 +133,7 @@ pub(super) fn view(node: &Node) -> ZabView {
     }
 }
 
-/// The judge of one ensemble.
+/// The monitor of one ensemble.
 #[derive(Default)]
 pub(super) struct Monitor {
     servers: Vec<Server>,
@@ -141,7 +142,7 @@ pub(super) struct Monitor {
     pub(super) service: Service,
     /// The outputs of the step in progress.
     pub(super) sent: Vec<Sent>,
-    /// Arrivals since they were last taken, if anybody wants them.
+    /// The arrivals since they were last taken, if recording is on.
     pub(super) transitions: Option<Vec<Transition>>,
 }
 
@@ -150,7 +151,7 @@ impl Monitor {
         self.servers.iter().position(|server| server.is.node.0 == node.0)
     }
 
-    /// A server is about to start from this disk.
+    /// Called before a server starts from this disk.
     pub(super) fn begin(&mut self, config: &Config, disk: &SimulatedDisk) {
         self.voters = Voters(config.voters.iter().fold(0, |set, id| set | bit(member(*id))));
         let (node, files) = (member(config.id), Files::written(disk));
@@ -182,12 +183,12 @@ impl Monitor {
         }
     }
 
-    /// A server loses its disk. What was on it is not missed at that server.
+    /// Records that a server lost its disk, so it is no longer expected to have what was on it.
     pub(super) fn wipe(&mut self, node: Member) {
         self.ledger.wiped |= bit(node);
     }
 
-    /// A server's timers stood still until now.
+    /// Restarts a server's timers after a pause.
     pub(super) fn resume(&mut self, node: Member, now: u64) {
         if let Some(at) = self.place(node) {
             self.servers[at].quorum_at = now;
@@ -204,7 +205,8 @@ impl Monitor {
         }
     }
 
-    /// Runs a flush. The simulated disk syncs what was written while it waited too, which a real one need not.
+    /// Runs a flush. The simulated disk also syncs what was written while the flush waited, which a real disk
+    /// need not do.
     pub(super) fn flush(&mut self, node: Member, flusher: Flusher<SimulatedDisk>, covers: u64) -> Flushed {
         let server =
             self.servers.iter_mut().find(|server| server.is.node == node && server.is.zab.logged > covers);
@@ -215,7 +217,7 @@ impl Monitor {
         flushed
     }
 
-    /// A server is about to handle an input.
+    /// Called before a server handles an input.
     pub(super) fn input(&mut self, node: Member, input: &Input, now: u64) {
         let Some(at) = self.place(node) else { return };
         let server = &mut self.servers[at];
@@ -244,7 +246,7 @@ impl Monitor {
         }
     }
 
-    /// Judges the step that a server has just taken.
+    /// Checks the step that a server has just taken.
     pub(super) fn judge(&mut self, me: Member, node: &Node, now: u64) -> Judged {
         let Some(at) = self.place(me) else { return Ok(()) };
         let mut sent = std::mem::take(&mut self.sent);
@@ -305,7 +307,7 @@ impl Monitor {
         if !has_changed {
             return Ok(());
         }
-        // What a learner said before it left still counts until the leader is established.
+        // What a learner sent before it left still counts until the leader is established.
         if serves || server.is.zab.elected != Some(server.is.node) {
             server.links.retain(|link| link.is_open);
         }

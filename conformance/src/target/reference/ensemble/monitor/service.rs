@@ -22,11 +22,11 @@ pub(super) struct Session {
     xid: i32,
 }
 
-/// What the transactions up to a zxid add up to.
+/// The state that results from the transactions up to a zxid.
 #[derive(Clone, Default)]
 pub(super) struct State {
     pub(super) tree: Tree,
-    /// By id.
+    /// Sorted by id.
     pub(super) sessions: Vec<Session>,
     /// The digest of the first database that was seen in this state.
     digest: Option<i64>,
@@ -34,11 +34,12 @@ pub(super) struct State {
 
 #[derive(Default)]
 pub(in super::super) struct Service {
-    /// Requests that have not become a transaction, by session and xid, each with the server that it was sent to.
+    /// Requests that have not yet become a transaction, by session and xid, each with the server it was sent
+    /// to.
     asked: BTreeMap<(i64, i32), (Member, Vec<Change>)>,
-    /// The zxid and the error of those that have.
+    /// The zxid and error of each request that has become a transaction.
     pub(super) decided: BTreeMap<(i64, i32), (u64, Option<ErrorCode>)>,
-    /// There is none after a request about `/zookeeper`.
+    /// The state at each zxid. There is none after a request that touches `/zookeeper`.
     pub(super) states: BTreeMap<u64, State>,
 }
 
@@ -51,12 +52,12 @@ fn error_of(txn: &Txn) -> Option<ErrorCode> {
 }
 
 impl Service {
-    /// A client sends a write.
+    /// Records a write that a client sends.
     pub(in super::super) fn ask(&mut self, session: i64, xid: i32, via: Member, changes: &[Change]) {
         self.asked.insert((session, xid), (via, changes.to_vec()));
     }
 
-    /// Judges what a leader has appended in this step.
+    /// Checks what a leader has appended in this step.
     pub(super) fn judge_proposals(&mut self, server: &mut Server, now: u64) -> Judged {
         let (mut before, last) = (server.was.zab.logged, server.is.zab.logged);
         if last == before || !server.leads() {
@@ -104,7 +105,7 @@ impl Service {
         Ok(())
     }
 
-    /// Judges the database of a server that serves.
+    /// Checks the database of a serving server.
     pub(super) fn judge_database(&mut self, database: &Database, zxid: u64) -> Judged {
         let applied = super::wide(database.last_zxid());
         require!(
@@ -170,7 +171,7 @@ impl State {
                 let timeout_ms = self.sessions.remove(at).timeout_ms;
                 let silent_ms =
                     (now - leader.serves_since.max(leader.touched.get(&id).copied().unwrap_or(0))) / 1000;
-                // A client's own request to close has an xid.
+                // A close requested by the client itself has an xid.
                 require!(
                     header.cxid != 0 || silent_ms >= timeout_ms as u64,
                     "coordination/session/4",
