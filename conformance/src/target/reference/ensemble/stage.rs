@@ -26,10 +26,10 @@ const WAY: u64 = 1_000;
 const FLUSH: u64 = 2_000;
 /// The connect timeout for a host that does not respond.
 const SILENCE: u64 = 400_000;
-/// More steps than this at one instant are a livelock.
+/// More steps than this at one instant count as a livelock.
 const MOMENT_MAX: u32 = 100_000;
 
-/// This many connections in a row without a fault are a livelock, which would take minutes to wait out.
+/// This many connections in a row without a fault count as a livelock, which would take minutes to wait out.
 const DIALS_MAX: u32 = 1_000;
 /// The time of an alarm that is not set.
 const NEVER: u64 = u64::MAX;
@@ -47,7 +47,7 @@ pub(super) struct Rules {
 #[derive(Debug, Clone, Copy, Default)]
 pub(super) struct Rules;
 
-/// Servers and all that is between them.
+/// The servers and everything between them.
 pub(super) struct Stage {
     /// Its processes are indexes into `servers`.
     pub(super) lab: Lab<usize, Event, Fault>,
@@ -71,7 +71,7 @@ pub(super) struct Server {
     pub(super) life: u32,
     /// Its next deadline; `NEVER` while it is down or paused.
     alarm: u64,
-    /// Inputs that wait while it is paused.
+    /// Inputs queued while it is paused.
     still: Option<VecDeque<Given>>,
 }
 
@@ -90,11 +90,11 @@ pub(super) enum Event {
     Dial { from: Member, life: u32, to: Member },
     /// A notification cannot be delivered.
     Unreachable { from: Member, life: u32, to: Member },
-    /// All that was given to a link is written.
+    /// Everything queued on a link has been written.
     Drained { server: Member, life: u32, link: LinkId },
     /// A client's frame arrives, or its connection closes.
     FromClient { connection: u64, frame: Option<Bytes> },
-    /// The same the other way.
+    /// A server's bytes arrive at a client, or its connection closes.
     ToClient { connection: u64, bytes: Option<Bytes> },
     /// Clients check their timers.
     Tick,
@@ -139,7 +139,7 @@ impl Driver for Stage {
 }
 
 impl Stage {
-    /// Starts these servers on blank disks, all at once.
+    /// Starts these servers on empty disks, all at once.
     pub(super) fn new(configs: Vec<Config>, rules: Rules, seed: u64) -> Result<Self, Fault> {
         let servers = configs.into_iter().map(|config| {
             let disk = SimulatedDisk::new(seed.wrapping_add(config.id.0.into()));
@@ -265,7 +265,7 @@ impl Stage {
         self.call(node, |_| {})
     }
 
-    /// Ends the process. Its disk loses what `loss` says.
+    /// Kills the process. `loss` determines what its disk loses.
     pub(super) fn end(&mut self, node: Member, loss: Loss) -> Result<(), Fault> {
         let server = self.server(node)?;
         server.node = None;

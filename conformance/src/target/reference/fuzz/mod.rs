@@ -1,7 +1,7 @@
-//! Fuzzing of the reference's cores. One core gets random inputs, most of them plausible and some wrong in one field, and each step is
-//! judged by the clauses. `specs/search/fuzzing.md` describes the method.
+//! Fuzzing of the reference's cores. One core gets random inputs, most of them plausible and some wrong in
+//! one field, and each step is checked against the clauses. `specs/search/fuzzing.md` describes the method.
 
-/// Fails with a clause and with what was found, unless the condition holds.
+/// Unless the condition holds, fails with the clause and what was found.
 macro_rules! rule {
     ($holds:expr, $clause:expr, $($found:tt)+) => {{
         let holds: bool = $holds;
@@ -40,7 +40,7 @@ pub(super) struct Cores {
 }
 
 impl Cores {
-    /// Switches a flaw on in each core that has it.
+    /// Enables a flaw in each core that has it.
     #[cfg(feature = "flaws")]
     pub(super) fn with_flaw(id: &str) -> Self {
         use super::flawed;
@@ -53,7 +53,7 @@ impl Cores {
         }
     }
 
-    /// One run, which `seed` determines. Returns nothing if there is no such core.
+    /// Performs one run, determined by `seed`. Returns `None` if there is no such core.
     pub(super) fn fuzz(&self, core: &str, seed: u64) -> Option<Result<(), String>> {
         let run = |chance: &mut Chance| match core {
             "quorum" => Some(quorum::run(self.quorum, chance)),
@@ -65,7 +65,7 @@ impl Cores {
         };
         let mut chance = Chance { dice: Dice::new(seed), steps: 0, trail: None };
         Some(run(&mut chance)?.map_err(|Broken { clause, found }| {
-            // Formatting costs more than a step, so only a second run writes the inputs down.
+            // Formatting costs more than a step, so the inputs are recorded only in a second run.
             let mut again = Chance { dice: Dice::new(seed), steps: 0, trail: Some(Vec::new()) };
             run(&mut again);
             let trail = again.trail.unwrap_or_default();
@@ -74,7 +74,7 @@ impl Cores {
     }
 }
 
-/// A clause that a step broke.
+/// A clause that a step violated.
 struct Broken {
     clause: &'static str,
     found: String,
@@ -82,7 +82,7 @@ struct Broken {
 
 type Judged<T = ()> = Result<T, Broken>;
 
-/// The random choices of one run, and its count of steps.
+/// The RNG and step count of one run.
 struct Chance {
     dice: Dice,
     steps: usize,
@@ -105,7 +105,7 @@ impl Chance {
         self.dice.below(bound as u64) as usize
     }
 
-    /// From `least` to `most`, both included.
+    /// A random number from `least` to `most`, inclusive.
     fn between(&mut self, least: i64, most: i64) -> i64 {
         least + self.dice.below((most - least + 1).max(1) as u64) as i64
     }
@@ -118,12 +118,12 @@ impl Chance {
         items[self.below(items.len())].clone()
     }
 
-    /// Each item with a chance of two in three.
+    /// Keeps each item with a chance of two in three.
     fn most_of<T: Clone>(&mut self, items: &[T]) -> Vec<T> {
         items.iter().filter(|_| !self.one_in(3)).cloned().collect()
     }
 
-    /// An error of 1 or -1, once in so many times; else 0.
+    /// Returns 1 or -1 with a chance of one in `times`, and otherwise 0.
     fn slip(&mut self, times: usize) -> i32 {
         if self.one_in(times) { self.pick(&[-1, 1]) } else { 0 }
     }

@@ -1,4 +1,4 @@
-//! The fuzzers pass the cores as they ship, and find their flaws.
+//! Tests that the fuzzers pass the unmodified cores and find their flaws.
 
 use highwater_core::{controller, partition, quorum, zab};
 

@@ -90,7 +90,7 @@ impl Run<'_> {
         Ok(Fact::Numbers(epoch, 0))
     }
 
-    /// A broker that has registered in ZooKeeper is there at once.
+    /// Admits a broker that has registered in ZooKeeper, which takes effect at once.
     pub(super) fn admit(&mut self, request: &RegisterBroker) -> Judged {
         self.chance.step(format_args!("a registration elsewhere: {request:?}"));
         let (id, epoch) = (request.id, self.end);

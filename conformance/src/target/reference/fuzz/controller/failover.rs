@@ -54,7 +54,7 @@ impl Run<'_> {
     }
 
     fn depose(&mut self) -> Judged {
-        // An active controller has no use for a snapshot or for records.
+        // An active controller ignores snapshots and replayed records.
         if self.core.is_active() {
             self.core.restore(self.now, Image::default(), self.end + 1);
             let replayed =
@@ -65,7 +65,7 @@ impl Run<'_> {
         }
         let end = self.end;
         if self.chance.one_in(3) {
-            // A decision that the log has not taken yet.
+            // A decision that has not yet been appended to the log.
             let id = self.broker();
             self.core.handle(self.now, 0, ControllerRequest::UnregisterBroker(id));
             let is_free = !self.model.brokers.contains_key(&id) && self.committed >= end;
@@ -226,7 +226,7 @@ impl Run<'_> {
         }
     }
 
-    /// Applies a record to the model, and returns it with what it changes.
+    /// Applies a record to the model, and returns the record and the change it makes.
     fn foreign_record(&mut self) -> (MetadataRecord, Change) {
         let (broker, partition, kind) = (self.broker(), self.partition_change(), self.chance.below(6));
         let (standing, leads) = (self.broker_change(broker), self.model.leads_anything(broker));
@@ -306,7 +306,7 @@ impl Run<'_> {
         }
     }
 
-    /// A record that does not fit the metadata.
+    /// Returns a record that is inconsistent with the metadata.
     fn nonsense(&mut self) -> MetadataRecord {
         let (broker, partition) = (self.broker(), self.partition_change());
         let standing = self.broker_change(broker);

@@ -1,4 +1,4 @@
-//! What brokers and clients might ask a controller.
+//! Generates random broker and client requests for a controller.
 
 use std::collections::BTreeMap;
 
@@ -14,7 +14,7 @@ use super::model::{ELR, NONSENSE, VERSION};
 use super::topics::PER_REQUEST;
 use super::{CLUSTER, Judged, Run};
 
-/// With more partitions than this, topics are deleted: a step takes time in proportion to them.
+/// Above this many partitions, topics are deleted, because the cost of a step grows with their number.
 const CROWDED: usize = 5;
 
 impl Run<'_> {
@@ -79,12 +79,12 @@ impl Run<'_> {
         NodeId(self.chance.below(4) as i32)
     }
 
-    /// That of its registration, but wrong once in so many times.
+    /// The broker's registered epoch, off by one with a chance of one in `times`.
     pub(super) fn broker_epoch(&mut self, id: NodeId, times: usize) -> i64 {
         self.model.brokers.get(&id).map_or(0, |broker| broker.epoch) + i64::from(self.chance.slip(times))
     }
 
-    /// A heartbeat or a registration, mostly the one that a broker in that state would send.
+    /// A heartbeat or a registration, usually the one that a broker in that state would send.
     fn life_sign(&mut self) -> Request {
         let id = self.broker();
         let known = self.model.brokers.get(&id);

@@ -1,4 +1,4 @@
-//! Drives a controller over its log, and compares its metadata and answers with those of a [`Model`].
+//! Drives a controller over its log, and compares its metadata and responses with those of a [`Model`].
 
 mod brokers;
 mod failover;
@@ -24,7 +24,7 @@ const CLUSTER: &str = "fuzzed";
 const SESSION: Duration = ms(1000);
 const REBALANCE: Duration = ms(1700);
 
-/// What an answer says beyond its success.
+/// The content of a successful response.
 #[derive(Debug, Clone, PartialEq)]
 enum Fact {
     None,
@@ -43,7 +43,7 @@ fn unless(defects: &[(bool, i16)]) -> Result<(), Vec<i16>> {
     if codes.is_empty() { Ok(()) } else { Err(codes) }
 }
 
-/// An answer that is owed once the log is committed up to `after`.
+/// A response that is due once the log is committed up to `after`.
 struct Owed {
     token: Token,
     after: Offset,
@@ -55,7 +55,7 @@ struct Session {
     ends: Instant,
     /// How far the broker has applied the metadata.
     applied: Offset,
-    /// The end of the decision that moved its leaderships away.
+    /// The end offset of the decision that moved its leaderships away.
     moved_by: Offset,
 }
 
@@ -70,9 +70,9 @@ struct Run<'a> {
     model: Model,
     sessions: BTreeMap<NodeId, Session>,
     rebalance_at: Option<Instant>,
-    /// What all records of the log add up to.
+    /// The image built from all records in the log.
     standby: Image,
-    /// The same up to the last takeover, and the batches since, each with its end.
+    /// The image as of the last takeover, and the batches since, each with its end offset.
     base: (Offset, Image),
     batches: Vec<(Offset, Vec<MetadataRecord>)>,
     end: Offset,
@@ -132,7 +132,7 @@ pub(super) fn run(rules: Rules, chance: &mut Chance) -> Judged {
 }
 
 impl Run<'_> {
-    /// Appends what the core has decided, and keeps its replies.
+    /// Appends the core's decisions to the log, and collects its replies.
     fn drain(&mut self) -> Judged {
         let (max, mut is_split) = (self.model.config.records_per_batch_max, false);
         while let Some(effect) = self.core.poll() {
@@ -145,7 +145,7 @@ impl Run<'_> {
             };
             let is_sound = epoch == self.epoch && (1..=max).contains(&records.len());
             rule!(is_sound, "controller/log/1", "a batch of {} records for epoch {epoch}", records.len());
-            // What is aborted may be the transaction that would have set the level.
+            // The aborted transaction may be the one that would have set the level.
             let is_current = Some(version) == self.core.image().metadata_version()
                 || matches!(records[..], [MetadataRecord::AbortTransaction(_)]);
             rule!(is_current, "controller/features/1", "records written for metadata.version {version}");
@@ -186,7 +186,7 @@ impl Run<'_> {
         Ok(())
     }
 
-    /// Judges the metadata after a decision, and the replies that have come.
+    /// Checks the metadata after a decision, and the replies received.
     fn settle(&mut self, clause: &'static str) -> Judged {
         let image = self.core.image();
         self.model.compare(image, clause)?;
@@ -267,7 +267,7 @@ impl Run<'_> {
         self.settle(clause)
     }
 
-    /// Changes the model as the request demands. Returns the clause, and the answers that are owed.
+    /// Applies a request to the model. Returns the clause and the expected responses.
     fn decide(
         &mut self,
         request: &ControllerRequest,
@@ -309,7 +309,7 @@ impl Run<'_> {
         })
     }
 
-    /// Lets time pass, and each session end on time.
+    /// Lets time pass, and checks that each session expires on time.
     fn wait(&mut self, millis: u64) -> Judged {
         let until = self.now + ms(millis);
         loop {
@@ -338,7 +338,7 @@ impl Run<'_> {
     }
 }
 
-/// One result for each item of a request, or one for the whole.
+/// One result per item of a request, or one for the whole request.
 fn facts(response: &ControllerResponse) -> Vec<Result<Fact, i16>> {
     fn one<T>(result: &Result<T, ControllerError>, fact: fn(&T) -> Fact) -> Result<Fact, i16> {
         result.as_ref().map(fact).map_err(|error| error.code)

@@ -1,4 +1,4 @@
-//! The metadata that the clauses demand, with its configuration and feature levels.
+//! The metadata that the clauses require, with its configuration and feature levels.
 
 use std::collections::BTreeMap;
 
@@ -13,10 +13,11 @@ use super::{Broken, Fact, Judged, Verdict, unless};
 
 pub(super) const ELR: &str = "eligible.leader.replicas.version";
 pub(super) const VERSION: &str = MetadataVersion::FEATURE;
-/// No setting takes this value.
+/// No setting accepts this value.
 pub(super) const NONSENSE: &str = "nonsense";
 
-/// Where the controller has a choice, such as among several replicas that may lead, the model takes that of its image.
+/// Where the controller has a choice, such as among several eligible leaders, the model follows the
+/// controller's image.
 #[derive(Clone)]
 pub(super) struct Model {
     pub(super) config: Config,
@@ -28,12 +29,12 @@ pub(super) struct Model {
     pub(super) next_producer_id: i64,
 }
 
-/// The settings of a topic.
+/// The key of a topic's settings.
 pub(super) fn of_topic(name: &str) -> ConfigKey {
     ConfigKey { kind: ConfigKey::TOPIC, name: name.to_owned() }
 }
 
-/// The settings of a broker, or of all.
+/// The key of one broker's settings, or of the cluster-wide ones.
 fn of_broker(id: Option<NodeId>) -> ConfigKey {
     ConfigKey { kind: ConfigKey::BROKER, name: id.map(|id| id.0.to_string()).unwrap_or_default() }
 }
@@ -55,7 +56,8 @@ impl Model {
         }
     }
 
-    /// The image may have higher epochs, and its lists of replicas in another order.
+    /// Compares the model with the image, which may have higher epochs and list replicas in a different
+    /// order.
     pub(super) fn compare(&mut self, image: &Image, clause: &'static str) -> Judged {
         rule!(
             self.brokers == *image.brokers(),
@@ -96,7 +98,7 @@ impl Model {
         Ok(())
     }
 
-    /// What an image says of names, hosts and leaders agrees with its topics.
+    /// Checks that an image's indexes of names, hosts and leaders agree with its topics.
     pub(super) fn compare_indexes(&self, image: &Image) -> Judged {
         let names: BTreeMap<_, _> = self.topics.iter().map(|(id, topic)| (topic.name.clone(), *id)).collect();
         let is_led =
@@ -133,7 +135,7 @@ impl Model {
         self.settings.get(resource)?.get(key).map(String::as_str)
     }
 
-    /// The topic's own value, or that of all brokers.
+    /// The topic's own value, or else the cluster-wide one.
     pub(super) fn setting(&self, topic: Uuid, key: &str) -> Option<&str> {
         let own = self.own_setting(&of_topic(&self.topics[&topic].name), key);
         own.or_else(|| self.own_setting(&of_broker(None), key))
@@ -186,7 +188,7 @@ impl Model {
             ConfigOperation::Delete => None,
             ConfigOperation::Append(_) | ConfigOperation::Subtract(_) => Some(NONSENSE.to_owned()),
         };
-        // With eligible leader replicas, all brokers must mean the same by min.insync.replicas.
+        // With eligible leader replicas, all brokers must agree on min.insync.replicas.
         let is_invalid = |change: &ConfigChange| {
             let is_shared = change.key == MIN_ISR && topic.is_none() && self.has_elr();
             value(change).map_or(is_shared, |value| value == NONSENSE || is_shared && !key.name.is_empty())
@@ -249,7 +251,7 @@ impl Model {
     }
 }
 
-/// Whoever does not name a feature supports only its level 0.
+/// A node that does not list a feature supports only its level 0.
 pub(super) fn supports(features: &BTreeMap<String, (i16, i16)>, name: &str, level: i16) -> bool {
     let (lowest, highest) = features.get(name).copied().unwrap_or((0, 0));
     (lowest..=highest).contains(&level)

@@ -7,12 +7,12 @@ use highwater_core::{NodeId, Uuid};
 use super::model::Model;
 use super::{Fact, Verdict, unless};
 
-/// Why a partition is looked at.
+/// Why a partition is being reviewed.
 #[derive(Clone, Copy)]
 pub(super) enum Cause<'a> {
     /// It may need a leader.
     Review,
-    /// A broker stops leading and leaves the ISR; after an unclean shutdown, the ELR too.
+    /// A broker stops leading and leaves the ISR. After an unclean shutdown it also leaves the ELR.
     Leaves {
         broker: NodeId,
         unclean: bool,
@@ -43,7 +43,7 @@ impl Model {
         self.topics.values().any(|topic| topic.partitions.values().any(|it| it.state.leader == Some(broker)))
     }
 
-    /// Where a new replica is: in the broker's only directory, or under a reserved id.
+    /// The directory of a new replica: the broker's only one, or else a reserved id.
     pub(super) fn new_directory(&self, broker: NodeId) -> Uuid {
         match self.brokers.get(&broker).map(|broker| &broker.directories[..]) {
             Some([only]) => *only,
@@ -80,7 +80,7 @@ impl Model {
                 }
             }
         }
-        // Without an ELR, the last member stays as the memory of who has everything.
+        // Without an ELR, the last member stays in the ISR to record who has the complete log.
         if self.has_elr() || state.isr.len() > 1 {
             state.isr.retain(|id| Some(*id) != gone);
         }
@@ -162,7 +162,7 @@ impl Model {
         }
     }
 
-    /// Of one topic, or of all.
+    /// Clears the ELRs of one topic, or of all topics.
     pub(super) fn clear_elr(&mut self, only: Option<Uuid>) {
         let topics = self.topics.iter_mut().filter(|(id, _)| only.is_none_or(|only| only == **id));
         for state in topics.flat_map(|(_, topic)| topic.partitions.values_mut()).map(|it| &mut it.state) {

@@ -1,4 +1,4 @@
-//! Topics in the model, and the rules on where their replicas are placed.
+//! Topics in the model, and the rules for replica placement.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -15,7 +15,7 @@ use super::{Broken, Fact, Judged, Run, Verdict, unless};
 pub(super) const PER_REQUEST: i32 = 10_000;
 
 impl Run<'_> {
-    /// Creates many small topics on a copy. There must be two active brokers.
+    /// Checks that many small topics, created on a copy, get different leaders. Needs two active brokers.
     pub(super) fn spreads_leaders(&self) -> Judged {
         let topic = |number: i32| NewTopic {
             name: number.to_string(),
@@ -46,12 +46,12 @@ struct Wanted<'a> {
     first: i32,
     count: i32,
     factor: usize,
-    /// Empty where the controller chooses.
+    /// Empty if the controller chooses.
     assignments: &'a [Vec<NodeId>],
 }
 
 impl Model {
-    /// `chosen` is the image after the request, unless it only validates.
+    /// `chosen` is the image after the request, or `None` if the request only validates.
     pub(super) fn create_topics(
         &mut self,
         topics: &[NewTopic],

@@ -1,4 +1,4 @@
-//! What the controller, clients and other replicas might send.
+//! Generates random inputs from the controller, clients and other replicas.
 
 use highwater_core::partition::{
     Acks, LeaderRecovery, PartitionError, PartitionFetch, PartitionFetched, PartitionState, Reader, Role,
@@ -70,7 +70,7 @@ impl Run<'_> {
         state.isr = self.chance.most_of(&self.replicas);
         if self.role == Role::Unassigned || self.chance.one_in(2) {
             let step = self.chance.pick(&[-1, 1, 1, 1, 1, 1, 2]);
-            // No log is ahead of the first metadata that a process gets.
+            // A log is never ahead of the first metadata that its process receives.
             state.leader_epoch = if self.state.leader_epoch < 0 {
                 self.log.last_epoch() + 1
             } else {

@@ -15,19 +15,19 @@ pub(super) struct Reign {
     pub(super) start: Offset,
     pub(super) followers: BTreeMap<NodeId, Follower>,
     pub(super) proposal: Option<AlterPartition>,
-    /// When the proposal has to be repeated, and whether it must never be.
+    /// When the proposal must be retried, and whether it must never be.
     retry: Option<Instant>,
     is_refused: bool,
 }
 
 #[derive(Default)]
 pub(super) struct Follower {
-    /// Offset and broker epoch of its last fetch that counts.
+    /// The offset and broker epoch of its last valid fetch.
     pub(super) fetched: Option<(Offset, i64)>,
-    /// When that fetch came, and where the leader's log ended then.
+    /// When that fetch arrived, and the leader's log end at that time.
     fetched_at: Option<Instant>,
     pub(super) leader_end: Offset,
-    /// When it last had all that the leader had, or joined the ISR.
+    /// When it was last fully caught up, or joined the ISR.
     caught_up: Option<Instant>,
     in_isr: bool,
 }
@@ -59,7 +59,7 @@ impl Follower {
 }
 
 impl Run<'_> {
-    /// It leads with newer metadata, which end any proposal. Returns the ISR that it has to propose.
+    /// Handles newer metadata on a leader, which cancels any proposal. Returns the ISR that it must propose.
     pub(super) fn lead(&mut self) -> Option<Vec<NodeId>> {
         (self.reign.proposal, self.reign.retry, self.reign.is_refused) = (None, None, false);
         for &id in self.state.replicas.iter().filter(|id| **id != ME) {
@@ -83,14 +83,14 @@ impl Run<'_> {
         both.is_some_and(|((_, stated), &(epoch, is_active))| is_active && (stated == -1 || stated == epoch))
     }
 
-    /// The ISR that it has to propose after a fetch of this follower.
+    /// The ISR that the leader must propose after a fetch from this follower.
     pub(super) fn expansion(&self, id: NodeId, offset: Offset) -> Option<Vec<NodeId>> {
         let is_free = self.reign.proposal.is_none() && !self.is_recovering() && !self.state.isr.contains(&id);
         let has_caught_up = offset >= self.high_watermark.max(self.reign.start);
         (is_free && has_caught_up && self.may_join(id)).then(|| [&self.state.isr[..], &[id]].concat())
     }
 
-    /// The ISR without those that lag, if any do.
+    /// The ISR without its lagging followers, if there are any.
     pub(super) fn shrinking(&self) -> Option<Vec<NodeId>> {
         let lags = |it: &Follower| it.lags(self.now) && (it.fetched.is_none() || it.end() < self.log.end());
         let stays = |id: &NodeId| !self.reign.followers.get(id).is_some_and(lags);
@@ -99,7 +99,7 @@ impl Run<'_> {
             .then(|| self.state.isr.iter().copied().filter(stays).collect())
     }
 
-    /// Returns the partition if the answer says what it is now.
+    /// Handles the response to a proposal. Returns the partition's current state if the response gives it.
     pub(super) fn take_outcome(
         &mut self,
         asked: &AlterPartition,
@@ -129,7 +129,7 @@ impl Run<'_> {
         None
     }
 
-    /// `due` is the ISR that it has to propose in this step.
+    /// `due` is the ISR that the leader must propose in this step.
     pub(super) fn judge_proposal(&mut self, wish: &AlterPartition, due: Option<Vec<NodeId>>) -> Judged {
         if let Some(open) = &self.reign.proposal {
             rule!(open == wish, "isr/isr/2", "a second proposal while one is open: {wish:?}");
@@ -160,7 +160,7 @@ impl Run<'_> {
         Ok(())
     }
 
-    /// The least high watermark that it must have reached, and the greatest that it may.
+    /// The lowest and highest high watermark that the leader may have.
     pub(super) fn commit_range(&self) -> (Offset, Offset) {
         if self.is_below_min_isr() {
             return (0, 0);
@@ -181,7 +181,7 @@ impl Run<'_> {
         (least, most)
     }
 
-    /// Nothing that it had to do by now is left undone.
+    /// Checks that no action is overdue.
     pub(super) fn is_on_time(&self) -> Judged {
         let is_waiting = self.producers.iter().any(|producer| producer.deadline <= self.now);
         rule!(!is_waiting, "isr/produce/6", "a producer that waits past its deadline");

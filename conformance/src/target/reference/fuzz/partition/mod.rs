@@ -1,4 +1,4 @@
-//! Drives one replica of a partition, and keeps what the clauses say that it knows.
+//! Drives one replica of a partition, and tracks the state that the clauses say it must have.
 
 mod inputs;
 mod leader;
@@ -32,7 +32,7 @@ enum Step {
     /// The retry of a batch that is in the log.
     Repeat(Acks, Offset, Offset, Instant),
     Fetch(Reader, PartitionFetch),
-    /// A fetch that found nothing waits.
+    /// A fetch that found nothing starts waiting.
     Wait(Reader, PartitionFetch),
     Forget(Token),
     FollowedUntil(NodeId, Instant),
@@ -43,7 +43,7 @@ enum Step {
     Time,
 }
 
-/// A producer that waits for its answer.
+/// A pending produce request.
 struct Producer {
     token: Token,
     base: Offset,
@@ -127,7 +127,7 @@ impl Run<'_> {
         self.state.isr.len() < self.config.min_isr.min(self.state.replicas.len())
     }
 
-    /// Loses some of what is not flushed, and starts from a checkpoint that may be beyond the log.
+    /// Loses some unflushed data, and restarts from a checkpoint that may be beyond the log end.
     fn crash(&mut self) {
         self.chance.step(format_args!("a restart"));
         self.log.truncate_to(self.chance.between(self.log.flushed(), self.log.end()));
@@ -140,7 +140,7 @@ impl Run<'_> {
         self.waiting.clear();
     }
 
-    /// Lets time pass, and each timer run out on time.
+    /// Lets time pass, firing each timer on time.
     fn wait(&mut self, millis: u64) -> Judged {
         let (until, mut at_once) = (self.now + ms(millis), 0);
         while let Some(due) = self.core.deadline().filter(|due| *due <= until) {
@@ -149,7 +149,7 @@ impl Run<'_> {
             self.now = self.now.max(due);
             self.step(&Step::Time)?;
         }
-        // Nothing may be left to do, since no timer said so.
+        // No timer is due, so no work may be pending.
         self.now = until;
         self.is_on_time()
     }

@@ -1,4 +1,4 @@
-//! The rules for a replica in any role: what an input must lead to, and what its effects may be.
+//! The rules for a replica in any role: the required result of each input, and the allowed effects.
 
 use highwater_core::partition::{
     Acks, Effect, PartitionError, PartitionFetch, PartitionFetched, PartitionState, Reader, Role,
@@ -7,10 +7,10 @@ use highwater_core::{EpochEnd, Extent, LogView, NodeId, Offset, Token};
 
 use super::{Broken, Judged, ME, Producer, Reign, Run, Step};
 
-/// What a step has to bring about.
+/// The required result of a step.
 struct Outcome {
     log: LogView,
-    /// Of a follower, the least and the greatest high watermark.
+    /// For a follower, the lowest and highest allowed high watermark.
     high_watermark: (Offset, Offset),
     proposal: Option<Vec<NodeId>>,
     /// Whether its role ends.
@@ -44,7 +44,7 @@ impl Run<'_> {
         );
         let (least, most) = if self.leads() { self.commit_range() } else { outcome.high_watermark };
         if self.leads() {
-            // Among several timers of one moment, each may take a step.
+            // Several timers that are due at the same instant may each take a separate step.
             let least = if matches!(step, Step::Time) { before } else { least.max(before) };
             let clause = if self.is_below_min_isr() { "isr/commit/2" } else { "isr/commit/1" };
             rule!(
@@ -77,7 +77,7 @@ impl Run<'_> {
         self.judge_position()
     }
 
-    /// Returns the answer to a fetch, and what it should be.
+    /// Feeds a step to the core. For a fetch, returns the actual and the expected response.
     fn give(
         &mut self,
         step: &Step,
@@ -208,12 +208,12 @@ impl Run<'_> {
         }
     }
 
-    /// Up to where it serves a reader.
+    /// The offset up to which it serves a reader.
     fn limit(&self, reader: Reader) -> Offset {
         if reader == Reader::Consumer { self.high_watermark } else { self.log.end() }
     }
 
-    /// The answer that a fetch is owed, but for the high watermark.
+    /// The expected response to a fetch, apart from the high watermark.
     fn serve(&mut self, reader: Reader, fetch: &PartitionFetch, outcome: &mut Outcome) -> PartitionFetched {
         let (epoch, log) = (self.state.leader_epoch, &self.log);
         let mut answer = PartitionFetched {
@@ -228,7 +228,8 @@ impl Run<'_> {
             return answer;
         }
         let mut shared = log.end_of(fetch.last_epoch);
-        // A leader knows its own epoch before it has a record of it. Of deleted records nobody knows the epoch.
+        // A leader knows its own epoch before it has a record in it. The epochs of deleted records are
+        // unknown.
         let is_own = fetch.last_epoch == epoch && self.state.leader == Some(ME);
         if is_own || shared.epoch < 0 && log.start() > 0 && log.base_epoch() < 0 {
             shared = EpochEnd { epoch: fetch.last_epoch, end: if is_own { log.end() } else { shared.end } };
@@ -266,7 +267,7 @@ impl Run<'_> {
             }
             Reader::Replica { id, broker_epoch } => {
                 let Some(follower) = self.reign.followers.get(&id) else {
-                    // Metadata that this leader has not seen yet may have made it a replica.
+                    // Metadata that this leader has not seen yet may have made the fetcher a replica.
                     let retries = is_stated && self.leads();
                     return Some(if retries {
                         PartitionError::UnknownLeaderEpoch
@@ -300,7 +301,7 @@ impl Run<'_> {
         Ok(())
     }
 
-    /// What a follower makes of the answer to its outstanding fetch.
+    /// Computes what a follower must do with the response to its outstanding fetch.
     fn take(&self, answer: &PartitionFetched, outcome: &mut Outcome) {
         let (log, start, end) = (&mut outcome.log, self.log.start(), self.log.end());
         let (mut cut, mut restart, mut told) = (None, None, None);
@@ -312,7 +313,7 @@ impl Run<'_> {
                 });
                 told = is_sound.then_some(answer.high_watermark);
             }
-            // Only deleted records diverge, so there is nothing to cut.
+            // Only deleted records diverge, so there is nothing to truncate.
             (None, Some(theirs)) if start == end && end <= theirs.end && theirs.epoch < log.base_epoch() => {
                 restart = Some(answer.log_start.min(start));
             }
@@ -342,7 +343,7 @@ impl Run<'_> {
             Effect::Truncate { end } => self.log.truncate_to(end),
             Effect::Restart { start } => {
                 self.log = LogView::empty_from(start, -1);
-                // A debugging reader is promised only new records.
+                // A debug reader is only guaranteed a wake-up for new records.
                 self.waiting.iter_mut().filter(|it| it.1 == Reader::Debug).for_each(|it| it.2 = Offset::MAX);
             }
             Effect::AppendFetched { from, end } => {
@@ -370,7 +371,7 @@ impl Run<'_> {
                 rule!(is_right, "isr/produce/1", "{effect:?} at high watermark {}", self.high_watermark);
             }
             Effect::Wake { token } => {
-                // A fetch that is woken for nothing in the step in which it begins to wait would spin.
+                // A fetch would spin if it were needlessly woken in the same step in which it starts waiting.
                 let is_new = token == self.chance.steps as Token;
                 let spins = self.waiting.last().is_some_and(|it| is_new && it.2 >= self.limit(it.1));
                 rule!(

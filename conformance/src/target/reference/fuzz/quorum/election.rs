@@ -1,4 +1,4 @@
-//! The rules on epochs, votes, roles and timers.
+//! The rules for epochs, votes, roles and timers.
 
 use highwater_core::quorum::{Effect, Input, Request, Response, RoleName, VoteRequest, VoteResponse};
 use highwater_core::{Epoch, NodeId};
@@ -6,7 +6,7 @@ use highwater_core::{Epoch, NodeId};
 use super::{Broken, Judged, Run, Seat, Step, Term, is_position, names};
 
 impl Run<'_> {
-    /// Nothing that it had to do by now is left undone.
+    /// Checks that no action is overdue.
     pub(super) fn is_on_time(&mut self) -> Judged {
         let (now, config, role) = (self.now, &self.config, self.role);
         let may_ask = self.is_flushed() && self.flush.is_none() || !self.is_voter;
@@ -48,14 +48,14 @@ impl Run<'_> {
         Ok(())
     }
 
-    /// Since when so many other voters have fetched.
+    /// The latest time since which `count` other voters have fetched.
     fn fetched_by(&self, count: usize) -> highwater_core::Instant {
         let mut moments: Vec<_> = self.seat.fetched.values().copied().collect();
         moments.sort_unstable();
         moments.into_iter().nth_back(count - 1).unwrap_or(self.seat.since)
     }
 
-    /// The epoch and the leader that an input names, unless it has to be refused.
+    /// The epoch and leader that an input names, unless the input must be refused.
     fn news(&self, step: &Step) -> Option<(Epoch, Option<NodeId>)> {
         let is_known = |id: &NodeId| self.others.contains(id);
         let (epoch, leader) = match step {
@@ -97,7 +97,7 @@ impl Run<'_> {
         let (was, is, role, news) = (self.was, self.core.election(), self.core.role(), self.news(step));
         let resigns = matches!(step, Step::Input(Input::Request { request: Request::EndQuorumEpoch(_), .. }));
         rule!((role == RoleName::Observer) != self.is_voter, "kraft/observers/1", "it has the role {role:?}");
-        // An observer takes an epoch on only together with its leader.
+        // An observer adopts an epoch only together with its leader.
         let heard = news.filter(|(_, leader)| self.is_voter || leader.is_some() && !resigns);
         let epoch = heard.map_or(was.epoch, |(epoch, _)| epoch.max(was.epoch));
         let campaigns = is.epoch == epoch + 1 && matches!(role, RoleName::Candidate | RoleName::Leader);
@@ -177,7 +177,7 @@ impl Run<'_> {
         }
     }
 
-    /// `has_news`: the input names a later epoch, or a leader.
+    /// `has_news` is whether the input names a later epoch or a leader.
     fn judge_role(&self, step: &Step, campaigns: bool, has_news: bool) -> Judged {
         let (was, is, alone) = (self.role, self.core.role(), self.majority() == 1);
         let has_majority = self.seat.granted.len() + 1 >= self.majority();
@@ -293,7 +293,8 @@ impl Run<'_> {
             rule!(has_leader != Some(granted), "kraft/prevote/1", "a pre-vote with granted = {granted}");
             return Ok(());
         }
-        // Where voters are configured without directories, the candidate may have asked from another disk before.
+        // If voters are configured without directories, the candidate may have asked earlier from another
+        // disk.
         let is_other =
             self.was.voted.is_some_and(|it| it != asked.candidate) && self.was.epoch == asked.epoch;
         let is_free = self.term.leader.is_none() && self.term.voted.is_none_or(|voted| voted == candidate);
@@ -305,7 +306,7 @@ impl Run<'_> {
         Ok(())
     }
 
-    /// Takes note of its role after the step. Returns whether that is another.
+    /// Records its role after the step. Returns whether that has changed.
     pub(super) fn take_seat(&mut self, step: &Step) -> Judged<bool> {
         let (now, before) = (self.now, (self.role, self.was.epoch, self.followed()));
         let successors = match step {

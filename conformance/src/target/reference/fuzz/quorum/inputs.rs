@@ -1,4 +1,4 @@
-//! What the rest of a quorum might send, and what its driver might say.
+//! Generates random inputs from the rest of the quorum and from the driver.
 
 use highwater_core::quorum::{
     BeginQuorumEpochRequest, EndQuorumEpochRequest, EpochResponse, FetchRequest, FetchResponse,
@@ -57,7 +57,7 @@ impl Run<'_> {
         self.step(&Step::Input(input))
     }
 
-    /// The same voters fetch for a long time, and the others do not.
+    /// For a long time, one fixed subset of the voters fetches and the others do not.
     fn idle(&mut self) -> Judged {
         let voters = self.chance.most_of(&self.others);
         for _ in 0..5 {
@@ -70,7 +70,7 @@ impl Run<'_> {
         Ok(())
     }
 
-    /// Nothing speaks against it but a leader that answers.
+    /// A pre-vote request that may be refused only because of a responsive leader.
     fn pre_vote(&mut self) -> Input {
         let (epoch, candidate, voter) = (self.was.epoch, self.sender(), self.config.me);
         let (last_epoch, last_offset) = (self.log.last_epoch(), self.log.end());
@@ -82,7 +82,7 @@ impl Run<'_> {
         self.log.epochs().epoch_at(offset - 1).unwrap_or(self.log.base_epoch())
     }
 
-    /// Another voter; rarely an outsider, or a voter on another disk.
+    /// Usually another voter. Rarely an outsider, or a voter on another disk.
     fn sender(&mut self) -> ReplicaKey {
         if self.others.is_empty() || self.chance.one_in(20) {
             return key(8);
@@ -153,7 +153,7 @@ impl Run<'_> {
         })
     }
 
-    /// The answer to one of its latest requests, which may have been answered before.
+    /// A response to one of its latest requests, which may already have been answered.
     fn answer(&mut self) -> Input {
         let recent = self.chance.pick(&[1, 1, 1, self.others.len().max(1), self.others.len().max(1), 8]);
         let place = self.sent.len() - 1 - self.chance.below(recent.min(self.sent.len()));

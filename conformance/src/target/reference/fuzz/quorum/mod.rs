@@ -1,4 +1,4 @@
-//! Drives one member of a quorum, and keeps its disk.
+//! Drives one member of a quorum, and simulates its disk.
 
 mod election;
 mod inputs;
@@ -29,11 +29,11 @@ enum Step {
 struct Term {
     voted: Option<NodeId>,
     leader: Option<NodeId>,
-    /// That leader has said that it resigns. A restart forgets this.
+    /// Whether that leader has announced its resignation. A restart clears this.
     resigned: bool,
 }
 
-/// What a follower asks of its leader.
+/// A follower's request to its leader.
 #[derive(Clone, Copy, PartialEq)]
 enum Ask {
     Records(Epoch, Offset, Epoch),
@@ -44,23 +44,24 @@ enum Ask {
 #[derive(Default)]
 struct Seat {
     since: Instant,
-    /// When it has to give this role up.
+    /// When it must give up this role.
     due: Option<Instant>,
-    /// When it last asked each voter, or had no reason to.
+    /// When it last sent each voter a request, or had no reason to.
     contact: BTreeMap<NodeId, Instant>,
     granted: BTreeSet<NodeId>,
-    /// The voters that refused their vote, or heard the resignation.
+    /// The voters that refused their vote or acknowledged the resignation.
     answered: BTreeSet<NodeId>,
-    /// Of a leader: the start of its epoch, each voter's last and highest valid offset, and when each fetched.
+    /// For a leader: the start of its epoch, each voter's last and highest valid offset, and when each
+    /// fetched.
     start: Offset,
     reached: BTreeMap<NodeId, (Offset, Offset)>,
     fetched: BTreeMap<NodeId, Instant>,
-    /// Of a follower: a request that is certainly outstanding.
+    /// For a follower: a request that is known to be outstanding.
     asked: Option<Ask>,
-    /// Whether its leader has answered; nothing if it was free to take or drop the answer.
+    /// Whether its leader has responded. `None` if it was free to accept or drop the response.
     heard: Option<bool>,
     answered_at: Instant,
-    /// How much of a snapshot it has written, and the one that is complete.
+    /// How much of a snapshot it has written, and the snapshot that it has completed.
     written: Option<(SnapshotId, u64)>,
     complete: Option<SnapshotId>,
 }
@@ -77,7 +78,7 @@ struct Run<'a> {
     saved: ElectionState,
     log: LogView,
     snapshot: Option<SnapshotId>,
-    /// The flush that is under way.
+    /// The flush in progress.
     flush: Option<Offset>,
     committed: Offset,
     /// Whether the state machine leads.
@@ -90,7 +91,7 @@ struct Run<'a> {
     effects: Vec<Effect>,
     /// Its latest requests.
     sent: Vec<(NodeId, Request)>,
-    /// Fetches that it has not answered, each with its deadline.
+    /// Its pending fetches, each with its deadline.
     held: Vec<(Token, FetchRequest, Instant)>,
 }
 
@@ -128,7 +129,7 @@ pub(super) fn run(rules: Rules, chance: &mut Chance) -> Judged {
     let saved = ElectionState { epoch: chance.pick(&[0, 3, 4]), leader, voted };
     refuses_bad_starts(&config, rules, chance)?;
     if me == own && chance.one_in(20) {
-        // The moment of a start seeds its dice.
+        // The start time seeds its RNG.
         let timeout = |at| {
             open(&config, rules, ElectionState::default(), &log, None, Instant(at))
                 .map(|core| core.deadline_of(Timer::Election).map(|due| due.0 - at))
@@ -236,7 +237,7 @@ impl Run<'_> {
         self.was.leader.filter(|_| matches!(self.role, RoleName::Follower | RoleName::Observer))
     }
 
-    /// Loses some of what is not flushed, and starts again.
+    /// Loses some unflushed data and restarts.
     fn crash(&mut self) -> Judged {
         self.log.truncate_to(self.chance.between(self.log.flushed(), self.log.end()));
         self.log.flush_to(self.log.end());
@@ -249,7 +250,7 @@ impl Run<'_> {
         self.step(&Step::Start)
     }
 
-    /// Lets time pass, and each timer run out on time.
+    /// Lets time pass, firing each timer on time.
     fn wait(&mut self, millis: u64) -> Judged {
         let (until, mut at_once) = (self.now + ms(millis), 0);
         while let Some(due) = self.core.deadline().filter(|due| *due <= until) {
@@ -298,12 +299,12 @@ impl Run<'_> {
     }
 }
 
-/// Whether a voter's key stands for this replica.
+/// Whether a voter's key matches this replica.
 fn names(voter: ReplicaKey, replica: ReplicaKey) -> bool {
     voter.id == replica.id && (voter.directory == Uuid::ZERO || voter.directory == replica.directory)
 }
 
-/// Whether a log can end so.
+/// Whether this is a valid log end.
 fn is_position(offset: Offset, last_epoch: Epoch) -> bool {
     offset >= 0 && (last_epoch >= 0 || (offset, last_epoch) == (0, -1))
 }

@@ -1,4 +1,5 @@
-//! The rules on logs, fetches, snapshots and the high watermark, and on what is stored before a message leaves.
+//! The rules for logs, fetches, snapshots and the high watermark, and for what must be stored before a
+//! message is sent.
 
 use highwater_core::quorum::{
     Effect, FetchRequest, FetchResponse, FetchSnapshotRequest, FetchSnapshotResponse, Input, QuorumError,
@@ -9,21 +10,21 @@ use highwater_core::{Epoch, Extent, LogView, NodeId, Offset, Token};
 use super::{Ask, Broken, Judged, Run, Step, extend, is_position};
 use crate::target::reference::fuzz::ms;
 
-/// No log gets this far by records.
+/// No log reaches this offset by appending records.
 const ABSURD: Offset = Offset::MAX - 100;
 
 /// What an input allows a follower to do.
 struct Outcome {
-    /// Whether it has to. Else it may also drop the input.
+    /// Whether it must act on the input. Otherwise it may also drop it.
     is_due: bool,
     log: LogView,
-    /// The least and the most.
+    /// The lowest and highest allowed high watermark.
     committed: (Offset, Offset),
-    /// Whether it asks for more at once, unless it has to flush.
+    /// Whether it fetches again immediately, unless it has to flush first.
     asks_on: bool,
-    /// The snapshot that it goes on to fetch.
+    /// The snapshot that it fetches next.
     offer: Option<SnapshotId>,
-    /// The part that it writes: where that begins and ends, and whether it is the last.
+    /// The snapshot chunk that it writes: its start, its end, and whether it is the last.
     part: Option<(SnapshotId, u64, u64, bool)>,
 }
 
@@ -47,7 +48,7 @@ impl Run<'_> {
             self.carry_out(effect, step, &outcome)?;
         }
         if is_new_seat && matches!(step, Step::Input(Input::Response { .. })) {
-            // The answer that named the leader may have served for that to the first fetch.
+            // The response that named the leader may also have been taken as the response to the first fetch.
             self.seat.asked = None;
         }
         let asks_all = matches!(self.role, RoleName::Prospective | RoleName::Candidate | RoleName::Leader);
@@ -128,7 +129,7 @@ impl Run<'_> {
             }
             Step::Input(Input::Response { from, request, response }) => (from, request, Some(response)),
             Step::Input(Input::Failed { request: Request::Vote(_) | Request::EndQuorumEpoch(_), .. }) => {
-                // It may take any broken connection for a reason to fetch anew.
+                // It may treat any broken connection as a reason to fetch again.
                 self.seat.asked = None;
                 return outcome;
             }
@@ -188,7 +189,7 @@ impl Run<'_> {
         }
     }
 
-    /// Why a fetch of this epoch has to be refused, if so.
+    /// The error, if any, for a fetch in this epoch.
     fn refusal(&self, epoch: Epoch) -> Option<QuorumError> {
         match epoch.cmp(&self.was.epoch) {
             std::cmp::Ordering::Less => Some(QuorumError::FencedLeaderEpoch),

@@ -1,4 +1,4 @@
-//! Requests to change the voters, valid and not, and what has to come of them.
+//! Valid and invalid requests to change the voters, and their expected results.
 
 use highwater_core::batch::Voter;
 use highwater_core::quorum::{ChangeError, ReplicaKey, RoleName, VoterChange};
@@ -11,7 +11,7 @@ fn is_valid(key: ReplicaKey) -> bool {
 }
 
 impl Run<'_> {
-    /// A node, at times with another disk.
+    /// A random node, sometimes with another disk.
     pub(super) fn replica(&mut self) -> ReplicaKey {
         let key = key(self.chance.between(1, NODES.into()) as i32);
         if self.chance.one_in(8) { wiped(key) } else { key }
@@ -45,7 +45,7 @@ impl Run<'_> {
         }
     }
 
-    /// The set after a change, or every reason to refuse it.
+    /// The voter set after a change, or every reason to refuse it.
     fn outcome(&self, change: &VoterChange) -> Result<Vec<Voter>, Vec<ChangeError>> {
         let recorded = self.membership.history.last();
         let mut set = recorded.map_or_else(Vec::new, |(_, set)| set.clone());
@@ -94,7 +94,7 @@ impl Run<'_> {
 
     pub(super) fn change(&mut self) -> Judged {
         let change = self.draw_change();
-        // The driver names the leader's own disk correctly.
+        // The driver always names the leader's own disk correctly.
         if matches!(&change, VoterChange::Upgrade(given) if given.iter().any(|voter| voter.key == wiped(self.config.me)))
         {
             return Ok(());

@@ -1,4 +1,4 @@
-//! What the rest of the quorum sends, and the responses that some of it is owed.
+//! Generates inputs from the rest of the quorum, and checks the responses that some of them require.
 
 use std::collections::BTreeSet;
 
@@ -83,7 +83,8 @@ impl Run<'_> {
         }))
     }
 
-    /// For a long time a bare majority fetches, or one voter less and all observers. No offset is new, so nothing commits.
+    /// For a long time, either a bare majority fetches, or one voter fewer and all observers. No offset is
+    /// new, so nothing commits.
     fn idle(&mut self) -> Judged {
         let (me, voters) = (self.config.me.id, self.voters());
         let needed = voters.len() / 2 + 1 - usize::from(self.is_voter());
@@ -114,7 +115,8 @@ impl Run<'_> {
         Ok(())
     }
 
-    /// Nobody answers for a long time. A node that cannot campaign has to ask every voter and contact for the leader.
+    /// Nobody responds for a long time. A node that cannot campaign must ask every voter and contact for the
+    /// leader.
     fn silence(&mut self) -> Judged {
         self.input(Input::Flushed { through: self.core.log().end() })?;
         if self.may_lead() {
@@ -152,7 +154,7 @@ impl Run<'_> {
         Ok(())
     }
 
-    /// A candidate of a later epoch, with an equal log.
+    /// Sends a vote request from a candidate in a later epoch with an equal log.
     fn ask_for_vote(&mut self) -> Judged {
         let (candidate, me) = (self.other(), self.config.me);
         let candidate = if self.chance.one_in(10) { wiped(me) } else { candidate };
@@ -192,7 +194,8 @@ impl Run<'_> {
         self.step(format_args!("ForgetBefore({end})"), |core| _ = core.forget_before(end))
     }
 
-    /// The next voter set of another leader. The first is that of an upgrade, or any if this node knows no voters.
+    /// The next voter set from another leader. The first comes from an upgrade, or is arbitrary if this node
+    /// knows no voters.
     fn next_set(&mut self) -> Vec<Voter> {
         let Some(mut set) = self.set_below(Offset::MAX).map(<[Voter]>::to_vec) else {
             let ids = self
@@ -256,7 +259,7 @@ impl Run<'_> {
         self.input(Input::Response { from, request, response })
     }
 
-    /// The refusal names the leader of the epoch, which a node that knows none has to follow.
+    /// Refuses a pre-vote and names the epoch's leader. A node that knows no leader must follow it.
     fn refuse_pre_vote(&mut self, from: NodeId, request: Request) -> Judged {
         if !self.is_dynamic()
             || self.role != RoleName::Prospective
@@ -275,7 +278,7 @@ impl Run<'_> {
         Ok(())
     }
 
-    /// The log of such a leader has the upgrade before its own records.
+    /// Whether the leader is a new voter. Such a leader's log has the upgrade before its own records.
     fn follows_a_new_voter(&self) -> bool {
         !self.is_dynamic() && self.core.leader().is_some_and(|leader| self.voter_for(key(leader.0)).is_none())
     }
@@ -294,7 +297,7 @@ impl Run<'_> {
             snapshot: None,
             records: Vec::new(),
         };
-        // No leader appends a voter set before the last one is committed.
+        // No leader appends a voter set before the previous one is committed.
         let settled = self.membership.history.last().map_or(0, |(offset, _)| offset + 1);
         self.incoming = None;
         match self.chance.below(12) {

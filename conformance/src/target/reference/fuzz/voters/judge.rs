@@ -15,7 +15,7 @@ impl Run<'_> {
         self.judge_commit()
     }
 
-    /// Lets the timers run out that are due. A node that may lead has to campaign if its election timer is among them.
+    /// Fires the timers that are due. A node that may lead must campaign if its election timer is among them.
     pub(super) fn elapse(&mut self) -> Judged {
         let (now, log) = (self.now, self.core.log());
         let is_due = |timer| self.core.deadline_of(timer).is_some_and(|due| due <= now);
@@ -88,7 +88,7 @@ impl Run<'_> {
             }
             told.insert(*to);
         }
-        // Whoever begins to campaign, to lead or to resign says so to every other voter.
+        // A node that starts to campaign, lead or resign must notify every other voter.
         let role = self.core.role();
         if role != self.role
             && matches!(
@@ -134,7 +134,7 @@ impl Run<'_> {
         Ok(())
     }
 
-    /// The high watermark lies between what the leader must count, and what it may.
+    /// Checks that the high watermark is between what the leader must count and what it may count.
     fn judge_commit(&self) -> Judged {
         let (found, voters) = (self.core.high_watermark().unwrap_or(0), self.voters());
         if self.role != RoleName::Leader || !matches!(self.core.role(), RoleName::Leader | RoleName::Resigned)
@@ -156,7 +156,7 @@ impl Run<'_> {
             "kraft/voters/2",
             "the high watermark {found} instead of {least} to {most}, with the voters {voters:?}"
         );
-        // Only the commit of its removal, or silence, ends its epoch.
+        // Only the commit of its removal, or a lack of fetches, ends its epoch.
         let is_early = self.now < self.reign.since + self.config.fetch_timeout;
         let has_resigned = self.core.role() == RoleName::Resigned;
         rule!(

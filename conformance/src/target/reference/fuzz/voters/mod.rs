@@ -1,4 +1,5 @@
-//! Drives one member of a quorum whose voters change. The other nodes keep to the protocol; `quorum` has the wrong inputs.
+//! Drives one member of a quorum whose voters change. The other nodes follow the protocol. Invalid inputs are
+//! covered by `quorum`.
 
 mod changes;
 mod inputs;
@@ -14,9 +15,9 @@ use highwater_core::{Dice, Instant, LogView, NodeId, Offset, Uuid};
 
 use super::{Broken, Chance, Cores, Judged, ms};
 
-/// Nodes have the ids 1 to this.
+/// Node ids run from 1 to this.
 const NODES: i32 = 5;
-/// The ids that a driver makes up for `controller.quorum.bootstrap.servers`.
+/// The ids that a driver assigns to `controller.quorum.bootstrap.servers`.
 const CONTACTS: [NodeId; 2] = [NodeId(-2), NodeId(-3)];
 
 fn key(id: i32) -> ReplicaKey {
@@ -32,13 +33,13 @@ fn voter(key: ReplicaKey) -> Voter {
     Voter { key, endpoints: Vec::new(), kraft_version_min: 0, kraft_version_max: 1 }
 }
 
-/// What a leader has been told in its epoch.
+/// What a leader has learned in its epoch.
 #[derive(Default)]
 struct Reign {
     start: Offset,
     /// The highest offset that each replica has fetched from.
     highest: BTreeMap<ReplicaKey, Offset>,
-    /// The last one, if it was a voter then and has been since.
+    /// Each replica's last fetch offset, if it was a voter then and has been ever since.
     counted: BTreeMap<ReplicaKey, Offset>,
     /// When it was elected, or last changed the voters.
     since: Instant,
@@ -48,12 +49,12 @@ struct Run<'a> {
     chance: &'a mut Chance,
     cores: Cores,
     config: Config,
-    /// Its history is that of the whole log, and starts with the set of the last installed snapshot.
+    /// Its history covers the whole log, and starts with the voter set of the last installed snapshot.
     membership: Membership,
     core: Quorum,
     now: Instant,
     saved: ElectionState,
-    /// The voter set in the response or snapshot that is being handled. That of a response is its last record.
+    /// The voter set in the response or snapshot being handled. In a response it is the last record.
     incoming: Option<Vec<Voter>>,
     /// The role and the high watermark before the step.
     role: RoleName,
@@ -131,7 +132,7 @@ impl Run<'_> {
         self.membership.history.iter().rev().find(|(offset, _)| *offset < end).map(|(_, set)| &set[..])
     }
 
-    /// The voters that it has to act on, in the order of their ids.
+    /// Its effective voters, sorted by id.
     fn voters(&self) -> Vec<ReplicaKey> {
         let recorded = self.set_below(Offset::MAX).map(|set| set.iter().map(|voter| voter.key).collect());
         let mut keys: Vec<ReplicaKey> = recorded.unwrap_or_else(|| self.config.voters.clone());
@@ -154,12 +155,12 @@ impl Run<'_> {
         !self.membership.history.is_empty() || self.config.voters.is_empty()
     }
 
-    /// Whether others may take it for a voter (`kraft/voters/6`).
+    /// Whether others may treat it as a voter (`kraft/voters/6`).
     fn may_be_counted(&self) -> bool {
         self.is_voter() || self.is_dynamic() && !self.membership.never_votes
     }
 
-    /// It is a voter, or does not know that its removal is committed (`kraft/voters/4`).
+    /// Whether it is a voter, or does not yet know that its removal is committed (`kraft/voters/4`).
     fn may_lead(&self) -> bool {
         let is_leaving = match &self.membership.history[..] {
             [.., (_, before), (offset, _)] => {
@@ -171,7 +172,7 @@ impl Run<'_> {
         self.is_voter() || is_leaving && !self.membership.never_votes
     }
 
-    /// Loses some of what is not flushed, and starts again from the snapshot and the log.
+    /// Loses some unflushed data, and restarts from the snapshot and the log.
     fn crash(&mut self) -> Judged {
         let (mut log, snapshot) = (self.core.log().clone(), self.core.snapshot());
         let covered = snapshot.map_or(0, |snapshot| snapshot.end);
@@ -193,7 +194,7 @@ impl Run<'_> {
         self.step(format_args!("{input:?}"), |core| core.handle(now, input.clone()))
     }
 
-    /// Lets time pass, and each timer run out on time.
+    /// Lets time pass, firing each timer on time.
     fn wait(&mut self, millis: u64) -> Judged {
         let (until, mut at_once) = (self.now + ms(millis), 0);
         while let Some(due) = self.core.deadline().filter(|due| *due <= until) {
@@ -206,7 +207,7 @@ impl Run<'_> {
         Ok(())
     }
 
-    /// Calls the core, does what a driver does with its effects, and judges the result.
+    /// Calls the core, carries out its effects as a driver would, and checks the result.
     fn step(&mut self, what: std::fmt::Arguments<'_>, call: impl FnOnce(&mut Quorum)) -> Judged {
         let (role, epoch, now) = (self.role, self.core.epoch(), self.now);
         self.chance.step(format_args!("{role:?} in epoch {epoch} at {} ms: {what}", now.0 / 1000));

@@ -1,4 +1,5 @@
-//! Matches the effects of a step with those that are owed. Their order is free where no clause depends on it.
+//! Matches the effects of a step against the expected ones. They may come in any order unless a clause
+//! depends on it.
 
 use highwater_core::Zxid;
 use highwater_core::zab::{self, Effect, Input, Link, Packet, Reason, ServerState};
@@ -9,7 +10,7 @@ use super::{Broken, Judged, Role, Run, Stage};
 pub(super) struct Owed {
     clause: &'static str,
     effect: Effect,
-    /// What must be delivered at that moment, no more and no less.
+    /// Exactly how far transactions must have been delivered when the effect is emitted.
     delivered: Option<Zxid>,
 }
 
@@ -20,7 +21,7 @@ fn link_of(effect: &Effect) -> Option<Link> {
     }
 }
 
-/// Whether `first`, which is owed before `second`, has to come before it.
+/// Whether `first`, which is expected before `second`, must also be emitted before it.
 fn precedes(first: &Effect, second: &Effect) -> bool {
     use Effect as E;
     match (first, second) {
@@ -56,7 +57,7 @@ fn run_of(effect: &mut Effect) -> Option<&mut zab::Run> {
 }
 
 impl Run<'_> {
-    /// Runs are owed one transaction at a time.
+    /// Adds an expected effect. Runs are expected one transaction at a time.
     pub(super) fn owe(&mut self, clause: &'static str, effect: Effect) {
         self.owed.push(Owed { clause, effect, delivered: None });
     }
@@ -123,7 +124,7 @@ impl Run<'_> {
                 (before <= through && through <= self.committed, "zab/broadcast/4")
             }
             (Effect::Notify { to, notification }, _) => {
-                // To repeat itself to a server that has just notified it could go on for ever.
+                // Repeating its vote in reply to a notification could loop forever.
                 let repeats = is_time && notification.state == ServerState::Looking;
                 (repeats && notification == self.notification() && to != self.config.me, "zab/vote/6")
             }
@@ -134,7 +135,7 @@ impl Run<'_> {
             (Effect::Send { link, packet: Packet::Ping { last } }, Role::Leading(it)) => {
                 (it.pings(link, self.now) && last == self.log.last(), "zab/broadcast/8")
             }
-            // A learner may connect and give up in one step, as a leader may ping and give up.
+            // A learner may connect and give up in one step, just as a leader may ping and give up.
             (Effect::Connect { .. }, Role::Looking(_)) => (is_time && !self.owed.is_empty(), "zab/vote/7"),
             (Effect::Send { packet: Packet::Ping { .. }, link }, _) => {
                 (self.owed.iter().any(|owed| link_of(&owed.effect) == Some(link)), "zab/broadcast/8")

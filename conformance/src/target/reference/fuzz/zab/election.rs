@@ -11,18 +11,19 @@ use super::{Broken, Judged, OBSERVER, Role, Run, STRANGER, Stage};
 #[derive(Default)]
 pub(super) struct Looking {
     pub(super) vote: Option<Vote>,
-    /// The last word of each voter in this round, and of each that has a leader, in any round.
+    /// The latest notification from each voter in this round, and from each voter that has a leader, in any
+    /// round.
     present: BTreeMap<ServerId, Notification>,
     settled: BTreeMap<ServerId, Notification>,
-    /// Since when a quorum shares its vote.
+    /// The time since which a quorum has shared its vote.
     shared_since: Option<Instant>,
     since: Instant,
     pub(super) notified: BTreeMap<ServerId, Instant>,
-    /// Learners that have come before the election ended here.
+    /// Learners that connected before this server finished the election.
     pub(super) early: BTreeMap<ServerId, Introduction>,
 }
 
-/// Those whose last word agrees with this one.
+/// The servers whose latest notification agrees with `with`.
 fn agreeing(words: &BTreeMap<ServerId, Notification>, with: Notification) -> BTreeSet<ServerId> {
     let leader = |word: &Notification| word.vote.map(|vote| (vote.leader, vote.epoch));
     let agrees = |word: &Notification| {
@@ -77,7 +78,7 @@ impl Run<'_> {
         self.unreachable.remove(&from);
         let asks = word.state == ServerState::Looking;
         if from == OBSERVER {
-            // It would answer an earlier round than its own, be answered again, and so on.
+            // An observer would reply to a round older than its own, get another reply, and so on.
             let notification = Notification { round: self.round.max(word.round), ..self.notification() };
             if asks {
                 self.owe("zab/vote/8", Effect::Notify { to: from, notification });
@@ -160,7 +161,7 @@ impl Run<'_> {
         }
     }
 
-    /// Its vote and those who share it, if they are a quorum.
+    /// Its vote and the servers that share it, if they form a quorum.
     fn shared_vote(&self) -> Option<(Vote, BTreeSet<ServerId>)> {
         let Role::Looking(looking) = &self.role else { return None };
         let supporters = agreeing(&looking.present, self.notification());
