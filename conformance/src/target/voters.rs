@@ -12,10 +12,10 @@ use crate::scenario::Member;
 ///
 /// In a quorum a change is done once the leader has appended it. In a cluster it is done once it is committed, and `at` is any running node.
 pub trait Voters {
-    /// Asks `at` to make `voter` a voter, with the disk that it has now.
+    /// Asks `at` to add `voter` as a voter, with its current disk.
     ///
     /// # Errors
-    /// [`Fault::Refused`] if nothing was appended. In a cluster the text begins with the name of Kafka's error.
+    /// [`Fault::Refused`] if nothing was appended. In a cluster the message begins with the Kafka error name.
     fn add(&mut self, at: Member, voter: Member) -> Result<(), Fault>;
 
     /// Asks `at` to remove the voter that has this node's id, whatever its disk.
@@ -24,20 +24,20 @@ pub trait Voters {
     /// As [`add`](Self::add).
     fn remove(&mut self, at: Member, voter: Member) -> Result<(), Fault>;
 
-    /// The voters as a node knows them; nothing if it is down or cannot tell.
+    /// Returns the voters according to a node, or `None` if it is down or cannot tell.
     ///
     /// # Errors
     /// See [`Fault`].
     fn voters(&mut self, node: Member) -> Result<Option<VoterView>, Fault>;
 }
 
-/// An entry of a voter set.
+/// An entry in a voter set.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "kebab-case", deny_unknown_fields)]
 pub struct Voter {
     /// The node.
     pub node: Member,
-    /// Stands for the directory id: how often the node had been wiped when it got that id.
+    /// Stands in for the directory id: the number of times the node had been wiped when it got that id.
     #[serde(default)]
     pub disk: u8,
 }
@@ -46,19 +46,19 @@ pub struct Voter {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "kebab-case", deny_unknown_fields)]
 pub struct VotersRecord {
-    /// Where it is.
+    /// The record's offset.
     pub offset: u64,
     /// The voters, in any order.
     pub voters: Vec<Voter>,
 }
 
-/// What a node knows of the voters.
+/// A node's view of the voters.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "kebab-case", deny_unknown_fields)]
 pub struct VoterView {
-    /// The voters that it acts on, in any order. Empty if it has not learned any yet.
+    /// Its effective voters, in any order. Empty if it has not learned any yet.
     pub voters: Vec<Voter>,
-    /// The voter sets in its log, without those that a snapshot has replaced. A cluster leaves them out.
+    /// The voter sets in its log, except those replaced by a snapshot. A cluster omits them.
     #[serde(default)]
     pub records: Vec<VotersRecord>,
 }
@@ -70,13 +70,13 @@ impl fmt::Display for Voter {
     }
 }
 
-/// A voter set in messages and pictures: `{n1,n2'}`.
+/// Formats a voter set for messages and diagrams: `{n1,n2'}`.
 pub(crate) fn set_text(voters: &[Voter]) -> String {
     format!("{{{}}}", voters.iter().map(Voter::to_string).collect::<Vec<_>>().join(","))
 }
 
 impl VoterView {
-    /// The same with everything sorted, so that views can be compared.
+    /// Sorts everything, so that views can be compared.
     pub(crate) fn sorted(mut self) -> Self {
         self.voters.sort_unstable();
         self.records.sort_by_key(|record| record.offset);
@@ -84,7 +84,7 @@ impl VoterView {
         self
     }
 
-    /// The nodes among the voters.
+    /// The voters' nodes.
     pub(crate) fn nodes(&self) -> Vec<Member> {
         self.voters.iter().map(|voter| voter.node).collect()
     }

@@ -1,7 +1,8 @@
-//! What of a case about an ensemble has to come true on the model `zab`, in its order.
+//! Translates an ensemble case into the moments that must occur, in order, on the model `zab`.
 //!
-//! A request that changes the tree is a transaction there, whatever it changes; the walk remembers its zxid. A server that is killed looks for a leader and
-//! finds none; one that stands still or is cut off stays what it is, and nothing reaches it.
+//! Any request that changes the tree is one transaction in the model, and the search remembers its zxid. A
+//! killed server looks for a leader and finds none. A paused or isolated server keeps its state and receives
+//! nothing.
 
 use std::collections::BTreeMap;
 
@@ -14,46 +15,46 @@ use crate::scenario::{
     Value, Who,
 };
 
-/// The most transactions that the model numbers.
+/// The maximum number of transactions in the model.
 const TRANSACTIONS_MAX: usize = 5;
 
-/// A case in the words of the model.
+/// A case translated to the model.
 pub(super) struct Plan {
     pub(super) bounds: Bounds,
     pub(super) stages: Vec<Stage>,
 }
 
-/// The way to a moment, and the moment.
+/// A moment to reach, and what is allowed on the way.
 #[derive(Debug, Clone)]
 pub(super) struct Stage {
     step: String,
     line: usize,
     leave: Leave,
     moment: Moment,
-    /// Whether the case tells of it, or it is how a case begins.
+    /// Whether it comes from a step of the case, as opposed to the initial setup.
     pub(super) told: bool,
 }
 
-/// What the case does and has done, so that it may happen. Servers are a bit each.
+/// The actions that the case's steps so far allow. Sets of servers are bit masks.
 #[derive(Debug, Clone, Copy, Default)]
 struct Leave {
-    /// They do not run.
+    /// The servers that are down.
     down: u8,
-    /// They run, and nothing passes between them and others.
+    /// The servers that are running but cut off from all others.
     apart: u8,
-    /// This one ends.
+    /// The server that stops.
     ends: Option<u8>,
-    /// It loses by that what was not on its disk.
+    /// Whether it loses its unflushed data when it stops.
     loses: bool,
-    /// The link of this learner breaks.
+    /// The learner whose link breaks.
     breaks: Option<u8>,
-    /// A transaction is proposed, at the wish of a client of this server or of any.
+    /// A transaction is proposed, for a client of this server or of any server.
     proposes: Option<Option<u8>>,
-    /// Packets that do not arrive: a bit for each [`Way`] between a learner and a leader.
+    /// The packets that are held back: one bit for each [`Way`] between a learner and a leader.
     held: u128,
 }
 
-/// Kinds of packets, as the model's actions are their arrivals.
+/// Packet kinds. The model has an action for the arrival of each.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Way {
     FollowerInfo,
@@ -69,32 +70,32 @@ enum Way {
     Commit,
 }
 
-/// What has to be so.
+/// A condition that must hold.
 #[derive(Debug, Clone)]
 enum Moment {
-    /// The server looks for a leader.
+    /// The server is looking for a leader.
     Looking(u8),
-    /// It leads, or any does; it does not, but another.
+    /// This server leads, or any server does. With `not`, another server leads.
     Leads { server: Option<u8>, not: bool },
-    /// Nobody leads who is reached.
+    /// No reachable server leads.
     NobodyLeads,
-    /// It follows and serves.
+    /// The server follows and serves.
     Serves(u8),
-    /// It does not lead an established epoch.
+    /// The server does not lead an established epoch.
     LeadsNot(u8),
-    /// It, or all that run, have this leader, established or not.
+    /// One server, or every running server, has elected this leader, established or not.
     Elected(Option<u8>, u8),
-    /// The accepted epoch of a server, or of all that run.
+    /// The accepted epoch of one server, or of every running server.
     Accepted(Option<u8>, u8),
-    /// The same of the current epoch.
+    /// The current epoch of one server, or of every running server.
     Current(Option<u8>, u8),
-    /// So many transactions were proposed.
+    /// This many transactions have been proposed.
     Proposed(u8),
-    /// This transaction is delivered, or is not: at a server, or where somebody leads.
+    /// Whether this transaction is delivered, at one server or at the leader.
     Delivered(Option<u8>, usize, bool),
-    /// All that run have delivered the same.
+    /// All running servers have delivered the same transactions.
     Agree,
-    /// Such a packet is under way to or from a learner.
+    /// A packet of this kind is in flight to or from a learner.
     UnderWay(Way, u8),
 }
 
@@ -103,7 +104,8 @@ impl Way {
         1 << ((self as usize * SERVERS_MAX + learner as usize) * SERVERS_MAX + leader as usize)
     }
 
-    /// That of a packet between servers, with the learner and the leader. The model has no notifications in this grain, nor signs of life.
+    /// Returns a packet's kind, learner and leader. At this granularity the model has no notifications or
+    /// pings.
     fn of(post: &Post, index: impl Fn(Who) -> Option<u8>) -> Option<(Self, u8, u8)> {
         let (from, to) = (index(post.from.into())?, index(post.to.into())?);
         let way = match post.kind {
@@ -157,7 +159,7 @@ impl search::Stage<Zab> for Stage {
     }
 
     fn may(&self, state: &State, action: &Action) -> bool {
-        // One at a time.
+        // Propose one transaction at a time.
         let is_proposed = matches!(self.moment, Moment::Proposed(count) if state.transactions >= count);
         self.leave.covers(state, action) && !(is_proposed && matches!(action, Action::Propose { .. }))
     }
@@ -170,7 +172,7 @@ impl search::Stage<Zab> for Stage {
     }
 }
 
-/// The last transaction of an established leader that is none of these.
+/// The last transaction of an established leader, if it is not in `known`.
 fn proposed(state: &State, known: [Zxid; TRANSACTIONS_MAX]) -> Option<Zxid> {
     let leaders = state.servers.iter().filter(|server| server.phase == phase::ESTABLISHED);
     leaders.map(|leader| leader.log.last()).find(|zxid| *zxid != 0 && !known.contains(zxid))
@@ -181,7 +183,7 @@ impl Leave {
         (self.down | self.apart) >> server & 1 == 1
     }
 
-    /// Whether it happens of itself, or because the case does it.
+    /// Whether the action is spontaneous or allowed by the case.
     fn covers(self, state: &State, action: &Action) -> bool {
         let leader_of = |learner: u8| state.leader_of(learner.into()) as u8;
         let arrives = |way: Way, learner: u8| {
@@ -199,7 +201,7 @@ impl Leave {
             Action::AckEpoch { learner, .. } => arrives(Way::AckEpoch, learner),
             Action::Sync { learner } => arrives(Way::Opening, learner),
             Action::NewLeader { learner } => {
-                // A truncation has arrived by itself before.
+                // A truncation has already arrived separately.
                 arrives(Way::NewLeader, learner)
                     && (plan(learner).mode == Mode::Trunc || arrives(Way::Opening, learner))
             }
@@ -215,7 +217,7 @@ impl Leave {
                 self.down >> leader & 1 == 0 && at.is_none_or(serves)
             }),
             Action::Log { leader } => self.down >> leader & 1 == 0,
-            // Nobody gives anybody up who is there.
+            // No server gives up on a reachable peer.
             Action::Disconnect { learner } => {
                 self.ends == Some(learner)
                     || self.breaks == Some(learner)
@@ -238,10 +240,10 @@ impl Leave {
 }
 
 impl Moment {
-    /// Whether it is so.
+    /// Whether the condition holds.
     fn holds(&self, state: &State, leave: Leave, zxids: [Zxid; TRANSACTIONS_MAX]) -> bool {
         let at = |server: u8| &state.servers[usize::from(server)];
-        // The leader whom those follow that are reached.
+        // The leader that the reachable servers follow.
         let leader = || {
             (0..SERVERS_MAX as u8).find(|&server| {
                 at(server).phase == phase::ESTABLISHED
@@ -278,10 +280,10 @@ impl Moment {
     }
 }
 
-/// The case in the words of the model.
+/// Translates a case to the model.
 ///
 /// # Errors
-/// What the model has no words for.
+/// What the model cannot express.
 pub(super) fn plan(scenario: &Scenario) -> Result<Plan, String> {
     let servers = scenario.ensemble.len();
     if servers > SERVERS_MAX {
@@ -310,7 +312,7 @@ pub(super) fn plan(scenario: &Scenario) -> Result<Plan, String> {
         transactions: planner.transactions,
         counter: 3,
         restarts: planner.crashes,
-        // A leader's log reaches back to the beginning, unless a snapshot is asked for.
+        // A leader's log reaches back to the beginning, unless a snapshot is requested.
         snapshots: 0,
         stabilise: 0,
         full_election: 0,
@@ -321,14 +323,14 @@ pub(super) fn plan(scenario: &Scenario) -> Result<Plan, String> {
 struct Planner<'a> {
     scenario: &'a Scenario,
     leave: Leave,
-    /// The server of each client that has a particular one.
+    /// The server of each client that is bound to one.
     at: BTreeMap<Client, u8>,
-    /// What each transaction made of each node, the last last: nothing if it went.
+    /// Each znode's value after each transaction that changed it, oldest first. `None` if it was deleted.
     nodes: BTreeMap<String, Vec<(usize, Option<Value>)>>,
     transactions: u8,
     crashes: u8,
     stages: Vec<Stage>,
-    /// Whether nobody led when the case last looked: what is written then is written nowhere.
+    /// Whether the case's last expectation was that nobody leads. Writes made then are lost.
     leaderless: bool,
 }
 
@@ -347,7 +349,7 @@ impl Planner<'_> {
         self.stages.push(Stage { step: step.to_string(), line, leave, moment, told: true });
     }
 
-    /// All are up, and the last one leads.
+    /// Adds the initial moments: all servers are up, and the last one leads.
     fn begin(&mut self) {
         let last = self.scenario.ensemble.len() as u8 - 1;
         let followers = (0..last).map(Moment::Serves);
@@ -388,7 +390,7 @@ impl Planner<'_> {
                 };
                 self.leave.held &= !way.bit(learner, leader);
                 if matches!(step, Step::Drop(_)) && self.leave.down >> learner & 1 == 0 {
-                    // With the connection.
+                    // The connection is lost with the packet.
                     let leave = Leave { breaks: Some(learner), ..self.leave };
                     self.push(step, line, leave, Moment::Looking(learner));
                 }
@@ -468,7 +470,7 @@ impl Planner<'_> {
         Ok(())
     }
 
-    /// The moment of an expectation, if it is about something that the model has.
+    /// The moment for an expectation, if the model can express it.
     fn expectation(&self, expectation: &Expectation) -> Result<Option<Moment>, String> {
         Ok(Some(match expectation {
             Expectation::Role { node, role, not } => {

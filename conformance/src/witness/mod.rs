@@ -1,33 +1,37 @@
-//! Witnesses of the cases about partitions and ensembles: a walk of the model `isr`, or `zab`, along which happens what the case tells of.
+//! Witnesses for the partition and ensemble cases: a trace of the model `isr` or `zab` in which the case's
+//! events happen.
 //!
-//! A case that no behaviour of the model resembles tests nothing that the model speaks of. Cases about quorums have their witness in being played on the
-//! target `model`. Brokers do not let themselves be driven message by message, nor does `isr` have what surrounds a partition: sessions, a controllers' quorum,
-//! clients. So a case about a partition is not played on `isr` but *looked for*: what it does and sees is a list of moments (`partition.rs`), and the search asks
-//! for a walk of the model, from its first state, on which they come true one after another.
+//! A case that resembles no behaviour of the model tests nothing that the model describes. Quorum cases are
+//! witnessed by playing them on the target `model`. But brokers cannot be driven message by message, and
+//! `isr` lacks what surrounds a partition: sessions, a controller quorum and clients. So a partition case is
+//! not played on `isr` but *searched for*. Its actions and observations become a list of moments
+//! (`partition.rs`), and the search looks for a trace from the model's initial state in which they occur in
+//! order.
 //!
-//! Nor are a tree, its clients and their sessions in `zab`: of a case about servers of a coordination service, too, a walk is looked for (`ensemble.rs`). Cases about
-//! candidates are played on the model `zk-election`.
+//! Likewise, `zab` has no tree, clients or sessions, so cases about coordination servers are also searched
+//! for (`ensemble.rs`). Cases about candidates are played on the model `zk-election`.
 //!
-//! # What a moment is
-//! Of partitions:
+//! # Moments
+//! For partitions:
 //!
 //! | in the case | on the model |
 //! |---|---|
-//! | `kill`, `stop`, `crash`, `wipe` | the replica is down; only of a crash may its log be shorter then |
+//! | `kill`, `stop`, `crash`, `wipe` | the replica is down. Only a crash may shorten its log |
 //! | `start` | it is up again |
-//! | `produce` | the leader (or the node that is named) appends the record; by `acks=all` it is acknowledged, by its fate it is not |
-//! | `elect` | the preferred replica leads, or somebody does |
-//! | `expect … leader`, `isr`, `elr` | so the controller has it |
-//! | `expect … high-watermark`, `log-end`, `reads` | so the node has it that is named, or the leader |
-//! | `expect held` | such a message is under way |
+//! | `produce` | the leader (or the named node) appends the record. With `acks=all` it is acknowledged, unless the step expects otherwise |
+//! | `elect` | the preferred replica leads, or some replica does |
+//! | `expect … leader`, `isr`, `elr` | the controller's state matches |
+//! | `expect … high-watermark`, `log-end`, `reads` | the state of the named node, or of the leader, matches |
+//! | `expect held` | such a message is in flight |
 //!
-//! Between two moments the model does what it likes of what nobody orders: it fetches, learns, fences, shrinks and expands. What somebody has to do, it does
-//! only where the case does it: nobody stops, starts or produces of itself, and a broker that is up is fenced, or lags, only once the case has troubled it.
+//! Between two moments the model may take any spontaneous action: fetch, learn, fence, shrink or expand.
+//! Other actions happen only where the case performs them. Nothing stops, starts or produces by itself, and a
+//! running broker is fenced or lags only once the case has disturbed it.
 //!
-//! # What it is worth
-//! It shows that the story of a case can happen. It does not show that it must: that is what playing it on a target is for. What a case says of time
-//! (`for 4s`), of requests made up (`ask`) and of other topics than its first is passed over. Where the model has no words for a case it has no witness, with the reason in
-//! `conformance/unwitnessed.txt`.
+//! # What a witness shows
+//! It shows that a case's story can happen, not that it must. Playing the case on a target checks that.
+//! Durations (`for 4s`), crafted requests (`ask`) and all topics but the first are ignored. A case that the
+//! model cannot express has no witness, and the reason is in `conformance/unwitnessed.txt`.
 
 mod ensemble;
 mod partition;
@@ -47,24 +51,24 @@ use stateright::Model;
 
 use crate::scenario::{About, Deed, Scenario, Step};
 
-/// The cases that have no witness though they are told of [by one](is_told_of), each with the reason: `CASE-ID reason` a line.
+/// The cases that [should have](is_told_of) a witness but do not, with one `CASE-ID reason` per line.
 pub const UNWITNESSED: &str = include_str!("../../unwitnessed.txt");
 
-/// Why each case of [`UNWITNESSED`] has no witness, by its id.
+/// The reason why each case in [`UNWITNESSED`] has no witness, by id.
 ///
 /// # Panics
-/// If a line of the file is no id and reason; a test reads it.
+/// If a line of the file is not an id and a reason. A test checks this.
 pub fn unwitnessed() -> BTreeMap<&'static str, &'static str> {
     let lines = UNWITNESSED.lines().filter(|line| !line.starts_with('#') && !line.is_empty());
     lines.map(|line| line.split_once(' ').expect("an id and a reason")).collect()
 }
 
-/// A walk of a model on which a case happens.
+/// A trace of a model in which a case happens.
 pub struct Witness {
     way: Way,
-    /// How many moments it goes through.
+    /// The number of moments it passes through.
     pub moments: usize,
-    /// How many states were looked at to find it.
+    /// The number of states explored to find it.
     pub states: usize,
 }
 
@@ -74,7 +78,7 @@ enum Way {
 }
 
 impl Witness {
-    /// How many actions the walk has.
+    /// The number of actions in the trace.
     pub fn actions(&self) -> usize {
         match &self.way {
             Way::Partition(_, walk) => walk.steps.len(),
@@ -82,7 +86,7 @@ impl Witness {
         }
     }
 
-    /// The walk, for people, as that of the case of this id.
+    /// The trace as a human-readable story for the case `id`.
     pub fn story(&self, id: &str, scenario: &Scenario) -> Story {
         match &self.way {
             Way::Partition(model, walk) => story(model, walk, id, scenario),
@@ -106,7 +110,8 @@ fn story<M: Family + Storyboard>(model: &M, walk: &Walk<M>, id: &str, scenario: 
     })
 }
 
-/// Whether a witness tells of such a case: one about a cluster, or about servers of an ensemble. All others are played on the target `model`.
+/// Whether a case should have a witness: it tests a cluster, or the servers of an ensemble. All others are
+/// played on the target `model`.
 pub fn is_told_of(scenario: &Scenario) -> bool {
     let is_of_candidates = |step: &Step| matches!(step, Step::Client(Deed::Offer { .. }));
     match scenario.about() {
@@ -116,10 +121,10 @@ pub fn is_told_of(scenario: &Scenario) -> bool {
     }
 }
 
-/// A walk of `isr`, or of `zab`, on which the scenario happens.
+/// Finds a trace of `isr` or `zab` in which the scenario happens.
 ///
 /// # Errors
-/// What the model has no words for; or at which step no walk was found that gets further.
+/// What the model cannot express, or the step that no trace reaches.
 pub fn of(scenario: &Scenario) -> Result<Witness, String> {
     if let Some(key) = scenario.config.keys().find(|key| key.starts_with("client.")) {
         return Err(format!("{key}: the models have no client settings"));

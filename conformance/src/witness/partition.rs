@@ -1,4 +1,4 @@
-//! What of a case about a partition has to come true on the model `isr`, in its order.
+//! Translates a partition case into the moments that must occur, in order, on the model `isr`.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -12,76 +12,77 @@ use crate::target::cluster::{self, Acks};
 
 use super::search;
 
-/// The key of topics that says how many in-sync replicas an acknowledgement needs.
+/// The setting that allows unclean elections.
 const UNCLEAN: &str = "unclean.leader.election.enable";
 
-/// A case in the words of the model.
+/// A case translated to the model.
 pub(super) struct Plan {
     pub(super) bounds: Bounds,
     pub(super) rules: Rules,
     pub(super) stages: Vec<Stage>,
 }
 
-/// The way to a moment, and the moment.
+/// A moment to reach, and what is allowed on the way.
 #[derive(Debug, Clone)]
 pub(super) struct Stage {
-    /// The step as the case has it.
+    /// The step as written in the case.
     pub(super) step: String,
     pub(super) line: usize,
-    /// What may happen on the way that nobody does of itself.
+    /// The non-spontaneous actions that are allowed on the way.
     pub(super) leave: Leave,
     pub(super) moment: Moment,
-    /// Whether the case tells of it, or it is a step on the way there.
+    /// Whether it comes from a step of the case, as opposed to an intermediate stage.
     pub(super) told: bool,
 }
 
-/// What the case does, so that it may happen.
+/// The actions that the case's steps allow.
 #[derive(Debug, Clone, Copy, Default)]
 pub(super) struct Leave {
-    /// This replica may stop with all that it has.
+    /// This replica may stop without losing data.
     pub(super) stops: Option<u8>,
-    /// This replica may crash, and lose a tail.
+    /// This replica may crash and lose the tail of its log.
     pub(super) crashes: Option<u8>,
     /// This replica may start.
     pub(super) starts: Option<u8>,
-    /// A record may be produced: at this replica, or wherever somebody leads.
+    /// A record may be produced, at this replica or at any leader.
     pub(super) produces: Option<Option<u8>>,
-    /// A leader may be elected though there is one.
+    /// A leader may be elected even though there already is one.
     pub(super) elects: bool,
-    /// Replicas that hear or are heard badly, a mask: they may be fenced and lag though they are up.
+    /// A mask of the replicas with disturbed links. They may be fenced or lag even while they are up.
     pub(super) troubled: u8,
 }
 
-/// What has to be so.
+/// A condition that must hold.
 #[derive(Debug, Clone)]
 pub(super) enum Moment {
-    /// The replica runs, or does not.
+    /// Whether the replica is running.
     Up(u8, bool),
-    /// So many records were produced, the last of them is in a log.
+    /// This many records have been produced, and the last is in a log.
     Produced(u8),
-    /// So many records were produced, and the last of them is acknowledged, or is not.
+    /// This many records have been produced, and the last is or is not acknowledged.
     Acknowledged(u8, bool),
-    /// This replica leads, as the controller and itself have it; or it does not, but somebody.
+    /// This replica leads, according to itself and the controller. With `not`, another replica leads.
     Leads { node: u8, not: bool },
-    /// Whether anybody leads.
+    /// Whether there is a leader.
     Led(bool),
-    /// The controller's ISR, a mask.
+    /// The controller's ISR, as a mask.
     Isr(u8),
-    /// The controller's ISR is without it.
+    /// The controller's ISR lacks this replica.
     IsrLacks(u8),
-    /// The eligible leader replicas, a mask.
+    /// The eligible leader replicas, as a mask.
     Elr(u8),
     /// The high watermark of a replica, or of the leader.
     HighWatermark(Option<u8>, u8),
-    /// The end of the log of a replica, or of the leader.
+    /// The log end of a replica, or of the leader.
     LogEnd(Option<u8>, u8),
-    /// What a consumer reads at a replica, or at the leader: values in order, all of these, none of these.
+    /// What a consumer reads from a replica, or from the leader: exactly these values in order, all of these,
+    /// or none of these.
     Reads(Option<u8>, Reading),
-    /// Such a message is under way.
+    /// Such a message is in flight.
     UnderWay { kind: u8, from: u8 },
 }
 
-/// What a consumer reads, by the numbers of the values.
+/// What a consumer reads, with each value given by its number.
 #[derive(Debug, Clone)]
 pub(super) enum Reading {
     Is(Vec<u8>),
@@ -112,7 +113,7 @@ impl search::Stage<Isr> for Stage {
 }
 
 impl Leave {
-    /// Whether it happens of itself, or because the case does it.
+    /// Whether the action is spontaneous or allowed by the case.
     fn covers(self, state: &State, action: &Action) -> bool {
         let is_up = |node: u8| state.nodes[node as usize].is_up();
         let troubled = |node: u8| self.troubled & 1 << node != 0 || !is_up(node);
@@ -125,7 +126,7 @@ impl Leave {
             | Action::Expand { .. }
             | Action::Learn { .. }
             | Action::Unfence { .. } => true,
-            // A message that is late is as good as lost; and nothing has to cease.
+            // A late message is as good as a lost one, and faults never need to stop.
             Action::Lose { .. } | Action::Stabilise => false,
             Action::Produce { leader } => {
                 self.produces.is_some_and(|to| to.is_none_or(|to| to == leader)) && leader != NOBODY
@@ -144,7 +145,7 @@ impl Leave {
 }
 
 impl Moment {
-    /// Whether it is so.
+    /// Whether the condition holds.
     pub(super) fn holds(&self, state: &State) -> bool {
         let controller = &state.controller;
         let place = |at: Option<u8>| {
@@ -190,10 +191,10 @@ impl Moment {
     }
 }
 
-/// The case in the words of the model.
+/// Translates a case to the model.
 ///
 /// # Errors
-/// What the model has no words for.
+/// What the model cannot express.
 pub(super) fn plan(scenario: &Scenario) -> Result<Plan, String> {
     let topic = scenario.topics.first().ok_or("there is no topic at its beginning")?;
     if topic.replicas.len() > NODES_MAX {
@@ -243,30 +244,32 @@ pub(super) fn plan(scenario: &Scenario) -> Result<Plan, String> {
 
 struct Planner<'a> {
     topic: &'a cluster::Topic,
-    /// The number of each value that was produced, in this order.
+    /// The number of each produced value, in production order.
     values: BTreeMap<Value, u8>,
-    /// Values that were refused, and are nowhere.
+    /// The values that were refused and are in no log.
     lost: BTreeSet<Value>,
     troubled: u8,
     down: BTreeSet<u8>,
     stages: Vec<Stage>,
-    /// Whether single messages matter.
+    /// Whether individual messages matter.
     messages: bool,
     stops: u8,
-    /// Whether somebody asks for an unclean election: the model then has them of itself.
+    /// Whether the case requests an unclean election. If so, the model holds them spontaneously.
     unclean: bool,
-    /// Whether nobody led when the case last looked, and nobody was started since: what is produced then is nowhere.
+    /// Whether the case last expected no leader and has started no node since. Records produced then are
+    /// lost.
     leaderless: bool,
 }
 
 impl Planner<'_> {
-    /// The model's number of a node that is a replica.
+    /// The model's number for a node, if it is a replica.
     fn replica(&self, member: Member) -> Option<u8> {
         let place = self.topic.replicas.iter().position(|&replica| replica == member)?;
         u8::try_from(place).ok()
     }
 
-    /// Of a node that is named and a replica. What a controller does is not in the model, which has one that never fails.
+    /// The model's number for a node given by name, if it is a replica. Controller faults are not modelled:
+    /// the model's controller never fails.
     fn who(&self, who: Who) -> Option<u8> {
         self.replica(who.member()?)
     }
@@ -303,7 +306,7 @@ impl Planner<'_> {
             Step::Wipe { node } if self.who(*node).is_none() => {}
             Step::Wipe { .. } => return Err(format!("line {line}: {step}: the model's disks are not lost")),
             Step::Pause { node } | Step::Isolate { node } => {
-                // Who is the controller is not known; as a replica it may be anybody.
+                // The controller is not known, so it could be any replica.
                 self.troubled |=
                     node.member().map_or(u8::MAX, |_| self.who(*node).map_or(0, |node| 1 << node));
             }
@@ -312,7 +315,7 @@ impl Planner<'_> {
                     self.troubled |= self.who(who).map_or(0, |node| 1 << node);
                 }
             }
-            // What was late may still be.
+            // Delayed messages may still be late.
             Step::Resume { .. } | Step::Heal { .. } => {}
             Step::Produce(produce) if produce.topic == self.topic.name => {
                 self.produce(produce, step, line)?
@@ -369,7 +372,7 @@ impl Planner<'_> {
 
     fn ends(&mut self, step: &Step, line: usize, node: Who, crashes: bool) {
         if node.member().is_none() {
-            // Whoever is the controller may be a replica.
+            // The controller could be any replica.
             self.troubled = u8::MAX;
         }
         let Some(node) = self.who(node) else { return };

@@ -1,7 +1,8 @@
-//! The search for a walk on which moments come true one after another.
+//! Searches for a trace in which the moments occur in order.
 //!
-//! Breadth first from each moment to the next. Of the states in which one comes true many are kept, the nearest first: the first alone may be one from which
-//! the next cannot be reached, such as one in which a follower has not got what it needs later.
+//! The search is breadth first from each moment to the next. It keeps many of the states in which a moment
+//! holds, nearest first, because the next moment may be unreachable from the first one. For example, a
+//! follower may lack something there that it needs later.
 
 use std::hash::Hash;
 
@@ -9,36 +10,36 @@ use highwater_model::check::{Walk, fingerprint};
 use rustc_hash::FxHashSet;
 use stateright::Model;
 
-/// States that are kept of those in which a moment comes true.
+/// How many states to keep in which a moment holds.
 const KEPT: usize = 400;
-/// States that are looked at on the way to a moment before the search gives up.
+/// How many states to explore on the way to a moment before giving up.
 const LOOKED_AT_MAX: usize = 300_000;
 
-/// The way to a moment, and the moment.
+/// A moment to reach, and what is allowed on the way.
 pub(super) trait Stage<M: Model> {
-    /// What a state does not say of the way that led to it.
+    /// Facts about the path that the state itself does not record.
     type Memory: Copy + Default;
 
-    /// The step that the case tells it by, and its line.
+    /// The case's step for this stage, and its line.
     fn place(&self) -> (&str, usize);
 
-    /// Whether the case tells of it, or it is a step on the way there.
+    /// Whether it comes from a step of the case, as opposed to an intermediate stage.
     fn is_told(&self) -> bool;
 
-    /// Whether the moment has come.
+    /// Whether the moment holds.
     fn holds(&self, state: &M::State, memory: Self::Memory) -> bool;
 
-    /// Whether this may happen on the way: of itself, or because the case does it.
+    /// Whether the action is allowed on the way, because it is spontaneous or the case performs it.
     fn may(&self, state: &M::State, action: &M::Action) -> bool;
 
-    /// What is to be remembered once the moment has come.
+    /// Updates the memory once the moment holds.
     fn remember(&self, state: &M::State, memory: Self::Memory) -> Self::Memory;
 }
 
-/// What was found.
+/// The result of a search.
 pub(super) struct Found<M: Model> {
     pub(super) walk: Walk<M>,
-    /// States looked at.
+    /// The number of states explored.
     pub(super) states: usize,
 }
 
@@ -49,10 +50,10 @@ struct Reached<M: Model, S> {
     memory: S,
 }
 
-/// A walk through all moments.
+/// Finds a trace through all moments.
 ///
 /// # Errors
-/// At which moment it ends.
+/// The first moment that it cannot reach.
 pub(super) fn search<M, S>(model: &M, stages: &[S]) -> Result<Found<M>, String>
 where
     M: Model<State: Copy + Hash, Action: Copy>,
@@ -85,13 +86,13 @@ where
     Ok(Found { walk: Walk { start: reached[at].state, steps, loop_to: None }, states })
 }
 
-/// Where the moment comes true, the nearest first.
+/// Returns the states in which the moment holds, nearest first.
 fn way<M, S>(model: &M, stage: &S, reached: &mut Vec<Reached<M, S::Memory>>, begin: &[usize]) -> Vec<usize>
 where
     M: Model<State: Copy + Hash, Action: Copy>,
     S: Stage<M>,
 {
-    // By their fingerprints, as in any search of a model.
+    // States are identified by fingerprint, as in any model search.
     let mut known: FxHashSet<u64> = FxHashSet::default();
     let mut ends = Vec::new();
     let mut level = Vec::new();

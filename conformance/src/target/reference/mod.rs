@@ -1,4 +1,4 @@
-//! The reference as a target: what ships, in simulated time, over simulated disks.
+//! The reference as a target: the shipped code, in simulated time on simulated disks.
 
 /// Returns a finding unless the condition holds.
 macro_rules! demand {
@@ -25,10 +25,10 @@ pub use quorum::ReferenceQuorum;
 
 use super::{Builder, Capability, Extension, Fault, Setup, System};
 
-/// The clause, what was found and what was expected, if a rule is broken.
+/// The error gives the violated clause, what was found and what was expected.
 type Check = Result<(), String>;
 
-/// Builds quorums, clusters or ensembles of the reference, as the scenario wants.
+/// Builds quorums, clusters or ensembles of the reference, as the scenario requires.
 #[derive(Debug, Clone)]
 pub struct Reference {
     quorum: Option<ReferenceQuorum>,
@@ -37,7 +37,7 @@ pub struct Reference {
     cores: fuzz::Cores,
 }
 
-/// The reference as it ships.
+/// The reference without flaws.
 impl Default for Reference {
     fn default() -> Self {
         Self {
@@ -49,7 +49,7 @@ impl Default for Reference {
     }
 }
 
-/// A core's rules with this flaw, if it is one of that core's.
+/// A core's rules, with this flaw enabled if the core has it.
 #[cfg(feature = "flaws")]
 fn flawed<R: Default>(flaws: &[highwater_core::Flaw<R>], id: &str) -> R {
     let mut rules = R::default();
@@ -59,10 +59,10 @@ fn flawed<R: Default>(flaws: &[highwater_core::Flaw<R>], id: &str) -> R {
 
 #[cfg(feature = "flaws")]
 impl Reference {
-    /// The reference with a flaw. What has none of this id is not looked for it: the scenario is skipped.
+    /// The reference with a flaw. Scenarios for a kind of system that does not have the flaw are skipped.
     ///
     /// # Errors
-    /// If it has no flaw of this id.
+    /// If it has no flaw with this id.
     pub fn with_flaw(id: &str) -> Result<Self, String> {
         let (cluster, ensemble) = (ReferenceCluster::with_flaw(id), ReferenceEnsemble::with_flaw(id).ok());
         let quorum = ReferenceQuorum::with_flaw(id).ok();

@@ -1,4 +1,4 @@
-//! What probes of the reference's quorums and clusters have in common.
+//! Code shared by the probes of the reference's quorums and clusters.
 
 use bytes::Bytes;
 use highwater_core::batch::{BatchBuilder, batches};
@@ -13,20 +13,20 @@ use crate::scenario::{Member, Value};
 use crate::target::Fault;
 use crate::target::probe::{Answer, Question};
 
-/// A client's record where it is.
+/// A client record and its position.
 pub(super) struct Placed {
     pub(super) offset: Offset,
     pub(super) epoch: i64,
     pub(super) value: Value,
 }
 
-/// An epoch as messages have it.
+/// Converts an epoch to the type used in messages.
 pub(super) fn epoch(number: i64) -> Result<Epoch, Fault> {
     Epoch::try_from(number)
         .map_err(|_| Fault::Unsupported(format!("epoch {number}: it does not fit a signed 32-bit integer")))
 }
 
-/// The clients' records of some batches.
+/// Extracts the client records from batches.
 pub(super) fn records(bytes: &[u8]) -> Result<Vec<Placed>, Fault> {
     let broken =
         |error: &dyn std::fmt::Display| Fault::Broken(format!("a response has invalid batches: {error}"));
@@ -45,7 +45,8 @@ pub(super) fn records(bytes: &[u8]) -> Result<Vec<Placed>, Fault> {
     Ok(all)
 }
 
-/// What a node is asked by a question about the quorum; nothing if it is about a topic. `key` is who a voter is: one that there is not is somebody, too.
+/// Converts a quorum probe to a request, or returns `None` for a topic probe. `key` looks up a voter's key.
+/// An unknown voter gets a made-up one.
 pub(super) fn quorum_request(
     node: Member,
     question: &Question,
@@ -84,7 +85,7 @@ pub(super) fn quorum_request(
     }))
 }
 
-/// The answer of `leader` to a fetch, with these records, each a batch of its own with this epoch, and the bytes of them.
+/// Builds a fetch response from `leader` and its bytes. Each record is in its own batch with the given epoch.
 pub(super) fn forged_answer(
     asked: &FetchRequest,
     leader: NodeId,
@@ -105,13 +106,13 @@ pub(super) fn forged_answer(
         log_start: 0,
         diverging: None,
         snapshot: None,
-        // The node finds out by itself which records these are.
+        // The node derives these from the bytes.
         records: Vec::new(),
     };
     Ok((Response::Fetch(response), bytes.into()))
 }
 
-/// What a quorum says, with the clients' records of these bytes.
+/// Converts a quorum response to a probe answer, taking the client records from `bytes`.
 pub(super) fn quorum_answer(response: &Response, bytes: &[u8]) -> Result<Answer, Fault> {
     let refused = |error: QuorumError| Ok(Answer::Refused { error: errors::told(error as i16, "") });
     match response {

@@ -1,11 +1,13 @@
-//! A quorum of the reference: replicas as they ship ([`highwater_quorum::Replica`]), with their logs and files on simulated disks.
+//! A quorum of the reference: the shipped replicas ([`highwater_quorum::Replica`]), with their logs and files
+//! on simulated disks.
 //!
-//! - Each node has a clock of its own, and it moves only when a node is made to beat, or its timer runs out. Clocks decide nothing but when to give up
-//!   waiting, so that no two of them need agree.
-//! - How long a leader may be silent is far longer than a request may be (hours, a minute), and that is longer than an election takes (a second or two): so a node that
-//!   beats does not campaign, and a candidate whose timer runs out still takes answers to what it asked before.
-//! - A leader takes records only once the record that begins its epoch is committed, as Kafka's controllers do.
-//! - A flush is a message of a node to itself. An answer brings one batch, which is one record.
+//! - Each node has its own clock, which advances only when the node beats or its timer fires. Clocks only
+//!   decide timeouts, so they need not agree.
+//! - The timeout for a silent leader (hours) is far longer than the request timeout (a minute), which is
+//!   longer than an election (a second or two). So a node that beats does not campaign, and a candidate whose
+//!   timer fires still accepts responses to its earlier requests.
+//! - As in Kafka's controllers, a leader accepts records only once its epoch's opening record is committed.
+//! - A flush is a message from a node to itself. A response carries one batch, which is one record.
 
 mod names;
 mod voters;
@@ -36,10 +38,10 @@ use crate::target::{
     Setup, System, Timers,
 };
 
-/// How long a leader may be silent. Far longer than all beats of a scenario together.
+/// How long a leader may be silent. Far longer than all the beats of a scenario combined.
 const PATIENCE: Duration = Duration::from_secs(10 * 3_600);
 
-/// After so many bytes of log a snapshot is taken, and the log before it forgotten.
+/// The setting for how many bytes of log trigger a snapshot, after which the earlier log is discarded.
 const SNAPSHOTS: &str = "metadata.log.max.record.bytes.between.snapshots";
 
 type Rules = (quorum::Rules, reconfig::Rules);
@@ -51,10 +53,10 @@ pub struct ReferenceQuorum {
 }
 
 impl ReferenceQuorum {
-    /// The reference with a flaw of its quorum core.
+    /// The reference with a flaw in its quorum core.
     ///
     /// # Errors
-    /// If the core has no flaw of this id.
+    /// If the core has no flaw with this id.
     #[cfg(feature = "flaws")]
     pub fn with_flaw(id: &str) -> Result<Self, String> {
         let rules = (super::flawed(quorum::FLAWS, id), super::flawed(reconfig::FLAWS, id));
@@ -106,7 +108,7 @@ impl Builder for ReferenceQuorum {
     }
 
     fn build_dynamic(&mut self, setup: &Setup) -> Result<Box<dyn System>, Fault> {
-        // The judge has to see each voter set before a snapshot replaces it.
+        // The checks must see each voter set before a snapshot replaces it.
         setup.without_config()?;
         Ok(Box::new(World::new(self.rules, setup, true)?))
     }
@@ -118,7 +120,7 @@ impl World {
         config.pre_vote = setup.pre_vote;
         (config.fetch_timeout, config.request_timeout) = (PATIENCE, PATIENCE / 600);
         config.first_election_timeout_max = None;
-        // Less than one batch, and a part of a snapshot.
+        // Smaller than one batch, and only part of a snapshot.
         config.fetch_bytes_max = 60;
         for (key, value) in &setup.config {
             let wrong = || Fault::Unsupported(format!("{key}={value} of a quorum"));
@@ -160,7 +162,7 @@ impl World {
     }
 }
 
-/// A hash of the records that were applied, in their order.
+/// A hash of the applied records, in order.
 struct Digest(u64);
 
 impl StateMachine for Digest {
@@ -185,11 +187,11 @@ struct Node {
     disk: SimulatedDisk,
     replica: Option<Replica<SimulatedDisk, Digest>>,
     now: Instant,
-    /// The ids of all disks that it has had.
+    /// The ids of all the disks it has had.
     directories: Vec<Uuid>,
-    /// Counts starts.
+    /// The number of times it has started.
     starts: u64,
-    /// What it looked like, until it is touched again.
+    /// Its cached view, cleared whenever the node is touched.
     view: Option<NodeView>,
 }
 
@@ -206,20 +208,20 @@ struct World {
     config: Config,
     seed: u64,
     nodes: BTreeMap<Member, Node>,
-    /// By id: from, to, what.
+    /// The messages in flight by id, each with its sender and receiver.
     mail: BTreeMap<u64, (Member, Member, Mail)>,
-    /// Who waits for the answer to a request, by token.
+    /// The sender of each pending request, by token.
     callers: BTreeMap<u64, (Member, u64, Kind)>,
-    /// Requests, by token, of whom has ended since: the answer reaches nobody.
+    /// The tokens of requests whose sender has since stopped. Their responses are dropped.
     gone: BTreeSet<u64>,
-    /// The token of the probe that is being asked, and its answer.
+    /// The token of the current probe, and its response.
     probe: Option<u64>,
     probed: Option<(Response, Bytes)>,
     last: u64,
     trials: Trials,
     /// The nodes that have taken a step since the last self-check.
     touched: Vec<Member>,
-    /// The first state that any node had after applying so many records.
+    /// The first digest that any node had at each applied offset.
     digests: BTreeMap<Offset, u64>,
 }
 
@@ -246,7 +248,7 @@ impl World {
                 "the state that was seen there before",
                 "{member} with a different state after applying up to offset {applied}"
             );
-            // The trials take every node outside the voter set for an intruder.
+            // The trials treat every node outside the voter set as an intruder.
             if !self.is_dynamic {
                 self.trials.quorum(replica.quorum(), *now)?;
             }
@@ -392,7 +394,7 @@ fn open(
     Replica::open_with_rules(rules, config, disk, Digest(0), seed, now)
 }
 
-/// Opens a replica. There are no other rules than the protocol's.
+/// Opens a replica. Without flaws, there are only the protocol's rules.
 #[cfg(not(feature = "flaws"))]
 fn open(
     _rules: Rules,
@@ -467,7 +469,7 @@ impl Timers for World {
         let replica = at.replica.as_mut().ok_or_else(|| broken(format!("{node} is down")))?;
         let timers = [Timer::Election, Timer::Fetch, Timer::CheckQuorum];
         let due = timers.into_iter().find_map(|timer| replica.quorum().deadline_of(timer));
-        // An observer that knows no leader waits for none.
+        // An observer with no known leader has no timeout.
         let Some(due) = due else { return Ok(()) };
         at.now = due.max(at.now);
         replica.elapse(at.now);
@@ -479,7 +481,8 @@ impl Timers for World {
         let replica = at.replica.as_mut().ok_or_else(|| broken(format!("{node} is down")))?;
         let elections = [Timer::Election, Timer::Fetch, Timer::CheckQuorum];
         let election = elections.into_iter().find_map(|timer| replica.quorum().deadline_of(timer));
-        // A leader announces itself to the silent; others do what is due next. Either unless an election is due before.
+        // A leader announces itself to silent voters, and other nodes do whatever is due next, unless an
+        // election is due first.
         let due = replica.quorum().deadline_of(Timer::Beat).or_else(|| replica.deadline());
         let due = due.filter(|due| election.is_none_or(|election| *due < election));
         if let Some(due) = due {

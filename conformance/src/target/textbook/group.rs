@@ -1,4 +1,4 @@
-//! The servers on a lab's network and clock, behind the traits of the live level.
+//! Runs the servers on a lab's network and clock, and implements the live traits.
 
 use std::collections::BTreeMap;
 use std::num::NonZeroU16;
@@ -18,7 +18,7 @@ pub(super) struct Group {
     lab: Lab<Member, Message>,
     nodes: BTreeMap<Member, Node>,
     down: Set,
-    /// The messages that wait for each paused node.
+    /// The messages queued for each paused node.
     paused: BTreeMap<Member, Vec<Message>>,
 }
 

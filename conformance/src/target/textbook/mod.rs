@@ -28,7 +28,7 @@ impl Textbook {
         Dissertation::FLAWS.iter().map(|flaw| flaw.id)
     }
 
-    /// With a flaw of `raft-members`, by id or name.
+    /// The target with a flaw from `raft-members`, given by id or name.
     ///
     /// # Errors
     /// If there is no such flaw.

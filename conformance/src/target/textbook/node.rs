@@ -1,4 +1,5 @@
-//! One server. It gets messages and the time, and leaves messages in its outbox. Indexes count entries, so 0 is the empty log.
+//! One server. It takes messages and the time as input, and leaves messages in its outbox. Indexes start at
+//! 1, so 0 is the empty log.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -12,7 +13,7 @@ use crate::scenario::{Member, Value};
 pub(super) const HEARTBEAT: Duration = Duration::from_millis(20);
 /// The shortest election timeout. The longest is twice that.
 pub(super) const ELECTION: Duration = Duration::from_millis(100);
-/// How long a response extends the lease, from when its request was sent.
+/// How long a response extends the lease, counted from when its request was sent.
 const LEASE: Duration = Duration::from_millis(90);
 
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -36,7 +37,7 @@ pub(super) struct Message {
     body: Body,
 }
 
-/// A response returns the time at which its request was `sent`.
+/// A response echoes the time at which its request was `sent`.
 #[derive(Debug, Clone)]
 enum Body {
     Vote { is_pre: bool, is_transfer: bool, last: (u64, usize), sent: Instant },
@@ -46,7 +47,7 @@ enum Body {
     TimeoutNow,
 }
 
-/// What a leader knows of a node.
+/// What a leader knows about a node.
 #[derive(Debug, Default)]
 struct Progress {
     next: usize,
@@ -84,10 +85,10 @@ pub(super) struct Node {
     pub(super) commit: usize,
     /// A configuration that is still in use although its entry is deleted. Only a flaw sets it.
     deleted_config: Option<Config>,
-    /// It rejects votes until then.
+    /// It rejects vote requests until this time.
     promised_until: Instant,
     pub(super) now: Instant,
-    /// The election timeout that it uses next.
+    /// Its next election timeout.
     pub(super) timeout: Duration,
     pub(super) deadline: Instant,
     pub(super) outbox: Vec<Message>,
@@ -175,7 +176,7 @@ impl Node {
         self.follow();
     }
 
-    /// The deadline has come.
+    /// Handles the deadline.
     pub(super) fn wake(&mut self) {
         if !self.leads() {
             self.follow();
@@ -279,7 +280,7 @@ impl Node {
         self.send(from, if is_granted { term } else { self.term }, Body::Voted { is_pre, is_granted, sent });
     }
 
-    /// Returns whether the entries fit, and the index up to which the logs match or may match.
+    /// Returns whether the entries were accepted, and the index up to which the logs match or may match.
     fn store(&mut self, (term, previous): (u64, usize), entries: Vec<Entry>, commit: usize) -> (bool, usize) {
         if self.term_at(previous) != Some(term) {
             return (false, self.commit.min(previous.saturating_sub(1)));
@@ -366,7 +367,7 @@ impl Node {
         self.term_at(self.commit) == Some(self.term)
     }
 
-    /// Starts the change to these voters, or says why not.
+    /// Starts the change to these voters, or returns the reason it cannot.
     pub(super) fn reconfigure(&mut self, voters: Set) -> Result<(), &'static str> {
         let config = self.config();
         if config.old.is_some() || self.rules.one_change_at_a_time && !self.is_config_committed() {
@@ -424,7 +425,7 @@ impl Node {
         !self.rules.check_quorum || by_count || config.is_quorum(&self.rules, true, is_heard)
     }
 
-    /// Whether it may serve a read without asking anybody.
+    /// Whether it may serve a read locally.
     pub(super) fn has_lease(&self) -> bool {
         let Role::Leader(leader) = &self.role else { return false };
         leader.lease_suspended_until.is_none_or(|until| until <= self.now)

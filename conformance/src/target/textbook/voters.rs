@@ -24,7 +24,7 @@ impl Config {
         self.new.contains(&node) || self.old.as_ref().is_some_and(|old| old.contains(&node))
     }
 
-    /// Whether the nodes that `agree` are a quorum. C-old is ignored unless `counts_old`.
+    /// Whether the nodes that `agree` form a quorum. C-old is ignored unless `counts_old`.
     pub(super) fn is_quorum(&self, rules: &Rules, counts_old: bool, agree: impl Fn(Member) -> bool) -> bool {
         let is_majority = |set: &Set| 2 * set.iter().filter(|node| agree(**node)).count() > set.len();
         match self.old.as_ref().filter(|_| counts_old) {

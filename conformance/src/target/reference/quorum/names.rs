@@ -24,7 +24,7 @@ pub(super) fn kind_of_answer(request: Kind) -> Kind {
     }
 }
 
-/// A request in a few words.
+/// A short description of a request.
 pub(super) fn told(request: &Request) -> String {
     match request {
         Request::Vote(vote) => {

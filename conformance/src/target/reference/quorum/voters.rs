@@ -1,4 +1,4 @@
-//! The reference's quorum at `kraft.version` 1: its first voters, and changes of them.
+//! The reference's quorum at `kraft.version` 1: initial voters and voter changes.
 
 use highwater_core::batch::{self, ControlRecord, batches};
 use highwater_core::quorum::VoterChange;
@@ -26,7 +26,7 @@ impl World {
         Ok(())
     }
 
-    /// How the others know a node. Static voters are known by their first disks.
+    /// The key that other nodes know a node by. Static voters are identified by their first disk.
     pub(super) fn key_of(&self, member: Member) -> Option<ReplicaKey> {
         let directories = &self.nodes.get(&member)?.directories;
         let directory = if self.is_dynamic { directories.last() } else { directories.first() };

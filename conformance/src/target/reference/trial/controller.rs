@@ -13,20 +13,20 @@ use highwater_core::{Dice, Epoch, Instant, NodeId, Token, Uuid};
 
 use super::{Check, pick};
 
-/// No request of a schedule has this token.
+/// No request in a schedule uses this token.
 const TOKEN: Token = Token::MAX;
 const TWIN: &str = "a copy of the controller";
-/// No session lasts so long.
+/// Longer than any session.
 const SILENCE: Duration = Duration::from_secs(3600);
 
-/// A copy of the controller, and the broker that the trial is about.
+/// A copy of the controller, and the broker under trial.
 struct Twin<'a> {
     core: Controller,
     cluster: &'a str,
     now: Instant,
     id: NodeId,
     broker: BrokerRegistration,
-    /// What the records written so far add up to.
+    /// The image built from the records written so far.
     standby: Image,
 }
 
@@ -93,7 +93,8 @@ impl Twin<'_> {
         self.drain()
     }
 
-    /// A decision is answered once it is committed, and is undone if the leadership ends before.
+    /// Sends a request. A decision must be answered only once committed, and undone if the leadership ends
+    /// first.
     fn ask(&mut self, request: Request) -> Result<Option<Response>, String> {
         self.commit()?;
         let start = self.core.applied();
@@ -108,7 +109,7 @@ impl Twin<'_> {
                 "{TWIN} keeping an uncommitted decision when it is deposed"
             );
             let told = std::iter::from_fn(|| deposed.poll()).last();
-            // A retry may find nothing left to do, but its answer depends on the decision all the same.
+            // A retry may find nothing left to do, but its response still depends on the decision.
             let mut retried = self.core.clone();
             retried.handle(self.now, TOKEN, request);
             retried.committed(self.now, self.core.applied() - 1);
@@ -148,7 +149,7 @@ impl Twin<'_> {
         })
     }
 
-    /// A heartbeat of a broker that has applied everything.
+    /// A heartbeat from a broker that has applied everything.
     fn beat(&self, broker_epoch: i64) -> Heartbeat {
         Heartbeat {
             id: self.id,
@@ -370,7 +371,7 @@ fn allocates(twin: &mut Twin<'_>, _: &mut Dice) -> Check {
     Ok(())
 }
 
-/// It is elected again after another controller has left a transaction unfinished.
+/// The controller is re-elected after another one has left a transaction unfinished.
 fn takes_over(twin: &mut Twin<'_>, _: &mut Dice) -> Check {
     twin.core.unlead(twin.now);
     let (start, used) = (twin.core.applied(), twin.standby.next_producer_id());

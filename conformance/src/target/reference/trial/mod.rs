@@ -1,7 +1,9 @@
-//! Trials: inputs that schedules rarely bring about, given to a copy of a core in a state that a schedule has reached.
+//! Trials: inputs that schedules rarely produce, fed to a copy of a core in a state that a schedule has
+//! reached.
 //!
-//! A stale answer that differs from the awaited one in a single field needs a long run of luck to arise by itself. A trial makes it up, judges
-//! what the copy does, and drops the copy, so the schedule goes on undisturbed. `specs/search/trials.md` lists them.
+//! A stale response that differs from the awaited one in a single field is very unlikely to arise by chance.
+//! A trial fabricates it, checks what the copy does, and drops the copy, so the schedule continues
+//! undisturbed. `specs/search/trials.md` lists the trials.
 
 mod controller;
 mod partition;
@@ -26,14 +28,15 @@ use highwater_node::message::TopicPartition;
 
 use super::Check;
 
-/// Chooses the trials of one play: at most one for each state, and always the same, so that a failure replays.
+/// Chooses the trials for one play. Each state gets at most one, and always the same one, so that a failure
+/// can be replayed.
 #[derive(Default)]
 pub(super) struct Trials {
     seen: BTreeSet<u64>,
 }
 
 impl Trials {
-    /// Dice that depend on the state alone, for one in `sparse` of the new states.
+    /// Returns an RNG seeded only by the state, for one in `sparse` new states.
     fn dice(&mut self, state: &[i64], sparse: u64) -> Option<Dice> {
         let mut hash = 0;
         for part in state {
@@ -102,7 +105,7 @@ impl Trials {
     }
 }
 
-/// One of some items, which must not be empty.
+/// Picks a random item. `items` must not be empty.
 fn pick<T: Copy>(dice: &mut Dice, items: &[T]) -> T {
     items[dice.below(items.len() as u64) as usize]
 }

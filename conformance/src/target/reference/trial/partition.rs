@@ -11,11 +11,11 @@ use highwater_core::{Dice, EpochEnd, Extent, Instant, NodeId, Offset, Token};
 
 use super::{Check, pick};
 
-/// No request of a schedule has this token.
+/// No request in a schedule uses this token.
 const TOKEN: Token = Token::MAX;
 /// The broker epoch of all replicas in a trial.
 const INCARNATION: i64 = 1 << 40;
-/// No trial takes so long.
+/// Longer than any trial.
 const PATIENCE: Duration = Duration::from_secs(3600);
 
 /// A copy of a replica, and another replica of its partition.
@@ -55,7 +55,7 @@ impl Twin {
         self.core.log().end()
     }
 
-    /// Begins an epoch that the first of `isr` leads.
+    /// Begins an epoch led by the first member of `isr`.
     fn elect(&mut self, isr: &[NodeId]) {
         let mut state = self.core.state().clone();
         (state.leader, state.isr, state.recovery) = (Some(isr[0]), isr.to_vec(), LeaderRecovery::Recovered);
@@ -76,7 +76,7 @@ impl Twin {
         Ok(())
     }
 
-    /// Leads with the peer in the ISR, and has a batch that the peer lacks.
+    /// Makes it the leader, with the peer in the ISR and a batch that the peer lacks.
     fn lead(&mut self) -> Check {
         self.elect(&[self.me(), self.peer]);
         self.produce()
@@ -105,7 +105,7 @@ impl Twin {
         count
     }
 
-    /// An answer without records, which commits more than it has.
+    /// A response with no records and a high watermark beyond its log end.
     fn answer(&self) -> PartitionFetched {
         let (leader_epoch, high_watermark) = (self.core.leader_epoch(), self.end() + 9);
         PartitionFetched {
@@ -118,7 +118,7 @@ impl Twin {
         }
     }
 
-    /// Its log end and high watermark after an answer.
+    /// Its log end and high watermark after a response.
     fn after(&self, asked: PartitionFetch, answer: &PartitionFetched) -> (Offset, Offset) {
         let mut core = self.core.clone();
         core.fetched(self.now, self.peer, &asked, answer);
@@ -216,7 +216,8 @@ fn takes_answers(mut twin: Twin) -> Check {
     Ok(())
 }
 
-/// A batch and its retry are acknowledged once all of it is committed, and not when the leadership ends.
+/// A batch and its retry are acknowledged once the whole batch is committed, and not when the leadership
+/// ends.
 fn acknowledges(mut twin: Twin) -> Check {
     twin.lead()?;
     let end = twin.end();
@@ -337,7 +338,8 @@ fn keeps_proposals(mut twin: Twin) -> Check {
     Ok(())
 }
 
-/// A follower that is always one fetch behind stays. One that fetches without progress goes, and counts until that is granted.
+/// A follower that is always one fetch behind stays in the ISR. One that fetches without progress is dropped,
+/// but counts until the controller grants that.
 fn shrinks(mut twin: Twin) -> Check {
     twin.lead()?;
     let mut reached = twin.end();

@@ -1,4 +1,4 @@
-//! What a replica remembers of idempotent producers.
+//! Trials of a replica's idempotent producer state.
 
 use highwater_core::batch::{BatchBuilder, BatchHeader};
 use highwater_core::producer::{Producers, Snapshot, Verdict};
@@ -10,12 +10,12 @@ use highwater_node::message::{LogId, TopicPartition};
 use super::{Check, pick};
 
 const CLAUSE: &str = "isr/produce/5";
-/// No producer of a schedule has this id.
+/// No producer in a schedule uses this id.
 const PRODUCER: i64 = i64::MAX;
 /// How many requests a producer may have in flight.
 const WINDOW: usize = 5;
 
-/// Each record of a schedule has its own producer, so a replica must know exactly the producers of its log.
+/// Each record in a schedule has its own producer, so a replica must know exactly the producers in its log.
 pub(super) fn match_log(node: &Node<SimulatedDisk>, id: TopicPartition, log: &LogView) -> Check {
     let (Some(producers), me) = (node.producers(id), node.id()) else { return Ok(()) };
     let (mut next, mut logged) = (log.start(), 0);

@@ -1,4 +1,4 @@
-//! Flaws that no short schedule shows by itself.
+//! Tests that trials find flaws that no short schedule exposes by itself.
 
 use crate::explore::domain::{Extend, Job, scenario};
 use crate::explore::domain_of;

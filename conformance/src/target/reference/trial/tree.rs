@@ -1,4 +1,5 @@
-//! Trials of a coordination server's database: snapshots taken during writes, watches of every kind, the end of sessions, and permissions.
+//! Trials of a coordination server's database: snapshots taken during writes, watches of every kind, session
+//! expiry, and permissions.
 
 use std::time::Duration;
 
@@ -16,7 +17,7 @@ use super::{Check, pick};
 use crate::target::ensemble::tree::split;
 
 const TWIN: &str = "a copy of a server's database";
-/// No client of a schedule has this session or this connection.
+/// No client in a schedule uses this session or connection.
 const CLIENT: Client<'static> = Client { connection: Token::MAX, session: i64::MAX, identities: &[] };
 const PATHS: [&str; 4] = ["/a", "/a/b", "/a/b/c", "/e"];
 const TICK: Duration = Duration::from_secs(1);
@@ -175,7 +176,7 @@ fn watches(mut twin: Twin, dice: &mut Dice) -> Check {
     Ok(())
 }
 
-/// A session lasts for its time-out after it is opened, heard of, or taken over by a new leader.
+/// A session lasts for its timeout after it is opened, heard from, or taken over by a new leader.
 fn expires(mut twin: Twin, dice: &mut Dice) -> Check {
     let mut heard = Instant(dice.below(3_000_000));
     match dice.below(4) {
@@ -203,7 +204,7 @@ fn expires(mut twin: Twin, dice: &mut Dice) -> Check {
     Ok(())
 }
 
-/// A node's list lacks one permission, which stops exactly the requests that need it.
+/// A znode's ACL lacks one permission, which must block exactly the requests that need it.
 fn permits(mut twin: Twin, dice: &mut Dice) -> Check {
     let path = |below: &str| format!("/on-trial{below}");
     let create =

@@ -1,4 +1,4 @@
-//! Trials of a Zab server. The copy is led through an election and a handshake with the history that it has.
+//! Trials of a Zab server. The copy is taken through an election and a handshake with its current history.
 
 use std::fmt;
 
@@ -9,7 +9,7 @@ use highwater_core::{Dice, Instant, ServerId, Zxid};
 
 use super::{Check, pick};
 
-/// No server of a schedule.
+/// No server in a schedule has this id.
 const STRANGER: ServerId = ServerId(200);
 
 /// A copy of a server, and the effects of its last input.
@@ -18,9 +18,9 @@ struct Twin {
     core: Zab,
     now: Instant,
     effects: Vec<Effect>,
-    /// The end of the flush that it asked for last.
+    /// The completion of the last flush it requested.
     flush: Option<Input>,
-    /// The fewest other voters that make a quorum with it.
+    /// The smallest set of other voters that forms a quorum with it.
     peers: Vec<ServerId>,
 }
 
@@ -28,7 +28,7 @@ pub(super) fn run(core: &Zab, now: Instant, dice: &mut Dice) -> Check {
     let (config, history) = (core.config(), core.history());
     let mut peers = config.participants.clone();
     peers.retain(|id| *id != config.me);
-    // The end of a flush that is under way cannot be made up.
+    // The completion of a flush already in progress cannot be fabricated.
     if peers.is_empty()
         || peers == config.participants
         || history.flushed() < history.last()
@@ -92,7 +92,7 @@ impl Twin {
         self.effects.iter().any(|effect| matches!(effect, Effect::Send { packet, .. } if fits(packet)))
     }
 
-    /// They vote for `leader`, whose history is the best.
+    /// Makes `voters` vote for `leader`, which has the best history.
     fn vote(&mut self, voters: &[ServerId], leader: ServerId) {
         let epoch = self.core.epochs().current + u32::from(leader != self.core.config().me);
         let vote = Some(Vote { epoch, zxid: self.core.history().last(), leader });
@@ -119,7 +119,7 @@ impl Twin {
         }
     }
 
-    /// One voter short of a quorum, each twice, and all observers.
+    /// Voters that are one short of a quorum, each listed twice, and all observers.
     fn minority(&self) -> Vec<ServerId> {
         [&self.peers[1..], &self.peers[1..], &self.core.config().observers].concat()
     }
@@ -252,7 +252,7 @@ fn follows(mut twin: Twin) -> Check {
             "{twin} taking {name}"
         );
     }
-    // It rejoins, and gets the same proposal again while the flush of the truncated one is still under way.
+    // It rejoins and gets the same proposal again, while the flush of the truncated one is still in progress.
     let stale = twin.flush.take();
     twin.give(Input::Resign);
     twin.connect();

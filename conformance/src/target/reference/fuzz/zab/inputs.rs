@@ -1,4 +1,4 @@
-//! What the rest of an ensemble might send: mostly what the protocol has next.
+//! Generates random inputs from the rest of an ensemble, mostly the next step of the protocol.
 
 use highwater_core::zab::{self, Input, Link, Notification, Packet, RoleName, ServerState, Vote};
 use highwater_core::{ServerId, Zxid};
@@ -49,7 +49,7 @@ impl Run<'_> {
             (26..29, Role::Leading(_)) => Input::Sync { token: self.chance.steps as u64 },
             (_, Role::Leading(_)) => self.as_learner(),
         };
-        // No learner acknowledges a transaction between two of its leader's.
+        // A learner never acknowledges a zxid that falls between two of its leader's transactions.
         if let Input::Packet { packet: Packet::Acks(run), .. } = input
             && end_of(run).is_some_and(|end| {
                 self.log.at_or_before(end).is_some_and(|it| it != end && it != self.log.last())
@@ -60,7 +60,7 @@ impl Run<'_> {
         self.step(Step::Input(input))
     }
 
-    /// Learners answer pings, and do nothing else.
+    /// Lets time pass while learners only answer pings.
     fn idle(&mut self) -> Judged {
         for _ in 0..5 {
             self.wait(200)?;
@@ -71,7 +71,7 @@ impl Run<'_> {
         Ok(())
     }
 
-    /// Mostly a voter.
+    /// A random server, usually a voter.
     fn server(&mut self) -> ServerId {
         match self.chance.below(20) {
             0 => STRANGER,
@@ -85,7 +85,7 @@ impl Run<'_> {
         Link(self.links)
     }
 
-    /// One of the log, or next to one.
+    /// A random zxid from the log, or adjacent to one.
     fn zxid(&mut self) -> Zxid {
         let (last, any) =
             (self.log.last(), self.chance.pick(&[&self.log.entries[..], &[self.log.base]].concat()));
@@ -118,7 +118,7 @@ impl Run<'_> {
             ]);
         }
         let mut state = ServerState::Looking;
-        // Settled servers come in numbers, or they would never make a quorum.
+        // Servers that already have a leader must come in bursts, or they would never form a quorum.
         if self.chance.one_in(if self.round.is_multiple_of(3) { 2 } else { 10 }) {
             if self.chance.one_in(2) {
                 (vote.leader, vote.epoch) = (self.config.participants[0], self.near(self.epochs.current, 6));
@@ -145,7 +145,7 @@ impl Run<'_> {
         Input::Packet { link: self.new_link(), packet: Packet::LearnerInfo { from, observer, accepted } }
     }
 
-    /// Anything, on any link.
+    /// An arbitrary input on an arbitrary link.
     fn stray(&mut self) -> Input {
         let links = [self.open_links(), vec![Link(0)]].concat();
         let (link, to, epoch, zxid) =
@@ -179,7 +179,7 @@ impl Run<'_> {
         }
     }
 
-    /// Mostly the transactions that come after this one in that epoch.
+    /// Usually the transactions that follow `zxid` in `epoch`.
     fn run_after(&mut self, zxid: Zxid, epoch: u32) -> zab::Run {
         let epoch = self.near(epoch, 24);
         let first = self.near(if zxid.epoch == epoch { zxid.counter + 1 } else { 1 }, 12);

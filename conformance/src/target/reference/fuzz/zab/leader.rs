@@ -1,4 +1,4 @@
-//! A server that was elected, in the model.
+//! An elected leader in the model.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -38,7 +38,7 @@ pub(super) struct Learner {
     pub(super) link: Link,
     pub(super) progress: Progress,
     counts: bool,
-    /// The end of its log when it came; later, what it has acknowledged or was synchronised with.
+    /// Initially its log end on connecting. Later, what it has acknowledged or was synchronised to.
     pub(super) has: Zxid,
     heard_at: Instant,
     pinged_at: Instant,
@@ -51,9 +51,9 @@ pub(super) struct Leading {
     pub(super) epoch: u32,
     /// When the phase began.
     since: Instant,
-    /// The voters that have done what the phase waits for, without the leader.
+    /// The voters, excluding the leader, that have completed the current phase.
     done: BTreeSet<ServerId>,
-    /// Those that have elected it and not come yet.
+    /// The servers that elected it and have not connected yet.
     pub(super) expected: BTreeSet<ServerId>,
     pub(super) learners: BTreeMap<ServerId, Learner>,
     syncs: Vec<(Zxid, Token)>,
@@ -63,7 +63,7 @@ pub(super) struct Leading {
 }
 
 impl Leading {
-    /// Takes note of a ping. Returns whether the learner can make sense of one.
+    /// Records a ping. Returns whether the learner is ready to receive one.
     pub(super) fn pings(&mut self, link: Link, now: Instant) -> bool {
         let learner =
             self.learners.values_mut().find(|it| it.link == link && it.progress >= Progress::Synchronising);
@@ -74,7 +74,7 @@ impl Leading {
         1 + self.learners.values().filter(|learner| learner.counts).count()
     }
 
-    /// From when on a learner is overdue: silent, or without an acknowledgement that it owes.
+    /// The times at which a learner becomes overdue: for silence, and for a missing acknowledgement.
     fn overdue(&self, learner: &Learner) -> (Instant, Option<Instant>) {
         let serves = learner.progress == Progress::Serving;
         let owed = self
@@ -163,7 +163,7 @@ impl Run<'_> {
                         (None | Some(Packet::Ping { .. }), _) => false,
                         (Some(Packet::AckEpoch { current, last }), Progress::SentLeaderInfo) => {
                             (learner.progress, learner.has) = (Progress::Answered, last);
-                            // The beginning of an epoch is no transaction.
+                            // The zxid that begins an epoch is not a transaction.
                             let last = if last.counter == 0 { last.min(own.1) } else { last };
                             let promise = current.filter(|_| it.phase == Phase::Discovery);
                             if promise.is_some_and(|current| (current, last) > own) {
@@ -224,7 +224,7 @@ impl Run<'_> {
         }
     }
 
-    /// Goes as far as what it has heard and flushed allows.
+    /// Advances through the phases as far as the received packets and its flushes allow.
     pub(super) fn advance(&mut self) {
         let mut it = match std::mem::replace(&mut self.role, Role::Looking(Default::default())) {
             Role::Leading(it) => it,
@@ -273,7 +273,7 @@ impl Run<'_> {
         self.role = Role::Leading(it);
     }
 
-    /// Brings a learner to its own history, which is committed or initial up to `end`.
+    /// Synchronises a learner with the leader's history, which is committed or initial up to `end`.
     fn synchronise(&mut self, learner: &mut Learner, end: Zxid, epoch: u32) {
         let (link, last, committed) = (learner.link, learner.has, self.committed);
         let snapshot = (Packet::Snapshot { through: committed }, committed);
@@ -341,7 +341,7 @@ impl Run<'_> {
         Some(run)
     }
 
-    /// It may drop overdue learners, and give up without a quorum.
+    /// On a tick, the leader may drop overdue learners, and give up if it has no quorum.
     pub(super) fn beat(&mut self) {
         let Role::Leading(it) = &self.role else { return };
         if it.phase != Phase::Broadcast && self.now >= it.since + INIT_LIMIT {
@@ -378,7 +378,7 @@ impl Run<'_> {
                 "zab/broadcast/6",
                 "it keeps {id}, which is silent"
             );
-            // It may watch one proposal at a time.
+            // It may track just one proposal at a time.
             let owes =
                 owing.is_some_and(|from| now > from.max(learner.since + SYNC_LIMIT) + SYNC_LIMIT + 2 * TICK);
             rule!(!owes, "zab/broadcast/6", "it keeps {id}, which leaves a proposal unacknowledged");

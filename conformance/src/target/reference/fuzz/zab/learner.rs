@@ -12,7 +12,7 @@ pub(super) enum Stage {
     Introduced,
     Acknowledged,
     Synchronising,
-    /// It has NEWLEADER, and flushes.
+    /// It has received NEWLEADER and is flushing.
     Flushing,
     Synchronised,
     Serving,
@@ -25,9 +25,9 @@ pub(super) struct Learning {
     pub(super) stage: Stage,
     pub(super) epoch: u32,
     pub(super) patience: Instant,
-    /// When its connection was refused, until it tries again.
+    /// When its connection was refused. Cleared when it retries.
     pub(super) refused_at: Option<Instant>,
-    /// What its leader has committed, where its log ended at NEWLEADER, and what needs no acknowledgement any more.
+    /// What its leader has committed, its log end at NEWLEADER, and what no longer needs an acknowledgement.
     told: Zxid,
     initial: Zxid,
     acked: Zxid,
@@ -65,7 +65,7 @@ impl Run<'_> {
         }
     }
 
-    /// It may try again or give up.
+    /// Handles a refused connection. The learner may retry or give up.
     pub(super) fn refused(&mut self, to: ServerId) {
         if let Role::Learning(it) = &mut self.role
             && it.leader == to
@@ -93,7 +93,7 @@ impl Run<'_> {
         if is_taken { self.acknowledge() } else { self.look() }
     }
 
-    /// Returns nothing if it has to leave.
+    /// Handles a packet from the leader. Returns `None` if the learner must leave.
     fn follow(&mut self, it: &mut Learning, link: Link, packet: Packet) -> Option<()> {
         let gets_records = it.stage >= Stage::Synchronising;
         match (it.stage, packet) {
@@ -113,7 +113,7 @@ impl Run<'_> {
                 (it.stage, it.told) = (Stage::Synchronising, through.min(self.log.last()));
             }
             (Stage::Acknowledged, Packet::Truncate { through }) => {
-                // The beginning of an epoch stands for all that was before it.
+                // The zxid that begins an epoch stands for everything before it.
                 let is_sound =
                     |kept: &Zxid| (*kept == through || through.counter == 0) && *kept >= self.committed;
                 let kept = self.log.at_or_before(through).filter(is_sound).filter(|_| !self.needs_snapshot);

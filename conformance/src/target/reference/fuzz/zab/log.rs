@@ -20,7 +20,7 @@ pub(super) fn zxids(run: Run) -> impl Iterator<Item = Zxid> {
     (run.first..=run.last).map(move |counter| Zxid { epoch: run.epoch, counter })
 }
 
-/// The last zxid of a run that can be.
+/// The last zxid of a run, if the run is valid.
 pub(super) fn end_of(run: Run) -> Option<Zxid> {
     (1..=run.last).contains(&run.first).then_some(Zxid { epoch: run.epoch, counter: run.last })
 }
@@ -49,7 +49,7 @@ impl Log {
         self.flushed = self.flushed.max(self.base);
     }
 
-    /// As a driver reads it from disk.
+    /// The history as a driver would read it from disk.
     pub(super) fn history(&self) -> Judged<History> {
         let mut history = History::empty_from(self.base);
         for zxid in &self.entries {
@@ -66,7 +66,7 @@ impl Log {
         if !chance.one_in(10) {
             return Ok(());
         }
-        // What a driver asks of it, to read transactions and to choose between a DIFF and a snapshot.
+        // The queries that a driver uses to read transactions and to choose between a DIFF and a snapshot.
         let listed: Vec<Zxid> = history.runs().iter().flat_map(|run| run.zxids()).collect();
         let count: u64 = history.runs().iter().map(|run| run.count()).sum();
         rule!(

@@ -1,4 +1,4 @@
-//! Drives one Zab server. A model of the clauses takes each input too, and lists the effects that are owed.
+//! Drives one Zab server. A model of the clauses also takes each input, and lists the expected effects.
 
 mod effects;
 mod election;
@@ -32,7 +32,7 @@ const STRANGER: ServerId = ServerId(67);
 enum Step {
     Start,
     Input(Input),
-    /// The end of a flush that began before the log was cut.
+    /// The completion of a flush that began before the log was truncated.
     StaleFlush(Input),
     Time,
     Append(u32),
@@ -65,7 +65,7 @@ struct Run<'a> {
     unreachable: BTreeSet<ServerId>,
     /// The latest epoch that any learner has reported since the start.
     reported: u32,
-    /// Its log cannot be cut as a leader wanted.
+    /// Whether its log could not be truncated as a leader requested.
     needs_snapshot: bool,
     log_from: Zxid,
     links: u64,
@@ -152,7 +152,7 @@ impl Run<'_> {
         2 * count > self.config.participants.len()
     }
 
-    /// Loses some of what is not flushed, and rarely the epoch files.
+    /// Restarts, losing some unflushed data and occasionally the epoch files.
     fn restart(&mut self) -> Judged {
         let flushed = self.log.entries.partition_point(|zxid| *zxid <= self.log.flushed);
         self.log
@@ -172,7 +172,7 @@ impl Run<'_> {
         self.step(Step::Start)
     }
 
-    /// Lets time pass, and each timer run out on time.
+    /// Lets time pass, firing each timer on time.
     fn wait(&mut self, millis: u64) -> Judged {
         let (until, mut at_once) = (self.now + ms(millis), 0);
         while let Some(due) = self.core.deadline().filter(|due| *due <= until) {
@@ -186,7 +186,7 @@ impl Run<'_> {
         self.is_on_time()
     }
 
-    /// Nothing that it had to do before now is left undone.
+    /// Checks that no action is overdue.
     fn is_on_time(&self) -> Judged {
         match &self.role {
             Role::Looking(looking) => self.looks_on_time(looking),
@@ -297,7 +297,7 @@ impl Run<'_> {
         }
     }
 
-    /// Gives its role up.
+    /// Gives up its role and starts looking.
     fn look(&mut self) {
         let (end, links) = match &self.role {
             Role::Looking(_) => return,

@@ -8,7 +8,7 @@ use highwater_core::{EpochEnd, Extent, NodeId};
 
 use super::{Check, Twin};
 
-/// A fetch and its answer.
+/// A fetch and its response.
 #[derive(Clone)]
 struct Exchange {
     from: NodeId,
@@ -17,7 +17,7 @@ struct Exchange {
 }
 
 impl Twin {
-    /// Makes it fetch. The answer brings two records and commits nothing.
+    /// Makes it fetch. The response carries two records and commits nothing.
     fn fetch(&mut self) -> Option<Exchange> {
         self.flush();
         self.expire(Timer::Retry);
@@ -49,7 +49,8 @@ impl Twin {
         after
     }
 
-    /// Answers a request for a snapshot of two bytes with one of them. Returns whether it is written as the last, if at all.
+    /// Answers a request for a two-byte snapshot with one byte. If it is written, returns whether it is
+    /// written as the last chunk.
     fn takes_part(&mut self, from: NodeId, request: FetchSnapshotRequest) -> Option<bool> {
         let FetchSnapshotRequest { epoch, snapshot, position, .. } = request;
         let response = FetchSnapshotResponse {
@@ -100,7 +101,7 @@ pub(super) fn ignores_stale_answers(mut twin: Twin, _: ReplicaKey) -> Check {
     exchange.response.high_watermark = Some(exchange.request.offset);
     for (change, defect, clause) in STALE {
         let after = twin.after(&exchange, &change);
-        // An answer with unfit records still confirms the position.
+        // A response with invalid records still confirms the position.
         let confirms = matches!(clause, "kraft/safety/4" | "kraft/fetch/6");
         demand!(
             after.core.log() == twin.core.log() && (confirms || after.committed() == twin.committed()),

@@ -15,7 +15,7 @@ impl Twin {
         FetchRequest { replica, epoch, offset, last_epoch: epoch, high_watermark: None, max_wait_ms: 0 }
     }
 
-    /// Each of them fetches twice.
+    /// Makes each of `replicas` fetch twice.
     fn is_fetched_by(&mut self, replicas: &[ReplicaKey], change: fn(&mut FetchRequest)) {
         for replica in replicas.repeat(2) {
             let mut request = self.fetch_by(replica);
@@ -24,16 +24,16 @@ impl Twin {
         }
     }
 
-    /// The fewest others that make a majority with it.
+    /// The smallest set of other voters that forms a majority with it.
     fn bare_majority(&self) -> Vec<ReplicaKey> {
         self.others()[..self.core.voters().count() / 2].to_vec()
     }
 }
 
-/// What is wrong with a fetch, and the clause against counting it.
+/// A defect in a fetch, and the clause that forbids counting it.
 type Defect = (fn(&mut FetchRequest), &'static str, &'static str);
 
-/// Fetches that are not even a sign of life from a follower.
+/// Fetches that do not even show that a follower is alive.
 const FOREIGN: [Defect; 3] = [
     (|fetch| fetch.epoch += 1, "from a later epoch", "kraft/fetch/2"),
     (|fetch| fetch.replica = STRANGER, "from an observer", "kraft/observers/1"),

@@ -11,9 +11,9 @@ use highwater_core::{Dice, Instant, NodeId, Offset, Token, Uuid};
 
 use super::{Check, pick};
 
-/// No request of a schedule has this token.
+/// No request in a schedule uses this token.
 const TOKEN: Token = Token::MAX;
-/// No voter.
+/// A node that is not a voter.
 const STRANGER: ReplicaKey = ReplicaKey { id: NodeId(1000), directory: Uuid(1000) };
 
 /// A copy of a core, and the effects of its last input.

@@ -9,7 +9,7 @@ use highwater_core::{Dice, Epoch};
 use super::{Check, STRANGER, Twin, reformatted};
 
 impl Twin {
-    /// A request by a candidate with the same log.
+    /// A vote request from a candidate with the same log.
     pub(super) fn ballot(&self, candidate: ReplicaKey, epoch: Epoch) -> VoteRequest {
         let (last_epoch, last_offset) = (self.core.log().last_epoch(), self.core.log().end());
         VoteRequest { epoch, candidate, voter: self.me(), last_epoch, last_offset, pre_vote: false }
@@ -31,7 +31,7 @@ impl Twin {
         })
     }
 
-    /// Whether a message goes out before the present epoch and vote are stored.
+    /// Whether a message is sent before the current epoch and vote are stored.
     fn speaks_before_saving(&self) -> bool {
         let now = self.core.election();
         let first = self.effects.iter().find_map(|effect| match effect {
@@ -126,7 +126,7 @@ pub(super) fn ignores_false_leaders(twin: Twin, other: ReplicaKey) -> Check {
     Ok(())
 }
 
-/// A vote is stored before it is sent, and outlasts whatever else happens in its epoch.
+/// A vote is stored before it is sent, and survives whatever else happens in its epoch.
 pub(super) fn keeps_its_vote(mut twin: Twin, first: ReplicaKey) -> Check {
     let Some(rival) = twin.others().into_iter().find(|key| *key != first) else { return Ok(()) };
     twin.flush();
@@ -237,7 +237,8 @@ pub(super) fn searches(mut twin: Twin, _: ReplicaKey) -> Check {
     Ok(())
 }
 
-/// It restarts as it is, and as if it had crashed between storing a fetched snapshot and emptying its log.
+/// Restarts it from its current state, and also as if it had crashed between storing a fetched snapshot and
+/// emptying its log.
 pub(super) fn restarts(twin: Twin, other: ReplicaKey) -> Check {
     let (saved, log) = (twin.core.election(), twin.core.log());
     for snapshot in [twin.core.snapshot(), Some(SnapshotId { end: log.end() + 1, epoch: saved.epoch })] {
