@@ -1,4 +1,5 @@
-//! The adapters of `conformance/adapters` under the suite. `.ci/adapters` builds them and runs this: it needs Python and Go.
+//! Runs the suite on the adapters in `conformance/adapters`. `.ci/adapters` builds them and runs this test,
+//! which needs Python and Go.
 
 use std::io::Write;
 use std::path::{Path, PathBuf};
@@ -16,7 +17,7 @@ fn root() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("..")
 }
 
-/// The command of a program that `.ci/adapters` builds.
+/// The command line for a program that `.ci/adapters` builds.
 fn built(path: &str) -> String {
     let path = root().join("target/adapters").join(path);
     assert!(path.exists(), "{}: is not there; .ci/adapters builds it and runs this", path.display());
@@ -35,7 +36,8 @@ fn toy() -> String {
     format!("exec python3 '{}'", root().join("conformance/adapters/toy/toy.py").display())
 }
 
-/// Plays every case twice: each time it passes, or is skipped for want of a capability, and each time the same happens.
+/// Plays every case twice. It must pass or be skipped for a missing capability, and both runs must be
+/// identical.
 fn passes_every_case(command: &str, name: &str) {
     let mut adapter = Adapter::start(command, Limits::default()).unwrap_or_else(|error| panic!("{error}"));
     assert_eq!(adapter.name(), name);
@@ -75,7 +77,7 @@ fn variant(switches: &str) -> String {
     format!("exec python3 '{}' {switches}", root().join("conformance/tests/variants/variant.py").display())
 }
 
-/// The written cases that `words` name, as the command plays them.
+/// Runs the written cases that `words` select, as the command would.
 fn run(command: &str, words: &str) -> Report {
     let owned = command.to_owned();
     let target = Target::new(command, 1, move || match Adapter::start(&owned, Limits::default()) {

@@ -30,14 +30,14 @@ fn slow_case_that_is_told_of_has_a_witness_or_a_reason() {
 
 #[test]
 fn what_cannot_happen_has_no_witness() {
-    // Nobody but a member of the ISR leads.
+    // Only a member of the ISR can lead.
     assert!(
         of("stop n2\nexpect t isr n1 n3\nproduce t a\nstop n1\nstop n3\nstart n2\nexpect t leader n2")
             .is_err()
     );
-    // A record that is acknowledged stays.
+    // An acknowledged record is never lost.
     assert!(of("produce t a\nkill n1\nexpect t leader n2\nexpect t log-end 0 at n2").is_err());
-    // Nothing happens that the case does not do.
+    // Nothing happens unless the case does it.
     assert!(of("expect t isr n1 n2").is_err());
     assert!(of("expect t leader n2").is_err());
     assert!(of("expect t log-end 1").is_err());
@@ -60,11 +60,11 @@ fn of_servers(steps: &str) -> Result<Witness, String> {
 
 #[test]
 fn what_cannot_happen_to_servers_has_no_witness() {
-    // What was acknowledged stays.
+    // An acknowledged write is never lost.
     assert!(of_servers("create c1 /a x\nkill n3\nexpect leader n2\nexpect /a missing").is_err());
-    // Nobody leads alone, and nobody gives up who is not alone.
+    // A server cannot lead alone, and a leader with followers does not give up.
     assert!(of_servers("kill n1; kill n2\nexpect leader n3").is_err());
     assert!(of_servers("expect leader n2").is_err());
-    // No packet passes that is held.
+    // A held packet does not arrive.
     assert!(of_servers("hold ack-epoch n1 -> n2\nkill n3\nexpect leader n2").is_err());
 }

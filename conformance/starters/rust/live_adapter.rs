@@ -17,7 +17,7 @@ use toy_raft::{Message, Storage};
 /// YOURS: leave out "links" if you cannot filter the library's messages.
 const CAPABILITIES: &[&str] = &["live", "processes", "links"];
 
-/// What the nodes' threads share with the adapter. Never wait for a node while it is locked.
+/// State shared between the nodes' threads and the adapter. Never wait for a node while holding its lock.
 #[derive(Default)]
 struct Network {
     running: BTreeMap<String, Node>,
@@ -95,7 +95,7 @@ impl Adapter {
     fn start(&mut self, name: String, storage: Storage) {
         let (network, applied) = (Arc::clone(&self.network), Arc::new(Mutex::new(Vec::new())));
         self.applied.insert(name.clone(), Arc::clone(&applied));
-        // YOURS: the transport. It drops what goes over a cut link.
+        // YOURS: the transport. It drops messages sent over a cut link.
         let send = move |message: Message| {
             let network = network.lock().unwrap();
             let is_cut = network.cuts.contains(&(message.from.clone(), message.to.clone()));

@@ -1,5 +1,5 @@
-//! Highwater's adapter protocol: one JSON request a line on standard input, one answer a line on standard output.
-//! Nothing else may be printed there, so send your library's log to standard error.
+//! Highwater's adapter protocol: one JSON request per line on standard input, and one answer per line on
+//! standard output. Nothing else may be printed there, so send your library's log to standard error.
 
 use std::io::{self, Write};
 
@@ -12,12 +12,12 @@ pub fn refused(message: impl Into<String>) -> Fault {
     Fault("refused", message.into())
 }
 
-/// A field that the protocol says is a string.
+/// Reads a field that the protocol defines as a string.
 pub fn text(field: &Value) -> String {
     field.as_str().expect("a string").to_owned()
 }
 
-/// Answers requests until the suite says goodbye.
+/// Answers requests until the suite sends `bye`.
 pub fn serve(
     name: &str,
     capabilities: &[&str],

@@ -43,7 +43,7 @@ pub struct Raft {
     name: String,
     peers: Vec<String>,
     votes: BTreeSet<String>,
-    /// For each peer: how much of the log it has, and from where the next message goes on.
+    /// For each peer: how much of the log it has, and where the next message starts.
     progress: BTreeMap<String, (usize, usize)>,
 }
 
@@ -84,7 +84,7 @@ impl Raft {
         true
     }
 
-    /// Returns whether the election timer starts again.
+    /// Returns whether to reset the election timer.
     pub fn receive(&mut self, message: Message) -> bool {
         if message.term > self.storage.term {
             (self.storage.term, self.storage.voted) = (message.term, None);

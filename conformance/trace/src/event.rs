@@ -1,4 +1,4 @@
-//! Events, as both trace formats write them.
+//! Events, as written in both trace formats.
 
 use std::fmt;
 
@@ -38,7 +38,7 @@ impl fmt::Display for NodeName {
 pub struct Document {
     /// The version of the JSON Lines format.
     pub(crate) highwater_trace: Option<u32>,
-    /// The voters, which start blank.
+    /// The voters, which start empty.
     pub quorum: Vec<NodeName>,
     /// Whether a candidate may be asking for pre-votes.
     #[serde(default)]
@@ -46,21 +46,21 @@ pub struct Document {
     /// Whether leaders push records.
     #[serde(default)]
     pub push: bool,
-    /// Whether every vote shows in [`State::voted`].
+    /// Whether every vote appears in [`State::voted`].
     #[serde(default)]
     pub votes: bool,
-    /// The nodes whose events it holds; all voters by default.
+    /// The nodes whose events it holds. Defaults to all voters.
     pub watched: Option<Vec<NodeName>>,
-    /// In causal order.
+    /// The events, in causal order.
     #[serde(default)]
     pub events: Vec<Event>,
 }
 
 impl Document {
-    /// Parses UTF-8.
+    /// Parses a trace from UTF-8 JSON.
     ///
     /// # Errors
-    /// If it is not a trace.
+    /// If it is not a valid trace.
     #[inline(never)] // Keeps the parser in this crate, where it is optimised.
     pub fn parse(json: &[u8]) -> Result<Self, String> {
         serde_json::from_slice(json).map_err(|error| error.to_string())
@@ -79,13 +79,13 @@ pub struct Event {
 }
 
 impl Event {
-    /// `number` counts the node's events from 1. It may begin again at a start.
+    /// Creates an event. `number` counts the node's events from 1, and may start over when the node starts.
     pub fn new(node: NodeName, number: u64, seen: Seen) -> Self {
         Self { node, number, _cause: None, seen }
     }
 }
 
-/// A node after a step.
+/// A node's state after a step.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Seen {
@@ -93,13 +93,13 @@ pub enum Seen {
     Down,
     /// It has started. Unless it was `Down`, its last step may be missing from the trace.
     Started(State),
-    /// It is on a blank disk.
+    /// Its disk has been wiped.
     Wiped,
     /// It is running.
     Up(State),
 }
 
-/// What is known of a running node.
+/// What is known about a running node.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case", deny_unknown_fields)]
 #[non_exhaustive]
@@ -119,7 +119,7 @@ pub struct State {
     /// The rest of its log.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub log: Option<Vec<Entry>>,
-    /// Its high watermark; 0 if it knows none.
+    /// Its high watermark, or 0 if it knows none.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub high_watermark: Option<u64>,
 }
@@ -132,7 +132,7 @@ pub enum Role {
     Leader,
     /// It follows a leader.
     Follower,
-    /// It asks for votes or pre-votes.
+    /// It is requesting votes or pre-votes.
     Candidate,
     /// It knows no leader, or has resigned.
     Unattached,
@@ -140,11 +140,11 @@ pub enum Role {
     Observer,
 }
 
-/// The end of a log. The greater one is more up to date.
+/// The end of a log. A greater position is more up to date.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Position {
-    /// The epoch of the last record; 0 if there is none.
+    /// The epoch of the last record, or 0 if there is none.
     pub epoch: u64,
     /// The number of records.
     pub end: u64,
@@ -162,7 +162,7 @@ pub struct Entry {
 }
 
 impl Entry {
-    /// One record. The protocol's own records have no value.
+    /// Creates one record. Control records have no value.
     pub fn new(epoch: u64, value: Option<String>) -> Self {
         Self { epoch, value, count: None }
     }

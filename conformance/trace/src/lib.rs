@@ -1,7 +1,9 @@
-//! Checks traces of Raft and KRaft quorums of any length, in one pass. `specs/traces.md` has the format and the rules.
+//! Checks traces of Raft and KRaft quorums of any length, in one pass. `specs/traces.md` has the format and
+//! the rules.
 //!
-//! A trace shows states of nodes and no messages. Each event is therefore checked against the evidence that earlier events gave: who
-//! could have voted, what each leader appended, who held which records. This is a crate of its own so that release builds optimise it.
+//! A trace shows node states but no messages. Each event is therefore checked against the evidence from
+//! earlier events: who could have voted, what each leader appended, and who held which records. This is a
+//! separate crate so that release builds optimise it.
 
 mod event;
 mod lines;

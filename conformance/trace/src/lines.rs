@@ -25,7 +25,7 @@ pub struct Lines {
 }
 
 impl Lines {
-    /// Reads the header. Messages call the file `name`.
+    /// Reads the header. `name` identifies the file in messages.
     ///
     /// # Errors
     /// If the first line is not a header of a known version.
@@ -43,7 +43,7 @@ impl Lines {
         Ok(lines)
     }
 
-    /// The next event. An unfinished last line is what a killed writer leaves, and is ignored.
+    /// Returns the next event. An unfinished last line, as left by a killed writer, is ignored.
     pub(crate) fn event(&mut self) -> Result<Option<Event>, String> {
         while self.advance()? {
             match serde_json::from_slice(self.line.trim_ascii_end()) {
@@ -56,7 +56,7 @@ impl Lines {
         Ok(None)
     }
 
-    /// The file and the line that was read last.
+    /// The file name and the number of the last line read.
     pub(crate) fn place(&self) -> String {
         format!("{}:{}", self.name, self.number)
     }

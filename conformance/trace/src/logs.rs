@@ -13,7 +13,7 @@ struct Branch {
     /// The log to which they were appended.
     base: Position,
     end: u64,
-    /// By offset, where the trace gives them.
+    /// The values by offset, where the trace gives them.
     values: Vec<(u64, Option<String>)>,
     depth: usize,
     /// The epoch of an ancestor. These skew-binary jump pointers reach any ancestor in logarithmic time.
@@ -23,18 +23,18 @@ struct Branch {
 pub(crate) struct Logs(FxHashMap<u64, Branch>);
 
 impl Logs {
-    /// Only the empty log.
+    /// Creates a tree with only the empty log.
     pub(crate) fn new() -> Self {
         Self([(0, Branch::default())].into_iter().collect())
     }
 
-    /// Whether some node has had this log. `append`, `prefix` and `starts_with` take only such logs.
+    /// Whether some node has had this log. `append`, `prefix` and `starts_with` accept only such logs.
     pub(crate) fn knows(&self, log: Position) -> bool {
         let within = |branch: &Branch| branch.base.end < log.end && log.end <= branch.end;
         log == Position::default() || self.0.get(&log.epoch).is_some_and(within)
     }
 
-    /// Checks that `entry` can follow `log`. Records that nobody has had yet are added if `may_create`.
+    /// Checks that `entry` can follow `log`. Records not seen before are added if `may_create`.
     pub(crate) fn append(&mut self, log: Position, entry: &Entry, may_create: bool) -> Checked {
         let longer = log.with(entry);
         require(entry.epoch >= log.epoch.max(1) && longer.end > log.end, &rule::LOG_MATCHING)?;

@@ -1,7 +1,7 @@
 //! Feeds events to the monitor, and finds a causal order for the files of several nodes.
 //!
-//! No clocks are needed. Evidence only grows, so an event that is admissible stays so, and taking any admissible next event is never a
-//! mistake. A trace is refused when no file can advance.
+//! No clocks are needed. Evidence only grows, so an admissible event stays admissible, and it is always safe
+//! to take any admissible next event. A trace is refused when no file can advance.
 
 use crate::monitor::{Monitor, Objection};
 use crate::{Document, Event, Lines, Role, Seen, Verdict};
@@ -24,7 +24,7 @@ pub fn check_document(document: &Document) -> Verdict {
     finished(document.events.len())
 }
 
-/// Checks the files of one run. Each holds the events of other nodes.
+/// Checks the files of one run. Each holds the events of different nodes.
 ///
 /// # Errors
 /// If a line cannot be read, or the headers contradict each other.
@@ -71,7 +71,7 @@ pub fn check_lines(files: Vec<Lines>) -> Result<Verdict, String> {
     }
 }
 
-/// An election goes before its followers, which would otherwise be taken to follow an unwatched voter.
+/// Orders an election before its followers, which would otherwise appear to follow an unwatched voter.
 fn precedence(event: &Event) -> (Option<u64>, bool, Option<u64>) {
     let (Seen::Started(state) | Seen::Up(state)) = &event.seen else { return (None, false, None) };
     let follows = matches!(state.role, Some(Role::Follower | Role::Observer));

@@ -12,7 +12,7 @@ use crate::Event;
 pub enum Verdict {
     /// No event breaks a rule.
     Admitted {
-        /// How many were checked.
+        /// The number of events checked.
         events: usize,
     },
     /// An event breaks a rule.
@@ -25,7 +25,7 @@ pub enum Verdict {
         place: Option<String>,
         /// The rule's clause in `specs/kraft.md`.
         clause: &'static str,
-        /// What the rule demands.
+        /// What the rule requires.
         rule: &'static str,
     },
     /// The trace could not be checked to its end.

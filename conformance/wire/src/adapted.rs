@@ -13,7 +13,7 @@ use crate::settings::ClientSettings;
 use crate::system::{Cluster, Kept};
 use crate::wire::Wire;
 
-/// What such an adapter can declare that the suite's client cannot see for itself.
+/// The capabilities that such an adapter can declare and the suite's client cannot detect itself.
 const DECLARED: [Capability; 8] = [
     Capability::Processes,
     Capability::GracefulStop,
@@ -29,7 +29,7 @@ const DECLARED: [Capability; 8] = [
 pub struct Adapted(Adapter);
 
 impl Adapted {
-    /// Of an adapter that has said hello.
+    /// Wraps an adapter that has answered `hello`.
     ///
     /// # Errors
     /// If it does not declare `cluster` and `kafka-protocol`.
@@ -73,7 +73,7 @@ impl Builder for Adapted {
     }
 }
 
-/// Has the adapter inject faults, and remembers which nodes cannot answer.
+/// Injects faults through the adapter, and tracks which nodes cannot respond.
 pub(crate) struct Injector {
     system: Box<dyn System>,
     down: BTreeSet<Member>,

@@ -1,8 +1,8 @@
-//! What administrators do: topics are created, configured and deleted, and leaders elected.
+//! Admin operations: creating, configuring and deleting topics, and electing leaders.
 //!
 //! | if a broker lacks | the suite uses |
 //! |---|---|
-//! | replica assignments in CreateTopics | a replication factor. A case that names replicas is skipped unless they come out right |
+//! | replica assignments in CreateTopics | a replication factor. A case that names replicas is skipped unless the placement matches |
 //! | topic settings in CreateTopics | none, if the case asks for Kafka's defaults |
 //! | CreateTopics | automatic creation by Metadata |
 //! | IncrementalAlterConfigs | AlterConfigs |
@@ -31,17 +31,17 @@ use highwater_wire::{ErrorCode, Request, Str};
 use crate::client::{GRACE, LOOK, milliseconds, name};
 use crate::wire::{Silence, Wire};
 
-/// How long the controller may take over a change; then it is not known what became of it.
+/// How long the controller may take for a change. After that the outcome is unknown.
 const CHANGE: Duration = Duration::from_secs(20);
 
-/// How long brokers may take over one attempt at it.
+/// How long brokers may take for one attempt.
 pub(crate) const ATTEMPT: Duration = Duration::from_secs(8);
 
-/// A topic's configuration, and that a value is set.
+/// The resource type of a topic's configuration, and the operation that sets a value.
 const TOPIC_RESOURCE: i8 = 2;
 const SET: i8 = 0;
 
-/// How brokers refuse a topic for what it asks of them.
+/// The errors with which brokers reject a topic whose options they do not support.
 const NOT_OFFERED: [ErrorCode; 8] = [
     ErrorCode::INVALID_TOPIC_EXCEPTION,
     ErrorCode::INVALID_REPLICA_ASSIGNMENT,
@@ -53,7 +53,7 @@ const NOT_OFFERED: [ErrorCode; 8] = [
     ErrorCode::UNKNOWN_SERVER_ERROR,
 ];
 
-/// Nothing, or the refusal that this code is.
+/// Converts an error code to a result.
 pub(crate) fn check(code: i16, message: Option<Str>) -> Result<(), Refusal> {
     match ErrorCode(code) {
         ErrorCode::NONE => Ok(()),
@@ -61,14 +61,15 @@ pub(crate) fn check(code: i16, message: Option<Str>) -> Result<(), Refusal> {
     }
 }
 
-/// An error of the protocol.
+/// A protocol error.
 pub(crate) struct Refusal {
     code: ErrorCode,
     message: String,
 }
 
 impl Refusal {
-    /// Whether it was not the controller that answered, or one that could not decide: nothing was done.
+    /// Whether the error is transient and nothing was done: the node is not the controller, or could not
+    /// decide.
     fn passes(&self) -> bool {
         matches!(self.code, ErrorCode::NOT_CONTROLLER | ErrorCode::BROKER_NOT_AVAILABLE)
     }
@@ -87,7 +88,7 @@ impl Refusal {
 }
 
 impl Wire {
-    /// Creates a topic, as much like the one that is asked for as the broker allows.
+    /// Creates a topic, as close to the requested one as the broker allows.
     pub(crate) async fn create(&mut self, awake: &[Member], topic: &Topic, real: &str) -> Result<(), Fault> {
         let is_whole = self.is_whole().await?;
         let mut settings = BTreeMap::from([("min.insync.replicas".to_owned(), topic.min_isr.to_string())]);
@@ -96,7 +97,7 @@ impl Wire {
         let is_plain = topic.min_isr == 1 && topic.unclean != Some(true);
         let none = BTreeMap::new();
         let mut ways = vec![(true, &settings), (false, &settings), (true, &none), (false, &none)];
-        // One node leaves nothing to assign.
+        // With a single node there is nothing to assign.
         let is_alone = self.members().len() == 1;
         ways.retain(|(assigns, settings)| !(*assigns && is_alone) && (is_plain || !settings.is_empty()));
         let mut refusal = String::new();
@@ -125,7 +126,7 @@ impl Wire {
         Err(Fault::Unsupported(format!("the broker rejects the topic \"{topic}\": {refusal}")))
     }
 
-    /// Whether no node was disturbed and each lists all the others.
+    /// Whether no node has been disturbed and each lists all the others.
     async fn is_whole(&mut self) -> Result<bool, Fault> {
         if self.is_disturbed {
             return Ok(false);
@@ -176,7 +177,7 @@ impl Wire {
         .await
     }
 
-    /// Has a broker create a topic by asking for it. `why` says what it lacks.
+    /// Makes a broker auto-create a topic by requesting its metadata. `why` says what the broker lacks.
     async fn create_by_metadata(
         &mut self,
         awake: &[Member],
@@ -197,7 +198,7 @@ impl Wire {
         Err(Fault::Unsupported(format!("{why}, and does not create topics automatically")))
     }
 
-    /// Notes it if a new topic's leader or replicas are not the ones that were asked for.
+    /// Records whether a new topic's leader or replicas differ from the requested ones.
     async fn check_placement(&mut self, awake: &[Member], topic: &Topic, real: &str) -> Result<(), Fault> {
         let deadline = Instant::now() + ATTEMPT;
         while Instant::now() < deadline {
@@ -213,11 +214,11 @@ impl Wire {
             }
             tokio::time::sleep(LOOK).await;
         }
-        // The player goes on waiting for a leader.
+        // The player keeps waiting for a leader.
         Ok(())
     }
 
-    /// Deletes topics; those that are not there are no error.
+    /// Deletes topics, ignoring those that do not exist.
     pub(crate) async fn delete(&mut self, awake: &[Member], topics: &[String]) -> Result<(), Fault> {
         if topics.is_empty() {
             return Ok(());
@@ -237,7 +238,7 @@ impl Wire {
         .await
     }
 
-    /// Asks for an election.
+    /// Requests an election.
     pub(crate) async fn elect(
         &mut self,
         awake: &[Member],
@@ -263,7 +264,7 @@ impl Wire {
         .await
     }
 
-    /// Sets a configuration of a topic.
+    /// Changes a topic setting.
     pub(crate) async fn configure(
         &mut self,
         awake: &[Member],
@@ -319,8 +320,8 @@ impl Wire {
         Ok(())
     }
 
-    /// Has the active controller do something, by way of its own broker if that is known. What was definitely not done is tried again, and
-    /// nothing else.
+    /// Sends a request to the active controller, through its own broker if that is known. Retries only if the
+    /// request definitely had no effect.
     async fn change<R: Request + Clone>(
         &mut self,
         awake: &[Member],
@@ -359,7 +360,7 @@ impl Wire {
         }
     }
 
-    /// These nodes, the active controller first, as the newest epoch has it.
+    /// Returns `awake` with the active controller of the newest epoch first.
     async fn by_controller(&mut self, awake: &[Member]) -> Result<Vec<Member>, Fault> {
         let mut newest = None;
         for &node in awake {

@@ -26,18 +26,19 @@ use crate::records::Draft;
 use crate::system::Cluster;
 use crate::wire::{CONSUMER, LATEST, Listener, Silence, Wire};
 
-/// The newest versions that ask about one group, and name topics by name.
+/// The newest versions that address a single group, and identify topics by name.
 const FIND_ONE_COORDINATOR: i16 = 3;
 const FETCH_ONE_GROUP: i16 = 7;
 const COMMIT_BY_NAME: i16 = 9;
 
-/// The member sends no heartbeats between steps, so its session outlasts any case. Brokers allow at least five minutes by default.
+/// The member sends no heartbeats between steps, so its session must outlast any case. Brokers allow at least
+/// five minutes by default.
 const SESSION_MS: i32 = 240_000;
 
-/// How long a coordinator waits for other members, such as one whose JoinGroup was given up.
+/// How long a coordinator waits for other members, such as one whose JoinGroup was abandoned.
 const REBALANCE_MS: i32 = 5_000;
 
-/// How long an answer may take: longer than a rebalance, or a commit's replication.
+/// The response timeout, which is longer than a rebalance or the replication of a commit.
 const PATIENCE: Duration = Duration::from_secs(10);
 
 const PROTOCOL_TYPE: Str = Str::from_static("consumer");
@@ -63,12 +64,12 @@ fn no_partition() -> Fault {
 fn consumer_protocol(topic: &str, is_assignment: bool) -> Bytes {
     let length = i16::try_from(topic.len()).unwrap_or(i16::MAX).to_be_bytes();
     let partitions: &[u8] = if is_assignment { &[0, 0, 0, 1, 0, 0, 0, 0] } else { &[] };
-    // The version and a count of one; at the end, user data of no bytes.
+    // Starts with the version and a count of one, and ends with empty user data.
     [&[0, 0, 0, 0, 0, 1], &length[..], topic.as_bytes(), partitions, &[0; 4]].concat().into()
 }
 
 impl Cluster {
-    /// Does something at a node that runs.
+    /// Runs an operation against a running node.
     fn at<T>(
         &mut self,
         node: Member,
@@ -93,12 +94,12 @@ impl Cluster {
         })
     }
 
-    /// What a group is really called. Like a topic, it has a name of its own in each scenario.
+    /// A group's real name. As with topics, it is unique to the scenario.
     fn group(&mut self, group: &str) -> Str {
         self.now(async |wire| format!("{group}-{:08x}", wire.group_suffix).into())
     }
 
-    /// SyncGroup: the member's assignment. The leader of a new generation brings it along.
+    /// SyncGroup: returns the member's assignment. The leader of a new generation supplies it.
     fn sync(
         &mut self,
         node: Member,
@@ -131,7 +132,7 @@ impl Applications for Cluster {
             check(found.error_code)?;
             let found =
                 found.partitions.iter().find(|found| found.partition_index == 0).ok_or_else(no_partition)?;
-            // It means only that a follower is down.
+            // This error only means that a follower is down.
             if found.error_code != ErrorCode::REPLICA_NOT_AVAILABLE.0 {
                 check(found.error_code)?;
             }
@@ -262,7 +263,7 @@ impl Groups for Cluster {
             group_instance_id: None,
         };
         check(self.request(node, &request, i16::MAX)?.error_code)?;
-        // A broker may write the assignment anew, in another version.
+        // A broker may re-encode the assignment in another version.
         let topic = self.real(topic);
         Ok(self.sync(node, group, member, None)?.windows(topic.len()).any(|bytes| bytes == topic.as_bytes()))
     }
@@ -307,7 +308,7 @@ impl Groups for Cluster {
                 name: self.real(topic).into(),
                 partition_indexes: vec![0],
             }]),
-            // As consumers ask.
+            // As real consumers do.
             require_stable: true,
             ..Default::default()
         };

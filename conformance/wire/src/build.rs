@@ -1,4 +1,4 @@
-//! The builders: clusters that are started for the suite, and clusters that are there.
+//! Builders for clusters that the suite starts, and for existing clusters.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -19,10 +19,10 @@ use crate::system::{Cluster, Kept};
 use crate::wire::{Wire, connection_config, describe_quorum};
 use crate::{Launch, Place, Product};
 
-/// How long a record may take while classes are recorded.
+/// The timeout for the warm-up record while classes are being recorded.
 const WARMING: std::time::Duration = std::time::Duration::from_secs(20);
 
-/// How long a cluster of others may take to answer.
+/// The response timeout for an existing cluster.
 const PATIENCE: std::time::Duration = std::time::Duration::from_secs(5);
 
 /// Starts clusters of a product on this machine: `launch:FILE`, `reference-tcp` and `kafka-real`.
@@ -33,18 +33,19 @@ pub struct Started {
 }
 
 impl Started {
-    /// Of this product. Kafka's nodes serve several scenarios one after the other, the reference's start afresh for each.
+    /// Creates a builder for this product. Kafka's nodes are reused across scenarios, and the reference's
+    /// start afresh for each.
     ///
     /// # Errors
-    /// If the product is not where it is said to be.
+    /// If the product is not at the given location.
     pub fn new(product: Product) -> Result<Self, Fault> {
         Self::launched(Arc::new(product.launch()?))
     }
 
-    /// Of the product of a launch file.
+    /// Creates a builder for the product in a launch file.
     ///
     /// # Errors
-    /// If that does not speak Kafka's protocol.
+    /// If the product does not speak Kafka's protocol.
     pub fn launched(launch: Arc<Launch>) -> Result<Self, Fault> {
         if launch.is_ensemble() {
             return Err(Fault::Unsupported(format!("{} as a cluster of brokers", launch.name())));
@@ -52,33 +53,35 @@ impl Started {
         Ok(Self { reuses: launch.file.reuse, starter: Starter::new(launch)?, kept: Kept::default() })
     }
 
-    /// Starts a first cluster now, for the first scenario. So a product that does not start is one error, and not one for each scenario.
+    /// Starts the cluster for the first scenario now, so that a product that does not start gives one error
+    /// instead of one per scenario.
     ///
     /// # Errors
-    /// The cause, the node's last lines, and the cure.
+    /// The cause, the node's last log lines, and the fix.
     pub fn tried(self) -> Result<Self, Fault> {
         drop(self.afresh(&self.starter.launch.usual_ids(), &BTreeMap::new())?);
         Ok(self)
     }
 
-    /// Starts each cluster afresh, or uses one again where that is clean.
+    /// Sets whether a clean cluster is reused instead of starting a new one.
     pub fn reusing(mut self, reuses: bool) -> Self {
         self.reuses = reuses;
         self
     }
 
-    /// Why links cannot be cut here; nothing if they can.
+    /// Why links cannot be cut here, or `None` if they can.
     pub fn unlinked(&self) -> Option<&str> {
         self.starter.unlinked()
     }
 
-    /// The nodes of the scenario before, all up again; nothing if there are none, or they are not fit.
+    /// Returns the previous scenario's nodes, all running again, or `None` if there are none or they are
+    /// unusable.
     fn again(&mut self, ids: &[i32], config: &BTreeMap<String, String>) -> Option<Cluster> {
         let (mut nodes, left) = self.kept.borrow_mut().take()?;
         if !nodes.are(ids, config) || (nodes.is_used && !self.reuses) {
             return None;
         }
-        // What goes wrong here is no fault of the scenario to come: it gets nodes of its own.
+        // A failure here is not the next scenario's fault, so it gets new nodes.
         nodes.mend().ok()?;
         let mut cluster = serving(nodes, self.kept.clone()).ok()?;
         if cluster.sweep(&left).is_err() {
@@ -91,7 +94,7 @@ impl Started {
     fn afresh(&self, ids: &[i32], config: &BTreeMap<String, String>) -> Result<Cluster, Fault> {
         self.starter.record_classes(|nodes| {
             let mut cluster = serving(nodes, Kept::default())?;
-            // What every scenario does.
+            // Do what every scenario does.
             let node = Member(1);
             let topic = Topic { name: "t".to_owned(), replicas: vec![node], min_isr: 1, unclean: None };
             cluster.create(&topic)?;
@@ -139,7 +142,7 @@ impl Builder for Started {
             .collect()
     }
 
-    /// Its nodes serve one scenario only.
+    /// These nodes are used for one scenario only.
     fn build_dynamic(&mut self, setup: &Setup) -> Result<Box<dyn System>, Fault> {
         let ids = ids_of(setup)?;
         let (clients, config) = ClientSettings::split(setup)?;
@@ -165,7 +168,8 @@ impl Builder for Started {
     }
 }
 
-/// A cluster that was there before the suite, and will be: `kafka:HOST:PORT,…`. Its nodes are n1, n2, … in the order of their ids.
+/// An existing cluster that the suite does not manage: `kafka:HOST:PORT,…`. Its nodes are n1, n2, … in id
+/// order.
 pub struct Reached {
     bootstrap: String,
     places: BTreeMap<i32, Place>,
@@ -173,10 +177,10 @@ pub struct Reached {
 }
 
 impl Reached {
-    /// Asks the first of these places (`HOST:PORT`, with commas between them) that answers which brokers there are.
+    /// Discovers the brokers from the first of these comma-separated `HOST:PORT` addresses that responds.
     ///
     /// # Errors
-    /// If none answers: addresses and cause.
+    /// If none responds. The message gives the addresses and causes.
     pub fn new(bootstrap: &str) -> Result<Self, Fault> {
         let broken = |error: ClientError| Fault::Broken(error.to_string());
         let places = ClusterConfig::new(bootstrap).map_err(broken)?.bootstrap;
@@ -196,8 +200,9 @@ impl Reached {
     }
 }
 
-/// The brokers that one of them names, and whether the cluster has eligible leader replicas. Where a broker is a voter of the quorum, too, at the same
-/// host, as the quorum describes itself (KIP-853), its controller's port is known.
+/// Returns the brokers that one broker lists, and whether the cluster has eligible leader replicas. A
+/// broker's controller port is known if the quorum's description (KIP-853) lists it as a voter on the same
+/// host.
 async fn look(place: &str) -> Result<(BTreeMap<i32, Place>, bool), ClientError> {
     let connection = Connection::open(place, &connection_config(PATIENCE)).await?;
     let asked =
@@ -223,7 +228,7 @@ async fn look(place: &str) -> Result<(BTreeMap<i32, Place>, bool), ClientError> 
     Ok((brokers.collect(), has_eligible_leaders))
 }
 
-/// The quorum's voters and where they listen; none of a cluster that does not say it.
+/// The quorum's voters and their listeners. Empty if the cluster does not report them.
 async fn controllers(connection: &Connection) -> Result<Vec<Node>, ClientError> {
     match connection.ask(&describe_quorum()).await {
         Ok(quorum) => Ok(quorum.nodes),

@@ -1,16 +1,16 @@
 //! Producers and consumers.
 //!
-//! A producer here is no library that tries again: each record leaves once, in a request of its own, without a producer id. What came of it
-//! is one of three:
+//! Unlike a client library, this producer never retries: each record is sent once, in its own request,
+//! without a producer id. There are three outcomes:
 //!
 //! | | when |
 //! |---|---|
-//! | written | the leader says so, with the offset; with acks=0, the request left |
-//! | refused | no request left within the time (no leader, or none that can be reached), or Kafka's error means that nothing was appended |
-//! | in doubt | no answer, a lost connection, REQUEST_TIMED_OUT, NOT_ENOUGH_REPLICAS_AFTER_APPEND; with acks=all NOT_LEADER_OR_FOLLOWER as well, which a leader also says that is deposed while it waits |
+//! | written | the leader confirms it with the offset. With acks=0, the request was sent |
+//! | refused | no request was sent in time (there is no reachable leader), or the Kafka error means that nothing was appended |
+//! | in doubt | no response, a lost connection, REQUEST_TIMED_OUT or NOT_ENOUGH_REPLICAS_AFTER_APPEND. With acks=all also NOT_LEADER_OR_FOLLOWER, which a leader also returns if it is deposed while waiting |
 //!
-//! Before each record the metadata are asked anew, of all nodes; the newest count, and only once the leader itself says that it leads in that
-//! epoch. Until then nothing is sent.
+//! Before each record, the producer refreshes the metadata from all nodes and uses the newest. It sends
+//! nothing until the leader itself confirms that it leads in that epoch.
 
 use std::future::Future;
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
@@ -27,25 +27,25 @@ use crate::compat::Broad;
 use crate::records::{self, Draft, Stored};
 use crate::wire::{CONSUMER, EARLIEST, LATEST, Silence, Wire, connection_config};
 
-/// The newest version of Produce that names topics by name.
+/// The newest version of Produce that identifies topics by name.
 const PRODUCE_BY_NAME: i16 = 12;
 
-/// Between two looks.
+/// The polling interval.
 pub(crate) const LOOK: Duration = Duration::from_millis(20);
 
-/// How much longer than the broker a client waits: the broker says that time is up.
+/// How much longer a client waits than the broker, so that the broker reports the timeout.
 pub(crate) const GRACE: Duration = Duration::from_millis(500);
 
-/// How long it may take to connect to a broker.
+/// The timeout for connecting to a broker.
 const CONNECT: Duration = Duration::from_secs(2);
 
-/// As much as one fetch takes.
+/// The maximum size of a fetch.
 pub(crate) const FETCH_BYTES: i32 = 1 << 20;
 
-/// How long a broker may wait for records that it has, and did not send at once.
+/// The fetch wait for a broker that has records but did not return them immediately.
 pub(crate) const FETCH_WAIT_MS: i32 = 500;
 
-/// Kafka's name of an error.
+/// The Kafka name of an error.
 pub(crate) fn name(code: ErrorCode) -> String {
     code.name().map_or_else(|| code.to_string(), str::to_owned)
 }
@@ -55,7 +55,7 @@ pub(crate) fn milliseconds(time: Duration) -> i32 {
 }
 
 impl Wire {
-    /// What the newest view of all nodes is.
+    /// Returns the newest view of a partition among all nodes.
     pub(crate) async fn newest(
         &mut self,
         awake: &[Member],
@@ -73,7 +73,7 @@ impl Wire {
         Ok(newest)
     }
 
-    /// Who leads, once it says so itself: node and epoch; or why there is nobody yet.
+    /// Returns the leader and its epoch once the leader confirms them, or why there is no leader yet.
     async fn leader(
         &mut self,
         awake: &[Member],
@@ -83,7 +83,8 @@ impl Wire {
             return Ok(Err("no node knows the topic".to_owned()));
         };
         let mut said = self.confirm(awake, topic, &view).await?;
-        // Counted epochs show only the order in which the suite saw the leaders, so the others that are named may be right.
+        // Counted epochs only show the order in which the suite saw the leaders, so another named leader may
+        // be the right one.
         for &node in awake {
             if said.is_err()
                 && !self.dialect.has_epochs
@@ -96,7 +97,7 @@ impl Wire {
         Ok(said)
     }
 
-    /// The leader of a view and its epoch, if it says so itself.
+    /// Returns a view's leader and epoch, if the leader confirms them.
     async fn confirm(
         &mut self,
         awake: &[Member],
@@ -122,7 +123,7 @@ impl Wire {
         Ok(Err(format!("{leader} should lead in epoch {epoch}, but says {because}")))
     }
 
-    /// Writes records one after another, to whoever leads or to one node.
+    /// Produces records in order, to the leader or to the given node.
     pub(crate) async fn produce(
         &mut self,
         awake: &[Member],
@@ -172,7 +173,7 @@ impl Wire {
                         };
                         match sent {
                             Ok(written) => break written,
-                            // Nothing left, so that this is no repetition.
+                            // Nothing was sent, so trying again cannot duplicate the record.
                             Err(error @ (ClientError::Unreachable { .. } | ClientError::Unsent { .. })) => {
                                 error.to_string()
                             }
@@ -217,7 +218,7 @@ impl Wire {
         }
     }
 
-    /// What the leader gives a consumer; or why it gives nothing yet.
+    /// Returns the records that the leader serves to a consumer, or why it serves none yet.
     pub(crate) async fn read(
         &mut self,
         awake: &[Member],
@@ -228,12 +229,12 @@ impl Wire {
             Err(because) => return Ok(Err(because)),
         };
         let mut at = match self.list_offsets(leader, topic, CONSUMER, EARLIEST, epoch).await {
-            // Some brokers know no first offset of an empty log.
+            // Some brokers report no first offset for an empty log.
             Ok(Some(said)) if said.error_code == 0 => said.offset.max(0),
             Ok(said) => return Ok(Err(refuses(leader, said.map(|said| said.error_code)))),
             Err(silence) => return passing(silence).map(Err),
         };
-        // What the first answer says. A new leader may not give its log's end yet, and still gives records.
+        // Taken from the first fetch response. A new leader may serve records before it reports its log end.
         let mut end = None;
         let mut found = Vec::new();
         let mut wait = 0;
@@ -244,12 +245,12 @@ impl Wire {
                     wait = FETCH_WAIT_MS;
                     continue;
                 }
-                // Some brokers leave out a partition that has no more records.
+                // Some brokers omit a partition that has no more records.
                 Ok(None) => return Ok(Ok(found)),
                 Ok(said) => return Ok(Err(refuses(leader, said.map(|said| said.error_code)))),
                 Err(silence) => return passing(silence).map(Err),
             };
-            // Some brokers answer a fetch that does not wait before they know their high watermark.
+            // Some brokers answer a non-waiting fetch before they know their high watermark.
             if wait == 0 && end.is_none() && fetched.high_watermark <= at {
                 let latest = self.list_offsets(leader, topic, CONSUMER, LATEST, epoch).await;
                 if matches!(latest, Ok(Some(said)) if said.error_code == 0 && said.offset > at) {
@@ -277,10 +278,10 @@ impl Wire {
     }
 }
 
-/// Why there is no answer yet.
+/// Returns why there is no response yet.
 ///
 /// # Errors
-/// If none will ever come.
+/// If there will never be one.
 fn passing(silence: Silence) -> Result<String, Fault> {
     match silence.fault() {
         Fault::InDoubt(why) => Ok(why),
@@ -288,24 +289,24 @@ fn passing(silence: Silence) -> Result<String, Fault> {
     }
 }
 
-/// What an answer says that is of no use.
+/// Describes an unusable response.
 fn refuses(node: Member, code: Option<i16>) -> String {
     let said = code.map_or_else(|| "nothing about the partition".to_owned(), |code| name(ErrorCode(code)));
     format!("{node} says {said}")
 }
 
-/// What comes of it before the deadline.
+/// Returns the future's result if it completes before the deadline.
 async fn before<T>(deadline: Instant, what: impl Future<Output = T>) -> Option<T> {
     tokio::time::timeout_at(deadline.into(), what).await.ok()
 }
 
-/// The time of the wall, in milliseconds since 1970.
+/// The wall-clock time, in milliseconds since 1970.
 pub(crate) fn now() -> i64 {
     let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
     i64::try_from(now.as_millis()).unwrap_or(i64::MAX)
 }
 
-/// One batch in one request. The offset, where there is an answer.
+/// Sends one batch in one request. Returns its offset if there is a response.
 pub(crate) async fn send(
     to: &Connection,
     topic: &str,
@@ -352,10 +353,10 @@ pub(crate) async fn send(
     }
 }
 
-/// What a failed Produce that left means.
+/// Classifies the failure of a Produce request that was sent.
 pub(crate) fn failed(acks: Acks, error: ClientError) -> Fault {
     let Some(code) = error.code() else { return Silence::Asking(error).fault() };
-    // Only who waits for others can be deposed while it waits.
+    // A leader can be deposed after the append only if it waits for other replicas.
     let before_append = matches!(code, ErrorCode::NOT_LEADER_OR_FOLLOWER | ErrorCode::FENCED_LEADER_EPOCH);
     if error.is_in_doubt() && !(before_append && acks != Acks::All) {
         Fault::InDoubt(name(code))

@@ -1,4 +1,5 @@
-//! Differences between brokers: old versions of requests, requests that are advertised and never answered, and leaders without epochs.
+//! Handles differences between brokers: old request versions, requests that are advertised but never
+//! answered, and leaders without epochs.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::RangeInclusive;
@@ -11,10 +12,11 @@ use highwater_wire::{Api, DecodeError, Message, Request};
 
 use crate::wire::Listener;
 
-/// How often a broker may leave a request unanswered that it has never answered, until the suite does without it.
+/// How many times a broker may ignore a request that it has never answered before the suite stops using it.
 const TRIALS: u8 = 3;
 
-/// A message that also has the versions which Kafka 4 dropped, and is read as leniently as Kafka's Java client reads it.
+/// A message that also supports the versions that Kafka 4 dropped, and is parsed as leniently as by Kafka's
+/// Java client.
 #[derive(Debug, Default)]
 pub(crate) struct Broad<M>(pub(crate) M);
 
@@ -57,30 +59,30 @@ const fn oldest(key: i16, in_kafka_4: i16) -> i16 {
 #[derive(Debug, Default)]
 #[expect(clippy::struct_excessive_bools, reason = "independent findings")]
 pub(crate) struct Dialect {
-    /// By API key, the newest version that is advertised.
+    /// The newest advertised version, by API key.
     newest: BTreeMap<i16, i16>,
     answered: BTreeSet<Api>,
-    /// How often each request got no answer from a node that serves, and why at last.
+    /// How many times each request got no response from a serving node, and the last reason.
     unanswered: BTreeMap<Api, (u8, String)>,
-    /// Whether Metadata has ever had a leader epoch.
+    /// Whether Metadata has ever returned a leader epoch.
     pub(crate) has_epochs: bool,
-    /// Whether DescribeQuorum has ever described one.
+    /// Whether DescribeQuorum has ever described a quorum.
     pub(crate) has_quorum: bool,
     /// Whether a broker was ever named as the controller.
     pub(crate) has_controller: bool,
-    /// Whether a topic got another leader than was asked for.
+    /// Whether a topic got a different leader than requested.
     pub(crate) other_leader: bool,
-    /// Whether a topic got other replicas than were asked for.
+    /// Whether a topic got different replicas than requested.
     pub(crate) other_replicas: bool,
 }
 
 impl Dialect {
-    /// Notes what a broker advertises.
+    /// Records what a broker advertises.
     pub(crate) fn learn(&mut self, connection: &Connection) {
         self.newest = connection.versions().map(|(key, _, newest)| (key, newest)).collect();
     }
 
-    /// Whether the brokers have an API, in this version or a later one.
+    /// Whether the brokers support an API in this version or later.
     pub(crate) fn has(&self, api: Api, version: i16) -> bool {
         self.newest.get(&api.key()).is_some_and(|newest| *newest >= version) && self.given_up(api).is_none()
     }
@@ -90,7 +92,7 @@ impl Dialect {
         self.unanswered.get(&api).filter(|(count, _)| *count >= TRIALS).map(|(_, why)| why.as_str())
     }
 
-    /// The version in which a request goes out.
+    /// The version to use for a request.
     pub(crate) fn version<R: Request>(
         &self,
         to: &Connection,
@@ -108,7 +110,8 @@ impl Dialect {
         self.unanswered.remove(&api);
     }
 
-    /// Whether a missing answer may mean that the broker lacks the API. A time-out counts only where the suite has another way to ask.
+    /// Whether a missing response may mean that the broker lacks the API. A timeout counts only if the suite
+    /// has an alternative request.
     pub(crate) fn is_on_trial(&self, api: Api, timed_out: bool) -> bool {
         let is_basic = matches!(api, Api::Metadata | Api::Produce | Api::Fetch | Api::ListOffsets);
         let has_substitute = matches!(api, Api::DescribeQuorum | Api::DescribeTopicPartitions);
@@ -122,15 +125,17 @@ impl Dialect {
     }
 }
 
-/// Numbers the leaders of a partition in the order in which nodes report them, for brokers that tell no leader epochs.
+/// Numbers a partition's leaders in the order in which nodes report them, for brokers that do not report
+/// leader epochs.
 #[derive(Debug, Default)]
 pub(crate) struct LeaderCount {
-    /// What each node reported last, and the number that it got.
+    /// The leader that each node last reported, and the number it got.
     said: BTreeMap<Member, (Option<Member>, u64)>,
 }
 
 impl LeaderCount {
-    /// The number of the leader that a node reports. A node that keeps its word keeps its number, so an outdated view has a lower one.
+    /// Returns the number of the leader that a node reports. A node that repeats its report keeps its number,
+    /// so an outdated view has a lower one.
     pub(crate) fn epoch(&mut self, node: Member, leader: Option<Member>) -> u64 {
         let newest = self.said.values().copied().max_by_key(|(_, epoch)| *epoch);
         let epoch = match (newest, self.said.get(&node)) {
@@ -152,7 +157,7 @@ mod tests {
 
     #[test]
     fn old_versions_lack_the_later_fields() {
-        // Length, key, version, correlation and a null client id.
+        // Length, key, version, correlation id and a null client id.
         const HEADER: usize = 14;
         let produce = |version| Frame::request(&Broad(ProduceRequest::default()), version, 0, None);
         assert_eq!(produce(2).map(|frame| frame.len() - HEADER), Ok(10));

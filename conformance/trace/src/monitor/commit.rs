@@ -8,11 +8,11 @@ use crate::{NodeName, Position, Role};
 #[derive(Default)]
 pub(super) struct Committed {
     pub(super) log: Position,
-    /// `log` was committed in this epoch at the latest.
+    /// `log` was committed in this epoch or earlier.
     pub(super) epoch: u64,
-    /// The greatest high watermark. It exceeds `log` where events leave logs out.
+    /// The greatest high watermark. It exceeds `log` if events omit logs.
     end: u64,
-    /// A leader's event has left out its high watermark.
+    /// Whether a leader's event has omitted its high watermark.
     unseen: bool,
 }
 

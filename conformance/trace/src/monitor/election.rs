@@ -54,14 +54,15 @@ impl Monitor {
         Ok(())
     }
 
-    /// Returns whether the node led its epoch at some moment of the step.
+    /// Returns whether the node led its epoch at some point during the step.
     pub(super) fn check_role(&mut self, step: &Step<'_>) -> Result<bool, &'static Rule> {
         let Step { name, before, after, .. } = *step;
         let stood = before.role == Role::Candidate && step.keeps_epoch();
         let could_win = stood || self.is_majority(1) && !step.keeps_epoch();
         match after.role {
             Role::Leader if step.was_leading() && !step.started => {}
-            // Only KRaft demands a resignation. Other designs may lead on, which is safe if no record was lost.
+            // Only KRaft requires a resignation. Other designs may keep leading, which is safe if no record
+            // was lost.
             Role::Leader if self.push && before.role == Role::Leader && step.keeps_epoch() => {
                 let kept = before.log.zip(after.log).is_none_or(|(old, new)| new.end >= old.end);
                 require(kept, &rule::APPEND_ONLY)?;
@@ -86,7 +87,8 @@ impl Monitor {
                     .log
                     .zip(after.log)
                     .is_some_and(|(old, new)| old.epoch < new.epoch && new.epoch == after.epoch);
-                // Records of this epoch are its own if it can have won, and otherwise have to be the leader's.
+                // Records of this epoch are its own if it could have won. Otherwise they must be the
+                // leader's.
                 return Ok(opened && self.elect(step).is_ok());
             }
             _ => {}
@@ -111,7 +113,7 @@ impl Monitor {
         Ok(())
     }
 
-    /// Whether an unwatched voter can have won this epoch.
+    /// Whether an unwatched voter could have won this epoch.
     pub(super) fn unwatched_may_lead(&self, epoch: u64) -> bool {
         let grants = |ballot: &&Ballot| ballot.vote.is_none_or(|vote| self.unwatched.contains(&vote));
         !self.unwatched.is_empty()

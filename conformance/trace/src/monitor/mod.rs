@@ -1,6 +1,7 @@
 //! Checks one event at a time.
 //!
-//! A rejected event may be offered again. So the checks record evidence idempotently, and the node changes only once all have passed.
+//! A rejected event may be offered again, so the checks record evidence idempotently, and the node is updated
+//! only once all have passed.
 
 mod commit;
 mod election;
@@ -15,7 +16,7 @@ use crate::{Document, Event, NodeName, Position, Role, Seen, State};
 /// Why an event is not admitted.
 pub(crate) enum Objection {
     Broken(&'static Rule),
-    /// The trace says too little.
+    /// The trace has too little information.
     Unknown(String),
 }
 
@@ -31,7 +32,7 @@ impl From<&'static Rule> for Objection {
     }
 }
 
-/// A node after its last admitted event. `None` is what that event left out.
+/// A node's state after its last admitted event. Fields that the event omitted are `None`.
 #[derive(Clone, Copy)]
 struct Node {
     number: u64,
@@ -76,7 +77,7 @@ struct Epoch {
     leader: Option<NodeName>,
     /// That node's last log as leader.
     leader_log: Option<Position>,
-    /// A candidate was killed, perhaps just after it won.
+    /// Whether a candidate was killed, perhaps just after it won.
     perhaps_won: bool,
     /// How far each voter held this epoch's records while it was in this epoch.
     held: FxHashMap<NodeName, u64>,
@@ -116,7 +117,8 @@ pub(crate) struct Monitor {
     pre_vote: bool,
     push: bool,
     votes: bool,
-    /// Whether events come in the order in which they happened, so that the logs of different nodes are simultaneous.
+    /// Whether events are in real-time order, so that the logs of different nodes can be compared at one
+    /// instant.
     ordered: bool,
     nodes: FxHashMap<NodeName, Node>,
     epochs: FxHashMap<u64, Epoch>,
@@ -176,7 +178,7 @@ impl Monitor {
         Ok(())
     }
 
-    /// Checks only the number of an event behind a refusal. A gap there may hide the evidence that was missed.
+    /// Checks only the number of an event after a refusal. A gap there may hide the missing evidence.
     pub(crate) fn skip(&mut self, event: &Event) -> Result<(), Objection> {
         let node = self.nodes.entry(event.node).or_insert(BLANK);
         node.check_number(event)?;
@@ -202,7 +204,7 @@ impl Monitor {
         self.epochs.entry(step.after.epoch).or_default()
     }
 
-    /// Whether so many watched voters make a majority together with the unwatched ones.
+    /// Whether this many watched voters form a majority together with the unwatched ones.
     fn is_majority(&self, watched: usize) -> bool {
         2 * (watched + self.unwatched.len()) > self.voters.len()
     }

@@ -1,10 +1,10 @@
-//! Where records come from, and when they may go.
+//! Where records come from, and when they may be removed.
 
 use super::{Monitor, Objection, Step};
 use crate::rule::{self, Checked, require};
 
 impl Monitor {
-    /// Every record is one that the leader of its epoch appended, at that place.
+    /// Checks that every record was appended at that offset by the leader of its epoch.
     pub(super) fn check_records(&mut self, step: &Step<'_>, leads: bool) -> Result<(), Objection> {
         let mut log = step.state.after.unwrap_or_default();
         if !self.logs.knows(log) {
@@ -38,7 +38,7 @@ impl Monitor {
         let leader_log = epoch.leader_log;
         let (Some(old), Some(new)) = (step.before.log, step.after.log) else { return Ok(()) };
         let only_cut = self.logs.starts_with(old, new);
-        // A crash may take the unflushed tail.
+        // A crash may lose the unflushed tail.
         if old == new || only_cut && step.started {
             return Ok(());
         }

@@ -1,4 +1,4 @@
-//! A client that asks for far more than fits a connection's buffers.
+//! A client that requests far more data than fits in a connection's buffers.
 
 use std::time::Duration;
 
@@ -10,10 +10,11 @@ use super::edition::Edition;
 const PATIENCE: Duration = Duration::from_secs(60);
 const NODE_BYTES: usize = 1_000_000;
 
-/// Requests with small answers that go first, so that a server cannot judge the client by its past.
+/// The number of requests with small responses to send first, so that a server cannot predict the burst from
+/// the client's history.
 const SMALL_REQUESTS: usize = 1000;
 
-/// Reads a large node `count` times at once, in a session of its own. Every read must be answered in full.
+/// Sends `count` reads of a large znode at once, in a separate session. Every read must be answered in full.
 pub(super) async fn read(edition: Edition, servers: &str, count: u16) -> Result<(), Fault> {
     let found = match tokio::time::timeout(PATIENCE, answered(edition, servers, count)).await {
         Ok(Ok(answered)) if answered == count => return Ok(()),
@@ -30,7 +31,7 @@ async fn answered(edition: Edition, servers: &str, count: u16) -> Result<u16, Ca
     let options = CreateMode::EphemeralSequential.with_acls(Acls::anyone_all());
     let (_, number) = session.create("/burst-", &data, &options).await?;
     let path = format!("/burst-{number}");
-    // The library sends each request when it is made.
+    // The library sends each request as soon as it is created.
     for small in (0..SMALL_REQUESTS).map(|_| session.check_stat(&path)).collect::<Vec<_>>() {
         small.await?;
     }

@@ -1,4 +1,4 @@
-//! A client of the service, and a candidate if it is to be one: behind a line of its own.
+//! A client of the service, optionally an election candidate, behind its own proxies.
 
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
@@ -17,14 +17,14 @@ use super::edition::Edition;
 use super::line::Line;
 use crate::settings::ClientSettings;
 
-/// So long does a session live without its client.
+/// The session timeout.
 const SESSION: Duration = Duration::from_secs(4);
-/// Where candidates offer to lead.
+/// The parent znode of the candidates' offers.
 const PARENT: &str = "/election";
-/// Between two attempts to reach the service.
+/// The delay between attempts to reach the service.
 const PAUSE: Duration = Duration::from_millis(50);
 
-/// Who believed to lead, of all clients.
+/// The intervals during which clients believed that they led.
 pub(crate) type Beliefs = Arc<Mutex<Vec<Belief>>>;
 
 /// A client.
@@ -34,7 +34,7 @@ pub(crate) struct Client {
     campaign: Option<(watch::Sender<bool>, JoinHandle<()>)>,
 }
 
-/// What its tasks share.
+/// State shared by a client's tasks.
 struct Actor {
     name: Name,
     servers: String,
@@ -47,7 +47,7 @@ struct Actor {
 }
 
 impl Client {
-    /// Of these servers; below the node `root` of the service it finds its own tree.
+    /// Creates a client of these servers, with its tree under the znode `root`.
     pub(crate) async fn new(
         name: Name,
         servers: &[String],
@@ -73,12 +73,12 @@ impl Client {
         Ok(Self { line, actor: Arc::new(actor), campaign: None })
     }
 
-    /// Its session; opens one, if it has none that lives.
+    /// Returns its session, opening one if it has no live session.
     pub(crate) async fn session(&self, within: Duration) -> Result<Session, Fault> {
         self.actor.session_within(within).await
     }
 
-    /// It becomes a candidate.
+    /// Makes it a candidate.
     pub(crate) fn offer(&mut self) {
         let (resign, resigned) = watch::channel(false);
         let task = tokio::spawn(self.actor.clone().campaign(resigned));
@@ -87,7 +87,7 @@ impl Client {
         }
     }
 
-    /// It withdraws its offer.
+    /// Withdraws its offer.
     pub(crate) async fn resign(&mut self, within: Duration) -> Result<(), Fault> {
         let Some((resign, task)) = self.campaign.take() else { return Ok(()) };
         resign.send_replace(true);
@@ -107,20 +107,20 @@ impl Client {
         }
     }
 
-    /// It closes its session, and ends when the service has heard of it.
+    /// Closes its session, and returns once the service has seen that.
     pub(crate) async fn close(mut self) {
         self.stop().await;
         let Some(session) = self.actor.session.lock().await.take() else { return };
         let mut states = session.state_watcher();
         drop(session);
-        // Who is not reached does not hear of it; then it ends as if killed.
+        // An unreachable service never sees the close, and the client ends as if killed.
         let _ =
             tokio::time::timeout(SESSION, async { while !states.changed().await.is_terminated() {} }).await;
     }
 
-    /// It ends without a word.
+    /// Kills the client without closing its session.
     pub(crate) async fn kill(mut self) {
-        // Nobody hears what its session says in its end.
+        // Block whatever the session sends as it shuts down.
         self.line.state.send_modify(|state| state.isolated = true);
         self.stop().await;
     }
@@ -128,12 +128,12 @@ impl Client {
     async fn stop(&mut self) {
         if let Some((_, task)) = self.campaign.take() {
             task.abort();
-            // It is over when its belief is.
+            // Wait for the task, so that its belief has ended.
             let _ = task.await;
         }
     }
 
-    /// Changes nodes in one request.
+    /// Changes znodes in one request.
     pub(crate) async fn change(
         &self,
         changes: &[Change],
@@ -173,7 +173,7 @@ impl Actor {
         Ok(session.insert(fresh).clone())
     }
 
-    /// Offers to lead, again and again, until it is to resign.
+    /// Keeps offering to lead until it is told to resign.
     async fn campaign(self: Arc<Self>, mut resigned: watch::Receiver<bool>) {
         let election =
             Election::new(self.servers.as_str(), PARENT).named(self.name.to_string()).under(self.rules);
@@ -195,7 +195,7 @@ impl Actor {
                 () = self.lead(&mut offer) => {}
                 () = told_to(&mut resigned) => {
                     drop(offered);
-                    // What it cannot withdraw ends with its session.
+                    // An offer that it cannot withdraw ends with its session.
                     let _ = offer.resign().await;
                     return;
                 }
@@ -203,7 +203,7 @@ impl Actor {
         }
     }
 
-    /// Leads whenever it can, until the offer is over.
+    /// Leads whenever it can, until the offer ends.
     async fn lead(&self, offer: &mut Offer) {
         while let Ok(leadership) = offer.lead().await {
             let token = u64::try_from(leadership.token().0).unwrap_or(0);
@@ -216,11 +216,11 @@ impl Actor {
 
 /// Waits until a candidate is told to resign.
 async fn told_to(resigned: &mut watch::Receiver<bool>) {
-    // If nobody can tell it any more, nobody waits for it either.
+    // If the sender is gone, nobody is waiting for the candidate either.
     let _ = resigned.wait_for(|resigned| *resigned).await;
 }
 
-/// That a candidate has an offer, for as long as this is there.
+/// A guard that marks a candidate as having an offer.
 struct Offered<'a>(&'a Actor);
 
 impl<'a> Offered<'a> {
@@ -236,7 +236,7 @@ impl Drop for Offered<'_> {
     }
 }
 
-/// That a candidate believes to lead, for as long as this is there.
+/// A guard that marks a candidate as believing that it leads.
 struct Believing<'a>(&'a Actor);
 
 impl<'a> Believing<'a> {
@@ -257,7 +257,7 @@ impl Drop for Believing<'_> {
     }
 }
 
-/// Whether it reaches a server in the end; not if it is over.
+/// Waits until the session connects to a server. Returns false if it has ended.
 async fn is_connected(session: &Session) -> bool {
     let mut states = session.state_watcher();
     let mut state = states.state();
@@ -328,7 +328,8 @@ async fn change(session: &Session, changes: &[Change], settings: &ClientSettings
     multi.commit().await.map(drop).map_err(Cause::from)
 }
 
-/// What the service said, by ZooKeeper's name, if it is known that nothing was done.
+/// Converts an error to a fault. It is a refusal, under its ZooKeeper name, if the request definitely had no
+/// effect.
 pub(crate) fn told(cause: Cause) -> Fault {
     let name = match cause {
         Cause::NoNode => "NONODE",

@@ -6,10 +6,10 @@ use highwater_election::zookeeper_client::{Client, Connector};
 
 use crate::settings::ClientSettings;
 
-/// Which requests a service has.
+/// Which requests a service supports.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Edition {
-    /// As 3.4: no `create2`, no nodes with a time to live, no `reconfig`.
+    /// As in 3.4: no `create2`, TTL nodes or `reconfig`.
     Old,
     Current,
 }
@@ -23,7 +23,7 @@ impl Edition {
     }
 
     /// # Errors
-    /// [`Fault::Unsupported`] if these changes take a request that the service lacks.
+    /// [`Fault::Unsupported`] if these changes need a request that the service lacks.
     pub(crate) fn offers(self, changes: &[Change], settings: &ClientSettings) -> Result<(), Fault> {
         let creates = changes.iter().any(|change| matches!(change, Change::Create { .. }));
         let lacking = match self {

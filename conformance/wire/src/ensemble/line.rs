@@ -1,14 +1,16 @@
-//! The line between a client and the service: forwards what they say to each other, message by message, and can stop at any.
+//! The line between a client and the service: a proxy that forwards their traffic message by message, and can
+//! stop at any message.
 //!
 //! ```text
 //! client ──► its own proxy for each server (127.0.0.1) ──────► the server
 //!        ◄──                                              ◄──
 //! ```
-//! So a client can be cut off from any service, without root and without a word to either; an answer can be lost and its request not; and which events reached a client is
-//! counted on the wire, whoever wrote the client. Of ZooKeeper's protocol it knows lengths, numbers of requests and their kinds.
+//! This can cut a client off from any service without root and without either side being told. It can drop a
+//! response but not its request. It also counts a client's events on the wire, whoever wrote the client. Of
+//! ZooKeeper's protocol it understands only frame lengths, xids and request types.
 //!
-//! # What differs from a cable
-//! A connection that the client gave up while it was cut off never comes to the server, not even late.
+//! # Difference from a real network
+//! A connection that the client abandoned while it was cut off never reaches the server, not even late.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -23,29 +25,29 @@ use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::{mpsc, watch};
 use tokio::task::JoinSet;
 
-/// No message of a client or server is longer: a node has a mebibyte at most.
+/// The maximum length of a client or server message. A znode holds at most 1 MiB.
 const FRAME_MAX: usize = 16 << 20;
 
-/// What is known of a line, and what is wanted of it.
+/// A line's observed state and its controls.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct State {
-    /// Nothing arrives.
+    /// Whether all traffic is blocked.
     pub(crate) isolated: bool,
-    /// The next of these is held back.
+    /// The next message that matches each of these is held back.
     pub(crate) holding: Vec<Call>,
-    /// What is held back.
+    /// The messages that are held back.
     pub(crate) held: Vec<Call>,
-    /// What of that may arrive now.
+    /// The held messages that may now be delivered.
     pub(crate) released: Vec<Call>,
-    /// What of that is lost.
+    /// The held messages that are dropped.
     pub(crate) lost: Vec<Call>,
-    /// Whether a node was seen to exist since an offer was made, or an event arrived: then it is watched.
+    /// Whether a watch is set: a znode was seen to exist since the last offer or event.
     pub(crate) watches: bool,
     /// How many events have arrived.
     pub(crate) events: u64,
-    /// The greatest zxid in an answer.
+    /// The highest zxid in any response.
     pub(crate) zxid: u64,
-    /// The session: its id and its password.
+    /// The session's id and password.
     pub(crate) session: Option<(i64, Vec<u8>)>,
 }
 
@@ -53,13 +55,13 @@ pub(crate) struct State {
 #[derive(Debug)]
 pub(crate) struct Line {
     pub(crate) state: watch::Sender<State>,
-    /// Where the client finds the servers.
+    /// The addresses that the client connects to.
     pub(crate) proxies: Vec<SocketAddr>,
     _proxies: JoinSet<()>,
 }
 
 impl Line {
-    /// Opens a proxy to each of these servers, `HOST:PORT`.
+    /// Opens a proxy to each of these servers, given as `HOST:PORT`.
     pub(crate) async fn open(servers: &[String]) -> io::Result<Self> {
         let state = watch::Sender::new(State::default());
         let (mut proxies, mut tasks) = (Vec::new(), JoinSet::new());
@@ -75,12 +77,12 @@ impl Line {
 async fn attend(listener: TcpListener, server: String, state: watch::Sender<State>) {
     let mut connections = JoinSet::new();
     loop {
-        // Who has gone is not kept.
+        // Reap finished connections.
         while connections.try_join_next().is_some() {}
         let Ok((near, _)) = listener.accept().await else { return };
         let (server, state) = (server.clone(), state.clone());
         connections.spawn(async move {
-            // A connection that ends is none of the suite's business: the client will see to it.
+            // The suite ignores a connection that ends. The client handles it.
             let _ = connect(near, &server, &state).await;
         });
     }
@@ -112,7 +114,7 @@ async fn connect(near: TcpStream, server: &str, state: &watch::Sender<State>) ->
     }
 }
 
-/// Reads frames as they come, so that it is known when the other side has gone.
+/// Reads frames eagerly, so that a disconnect of the other side is noticed.
 async fn read_frames(mut from: OwnedReadHalf, to: mpsc::UnboundedSender<Vec<u8>>, gone: Arc<AtomicBool>) {
     while let Ok(length) = from.read_u32().await {
         let Some(length) = usize::try_from(length).ok().filter(|length| *length <= FRAME_MAX) else { break };
@@ -124,24 +126,24 @@ async fn read_frames(mut from: OwnedReadHalf, to: mpsc::UnboundedSender<Vec<u8>>
     gone.store(true, Ordering::SeqCst);
 }
 
-/// Whether a message that is held back is lost, once that is decided.
+/// Waits until a held message is released or dropped. Returns whether it is dropped.
 async fn fate(states: &mut watch::Receiver<State>, call: Call) -> bool {
     let is_decided = |state: &State| state.released.contains(&call) || state.lost.contains(&call);
     states.wait_for(is_decided).await.is_ok_and(|state| state.lost.contains(&call))
 }
 
-/// One way of a connection.
+/// One direction of a connection.
 struct Way {
     state: watch::Sender<State>,
-    /// What was asked, by number.
+    /// The kind of each request, by xid.
     requests: Arc<Mutex<BTreeMap<i32, Call>>>,
     from_service: bool,
-    /// Whether whoever speaks has gone.
+    /// Whether the sender has disconnected.
     gone: Arc<AtomicBool>,
 }
 
 impl Way {
-    /// Waits until something can arrive. Nothing of who has gone meanwhile does.
+    /// Waits until the line is not isolated. Fails if the sender has disconnected in the meantime.
     async fn open(&self) -> io::Result<()> {
         if !self.state.borrow().isolated {
             return Ok(());
@@ -171,11 +173,11 @@ impl Way {
                 self.send(&frame, &seen, &mut to).await?;
             }
         }
-        // The end arrives as all else does.
+        // The close is delayed by isolation like everything else.
         self.open().await
     }
 
-    /// Waits for what becomes of a message. Signs of life pass it by.
+    /// Holds a message until it is released or dropped. Pings overtake it.
     async fn hold(
         &self,
         call: Call,
@@ -211,7 +213,7 @@ impl Way {
                 state.watches = false;
             }),
             Some(Call::CreateAnswer) => self.state.send_modify(|state| state.watches = false),
-            // It is there, if this is no error.
+            // The znode exists if there is no error code.
             Some(Call::ExistsAnswer) if number::<4>(frame, 12) == Some([0; 4]) => {
                 self.state.send_modify(|state| state.watches = true);
             }
@@ -220,7 +222,8 @@ impl Way {
         Ok(())
     }
 
-    /// The first message of a connection is of another kind: the server tells which session it is.
+    /// Handles the first message of a connection, which has a different format. The server's gives the
+    /// session.
     fn greet(&self, frame: &[u8]) -> Seen {
         if self.from_service
             && let (Some(id), Some(password)) = (number::<8>(frame, 8), frame.get(20..36))
@@ -268,7 +271,7 @@ impl Way {
     }
 }
 
-/// What a message is.
+/// The classification of a message.
 #[derive(Debug, Clone, Copy, Default)]
 struct Seen {
     call: Option<Call>,
@@ -276,7 +279,7 @@ struct Seen {
 }
 
 impl State {
-    /// What is held back arrives, or is lost.
+    /// Releases or drops a held message.
     pub(crate) fn release(&mut self, call: Call, is_lost: bool) {
         if let Some(place) = self.held.iter().position(|held| *held == call) {
             self.held.remove(place);
@@ -284,7 +287,7 @@ impl State {
         }
     }
 
-    /// Whether a message that comes now is held back; then it is.
+    /// Holds back an incoming message if a hold is waiting for it. Returns whether it did.
     fn holds(&mut self, call: Call) -> bool {
         let Some(place) = self.holding.iter().position(|held| *held == call) else { return false };
         self.holding.remove(place);

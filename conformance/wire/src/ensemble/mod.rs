@@ -1,11 +1,13 @@
-//! Ensembles of a coordination service that speaks ZooKeeper's protocol, with clients and candidates behind lines of their own.
+//! Ensembles of a coordination service that speaks ZooKeeper's protocol, with each client and candidate
+//! behind its own proxies.
 //!
 //! ```text
-//! suite ── traits ──► system ──► nodes ──► process, network: as of brokers
-//!                        ├─────► server: srvr, and reads, of one server alone
+//! suite ── traits ──► system ──► nodes ──► process, network: as for brokers
+//!                        ├─────► server: srvr and reads, at a single server
 //!                        └─────► client ──► line ──► any server
 //! ```
-//! Candidates are those of `highwater-election`. Each scenario has a tree of its own, below a node with a random name, so that a service can serve several, one after the other.
+//! The candidates come from `highwater-election`. Each scenario has its own tree under a randomly named
+//! znode, so one service can run several scenarios in turn.
 
 mod burst;
 mod client;
@@ -30,32 +32,32 @@ use crate::{Launch, Product};
 use server::Server;
 use system::{Ensemble, Kept};
 
-/// Between two looks.
+/// The polling interval.
 const LOOK: Duration = Duration::from_millis(30);
-/// How often the server that leads is made to step down until the last one leads.
+/// How many times to depose the leader to get the last server to lead.
 const ATTEMPTS: usize = 9;
 
 /// Starts ensembles of a product on this machine: `launch:FILE`, `coordination-tcp` and `zookeeper-real`.
 pub struct StartedEnsemble {
     starter: Starter,
     kept: Kept,
-    /// Of candidates.
+    /// The candidates' rules.
     rules: Rules,
 }
 
 impl StartedEnsemble {
-    /// Of this product. Its servers serve several scenarios one after the other.
+    /// Creates a builder for this product. Its servers are reused across scenarios.
     ///
     /// # Errors
-    /// If the product is not where it is said to be, or is no coordination service.
+    /// If the product is not at the given location, or is not a coordination service.
     pub fn new(product: Product) -> Result<Self, Fault> {
         Self::launched(Arc::new(product.launch()?))
     }
 
-    /// Of the product of a launch file.
+    /// Creates a builder for the product in a launch file.
     ///
     /// # Errors
-    /// If that does not speak ZooKeeper's protocol.
+    /// If the product does not speak ZooKeeper's protocol.
     pub fn launched(launch: Arc<Launch>) -> Result<Self, Fault> {
         if !launch.is_ensemble() {
             return Err(Fault::Unsupported(format!("{} as a coordination service", launch.name())));
@@ -63,20 +65,21 @@ impl StartedEnsemble {
         Ok(Self { starter: Starter::new(launch)?, kept: Kept::default(), rules: Rules::default() })
     }
 
-    /// Starts a first ensemble now, for the first scenario. So a product that does not start is one error, and not one for each scenario.
+    /// Starts the ensemble for the first scenario now, so that a product that does not start gives one error
+    /// instead of one per scenario.
     ///
     /// # Errors
-    /// The cause, the server's last lines, and the cure.
+    /// The cause, the server's last log lines, and the fix.
     pub fn tried(self) -> Result<Self, Fault> {
         let nodes = self.servers(&runtime()?, &self.starter.launch.usual_ids(), &BTreeMap::new())?;
         *self.kept.borrow_mut() = Some(nodes);
         Ok(self)
     }
 
-    /// The same, with candidates that have a flaw.
+    /// Enables a flaw in the candidates.
     ///
     /// # Errors
-    /// If candidates have no flaw of this id, or this program was built without any.
+    /// If candidates have no flaw with this id, or this build has no flaws.
     #[cfg(feature = "flaws")]
     pub fn with_flaw(mut self, id: &str) -> Result<Self, String> {
         let flaws = highwater_election::FLAWS;
@@ -88,21 +91,22 @@ impl StartedEnsemble {
         Ok(self)
     }
 
-    /// The same, with candidates that have a flaw.
+    /// Enables a flaw in the candidates.
     ///
     /// # Errors
-    /// If candidates have no flaw of this id, or this program was built without any.
+    /// If candidates have no flaw with this id, or this build has no flaws.
     #[cfg(not(feature = "flaws"))]
     pub fn with_flaw(self, id: &str) -> Result<Self, String> {
         Err(highwater_conformance::suite::not_built(id))
     }
 
-    /// Why links cannot be cut here; nothing if they can.
+    /// Why links cannot be cut here, or `None` if they can.
     pub fn unlinked(&self) -> Option<&str> {
         self.starter.unlinked()
     }
 
-    /// The servers of the scenario before, all up again; fresh ones if there are none, or they are not fit.
+    /// Returns the previous scenario's servers, all running again, or new ones if there are none or they are
+    /// unusable.
     fn servers(
         &self,
         runtime: &Runtime,
@@ -112,7 +116,7 @@ impl StartedEnsemble {
         let reuses = self.starter.launch.file.reuse;
         let former = self.kept.borrow_mut().take();
         if let Some(mut nodes) = former.filter(|nodes| nodes.are(ids, config) && (reuses || !nodes.is_used)) {
-            // What goes wrong here is no fault of the scenario to come: it gets servers of its own.
+            // A failure here is not the next scenario's fault, so it gets new servers.
             if nodes.mend().and_then(|()| serve(runtime, &mut nodes)).is_ok() {
                 return Ok(nodes);
             }
@@ -145,17 +149,17 @@ impl Builder for StartedEnsemble {
     }
 }
 
-/// A service that was there before the suite, and will be: `zookeeper:HOST:PORT,…`. The server that leads is called by the last name, the others in the order in which they
-/// are written.
+/// An existing service that the suite does not manage: `zookeeper:HOST:PORT,…`. The leader gets the last
+/// name, and the other servers are named in the order given.
 pub struct ReachedEnsemble {
     addresses: Vec<String>,
 }
 
 impl ReachedEnsemble {
-    /// Asks these places (`HOST:PORT`, with commas between them) who leads.
+    /// Finds the leader among these comma-separated `HOST:PORT` addresses.
     ///
     /// # Errors
-    /// If one does not answer, or none leads: addresses and cause.
+    /// If a server does not respond, or none leads. The message gives the addresses and the cause.
     pub fn new(places: &str) -> Result<Self, Fault> {
         let runtime = runtime()?;
         let mut others = Vec::new();
@@ -199,7 +203,7 @@ impl Builder for ReachedEnsemble {
     }
 }
 
-/// What any service can do.
+/// The capabilities of every service.
 fn of_services() -> BTreeSet<Capability> {
     [Capability::Ensemble, Capability::Candidates, Capability::Lines].into()
 }
@@ -211,7 +215,7 @@ fn is_ensemble(setup: &Setup) -> Result<(), Fault> {
     Ok(())
 }
 
-/// Candidates and lines go on by themselves.
+/// Creates a runtime with worker threads, so that candidates and proxies keep running in the background.
 pub(crate) fn runtime() -> Result<Runtime, Fault> {
     let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(2).enable_all().build();
     runtime.map_err(|error| Fault::Broken(format!("no runtime: {error}")))
@@ -224,7 +228,8 @@ fn addresses(nodes: &Nodes) -> BTreeMap<Member, String> {
     nodes.places().iter().filter_map(place).collect()
 }
 
-/// Waits until all servers serve and the last one leads. Who leads instead is started anew until it does: of servers with one history the last wins.
+/// Waits until all servers serve and the last one leads. Any other leader is restarted until then, since
+/// among servers with the same history the last one wins.
 fn serve(runtime: &Runtime, nodes: &mut Nodes) -> Result<(), Fault> {
     let last = nodes.places().keys().next_back().copied().unwrap_or(1);
     for _ in 0..ATTEMPTS {
@@ -232,8 +237,9 @@ fn serve(runtime: &Runtime, nodes: &mut Nodes) -> Result<(), Fault> {
         if leader == last {
             return Ok(());
         }
-        // In an epoch without transactions, ZooKeeper 3.4 gives its followers different zxids, and the last one may lose for ever.
-        // A new session is a transaction. If it cannot be opened, the next attempt tries again.
+        // In an epoch without transactions, ZooKeeper 3.4 gives its followers different zxids, and the last
+        // one may lose forever. Opening a session is a transaction. If that fails, the next attempt tries
+        // again.
         let mut session = addresses(nodes).pop_last().map(|(_, address)| Server::new(address));
         session.iter_mut().for_each(|server| drop(runtime.block_on(server.znode("", "/"))));
         nodes.kill(leader)?;
@@ -243,7 +249,7 @@ fn serve(runtime: &Runtime, nodes: &mut Nodes) -> Result<(), Fault> {
     Err(Fault::Broken(format!("n{last} does not become the leader, although it is the last server")))
 }
 
-/// Who leads, once all that run serve.
+/// Waits until all running servers serve, and returns the leader.
 pub(crate) fn wait_for_leader(runtime: &Runtime, nodes: &mut Nodes) -> Result<i32, Fault> {
     let deadline = Instant::now() + nodes.patience();
     loop {

@@ -1,4 +1,4 @@
-//! What a server says of itself and of its tree, asked of that server alone.
+//! Queries a single server for its state and its tree.
 
 use std::io;
 use std::time::Duration;
@@ -10,9 +10,9 @@ use highwater_election::zookeeper_client::{Client as Session, Error as Cause};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 
-/// So long may a server take to answer.
+/// The timeout for a server's response.
 const PATIENCE: Duration = Duration::from_secs(2);
-/// So long does a session live that reads.
+/// The timeout of the session used for reads.
 const SESSION: Duration = Duration::from_secs(10);
 
 /// A server, as the suite sees it.
@@ -27,12 +27,12 @@ impl Server {
         Self { address, reader: None }
     }
 
-    /// The next read is by a new session: the server has ended since.
+    /// Drops the read session after the server has stopped, so that the next read opens a new one.
     pub(crate) fn forget(&mut self) {
         self.reader = None;
     }
 
-    /// What it says of itself; nothing if it does not answer.
+    /// Returns the state that it reports, or `None` if it does not respond.
     pub(crate) async fn view(&self) -> Result<Option<ServerView>, Fault> {
         match tokio::time::timeout(PATIENCE, srvr(&self.address)).await {
             Ok(Ok(told)) => view(&self.address, &told),
@@ -40,7 +40,7 @@ impl Server {
         }
     }
 
-    /// A node as it has it, below `root`.
+    /// Returns its copy of a znode under `root`.
     pub(crate) async fn znode(&mut self, root: &str, path: &str) -> Result<Option<Znode>, Fault> {
         let read = tokio::time::timeout(PATIENCE, self.read(root, path)).await;
         let cause = match read {
@@ -75,7 +75,7 @@ impl Server {
     }
 }
 
-/// Asks with the four letters that every server since 3.3 knows, and answers if nothing else is set.
+/// Sends `srvr`, the four-letter command that every server since 3.3 supports and allows by default.
 async fn srvr(address: &str) -> io::Result<String> {
     let mut stream = TcpStream::connect(address).await?;
     stream.write_all(b"srvr").await?;
@@ -101,11 +101,13 @@ fn view(address: &str, told: &str) -> Result<Option<ServerView>, Fault> {
     Ok(Some(ServerView { role, zxid }))
 }
 
-/// Ends a session over its client's head: whoever knows its password can take it and close it. Returns once the service knows it no more.
+/// Ends a client's session by taking it over with its password and closing it. Returns once the service no
+/// longer knows the session.
 pub(crate) async fn expire(address: &str, id: i64, password: &[u8]) -> io::Result<()> {
     loop {
         let mut stream = TcpStream::connect(address).await?;
-        // Both at once: its client takes it back as soon as it can.
+        // Send the connect and the close together, because the client takes the session back as soon as it
+        // can.
         let connect = [
             &0_i32.to_be_bytes()[..],
             &0_i64.to_be_bytes(),
@@ -125,7 +127,7 @@ pub(crate) async fn expire(address: &str, id: i64, password: &[u8]) -> io::Resul
         stream.write_all(&request).await?;
         let mut answer = Vec::new();
         stream.read_to_end(&mut answer).await?;
-        // Length, version, time, and the session, which is 0 if there is none such.
+        // Length, version, timeout, and the session id, which is 0 if the session does not exist.
         if answer.get(12..20).is_some_and(|session| session == [0; 8]) {
             return Ok(());
         }

@@ -1,4 +1,4 @@
-//! An ensemble as the suite acts on it: servers that were started, or none, and clients.
+//! An ensemble as a system under test: its clients, and the servers that the suite started, if any.
 
 use std::cell::RefCell;
 use std::collections::BTreeMap;
@@ -21,36 +21,36 @@ use super::server::{Server, expire};
 use crate::nodes::{Injection, Nodes};
 use crate::settings::ClientSettings;
 
-/// Servers that a scenario is done with, for the next one.
+/// Servers left over from one scenario for the next.
 pub(crate) type Kept = Rc<RefCell<Option<Nodes>>>;
 
-/// How long a session may take to be ended over its client's head.
+/// The timeout for forcibly ending a client's session.
 const EXPIRING: Duration = Duration::from_secs(20);
-/// How long it may take to remove what a scenario has left.
+/// The timeout for cleaning up after a scenario.
 const SWEEPING: Duration = Duration::from_secs(5);
 
 /// An ensemble of real processes.
 pub(crate) struct Ensemble {
-    /// In the order of their names.
+    /// Sorted by name.
     servers: BTreeMap<Member, Server>,
     clients: BTreeMap<Name, Client>,
     beliefs: Beliefs,
     began: Instant,
-    /// The node below which all of the scenario's are.
+    /// The parent of all the scenario's znodes.
     root: String,
     runtime: Runtime,
     nodes: Option<Nodes>,
-    /// Whether the servers are fit for another scenario.
+    /// Whether the servers can be reused for another scenario.
     is_clean: bool,
     kept: Kept,
-    /// Of candidates.
+    /// The candidates' rules.
     rules: Rules,
     settings: ClientSettings,
     edition: Edition,
 }
 
 impl Ensemble {
-    /// Of these servers, `HOST:PORT` each, which serve by now.
+    /// Creates an ensemble from the `HOST:PORT` addresses of servers that are already serving.
     pub(crate) fn new(
         runtime: Runtime,
         addresses: BTreeMap<Member, String>,
@@ -79,7 +79,7 @@ impl Ensemble {
         Ok(ensemble)
     }
 
-    /// All servers, for who may be served by any.
+    /// The connection string for all servers.
     fn all(&self) -> String {
         self.servers.values().map(|server| server.address.clone()).collect::<Vec<_>>().join(",")
     }
@@ -98,7 +98,7 @@ impl Ensemble {
         planted.map_err(|cause: Cause| Fault::Broken(format!("{all}: {root} cannot be created: {cause}")))
     }
 
-    /// Removes what the scenario has left, as far as the service still answers.
+    /// Deletes the scenario's znodes, as long as the service still responds.
     fn sweep(&mut self) {
         let (all, root) = (self.all(), self.root.clone());
         let swept = async {
@@ -122,12 +122,12 @@ impl Ensemble {
             }
             Ok(())
         };
-        // What stays is in nobody's way: each scenario has a tree of its own.
+        // Leftovers do no harm, since each scenario has its own tree.
         let _ = self.runtime.block_on(async { tokio::time::timeout(SWEEPING, swept).await });
     }
 
     /// # Errors
-    /// If a server ended by itself.
+    /// If a server exited unexpectedly.
     fn check(&mut self) -> Result<(), Fault> {
         let checked = self.nodes.as_mut().map_or(Ok(()), Nodes::check);
         self.is_clean &= checked.is_ok();
@@ -146,7 +146,7 @@ impl Ensemble {
         done
     }
 
-    /// A client. One that was not heard of yet comes about.
+    /// Returns a client, creating it on first use.
     fn client(&mut self, name: Name) -> Result<&mut Client, Fault> {
         if !self.clients.contains_key(&name) {
             let addresses: Vec<String> = self.servers.values().map(|server| server.address.clone()).collect();
@@ -167,7 +167,7 @@ impl Ensemble {
 impl Drop for Ensemble {
     fn drop(&mut self) {
         for (_, client) in std::mem::take(&mut self.clients) {
-            // Its connections end with it; what it had in the tree goes with the tree.
+            // Its connections close with it, and its znodes are removed with the tree.
             let _in_runtime = self.runtime.enter();
             drop(client);
         }
@@ -333,7 +333,7 @@ impl Sessions for Ensemble {
         };
         let addresses: Vec<String> = self.servers.values().map(|server| server.address.clone()).collect();
         let expired = async {
-            // Whoever answers.
+            // Use any server that responds.
             for address in addresses.iter().cycle() {
                 if expire(address, id, &password).await.is_ok() {
                     return;

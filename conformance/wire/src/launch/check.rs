@@ -1,4 +1,4 @@
-//! Finds a launch file's mistakes before anything is started.
+//! Validates a launch file before anything is started.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Component, Path};
@@ -94,7 +94,7 @@ fn scripts(program: &Program) -> impl Iterator<Item = (&'static str, &Script)> {
     all.into_iter().filter_map(|(key, script)| Some((key, script?)))
 }
 
-/// An error starts with the key.
+/// Checks a program's table. An error message starts with the offending key.
 fn program(program: &Program) -> Result<(), String> {
     for (key, script) in scripts(program) {
         match script {

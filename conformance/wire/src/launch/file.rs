@@ -147,7 +147,7 @@ fn client_port() -> Vec<String> {
     vec![super::CLIENT.to_owned()]
 }
 
-/// A line for the shell, or words.
+/// A shell command line, or a list of arguments.
 pub(crate) type Script = TextOr<Vec<String>>;
 
 #[derive(Debug, Deserialize)]
@@ -200,7 +200,7 @@ impl<'de> Deserialize<'de> for Timeout {
     }
 }
 
-/// A string. Numbers and booleans count as their text.
+/// A string. Numbers and booleans are converted to text.
 #[derive(Debug)]
 pub(crate) struct Text(pub(crate) String);
 
