@@ -1,7 +1,7 @@
-//! Three kinds of model, in `highwater-stateright` and in Stateright's breadth-first search.
+//! Compares `highwater-stateright` with Stateright's breadth-first search on three kinds of model.
 //!
-//! `any_model MODEL ENGINE THREADS` runs one search and prints its counts, CPU seconds and peak memory as JSON. `tests/bench/run`
-//! compares the runs. Without these arguments it runs each model once in each engine.
+//! `any_model MODEL ENGINE THREADS` runs one search and prints its counts, CPU seconds and peak memory as
+//! JSON. `tests/bench/run` compares the runs. Without these arguments it runs each model once in each engine.
 
 #![allow(clippy::print_stdout, reason = "a benchmark prints its figures")]
 
@@ -93,7 +93,8 @@ fn main() {
     {
         return run(model, engine, threads);
     }
-    // Cargo passes this when it benchmarks; `cargo test --all-targets` runs this too, and wants no figures.
+    // Cargo passes `--bench` only when benchmarking. `cargo test --all-targets` also runs this, and needs no
+    // figures.
     if arguments.iter().any(|argument| argument == "--bench") {
         for (model, engine) in MODELS.into_iter().flat_map(|model| ENGINES.map(|engine| (model, engine))) {
             let program = std::env::current_exe().expect("this program");

@@ -1,7 +1,7 @@
-//! What the checker costs, on a model that costs next to nothing itself.
+//! Measures the checker's overhead on a model that itself costs almost nothing.
 //!
-//! States of 64 bytes, each generated about six times. `cargo bench -p highwater-model --bench check` prints,
-//! for 1 and 2 threads, unique states a CPU second and the most memory that a state took.
+//! States are 64 bytes, and each is generated about six times. `cargo bench -p highwater-model --bench check`
+//! prints unique states per CPU second and peak memory per state, for 1 and 2 threads.
 #![allow(clippy::print_stdout, reason = "a benchmark prints its figures")]
 
 #[allow(dead_code, reason = "shared with the other benchmarks")]
@@ -75,7 +75,8 @@ impl Spec for Counters {
 }
 
 fn main() {
-    // Cargo passes this when it benchmarks; `cargo test --all-targets` runs this too, and wants no figures.
+    // Cargo passes `--bench` only when benchmarking. `cargo test --all-targets` also runs this, and needs no
+    // figures.
     if !std::env::args().any(|argument| argument == "--bench") {
         return;
     }

@@ -1,13 +1,13 @@
-//! How fast the search is: on every model of the catalogue, and beside Stateright's own on the same model.
+//! Measures search speed on every model in the catalogue, and against Stateright's search on the same model.
 //!
-//! `cargo bench -p highwater-model --bench search` prints the machine and a table a model. Names of models
-//! after `--` run only those; `deep` among them adds the deep bounds of those that are named, or of
-//! kraft. What the figures must reach, and what they were, stands in `specs/benchmarks.md`.
+//! `cargo bench -p highwater-model --bench search` prints the machine and one table per model. Model names
+//! after `--` run only those models. Adding `deep` also runs the deep bounds of the named models, or of
+//! kraft. `specs/benchmarks.md` has the targets and the measured figures.
 //!
-//! - Counts are asserted: the same in every run, with one thread and with two, and as Stateright's; of
-//!   `kip320` also as TLC's.
-//! - Every run has a process of its own, so that memory is what this run took, and those that are compared
-//!   take turns. A row is the median run by CPU time.
+//! - Counts are asserted. They must be the same in every run, with one thread and with two, and must match
+//!   Stateright's. For `kip320` they must also match TLC's.
+//! - Each run has its own process, so that memory is measured per run. Runs that are compared take turns. A
+//!   row is the median run by CPU time.
 
 #![allow(clippy::print_stdout, reason = "a benchmark prints its figures")]
 
@@ -21,16 +21,16 @@ use highwater_model::kip320::{Bounds, Kip320};
 use stateright::Checker;
 use support::{Sample, meter, table};
 
-/// What TLC reports of `Kip320` at the comparison bounds, and the CPU seconds that it took.
+/// The counts that TLC reports for `Kip320` at the comparison bounds, and the CPU seconds it took.
 const TLC_COUNTS: (u64, u64, u64) = (737_794, 1_967_560, 26);
 const TLC_CPU_SECONDS: f64 = 83.0;
 
-/// The model that is there only to be compared.
+/// The model that exists only for comparison.
 const KIP320: &str = "kip320";
 /// The model whose figures matter most.
 const FLAGSHIP: &str = "kraft";
 
-/// The word before a [`Case`], by which a process knows that it is to run that alone.
+/// The flag before a [`Case`] that tells a process to run only that case.
 const ONE_RUN: &str = "--one-run";
 
 fn main() {
@@ -40,7 +40,8 @@ fn main() {
         println!("{}", case.run().line());
         return;
     }
-    // Cargo passes this when it benchmarks; `cargo test --all-targets` runs this too, and wants no figures.
+    // Cargo passes `--bench` only when benchmarking. `cargo test --all-targets` also runs this, and needs no
+    // figures.
     if !arguments.iter().any(|argument| argument == "--bench") {
         return;
     }
@@ -86,18 +87,19 @@ fn kip320() {
     );
 }
 
-/// A model of the catalogue at its default bounds and, to compare with and without symmetry, at its test bounds.
+/// Measures a catalogue model at its default bounds, and at its test bounds to compare runs with and without
+/// symmetry.
 fn model(name: &str) {
     let pair = |scale, symmetry| [1, 2].map(|threads| Case { scale, symmetry, threads, ..Case::own(name) });
     table::head(&format!("{name}, test bounds"));
     assert_same(&take_turns(1, &pair(Scale::Test, false)));
     assert_same(&take_turns(1, &pair(Scale::Test, true)));
     table::head(&format!("{name}, default bounds"));
-    // What is measured closely is the flagship; of the others it is enough to know that nothing is amiss.
+    // Only the flagship is measured closely. For the others, a sanity check is enough.
     assert_same(&take_turns(if name == FLAGSHIP { 3 } else { 1 }, &pair(Scale::Default, true)));
 }
 
-/// What takes minutes: the default bounds without symmetry, the deep ones with it.
+/// The runs that take minutes: the default bounds without symmetry, and the deep bounds with it.
 fn deep_runs(name: &str) {
     let case = Case { threads: 2, ..Case::own(name) };
     table::head(&format!("{name}, default bounds, then deep bounds"));
@@ -108,7 +110,7 @@ fn deep_runs(name: &str) {
 /// One search to measure.
 #[derive(Debug, Clone, Copy)]
 struct Case<'n> {
-    /// [`KIP320`] or a name of the catalogue.
+    /// [`KIP320`] or a name from the catalogue.
     model: &'n str,
     scale: Scale,
     engine: Engine,
@@ -116,7 +118,7 @@ struct Case<'n> {
     symmetry: bool,
 }
 
-/// Which bounds; `kip320` has only its own.
+/// The bounds to use. `kip320` has only one set.
 #[derive(Debug, Clone, Copy)]
 enum Scale {
     Test,
@@ -124,7 +126,7 @@ enum Scale {
     Deep,
 }
 
-/// Whose search.
+/// The search engine.
 #[derive(Debug, Clone, Copy)]
 enum Engine {
     Own,
@@ -228,7 +230,7 @@ impl<'n> Case<'n> {
         }
     }
 
-    /// Runs in a process of its own.
+    /// Runs the case in its own process.
     fn sample(self) -> Sample {
         let program = std::env::current_exe().expect("this very program");
         let output = Command::new(program)
@@ -243,7 +245,7 @@ impl<'n> Case<'n> {
     }
 }
 
-/// Runs the cases in turn, `times` times over; prints and returns the median of each.
+/// Runs the cases in turn, `times` times over. Prints and returns the median of each.
 fn take_turns(times: usize, cases: &[Case<'_>]) -> Vec<Sample> {
     let mut samples = vec![Vec::new(); cases.len()];
     for _ in 0..times {
@@ -252,7 +254,7 @@ fn take_turns(times: usize, cases: &[Case<'_>]) -> Vec<Sample> {
         }
     }
     let median = |(case, mut samples): (&Case<'_>, Vec<Sample>)| {
-        // Stateright's depth is not the same in every run; our counts must be.
+        // Stateright's depth varies between runs, but our counts must not.
         if matches!(case.engine, Engine::Own) {
             assert_same(&samples);
         }
@@ -264,7 +266,7 @@ fn take_turns(times: usize, cases: &[Case<'_>]) -> Vec<Sample> {
     cases.iter().zip(samples).map(median).collect()
 }
 
-/// Demands equal counts.
+/// Asserts that the counts are equal.
 fn assert_same(samples: &[Sample]) {
     let counts = |sample: &Sample| (sample.unique, sample.generated, sample.depth, sample.fired.clone());
     for pair in samples.windows(2) {

@@ -1,43 +1,48 @@
-//! Targets that are real processes behind sockets, held to the suite through Kafka's protocol or ZooKeeper's.
+//! Targets that are real processes, tested over sockets with Kafka's or ZooKeeper's protocol.
 //!
-//! | target | is |
+//! | target | tests |
 //! |---|---|
 //! | `launch:FILE`: [`Started`] or [`StartedEnsemble`] with a [`Launch`] | nodes of any product on this machine |
 //! | `reference-tcp`: [`Started`] with [`Product::Reference`] | nodes of `highwater broker` on this machine |
-//! | `kafka-real`: [`Started`] with [`Product::Kafka`] | the same of Apache Kafka, from a directory of jars |
-//! | `kafka:HOST:PORT,…`: [`Reached`] | any cluster that is there already: a black box, without faults |
+//! | `kafka-real`: [`Started`] with [`Product::Kafka`] | nodes of Apache Kafka on this machine, from a directory of jars |
+//! | `kafka:HOST:PORT,…`: [`Reached`] | any existing cluster, as a black box without faults |
 //! | `exec:COMMAND` with `kafka-protocol`: [`Adapted`] | brokers that an adapter starts and injects faults into |
 //! | `coordination-tcp`: [`StartedEnsemble`] with [`Product::Coordination`] | servers of `highwater coordination` on this machine |
-//! | `zookeeper-real`: [`StartedEnsemble`] with [`Product::ZooKeeper`] | the same of Apache ZooKeeper, from a directory of jars |
-//! | `zookeeper:HOST:PORT,…`: [`ReachedEnsemble`] | any service that is there already and speaks ZooKeeper's protocol |
+//! | `zookeeper-real`: [`StartedEnsemble`] with [`Product::ZooKeeper`] | servers of Apache ZooKeeper on this machine, from a directory of jars |
+//! | `zookeeper:HOST:PORT,…`: [`ReachedEnsemble`] | any existing service that speaks ZooKeeper's protocol |
 //!
 //! ```text
 //! suite ── traits ──► system ──► nodes ──► highwater-supervisor: signals, proxies, namespaces
 //!                        └─────► wire, client ── Kafka's protocol ──► broker and controller listeners of each node
 //! ```
 //!
-//! It is a crate of its own, not a feature of `highwater-conformance`: within a workspace a feature that one package wants is on for all, and
-//! whoever tests a system of their own, or the cores alone, has no use for tokio and a client of Kafka's protocol.
+//! This is a separate crate, not a feature of `highwater-conformance`, because a feature that one package in
+//! a workspace enables is on for all. Users who test their own system, or only the cores, do not need tokio
+//! or a Kafka client.
 //!
 //! # Invariants
-//! - No process outlives the suite, whatever way that ends, nor do its files. Where the guards are killed as well, as all is at
-//!   the end of a PID namespace, files stay in the directory of temporary ones.
-//! - A record leaves at most once; an error says whether it may have been written (`client`).
-//! - Nothing sleeps for a fixed time but [`Clock::pass`](highwater_conformance::target::cluster::Clock::pass), which is asked to. All else looks
-//!   again and again until a deadline.
-//! - A topic has a name of its own in each scenario, so that a cluster can serve several, one after the other. A cluster is used again only
-//!   if all its nodes come up again and answer, with all disks; and only if its launch file says `reuse`.
+//! - No process or file outlives the suite, however it exits. If the guards are killed too, as happens when a
+//!   PID namespace ends, files remain in the temporary directory.
+//! - A record is sent at most once, and an error says whether it may have been written (`client`).
+//! - Only [`Clock::pass`](highwater_conformance::target::cluster::Clock::pass) sleeps for a fixed time, as
+//!   requested. Everything else polls until a deadline.
+//! - Topic names are unique to each scenario, so one cluster can run several scenarios in turn. A cluster is
+//!   reused only if its launch file says `reuse`, and all its nodes come back up with all their disks and
+//!   respond.
 //!
-//! # What differs from a simulated target
-//! - Time is real: a session that ends, ends when the brokers' clocks say so (`reference-tcp` 1.5 s, `kafka-real` 3 s).
-//! - Links are cut by proxies, or for root between namespaces ([`network`]).
-//! - A killed process loses nothing that it wrote: [`Lifecycle::crash`](highwater_conformance::target::Lifecycle::crash) is unsupported.
-//! - A node that was started is not waited for. It may be long in coming, as where it finds no quorum.
+//! # Differences from a simulated target
+//! - Time is real: a session expires by the brokers' clocks (`reference-tcp` 1.5 s, `kafka-real` 3 s).
+//! - Links are cut by proxies or, as root, between namespaces ([`network`]).
+//! - A killed process loses nothing that it wrote, so
+//!   [`Lifecycle::crash`](highwater_conformance::target::Lifecycle::crash) is unsupported.
+//! - The suite does not wait for a node that it starts. The node may take a long time, for example if it
+//!   finds no quorum.
 //!
 //! # Not implemented
-//! - Observation of the metadata quorum's log, so that scenarios of quorums are skipped: they are the cores', step by step.
-//! - Nodes that are only broker or only controller; TLS and SASL; IPv6 within namespaces.
-//! - Windows and macOS: signals, namespaces and guards are those of Linux.
+//! - Observing the metadata quorum's log. Quorum scenarios are therefore skipped, and are played on the cores
+//!   step by step instead.
+//! - Broker-only and controller-only nodes, TLS and SASL, and IPv6 within namespaces.
+//! - Windows and macOS. Signals, namespaces and guards are Linux-specific.
 
 mod adapted;
 mod admin;
@@ -69,16 +74,16 @@ pub use launch::Launch;
 pub use product::Product;
 pub use running::{Running, RunningNode};
 
-/// Where a node is reached.
+/// The address of a node.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Place {
     /// The host of both ports.
     pub host: String,
-    /// Its broker's port, or that for clients of a coordination service.
+    /// Its broker port, or a coordination server's client port.
     pub broker: u16,
-    /// Its controller's port, if it is known; of a server of a coordination service the one that its followers connect to.
+    /// Its controller port, if known. For a coordination server, the port that its followers connect to.
     pub controller: Option<u16>,
-    /// The port for votes of a server of a coordination service.
+    /// A coordination server's election port.
     pub election: Option<u16>,
 }
 

@@ -1,4 +1,5 @@
-//! Whether a broker has what a step needs. If not, the case is skipped before its first fault, with the reason.
+//! Checks whether a broker supports what a step needs. If not, the case is skipped before its first fault,
+//! with the reason.
 
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
@@ -12,7 +13,7 @@ use highwater_wire::Api;
 use crate::client::LOOK;
 use crate::wire::{Silence, Wire};
 
-/// How long the followers of a new topic may take to tell their offsets.
+/// How long the followers of a new topic may take to report their offsets.
 const TELLING: Duration = Duration::from_secs(10);
 
 const OFFSETS_TOPIC: &str = "__consumer_offsets";
@@ -59,7 +60,7 @@ impl Wire {
     }
 
     /// # Errors
-    /// [`Fault::Unsupported`] unless the brokers have an API in this version or a later one.
+    /// [`Fault::Unsupported`] unless the brokers support the API in this version or later.
     pub(crate) fn needs(&self, api: Api, version: i16) -> Result<(), Fault> {
         let name = api.name();
         Err(Fault::Unsupported(match self.dialect.given_up(api) {
@@ -107,7 +108,8 @@ impl Wire {
         }
     }
 
-    /// A version that lacks a field of the question would leave it out, and so ask something else.
+    /// Checks the API version. An older one would silently drop a field of the probe, and so ask something
+    /// else.
     pub(crate) fn offers_question<N>(&self, question: &Question<N>) -> Result<(), Fault> {
         let (api, version, has_epoch) = match question {
             Question::Fetch { broker_epoch: Some(_), .. } => (Api::Fetch, 15, true),
@@ -134,7 +136,7 @@ impl Wire {
         if has_epoch { self.offers_epochs() } else { Ok(()) }
     }
 
-    /// A broker that keeps offsets elsewhere need not protect the name of Kafka's topic for them.
+    /// A broker that stores offsets elsewhere need not protect the name of Kafka's offsets topic.
     async fn offers_offsets_topic(&mut self, awake: &[Member]) -> Result<(), Fault> {
         let Some(&node) = awake.first() else { return Ok(()) };
         let answer = self.metadata(node, Some(OFFSETS_TOPIC)).await.map(Some).or_else(Silence::nothing)?;
@@ -143,7 +145,8 @@ impl Wire {
         lacks(is_ordinary, "the broker has no internal topic __consumer_offsets")
     }
 
-    /// Only Kafka's own design tells the log end and the high watermark of a follower, so that is tried out.
+    /// Only Kafka's own design reports a follower's log end and high watermark, so this tests whether the
+    /// broker does.
     async fn offers_offsets_of_followers(
         &mut self,
         awake: &[Member],

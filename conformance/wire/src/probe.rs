@@ -1,11 +1,12 @@
 //! Probes over the wire.
 //!
-//! | probe | asked of |
+//! | probe | sent to |
 //! |---|---|
 //! | `fetch`, `end-offset`, `list-offsets`, `metadata`, `delete-records` | the node's broker |
-//! | `alter-partition`, `vote`, `quorum-fetch`, `begin-epoch`, `end-epoch` | the node's controller, whose place has to be known |
+//! | `alter-partition`, `vote`, `quorum-fetch`, `begin-epoch`, `end-epoch` | the node's controller, whose address must be known |
 //!
-//! Partition epochs and broker epochs no API tells. They are read from the metadata log, as an observer of the quorum would: [`Wire::image`].
+//! No API reports partition epochs or broker epochs. [`Wire::image`] reads them from the metadata log, as an
+//! observer of the quorum would.
 
 use std::time::Duration;
 
@@ -39,10 +40,11 @@ use crate::wire::{
     ANY_REPLICA, CONSUMER, EARLIEST, FETCH_BY_NAME, LATEST, Listener, METADATA_TOPIC, Silence, Wire,
 };
 
-/// As whom the metadata log is read: an id that no node of a cluster under test has. The quorum takes it for one more observer.
+/// The replica id for reading the metadata log. No node under test has it, so the quorum treats it as another
+/// observer.
 const OBSERVER: i32 = 9_999;
 
-/// The quorum's log, by name.
+/// The topic name of the quorum's log.
 const METADATA_LOG: Str = Str::from_static("__cluster_metadata");
 
 /// How long a change may take.
@@ -65,7 +67,8 @@ fn maybe(number: Option<i64>) -> Result<i32, Fault> {
     short(number.unwrap_or(-1))
 }
 
-/// The answer to who says that it leads, or does so no more: one error for all, and one of the quorum's log.
+/// Converts a BeginQuorumEpoch or EndQuorumEpoch response, given its top-level error and the error for the
+/// quorum's log.
 fn heard(node: Member, all: i16, of_log: Option<i16>) -> Result<Answer, Fault> {
     match (all, of_log) {
         (0, None) => empty(node),
@@ -74,13 +77,13 @@ fn heard(node: Member, all: i16, of_log: Option<i16>) -> Result<Answer, Fault> {
     }
 }
 
-/// The clients' records of these bytes, as far as whole batches are there; and the offset behind the last.
+/// Returns the client records in the complete batches of `bytes`, and the offset after the last batch.
 fn records(bytes: &[u8]) -> Result<(Vec<Stored>, Option<i64>), Fault> {
     crate::records::read(bytes)
         .map_err(|error| Fault::Broken(format!("a response has invalid batches: {error}")))
 }
 
-/// What a fetch says of its one partition.
+/// Converts the single partition of a fetch response to a probe answer.
 fn fetched(part: &Fetched, from: i64, is_of_clients: bool) -> Result<Answer, Fault> {
     if part.error_code != 0 {
         return Ok(refused(part.error_code));
@@ -93,14 +96,14 @@ fn fetched(part: &Fetched, from: i64, is_of_clients: bool) -> Result<Answer, Fau
         return Ok(Answer::Snapshot);
     }
     let bytes: Bytes = part.records.clone().unwrap_or_default();
-    // Of the metadata log nothing is a client's.
+    // The metadata log has no client records.
     let records = if is_of_clients { records(&bytes)?.0 } else { Vec::new() };
     let values = records.into_iter().filter(|record| record.offset >= from);
     Ok(Answer::Records { values: values.map(|record| record.value).collect() })
 }
 
 impl Wire {
-    /// What a node answers; `topic` is what the question's topic is really called.
+    /// Sends a probe to a node and returns its answer. `topic` is the real name of the probe's topic.
     pub(crate) async fn probe(
         &mut self,
         node: Member,
@@ -164,7 +167,7 @@ impl Wire {
                 }
                 let found = answer.topics.into_iter().flat_map(|topic| topic.partitions).next();
                 let Some(found) = found else { return empty(node) };
-                // A listener of a leader that is not there is no error of the leader's epoch.
+                // A missing listener on the leader is not an error about the leader's epoch.
                 Ok(Answer::Leader { node: self.member(found.leader_id)?, epoch: found.leader_epoch.into() })
             }
             Question::DeleteRecords { before, .. } => {
@@ -263,12 +266,12 @@ impl Wire {
         }
     }
 
-    /// The id of a node; of one that the cluster does not have, an id as good as any.
+    /// A node's id, or an arbitrary id if the cluster has no such node.
     fn id_or_stranger(&self, member: Member) -> i32 {
         self.broker_id(member).unwrap_or(i32::from(member.0))
     }
 
-    /// What a node's controller answers.
+    /// Sends a request to a node's controller and returns its response.
     async fn ask_controller<R: Request + Clone>(
         &mut self,
         node: Member,
@@ -298,7 +301,8 @@ impl Wire {
         let mut request =
             FetchRequest { replica_id, max_bytes: FETCH_BYTES, topics, replica_state, ..Default::default() };
         if let Some(bytes) = self.settings.fetch_bytes.filter(|_| listener == Listener::Broker) {
-            // Far longer than the probe waits: a broker that holds the fetch back has not answered.
+            // Far longer than the probe's timeout, so a broker that delays the fetch counts as not
+            // responding.
             (request.min_bytes, request.max_wait_ms) = (bytes, 30_000);
         }
         let highest = if topic_id == Uuid::ZERO { FETCH_BY_NAME } else { i16::MAX };
@@ -368,7 +372,7 @@ impl Wire {
         )
     }
 
-    /// A number of a topic, or of the quorum's log.
+    /// Looks up a landmark of a topic, or of the quorum's log.
     pub(crate) async fn landmark(
         &mut self,
         node: Member,
@@ -418,7 +422,7 @@ impl Wire {
         }
     }
 
-    /// A client's record, as far as consumers are given it.
+    /// Finds a client record among those served to consumers.
     async fn find(&mut self, node: Member, topic: &str, value: &str) -> Result<Option<Stored>, Fault> {
         let said = self.list_offsets(node, topic, ANY_REPLICA, EARLIEST, -1).await.map_err(Silence::fault)?;
         let Some(mut at) = said.filter(|said| said.error_code == 0).map(|said| said.offset) else {
@@ -441,7 +445,7 @@ impl Wire {
         }
     }
 
-    /// What the metadata log says that a node leads.
+    /// Builds the metadata image from the log of the controller that `node` names.
     async fn image(&mut self, node: Member) -> Result<Image, Fault> {
         let known = self.controller(node).await?;
         let (leader, epoch) =
@@ -449,7 +453,7 @@ impl Wire {
         Ok(self.metadata_log(leader, epoch).await?.0)
     }
 
-    /// What a leader of the quorum has: what its log says, where that ends, and where it begins.
+    /// Reads a quorum leader's log. Returns the image, the end offset and the start offset.
     async fn metadata_log(&mut self, node: Member, epoch: i32) -> Result<(Image, i64, i64), Fault> {
         let mut image = Image::default();
         let (mut at, mut last_epoch) = (0, 0);

@@ -6,40 +6,40 @@ use highwater_conformance::target::Fault;
 
 use crate::Launch;
 
-/// A product of conformance/launch, and where it is. Any other is a [`Launch`].
+/// A product from conformance/launch, and its location. Any other product is a [`Launch`].
 #[derive(Debug, Clone)]
 pub enum Product {
-    /// The reference: where the command `highwater` is.
+    /// The reference broker.
     Reference {
-        /// `highwater`.
+        /// The path of `highwater`.
         program: PathBuf,
     },
     /// Apache Kafka.
     Kafka {
-        /// `java`.
+        /// The path of `java`.
         java: PathBuf,
-        /// The directory of Kafka's jars and of those that they need.
+        /// The directory with Kafka's jars and their dependencies.
         lib: PathBuf,
     },
-    /// The reference's coordination service: where the command `highwater` is.
+    /// The reference's coordination service.
     Coordination {
-        /// `highwater`.
+        /// The path of `highwater`.
         program: PathBuf,
     },
     /// Apache ZooKeeper.
     ZooKeeper {
-        /// `java`.
+        /// The path of `java`.
         java: PathBuf,
-        /// The directory of ZooKeeper's jars and of those that they need.
+        /// The directory with ZooKeeper's jars and their dependencies.
         lib: PathBuf,
     },
 }
 
 impl Product {
-    /// Its launch file.
+    /// Returns its launch file.
     ///
     /// # Errors
-    /// If it is not where it is said to be.
+    /// If the product is not at the given location.
     pub fn launch(&self) -> Result<Launch, Fault> {
         let (origin, text) = match self {
             Self::Reference { .. } => ("reference.toml", include_str!("../launch/reference.toml")),

@@ -1,4 +1,4 @@
-//! Whether brokers that were started form a cluster, by what they say over Kafka's protocol.
+//! Checks over Kafka's protocol whether the started brokers form a cluster.
 
 use std::time::{Duration, Instant};
 
@@ -9,7 +9,7 @@ use tokio::runtime::Runtime;
 use crate::nodes::Nodes;
 use crate::wire::{Silence, Wire};
 
-/// Between two looks.
+/// The polling interval.
 pub(crate) const LOOK: Duration = Duration::from_millis(30);
 
 /// Waits until all nodes are ready, up to their deadline.
@@ -24,7 +24,8 @@ pub(crate) fn wait_for_brokers(runtime: &Runtime, wire: &mut Wire, nodes: &mut N
     }
 }
 
-/// A node that is not ready, and why; nothing if all are. On the way, `wire` learns the ids of `nodes`, which may advertise proxies.
+/// Returns a node that is not ready and the reason, or `None` if all are ready. As a side effect, `wire`
+/// learns the ids of `nodes`, which may advertise proxies.
 pub(crate) async fn unready(
     wire: &mut Wire,
     nodes: Option<&Nodes>,

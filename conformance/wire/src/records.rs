@@ -3,24 +3,24 @@
 use highwater_client::codec::{self, DECOMPRESSED_MAX};
 use highwater_core::batch::{BatchBuilder, Codec, RecordBatch, Records};
 
-/// The key of records that only fill a batch.
+/// The key of records that only pad a batch.
 const PADDING: &[u8] = b"padding";
 
-/// Every format begins with an offset and a length, and has its version at the same place.
+/// Every format begins with an offset and a length, and has its version at the same position.
 const PREFIX: usize = 12;
 const MAGIC_AT: usize = 16;
 
-/// In the attributes of a message.
+/// Bits in a message's attributes.
 const CODEC_MASK: u8 = 0x07;
 const LOG_APPEND_TIME: u8 = 0x08;
 
-/// A client's record in a log.
+/// A client record in a log.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Stored {
     pub(crate) offset: i64,
-    /// The leader epoch; -1 in a message set.
+    /// The leader epoch, or -1 in a message set.
     pub(crate) epoch: i32,
-    /// The timestamp; -1 in v0.
+    /// The timestamp, or -1 in v0.
     pub(crate) time: i64,
     pub(crate) value: String,
 }
@@ -30,7 +30,7 @@ pub(crate) struct Stored {
 pub(crate) struct Draft<'a> {
     pub(crate) value: &'a str,
     pub(crate) time: i64,
-    /// How many records that consumers skip go before it.
+    /// The number of padding records before it, which consumers skip.
     pub(crate) padding: u8,
     /// Whether the value names its key: `a2` has the key `a`, and `a0` is a tombstone for it.
     pub(crate) is_keyed: bool,
@@ -39,7 +39,7 @@ pub(crate) struct Draft<'a> {
 }
 
 impl Draft<'_> {
-    /// In the format that this version of Produce carries.
+    /// Encodes it in the format that this version of Produce carries.
     pub(crate) fn bytes(&self, version: i16) -> Vec<u8> {
         let padding = (0..self.padding).map(|_| (Some(PADDING), None));
         let (key, number) =
@@ -65,7 +65,7 @@ impl Draft<'_> {
     }
 }
 
-/// A message of v1, or without a time of v0.
+/// Encodes a v1 message, or a v0 message if there is no timestamp.
 fn message(
     offset: i64,
     attributes: u8,
@@ -84,7 +84,8 @@ fn message(
     [&offset.to_be_bytes()[..], &length(crc.len() + body.len()).to_be_bytes(), &crc, &body].concat()
 }
 
-/// The clients' records in what a fetch returned, and the offset after the last whole batch. A last batch that is cut off is ignored.
+/// Returns the client records in fetched bytes, and the offset after the last complete batch. A truncated
+/// last batch is ignored.
 pub(crate) fn read(bytes: &[u8]) -> Result<(Vec<Stored>, Option<i64>), String> {
     let (mut found, mut next) = (Vec::new(), None);
     for entry in entries(bytes) {
@@ -97,7 +98,7 @@ pub(crate) fn read(bytes: &[u8]) -> Result<(Vec<Stored>, Option<i64>), String> {
     Ok((found, next))
 }
 
-/// The whole batches or messages.
+/// The complete batches or messages.
 fn entries(mut bytes: &[u8]) -> impl Iterator<Item = Result<&[u8], String>> {
     std::iter::from_fn(move || {
         let length = i32::from_be_bytes(*bytes.get(PREFIX - 4..)?.first_chunk()?);
@@ -139,7 +140,7 @@ fn read_batch(bytes: &[u8], found: &mut Vec<Stored>) -> Result<i64, String> {
     Ok(header.end_offset())
 }
 
-/// A message of v0 or v1.
+/// A v0 or v1 message.
 struct Message<'a> {
     offset: i64,
     attributes: u8,

@@ -1,4 +1,4 @@
-//! The cluster of a launch file outside the suite, driven by commands: `highwater launch`.
+//! Runs a launch file's cluster outside the suite, driven by commands: `highwater launch`.
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
@@ -16,7 +16,7 @@ use crate::wire::Wire;
 
 type Settings = BTreeMap<String, String>;
 
-/// The nodes and services of a launch file. They end when this is dropped, or when this process ends.
+/// The nodes and services of a launch file. They are killed when this is dropped, or when this process exits.
 pub struct Running {
     starter: Starter,
     nodes: Nodes,
@@ -30,7 +30,7 @@ pub struct RunningNode {
     pub id: i32,
     /// `HOST:PORT` for clients.
     pub address: String,
-    /// The process that its command started, unless it is down.
+    /// The pid of the process that its command started, unless it is down.
     pub pid: Option<u32>,
     /// Its `{{dir}}`.
     pub directory: PathBuf,
@@ -40,7 +40,7 @@ impl Running {
     /// Starts `count` nodes, or the usual number, and waits until they form a cluster.
     ///
     /// # Errors
-    /// The cause, the node's last lines, and the cure.
+    /// The cause, the node's last log lines, and the fix.
     pub fn start(launch: Launch, count: Option<u8>, settings: Settings) -> Result<Self, Fault> {
         let (starter, ids, settings) = planned(launch, count, settings)?;
         let runtime = runtime()?;
@@ -59,7 +59,7 @@ impl Running {
     /// Starts the services and sets the nodes up, but leaves them down.
     ///
     /// # Errors
-    /// As of [`Running::start`].
+    /// See [`Running::start`].
     pub fn down(launch: Launch, count: Option<u8>, settings: Settings) -> Result<Self, Fault> {
         let (starter, ids, settings) = planned(launch, count, settings)?;
         Ok(Self { nodes: starter.prepare(&ids, &settings)?, starter })
@@ -77,15 +77,16 @@ impl Running {
     }
 
     /// # Errors
-    /// If a node or service has ended by itself, with its last lines; or if nodes get around a cut.
+    /// If a node or service has exited unexpectedly, with its last log lines, or if nodes bypass a cut.
     pub fn check(&mut self) -> Result<(), Fault> {
         self.nodes.check()
     }
 
-    /// Carries out a command such as `kill n1 n2` or `cut n1 n2`. It does not wait for a started node to get ready.
+    /// Runs a command such as `kill n1 n2` or `cut n1 n2`. It does not wait for a started node to become
+    /// ready.
     ///
     /// # Errors
-    /// If the command makes no sense, or fails.
+    /// If the command is invalid or fails.
     pub fn obey(&mut self, command: &str) -> Result<(), Fault> {
         let mut words = command.split_whitespace();
         let verb = words.next().unwrap_or_default();
@@ -129,7 +130,7 @@ impl Running {
     }
 }
 
-/// The nodes' ids, and the settings by the product's names.
+/// Returns the node ids, and the settings under the product's names.
 fn planned(
     launch: Launch,
     count: Option<u8>,

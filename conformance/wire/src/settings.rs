@@ -1,4 +1,5 @@
-//! The `client.` keys of a scenario's `config`. They set up the suite's own clients, and do not reach the nodes.
+//! The `client.` keys of a scenario's `config`. They configure the suite's own clients, and are not passed to
+//! the nodes.
 
 use std::collections::BTreeMap;
 use std::str::FromStr;
@@ -21,7 +22,7 @@ pub(crate) struct ClientSettings {
 }
 
 impl ClientSettings {
-    /// The clients' settings, and what is left for the nodes.
+    /// Splits the config into the clients' settings and the rest, which is for the nodes.
     pub(crate) fn split(setup: &Setup) -> Result<(Self, BTreeMap<String, String>), Fault> {
         let (mut clients, mut nodes) = (Self::default(), BTreeMap::new());
         for (key, value) in &setup.config {
@@ -43,7 +44,8 @@ impl ClientSettings {
         Ok((clients, nodes))
     }
 
-    /// The same for a system that others started. Its settings cannot change, and nothing but the scenario's own data may.
+    /// The clients' settings for a system that the suite did not start. Its settings cannot be changed, and
+    /// only the scenario's own data may be.
     pub(crate) fn of_guest(setup: &Setup, system: &str) -> Result<Self, Fault> {
         let (clients, nodes) = Self::split(setup)?;
         if let Some((key, value)) = nodes.first_key_value() {

@@ -1,4 +1,4 @@
-//! What the builders of clusters and of ensembles share: starting the nodes of a launch file.
+//! Starts the nodes of a launch file. Shared by the cluster and ensemble builders.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
@@ -15,7 +15,7 @@ pub(crate) struct Starter {
     pub(crate) launch: Arc<Launch>,
     /// `{{cache}}`.
     cache: Rc<Scratch>,
-    /// How links are cut, or why they are not.
+    /// How links are cut, or why they cannot be.
     method: Result<Method, String>,
 }
 
@@ -30,7 +30,7 @@ impl Starter {
         self.method.as_ref().err().map(String::as_str)
     }
 
-    /// Those that come from the launch file.
+    /// The capabilities that come from the launch file.
     pub(crate) fn capabilities(&self) -> BTreeSet<Capability> {
         let mut all = self.launch.capabilities();
         all.extend(self.method.is_ok().then_some(Capability::Links));
@@ -39,7 +39,7 @@ impl Starter {
 
     pub(crate) fn plan<'a>(&self, ids: &'a [i32], settings: &'a BTreeMap<String, String>) -> Plan<'a> {
         let java_class_option = match self.launch.class_archive.as_ref().filter(|archive| archive.is_file()) {
-            // Java ignores an archive of other jars, or of another Java.
+            // Java ignores an archive from other jars or another Java version.
             Some(archive) => format!("-XX:SharedArchiveFile={}", archive.display()),
             None => "-Xshare:auto".to_owned(),
         };
@@ -75,7 +75,8 @@ impl Starter {
         }
     }
 
-    /// Has Java record the product's classes, unless it has before. `exercise` uses the nodes, and stops n1.
+    /// Makes Java record the product's class archive, unless it already exists. `exercise` uses the nodes and
+    /// stops n1.
     pub(crate) fn record_classes(
         &self,
         exercise: impl FnOnce(Nodes) -> Result<(), Fault>,
@@ -83,7 +84,7 @@ impl Starter {
         let Some(archive) = self.launch.class_archive.as_ref().filter(|archive| !archive.exists()) else {
             return Ok(());
         };
-        // Where they cannot be kept, Java goes without.
+        // If the archive cannot be stored, Java runs without it.
         let Some(Ok(scratch)) = archive.parent().map(|home| Scratch::within(home, "classes-")) else {
             return Ok(());
         };
@@ -96,7 +97,7 @@ impl Starter {
             java_class_option: format!("-XX:ArchiveClassesAtExit={}", recorded.display()),
         };
         exercise(Nodes::launch(&self.launch, &self.cache, &plan)?)?;
-        // Another run may have been faster, with the same.
+        // A concurrent run may already have written the same archive.
         std::fs::rename(&recorded, archive).map_err(|error| {
             Fault::Broken(format!(
                 "{}: Java recorded no classes ({error}); pass {{{{java_class_option}}}} to java, or remove java_class_archive",

@@ -1,4 +1,4 @@
-//! A cluster as the suite acts on it: nodes that were started, or none, and what goes over the wire.
+//! A cluster as a system under test: the wire connections, and the nodes that the suite started, if any.
 
 use std::cell::RefCell;
 use std::collections::BTreeMap;
@@ -21,29 +21,29 @@ use crate::ready::{LOOK, unready, wait_for_brokers};
 use crate::settings::ClientSettings;
 use crate::wire::Wire;
 
-/// How long the nodes of an adapter may take until they serve.
+/// How long an adapter's nodes may take to start serving.
 const SERVING: Duration = Duration::from_secs(60);
 
-/// Nodes that a scenario is done with, for the next one, and the topics that are left on them.
+/// Nodes left over from one scenario for the next, and the topics that remain on them.
 pub(crate) type Kept = Rc<RefCell<Option<(Nodes, Vec<String>)>>>;
 
 /// A cluster of real processes.
 pub(crate) struct Cluster {
-    // Dropped before the nodes, so that no connection is left when they end.
+    // Dropped before the nodes, so that no connection is open when they stop.
     wire: Wire,
     runtime: Runtime,
     nodes: Option<Nodes>,
-    /// Injects the faults where an adapter started the nodes.
+    /// Injects the faults if an adapter started the nodes.
     adapter: Option<Injector>,
-    /// What topics of the scenario are really called.
+    /// The real names of the scenario's topics.
     topics: BTreeMap<String, String>,
-    /// Whether the nodes are fit for another scenario.
+    /// Whether the nodes can be reused for another scenario.
     is_clean: bool,
     kept: Kept,
 }
 
 impl Cluster {
-    /// Of what was started, if anything was.
+    /// Creates a cluster. `nodes` are those that the suite started, if any.
     pub(crate) fn new(wire: Wire, nodes: Option<Nodes>, kept: Kept) -> Result<Self, Fault> {
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
         let runtime = runtime.map_err(|error| Fault::Broken(format!("no runtime: {error}")))?;
@@ -51,14 +51,14 @@ impl Cluster {
     }
 
     pub(crate) fn with_clients(mut self, settings: ClientSettings) -> Self {
-        // These leave topics that a later scenario could meet.
+        // These settings leave topics that a later scenario could run into.
         self.is_clean &= !settings.exact_names && !settings.auto_create;
         self.wire.settings = settings;
         self.nodes.iter_mut().for_each(|nodes| nodes.is_used = true);
         self
     }
 
-    /// Waits until all nodes answer, know of each other and agree on the active controller.
+    /// Waits until all nodes respond, know each other and agree on the active controller.
     pub(crate) fn serve(&mut self) -> Result<(), Fault> {
         let Some(nodes) = &mut self.nodes else { return Ok(()) };
         let served = wait_for_brokers(&self.runtime, &mut self.wire, nodes);
@@ -83,7 +83,7 @@ impl Cluster {
         self.nodes.is_some() || self.adapter.is_some()
     }
 
-    /// The nodes are not used again.
+    /// Prevents the nodes from being reused.
     pub(crate) fn give_up(&mut self) {
         self.is_clean = false;
     }
@@ -98,14 +98,14 @@ impl Cluster {
         self.runtime.block_on(what(&mut self.wire))
     }
 
-    /// A fault after which the nodes are not used again.
+    /// Passes a fault through, and prevents reuse of the nodes if it shows that the target is broken.
     fn spoiled(&mut self, fault: Fault) -> Fault {
         self.is_clean &= !matches!(fault, Fault::Broken(_));
         fault
     }
 
     /// # Errors
-    /// If a node ended by itself.
+    /// If a node exited unexpectedly.
     fn check(&mut self) -> Result<(), Fault> {
         match self.nodes.as_mut().map_or(Ok(()), Nodes::check) {
             Ok(()) => Ok(()),
@@ -119,7 +119,7 @@ impl Cluster {
             && self.adapter.as_ref().is_none_or(|adapter| adapter.is_awake(node)))
     }
 
-    /// The nodes that are up and do not stand still.
+    /// The nodes that are running and not paused.
     fn awake(&mut self) -> Result<Vec<Member>, Fault> {
         self.check()?;
         let members = self.wire.members();
@@ -134,7 +134,7 @@ impl Cluster {
         place.ok_or_else(|| Fault::Unsupported(format!("{node} has no controller address")))
     }
 
-    /// What a topic is really called. One that the scenario did not make has its own name.
+    /// A topic's real name. A topic that the scenario did not create keeps its name.
     pub(crate) fn real(&self, topic: &str) -> String {
         self.topics.get(topic).cloned().unwrap_or_else(|| topic.to_owned())
     }
@@ -151,7 +151,7 @@ impl Cluster {
         done.map_err(|fault| self.spoiled(fault))
     }
 
-    /// Asks something of all nodes that are awake.
+    /// Runs an operation against the nodes that are awake.
     pub(crate) fn with_awake<T>(
         &mut self,
         what: impl AsyncFnOnce(&mut Wire, &[Member]) -> Result<T, Fault>,
@@ -161,7 +161,7 @@ impl Cluster {
         done.map_err(|fault| self.spoiled(fault))
     }
 
-    /// Asks a node something, which says nothing if it is down or stands still.
+    /// Queries a node. Returns `None` if it is down or paused.
     pub(crate) fn of_node<T>(
         &mut self,
         node: Member,
@@ -183,7 +183,7 @@ impl Drop for Cluster {
             Some(nodes) if self.is_clean => *self.kept.borrow_mut() = Some((nodes, left)),
             Some(_) => {}
             None if self.adapter.is_some() => {}
-            // A cluster of others is left as it was found, as far as it still answers.
+            // Leave an existing cluster as it was found, as long as it still responds.
             None => drop(self.sweep(&left)),
         }
     }
@@ -257,7 +257,8 @@ impl Partitions for Cluster {
             true => topic.name.clone(),
             false => format!("{prefix}{}-{:08x}", topic.name, fastrand::u32(..)),
         };
-        // Before it is asked for: it is to be deleted even if nobody says that it is there. Who asks again means the same.
+        // Record the name before the request, so the topic is deleted even if its creation is never
+        // confirmed, and a retry uses the same name.
         let real = self.topics.entry(topic.name.clone()).or_insert_with(fresh).clone();
         self.with_awake(async |wire, awake| wire.create(awake, topic, &real).await)
     }
@@ -288,8 +289,8 @@ impl Partitions for Cluster {
     }
 
     fn configure(&mut self, topic: &str, key: &str, value: &str) -> Result<(), Fault> {
-        // Kafka 4.3.1 does not forget who was eligible by the old number once the topic is deleted, and never registers that broker again
-        // (IC-21b): a later scenario would fail for that.
+        // After the topic is deleted, Kafka 4.3.1 still remembers who was eligible under the old value, and
+        // never registers that broker again (IC-21b). That would fail a later scenario.
         self.is_clean = false;
         let topic = self.real(topic);
         self.with_awake(async |wire, awake| wire.configure(awake, &topic, key, value).await)

@@ -1,4 +1,4 @@
-//! A Metadata request with bytes after its end, as librdkafka sends it. The client library cannot write one.
+//! A Metadata request with trailing bytes, as librdkafka sends it. The client library cannot write one.
 
 use std::error::Error;
 use std::time::Duration;
@@ -16,7 +16,8 @@ use crate::wire::connection_config;
 
 const PATIENCE: Duration = Duration::from_secs(5);
 
-/// Sends the request in the newest version that the broker has, followed by `count` zeros in the same frame.
+/// Sends the request in the newest version that the broker supports, followed by `count` zeros in the same
+/// frame.
 pub(crate) async fn ask(
     address: &str,
     request: &MetadataRequest,

@@ -21,11 +21,11 @@ use crate::wire::{Silence, Wire, connection_config, describe_quorum};
 /// The name of the controllers' listener, which a launch file has to use.
 const LISTENER: Str = Str::from_static("CONTROLLER");
 
-/// How long it may take to add one of the first voters.
+/// How long it may take to add one of the initial voters.
 const JOINING: Duration = Duration::from_secs(60);
 
 impl Wire {
-    /// The quorum as its leader sees it, asked through a broker.
+    /// The quorum as its leader sees it, queried through a broker.
     async fn quorum(&mut self, node: Member) -> Result<Option<PartitionData>, Fault> {
         let answer = self.ask(node, &describe_quorum()).await.map(Some).or_else(Silence::nothing)?;
         let mut partitions =
@@ -33,7 +33,8 @@ impl Wire {
         Ok(partitions.find(|partition| partition.error_code == 0))
     }
 
-    /// The directory id of a node: that of its entry among the voters if `as_listed`, otherwise the one that it last fetched with.
+    /// A node's directory id: the one in its voter entry if `as_listed`, and otherwise the one it last
+    /// fetched with.
     async fn directory(&mut self, at: Member, node: Member, as_listed: bool) -> Result<Uuid, Fault> {
         let id = self.broker_id(node)?;
         let quorum = self
@@ -49,7 +50,7 @@ impl Wire {
             .ok_or_else(|| Fault::Refused(format!("{node} has not fetched from the leader")))
     }
 
-    /// A change takes longer than the kept connections wait.
+    /// Uses a new connection, because a change takes longer than the timeout of the cached ones.
     async fn ask_for_change<R: Extension>(&self, at: Member, request: &R) -> Result<R::Response, Fault> {
         let connection = Connection::open(&self.address(at)?, &connection_config(ATTEMPT + GRACE)).await;
         let connection = connection.map_err(|error| Fault::Refused(error.to_string()))?;
@@ -58,7 +59,7 @@ impl Wire {
 }
 
 impl Cluster {
-    /// n1 was formatted as the only voter. Makes these the voters instead.
+    /// Makes these nodes the voters. n1 was formatted as the only voter.
     pub(crate) fn establish(&mut self, voters: &[Member]) -> Result<(), Fault> {
         let first = Member(1);
         let added = voters.iter().filter(|voter| **voter != first).map(|voter| (*voter, true));

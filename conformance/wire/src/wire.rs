@@ -1,17 +1,18 @@
-//! What is asked of nodes over the wire: what they say of partitions, replicas and the controller.
+//! Queries nodes over the wire about partitions, replicas and the controller.
 //!
-//! | seen | asked |
+//! | to observe | the suite sends |
 //! |---|---|
-//! | leader, epoch, ISR, ELR of a partition, as a node knows it | Metadata; DescribeTopicPartitions, if the node has it, while replicas are missing from the ISR |
-//! | end of a replica's log | ListOffsets as the tool that looks at any replica (replica id -2) |
-//! | high watermark of a replica | Fetch as a consumer that may read of followers (KIP-392) |
-//! | active controller as a node knows it | a Fetch of the metadata log, whose answer names leader and epoch, whatever else it says |
-//! | the same, where only brokers can be reached, or that is refused | DescribeQuorum, which a broker hands on; a controller that does not lead may name who does |
-//! | the same, without DescribeQuorum | Metadata's controller id |
+//! | a node's view of a partition's leader, epoch, ISR and ELR | Metadata. While replicas are missing from the ISR, also DescribeTopicPartitions if the node supports it |
+//! | a replica's log end | ListOffsets as a debugging tool, which may query any replica (replica id -2) |
+//! | a replica's high watermark | Fetch as a consumer that may read from followers (KIP-392) |
+//! | a node's view of the active controller | a Fetch of the metadata log, whose response always names the leader and epoch |
+//! | the same, if only brokers are reachable or that Fetch is refused | DescribeQuorum, which a broker forwards. A controller that does not lead may name the leader |
+//! | the same, without DescribeQuorum | Metadata, for its controller id |
 //!
-//! Where Metadata has no leader epochs (before Kafka 2.1), the changes of leader that the nodes report are counted instead.
+//! If Metadata has no leader epochs (before Kafka 2.1), the leader changes that the nodes report are counted
+//! instead.
 //!
-//! A node that does not answer soon has said nothing: who asks asks again.
+//! A node that does not respond quickly gives no result, and the caller asks again.
 
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
@@ -39,23 +40,24 @@ use crate::Place;
 use crate::compat::{Broad, Dialect, LeaderCount};
 use crate::settings::ClientSettings;
 
-/// How long a node that has answered before may take to answer.
+/// The response timeout for a node that has responded before.
 const PATIENCE: Duration = Duration::from_millis(2_000);
 
-/// How long one may take at first that has not: it starts, or it is a port at which nobody answers yet. It doubles with each time-out.
+/// The initial timeout for a node that has not responded yet, because it is starting or nothing serves its
+/// port. It doubles with each timeout.
 const IMPATIENCE: Duration = Duration::from_millis(400);
 
-/// The newest version of Fetch that names topics by name.
+/// The newest version of Fetch that identifies topics by name.
 pub(crate) const FETCH_BY_NAME: i16 = 12;
 
-/// A topic's id, in Fetch of the metadata log.
+/// The topic id for fetching the metadata log.
 pub(crate) const METADATA_TOPIC: Uuid = Uuid(1);
 
-/// Who asks in ListOffsets: a consumer, and a tool that looks at any replica.
+/// The replica ids in ListOffsets for a consumer, and for a debugging tool that may query any replica.
 pub(crate) const CONSUMER: i32 = -1;
 pub(crate) const ANY_REPLICA: i32 = -2;
 
-/// What ListOffsets is asked for.
+/// The special timestamps of ListOffsets.
 pub(crate) const LATEST: i64 = -1;
 pub(crate) const EARLIEST: i64 = -2;
 
@@ -66,12 +68,12 @@ pub(crate) enum Listener {
     Controller,
 }
 
-/// A node as it is reached.
+/// A node's address and connections.
 #[derive(Debug)]
 struct Seat {
     /// The id under which the suite started it.
     id: i32,
-    /// The id that it has in the protocol.
+    /// Its id in the protocol.
     broker_id: i32,
     place: Place,
     broker: Option<Connection>,
@@ -79,28 +81,28 @@ struct Seat {
     patience: Duration,
 }
 
-/// All nodes as they are reached.
+/// The connections to all nodes.
 #[derive(Debug)]
 pub(crate) struct Wire {
     seats: BTreeMap<Member, Seat>,
     pub(crate) settings: ClientSettings,
     pub(crate) dialect: Dialect,
-    /// By topic, where Metadata has no leader epochs.
+    /// The leader counts by topic, used if Metadata has no leader epochs.
     leaders: BTreeMap<String, LeaderCount>,
-    /// By topic, the settings that the suite gave it.
+    /// The settings that the suite gave each topic.
     pub(crate) topic_settings: BTreeMap<String, BTreeMap<String, String>>,
     /// Whether any node was killed, paused or cut off.
     pub(crate) is_disturbed: bool,
-    /// What the names of the scenario's groups end in.
+    /// The suffix of the scenario's group names.
     pub(crate) group_suffix: u32,
 }
 
-/// How a connection is made that waits so long.
+/// A connection config with this timeout.
 pub(crate) fn connection_config(wait: Duration) -> ConnectionConfig {
     ConnectionConfig { connect_timeout: wait, request_timeout: wait, ..ConnectionConfig::default() }
 }
 
-/// Asks what the quorum is like.
+/// A DescribeQuorum request for the metadata log.
 pub(crate) fn describe_quorum() -> DescribeQuorumRequest {
     let partitions = vec![PartitionData { partition_index: 0 }];
     let topic_name = Str::from_static("__cluster_metadata");
@@ -108,7 +110,7 @@ pub(crate) fn describe_quorum() -> DescribeQuorumRequest {
 }
 
 impl Wire {
-    /// Nodes by the order of their ids: n1 is the lowest.
+    /// Names the nodes in id order, so n1 has the lowest id.
     pub(crate) fn new(places: &BTreeMap<i32, Place>) -> Self {
         let seat = |(&id, place): (&i32, &Place)| Seat {
             id,
@@ -130,7 +132,7 @@ impl Wire {
         }
     }
 
-    /// All of them.
+    /// All nodes.
     pub(crate) fn members(&self) -> Vec<Member> {
         self.seats.keys().copied().collect()
     }
@@ -149,18 +151,19 @@ impl Wire {
         seat.map(|seat| seat.id).ok_or_else(|| Fault::Unsupported(format!("{node}: there are {known} nodes")))
     }
 
-    /// Sets the id of a node in the protocol.
+    /// Sets a node's id in the protocol.
     pub(crate) fn set_id(&mut self, node: Member, id: i32) -> Result<(), Fault> {
         self.seat(node)?.broker_id = id;
         Ok(())
     }
 
-    /// The id that a node has in the protocol.
+    /// A node's id in the protocol.
     pub(crate) fn broker_id(&self, node: Member) -> Result<i32, Fault> {
         self.seats.get(&node).map_or_else(|| self.id(node), |seat| Ok(seat.broker_id))
     }
 
-    /// Brokers may choose their own ids. They are known by their addresses, or by their ports if they spell their hosts otherwise.
+    /// Brokers may choose their own ids. Identifies them by address, or by port if they spell their host
+    /// differently.
     fn learn_ids(&mut self, brokers: &[MetadataResponseBroker]) {
         let ports: Vec<u16> = self.seats.values().map(|seat| seat.place.broker).collect();
         for seat in self.seats.values_mut() {
@@ -176,7 +179,7 @@ impl Wire {
         }
     }
 
-    /// Who has an id in the protocol; nobody if it is none, as -1.
+    /// The node with this protocol id, or `None` for a negative id such as -1.
     pub(crate) fn member(&self, id: i32) -> Result<Option<Member>, Fault> {
         if id < 0 {
             return Ok(None);
@@ -200,7 +203,7 @@ impl Wire {
         Ok(self.seats.get(&node).map(|seat| seat.place.broker_address()).unwrap_or_default())
     }
 
-    /// A node went down, or stands still: its connections are worth nothing.
+    /// Drops the connections to a node that is down or paused.
     pub(crate) fn forget(&mut self, node: Member) {
         self.is_disturbed = true;
         if let Some(seat) = self.seats.get_mut(&node) {
@@ -208,7 +211,7 @@ impl Wire {
         }
     }
 
-    /// What a node's broker answers.
+    /// Sends a request to a node's broker and returns its response.
     pub(crate) async fn ask<R: Request + Clone>(
         &mut self,
         node: Member,
@@ -217,7 +220,7 @@ impl Wire {
         self.ask_in(node, request, i16::MAX, None).await
     }
 
-    /// The same, in a version not above `highest`, and as patient as said.
+    /// Like `ask`, with a version no higher than `highest` and an optional timeout.
     pub(crate) async fn ask_in<R: Request + Clone>(
         &mut self,
         node: Member,
@@ -260,7 +263,7 @@ impl Wire {
         Ok(answer?.0)
     }
 
-    /// The connection to a node, opened if there is none. One that did not answer in time has ended.
+    /// Returns the connection to a node, opening one if needed. A connection that timed out is closed.
     pub(crate) async fn connect(&mut self, node: Member, listener: Listener) -> Result<Connection, Silence> {
         let seat = self.seat(node)?;
         let (held, place) = match listener {
@@ -283,7 +286,7 @@ impl Wire {
         Ok(connection)
     }
 
-    /// Whether a node answers the one request that every broker has.
+    /// Whether a node answers the one request that every broker supports.
     async fn serves(&mut self, node: Member) -> bool {
         let Ok(connection) = self.connect(node, Listener::Broker).await else { return false };
         connection.ask_for(&Broad(MetadataRequest::default()), i16::MAX, PATIENCE).await.is_ok()
@@ -294,7 +297,7 @@ impl Wire {
         self.seats.values().any(|seat| seat.place.controller.is_some())
     }
 
-    /// What a node says of partition 0 of a topic.
+    /// A node's view of partition 0 of a topic.
     pub(crate) async fn partition(
         &mut self,
         node: Member,
@@ -351,14 +354,14 @@ impl Wire {
             Ok(epoch) => epoch,
             // The broker has epochs, and this partition has none yet.
             Err(_) if self.dialect.has_epochs && leader.is_some() => return Ok(None),
-            // With ZooKeeper, Kafka leaves out the epoch of a partition without a leader.
+            // With ZooKeeper, Kafka omits the epoch of a leaderless partition.
             Err(_) if self.dialect.has_epochs => 0,
             Err(_) => self.leaders.entry(topic.to_owned()).or_default().epoch(node, leader),
         };
         Ok(Some(PartitionView { leader, leader_epoch, isr, elr }))
     }
 
-    /// Brokers, and what a node says of a topic.
+    /// Fetches a node's Metadata for the brokers and, optionally, one topic.
     pub(crate) async fn metadata(
         &mut self,
         node: Member,
@@ -367,7 +370,8 @@ impl Wire {
         self.connect(node, Listener::Broker).await?;
         let name = |topic: &str| MetadataRequestTopic { name: Some(topic.into()), ..Default::default() };
         let topics = match topic {
-            // Before version 4, naming a topic may create it. Null, or in version 0 no name, asks for all.
+            // Before version 4, naming a topic may create it. Null, or an empty list in version 0, requests
+            // all topics.
             Some(_) if !self.dialect.has(Api::Metadata, 4) => {
                 (!self.dialect.has(Api::Metadata, 1)).then(Vec::new)
             }
@@ -380,9 +384,9 @@ impl Wire {
         Ok(answer)
     }
 
-    /// End and high watermark of a node's own replica.
+    /// The log end and high watermark of a node's own replica.
     pub(crate) async fn replica(&mut self, node: Member, topic: &str) -> Result<Option<ReplicaView>, Fault> {
-        // The end last: it is never behind a high watermark of before.
+        // Read the log end last, so that it is never below the high watermark read before it.
         let fetched = match self.fetch(node, topic, 0, 1, "suite").await {
             Ok(fetched) => fetched,
             Err(silence) => return silence.nothing(),
@@ -398,7 +402,7 @@ impl Wire {
         }))
     }
 
-    /// What a node says of an offset of partition 0.
+    /// Looks up an offset of partition 0 on a node.
     pub(crate) async fn list_offsets(
         &mut self,
         node: Member,
@@ -420,12 +424,12 @@ impl Wire {
             if request.replica_id == CONSUMER || !code.is_error() || code.is_retriable() {
                 return Ok(found);
             }
-            // A broker without replicas may know only consumers.
+            // A broker without replication may support only consumers.
             request.replica_id = CONSUMER;
         }
     }
 
-    /// Records of partition 0 as a consumer reads them, without waiting. Followers answer too.
+    /// Fetches from partition 0 as a consumer, without waiting. Followers respond too.
     pub(crate) async fn fetch(
         &mut self,
         node: Member,
@@ -437,7 +441,7 @@ impl Wire {
         self.fetch_within(node, topic, fetch_offset, bytes, rack, 0).await
     }
 
-    /// The same, letting the broker wait so many milliseconds for records.
+    /// Like `fetch`, but lets the broker wait up to `max_wait_ms` for records.
     pub(crate) async fn fetch_within(
         &mut self,
         node: Member,
@@ -464,7 +468,8 @@ impl Wire {
         Ok(answer.responses.into_iter().flat_map(|topic| topic.partitions).next())
     }
 
-    /// The active controller as a node knows it, and its epoch. [`Fault::Unsupported`] if no broker is ever one.
+    /// The active controller and its epoch, according to a node. Fails with [`Fault::Unsupported`] if no
+    /// broker is ever the controller.
     pub(crate) async fn controller(&mut self, node: Member) -> Result<Option<(Member, i32)>, Fault> {
         if self.seat(node)?.place.controller.is_none() {
             return self.controller_by_quorum(node, Listener::Broker).await;
@@ -487,14 +492,15 @@ impl Wire {
         };
         let partition = answer.responses.into_iter().flat_map(|topic| topic.partitions).next();
         let Some(partition) = partition else {
-            // A controller that hears no fetch of a stranger.
+            // This controller does not accept fetches from unknown nodes.
             return self.controller_by_quorum(node, Listener::Controller).await;
         };
         let known = partition.current_leader;
         Ok(self.member(known.leader_id)?.map(|leader| (leader, known.leader_epoch)))
     }
 
-    /// Of a broker, which hands on; or of a controller, which may name the leader although it refuses to speak for it.
+    /// Finds the controller with DescribeQuorum. A broker forwards the request. A controller may name the
+    /// leader even if it refuses the request.
     async fn controller_by_quorum(
         &mut self,
         node: Member,
@@ -508,7 +514,7 @@ impl Wire {
             Err(silence) => return silence.nothing(),
         };
         let partition = answer.topics.into_iter().flat_map(|topic| topic.partitions).next();
-        // No quorum has an epoch 0 with a leader: who refuses and says that says nothing.
+        // No quorum has a leader in epoch 0, so a refusal with that epoch carries no information.
         let Some(found) = partition.filter(|found| found.leader_epoch > 0) else {
             let is_stub = listener == Listener::Broker && !self.dialect.has_quorum;
             return if is_stub { self.controller_by_metadata(node).await } else { Ok(None) };
@@ -517,7 +523,7 @@ impl Wire {
         Ok(self.controlling(found.leader_id)?.map(|leader| (leader, found.leader_epoch)))
     }
 
-    /// As brokers without KRaft name it. They tell no epoch.
+    /// Finds the controller in Metadata, as brokers without KRaft report it. They give no epoch.
     async fn controller_by_metadata(&mut self, node: Member) -> Result<Option<(Member, i32)>, Fault> {
         match self.metadata(node, None).await {
             Ok(answer) => Ok(self.controlling(answer.controller_id)?.map(|leader| (leader, 0))),
@@ -525,7 +531,7 @@ impl Wire {
         }
     }
 
-    /// The broker that has a controller's id.
+    /// The broker with the controller's id.
     fn controlling(&mut self, id: i32) -> Result<Option<Member>, Fault> {
         let found = self.seats.iter().find(|(_, seat)| seat.broker_id == id).map(|(member, _)| *member);
         self.dialect.has_controller |= found.is_some();
@@ -538,12 +544,12 @@ impl Wire {
     }
 }
 
-/// Why there is no answer.
+/// Why there is no response.
 #[derive(Debug)]
 pub(crate) enum Silence {
-    /// The node was asked, or was to be.
+    /// The request was sent, or sending it failed.
     Asking(ClientError),
-    /// It could not even be tried.
+    /// The request could not even be attempted.
     Fault(Fault),
 }
 
@@ -560,7 +566,7 @@ impl From<Fault> for Silence {
 }
 
 impl Silence {
-    /// Nothing was said, which is no fault: the node may be about to start, or to end.
+    /// Treats a missing response as `None` instead of a fault, since the node may be starting or stopping.
     pub(crate) fn nothing<T>(self) -> Result<Option<T>, Fault> {
         match self.fault() {
             Fault::InDoubt(_) => Ok(None),
@@ -568,7 +574,7 @@ impl Silence {
         }
     }
 
-    /// No answer, which may come another time; or none ever.
+    /// Converts to a fault that says whether a response may come another time, or never will.
     pub(crate) fn fault(self) -> Fault {
         match self {
             Self::Fault(fault) => fault,

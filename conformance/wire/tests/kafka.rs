@@ -1,4 +1,5 @@
-//! The plays and the suite's cases on real Apache Kafka. `.ci/kafka-cases` fetches it and runs this.
+//! Runs the plays and the suite's cases on real Apache Kafka. `.ci/kafka-cases` downloads it and runs this
+//! test.
 //!
 //! `HIGHWATER_KAFKA_LIB` names the directory of its jars.
 
@@ -12,10 +13,10 @@ use std::time::Duration;
 use highwater_conformance::scenario::About;
 use highwater_conformance_wire::{Product, Started};
 
-/// All cases take 15 minutes at most on a machine that does little else. Longer than this, something hangs.
+/// All cases together take at most 15 minutes on a mostly idle machine. A run longer than this is hung.
 const WITHIN: Duration = Duration::from_secs(30 * 60);
 
-/// What Kafka 4.3.1 is known to do otherwise than it must.
+/// The known violations of Kafka 4.3.1.
 const EXPECTED_FAILURES: &str = include_str!("../kafka-4.3.1.expected-failures");
 
 fn kafka() -> Started {
@@ -26,7 +27,7 @@ fn kafka() -> Started {
     Started::new(Product::Kafka { java: "java".into(), lib }).unwrap_or_else(|fault| panic!("{fault}"))
 }
 
-/// One test, since all share a cluster as long as it is clean.
+/// A single test, so that everything shares one cluster as long as it stays clean.
 #[test]
 #[ignore = "needs the real Kafka, and root: .ci/kafka-cases"]
 fn kafka_does_as_the_plays_and_the_cases_say() {

@@ -1,4 +1,4 @@
-//! The suite's cases on real Apache ZooKeeper. `.ci/zookeeper-cases` fetches it and runs this.
+//! Runs the suite's cases on real Apache ZooKeeper. `.ci/zookeeper-cases` downloads it and runs this test.
 //!
 //! `HIGHWATER_ZOOKEEPER_LIB` names the directory of its jars.
 
@@ -13,7 +13,7 @@ use std::time::Duration;
 use highwater_conformance::scenario::About;
 use highwater_conformance_wire::{Product, StartedEnsemble};
 
-/// All cases take minutes. Longer than this, something hangs.
+/// All cases together take minutes. A run longer than this is hung.
 const WITHIN: Duration = Duration::from_secs(20 * 60);
 
 #[test]

@@ -1,4 +1,4 @@
-//! Launch files, as specs/launch.md describes them: read, checked, and filled in for a cluster.
+//! Reads and validates launch files (specs/launch.md), and fills them in for a cluster.
 
 mod check;
 pub(crate) mod file;
@@ -25,11 +25,11 @@ const NODES_MAX: usize = 9;
 
 const FILE_BYTES_MAX: u64 = 1 << 20;
 
-/// A launch file without mistakes: how to start the nodes of a product.
+/// A validated launch file, which describes how to start a product's nodes.
 #[derive(Debug)]
 pub struct Launch {
     name: String,
-    /// What messages call the file.
+    /// The file's name in messages.
     pub(crate) origin: String,
     here: PathBuf,
     pub(crate) file: File,
@@ -42,10 +42,10 @@ pub struct Launch {
 }
 
 impl Launch {
-    /// Reads a launch file, and the environment variables that it names.
+    /// Reads a launch file and the environment variables that it names.
     ///
     /// # Errors
-    /// The first mistake, with the file, the line or key, and the cure.
+    /// The first mistake, with the file, the line or key, and the fix.
     pub fn read(path: &Path) -> Result<Self, String> {
         let origin = path.display().to_string();
         let unreadable = |error| format!("{origin}: {error}; expected a launch file (specs/launch.md)");
@@ -54,7 +54,7 @@ impl Launch {
         Self::parse(&text, &origin, whole.parent().unwrap_or(&whole), &[])
     }
 
-    /// The same of a text, with values for some of its variables.
+    /// Parses a launch file from text. `given` supplies values for some of its variables.
     pub(crate) fn parse(
         text: &str,
         origin: &str,
@@ -90,12 +90,12 @@ impl Launch {
         &self.name
     }
 
-    /// Whether it speaks ZooKeeper's protocol, and not Kafka's.
+    /// Whether it speaks ZooKeeper's protocol instead of Kafka's.
     pub fn is_ensemble(&self) -> bool {
         self.file.protocol == Protocol::ZooKeeper
     }
 
-    /// Why links cannot be cut here, if the file does not rule out cuts itself.
+    /// Why links cannot be cut here, unless the file itself rules out cuts.
     pub fn obstacle_to_cuts(&self) -> Option<String> {
         self.method().err().filter(|_| self.survives(Injected::Cut) && self.sizes() != [1])
     }
@@ -111,7 +111,7 @@ impl Launch {
         }
     }
 
-    /// The table that describes it, for messages.
+    /// The name of the table that describes `who`, for messages.
     pub(crate) fn table(&self, who: Who) -> String {
         self.program(who).name.as_ref().map_or_else(|| "node".to_owned(), |name| format!("services.{name}"))
     }
@@ -132,12 +132,12 @@ impl Launch {
         }
     }
 
-    /// The nodes of the cluster that most cases need.
+    /// The node ids of the cluster size that most cases need.
     pub(crate) fn usual_ids(&self) -> Vec<i32> {
         (1..).take(self.sizes().into_iter().min_by_key(|size| size.abs_diff(3)).unwrap_or(1)).collect()
     }
 
-    /// The nodes of its smallest cluster.
+    /// The node ids of its smallest cluster.
     pub(crate) fn fewest_ids(&self) -> Vec<i32> {
         (1..).take(self.sizes().into_iter().min().unwrap_or(1)).collect()
     }
@@ -146,7 +146,7 @@ impl Launch {
         !self.file.single_process && self.file.faults.as_ref().is_none_or(|faults| faults.contains(&fault))
     }
 
-    /// The faults that can be played, cuts aside, and the features.
+    /// The capabilities for its features and for all supported faults except cuts.
     pub(crate) fn capabilities(&self) -> BTreeSet<Capability> {
         let faults = [
             (Injected::Kill, Capability::Processes),
@@ -162,7 +162,7 @@ impl Launch {
         self.file.capabilities.contains(&feature)
     }
 
-    /// How links are cut here, or why they are not.
+    /// How links are cut here, or why they cannot be.
     pub(crate) fn method(&self) -> Result<Method, String> {
         if !self.survives(Injected::Cut) || self.sizes() == [1] {
             return Err(format!("{} rules out cuts", self.origin));
@@ -188,10 +188,10 @@ impl Launch {
         Err(if obstacles.is_empty() { "`cuts` is empty".to_owned() } else { obstacles.join("; ") })
     }
 
-    /// A case's settings by the product's names.
+    /// Translates a case's settings to the product's names.
     ///
     /// # Errors
-    /// [`Fault::Unsupported`] if the product cannot have that many nodes, or those settings.
+    /// [`Fault::Unsupported`] if the product does not support that many nodes, or those settings.
     pub(crate) fn admit(
         &self,
         nodes: usize,

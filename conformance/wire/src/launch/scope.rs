@@ -12,7 +12,7 @@ use super::Launch;
 use super::file::{Program, Script, TextOr};
 use super::template::{Mistake, Output, Purpose};
 
-/// Placeholders that no variable can be named after.
+/// The built-in placeholders, whose names no variable may use.
 pub(super) const BUILT_IN: [&str; 16] = [
     "id",
     "index",
@@ -39,21 +39,21 @@ pub(crate) enum Who {
     Node(i32),
 }
 
-/// Where one of them listens, and keeps its files.
+/// Where a node or service listens and keeps its files.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Site {
     pub(crate) host: String,
     pub(crate) dir: PathBuf,
     pub(crate) ports: BTreeMap<String, u16>,
-    /// Of a node: the proxies before its ports.
+    /// For a node: the proxies in front of its ports.
     pub(crate) proxies: BTreeMap<String, u16>,
-    /// Of a node: an address at which proxies have its own port numbers.
+    /// For a node: an address at which proxies listen on the node's own port numbers.
     pub(crate) proxy_host: Option<String>,
-    /// Of a service: each node's proxies before its ports.
+    /// For a service: each node's proxies in front of the service's ports.
     pub(crate) proxies_for: BTreeMap<(i32, String), u16>,
 }
 
-/// How a node that is set up now is to be formatted: `{{voters.format}}`.
+/// How to format the next node that is set up: `{{voters.format}}`.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub(crate) enum Format {
     /// With fixed voters.
@@ -65,17 +65,17 @@ pub(crate) enum Format {
     Later,
 }
 
-/// All that differs from one cluster of a product to the next.
+/// Everything that differs between two clusters of a product.
 #[derive(Debug, Default)]
 pub(crate) struct Layout {
     pub(crate) sites: BTreeMap<Who, Site>,
     pub(crate) cluster_id: String,
     pub(crate) cache: PathBuf,
-    /// The case's settings, by the product's names.
+    /// The case's settings, under the product's names.
     pub(crate) settings: BTreeMap<String, String>,
     pub(crate) java_class_option: String,
     pub(crate) format: Format,
-    /// The placeholders that were filled in so far.
+    /// The placeholders that have been filled in so far.
     pub(super) used: RefCell<BTreeSet<String>>,
 }
 
@@ -95,7 +95,7 @@ pub(crate) struct Scope<'a> {
     launch: &'a Launch,
     layout: &'a Layout,
     who: Who,
-    /// The node whose entry of a list is being made.
+    /// The node whose list entry is being rendered.
     listed: Option<i32>,
     setting: Option<(&'a str, &'a str)>,
 }
@@ -117,7 +117,7 @@ impl<'a> Scope<'a> {
         self.render(template, Purpose::Word)
     }
 
-    /// The contents of a file. The case's settings replace the file's own lines with their keys.
+    /// Renders a file. The case's settings replace the file's own lines with the same keys.
     pub(crate) fn file(&self, template: &str) -> Result<String, Mistake> {
         let is_settings = |line: &str| line.replace(' ', "").contains("{{settings}}");
         if !is_settings(template) {
@@ -135,7 +135,7 @@ impl<'a> Scope<'a> {
         self.render(&kept.collect::<String>(), Purpose::File)
     }
 
-    /// A command, with the program's environment and working directory.
+    /// Builds a command with the program's environment and working directory.
     pub(crate) fn command(&self, script: &Script) -> Result<Command, Mistake> {
         let words = match script {
             TextOr::Text(line) => vec!["/bin/sh".into(), "-ec".into(), self.render(line, Purpose::Shell)?],
@@ -277,7 +277,8 @@ impl<'a> Scope<'a> {
     }
 }
 
-/// A random id as Kafka's clusters and directories have: of version 4, and without a leading dash, which tools take for an option.
+/// A random id in the form of Kafka's cluster and directory ids: a version 4 UUID with no leading dash, which
+/// tools would take for an option.
 pub(crate) fn identity() -> String {
     loop {
         let version = 0x4 << 76 | 0x2 << 62;

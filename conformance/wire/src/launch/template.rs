@@ -1,24 +1,24 @@
 //! Text with `{{placeholders}}`.
 
-/// What text is made for.
+/// What the text is rendered for.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Purpose {
-    /// An argument, a path, the value of a variable.
+    /// An argument, a path or the value of a variable.
     Word,
     File,
-    /// Values are quoted, so that the shell reads them as they are.
+    /// Values are quoted, so that the shell reads them literally.
     Shell,
 }
 
 /// A placeholder that cannot be filled in.
 #[derive(Debug)]
 pub(crate) struct Mistake {
-    /// As it is written.
+    /// The placeholder as written.
     pub(crate) written: String,
     pub(crate) why: String,
 }
 
-/// Where the shell is after the text so far.
+/// The shell's quoting state after the text so far.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Within {
     Nothing,
@@ -27,7 +27,7 @@ enum Within {
     Comment,
 }
 
-/// Text being made.
+/// The text being rendered.
 #[derive(Debug)]
 pub(crate) struct Output {
     pub(crate) text: String,
@@ -41,7 +41,7 @@ impl Output {
         Self { text: String::new(), purpose, within: Within::Nothing, is_escaped: false }
     }
 
-    /// Adds a template. `fill` adds the value of a placeholder, by its name and as it is written.
+    /// Adds a template. `fill` adds the value of a placeholder, given its name and its text as written.
     pub(crate) fn template(
         &mut self,
         mut rest: &str,
@@ -70,7 +70,7 @@ impl Output {
         Ok(())
     }
 
-    /// Adds text that the author of the launch file wrote.
+    /// Adds literal text from the launch file.
     pub(crate) fn literal(&mut self, text: &str) {
         for c in text.chars() {
             let starts_word = self.text.chars().next_back().is_none_or(char::is_whitespace);

@@ -8,7 +8,7 @@ use super::file::{File, TextOr, Variable};
 use super::scope::BUILT_IN;
 use super::template::{Mistake, Output, Purpose};
 
-/// All variables, with `here` and `highwater`. What is `given` goes before the environment.
+/// Resolves all variables, including `here` and `highwater`. `given` takes precedence over the environment.
 pub(super) fn resolve(
     file: &File,
     here: &Path,
@@ -55,7 +55,7 @@ fn value(
         return Ok(value);
     }
     let path = absolute(base.join(&value)).map_err(|error| format!("{value:?}: {error}"))?;
-    // Without a slash at its end.
+    // Strip any trailing slash.
     let path = path.components().as_path();
     match &variable.contains {
         Some(pattern) if !contains(path, pattern) => Err(format!("found no {pattern} in {}", path.display())),
@@ -64,7 +64,7 @@ fn value(
     }
 }
 
-/// Fills in a template that belongs to no cluster.
+/// Fills in a template that does not depend on a cluster.
 pub(super) fn filled(template: &str, own: &BTreeMap<String, String>) -> Result<String, String> {
     let mut output = Output::new(Purpose::Word);
     let filled = output.template(template, |output, name, written| {
@@ -75,7 +75,7 @@ pub(super) fn filled(template: &str, own: &BTreeMap<String, String>) -> Result<S
     filled.map(|()| output.text).map_err(|mistake| format!("{} {}", mistake.written, mistake.why))
 }
 
-/// Whether a directory has a file of this name, in which `*` stands for any text.
+/// Whether a directory has a file that matches `pattern`, in which `*` matches any text.
 fn contains(directory: &Path, pattern: &str) -> bool {
     let mut entries = fs::read_dir(directory).into_iter().flatten().flatten();
     entries.any(|entry| matches(&entry.file_name().to_string_lossy(), pattern))

@@ -13,7 +13,7 @@ use tokio::runtime::Runtime;
 use crate::launch::file::Method;
 use crate::launch::scope::Layout;
 
-/// All services, as one end of a link.
+/// The id that stands for all services at one end of a link.
 const SERVICES: i32 = 0;
 
 #[derive(Debug)]
@@ -27,7 +27,7 @@ pub(super) struct Cuts {
 }
 
 impl Cuts {
-    /// Makes the namespaces, if any, and starts the layout's proxies.
+    /// Creates the namespaces, if any, and starts the layout's proxies.
     pub(super) fn new(method: Method, layout: &Layout) -> io::Result<Self> {
         let ids: Vec<i32> = layout.nodes().map(|(id, _)| id).collect();
         let network = (method == Method::Namespaces).then(|| Network::new(&ids)).transpose()?;
@@ -62,7 +62,7 @@ impl Cuts {
         Ok(Self { ids, links, owners, _proxies: runtime, network })
     }
 
-    /// The links between nodes that are cut.
+    /// The cut links between nodes.
     pub(super) fn all(&self) -> BTreeSet<Link> {
         self.links.all_cut().into_iter().filter(|(from, to)| *from != SERVICES && *to != SERVICES).collect()
     }
@@ -84,7 +84,7 @@ impl Cuts {
     }
 }
 
-/// The links to and from services that are cut with these: a node that has lost most others has lost the services too.
+/// The service links to cut along with `cut`. A node that has lost most other nodes also loses the services.
 fn of_services(ids: &[i32], cut: &BTreeSet<Link>) -> Vec<Link> {
     let is_most = |lost: usize| 2 * lost > ids.len() - 1;
     let mute = ids.iter().filter(|id| is_most(cut.iter().filter(|(from, _)| from == *id).count()));

@@ -1,4 +1,4 @@
-//! One node or service: its files, its commands, whether it is ready, and what to say when it fails.
+//! One node or service: its files, commands, readiness check and failure messages.
 
 use std::fmt::Display;
 use std::fs::{self, File, OpenOptions};
@@ -21,13 +21,13 @@ use crate::launch::template::Mistake;
 
 const CONNECTING: Duration = Duration::from_secs(1);
 
-/// So much of a log is searched at one look.
+/// The maximum number of log bytes to search per poll.
 const SEARCHED_MAX: u64 = 4 << 20;
 
-/// Output beyond this is dropped, so that a node that floods it does not fill the disk.
+/// Output beyond this size is dropped, so that a noisy node does not fill the disk.
 const OUTPUT_MAX: u64 = 256 << 20;
 
-/// So many of a log's last lines are shown.
+/// The number of lines to show from the end of a log.
 const LINES_MAX: usize = 20;
 
 pub(super) struct Instance<'a> {
@@ -55,18 +55,18 @@ impl Instance<'_> {
         Scope::new(self.launch, self.layout, self.who)
     }
 
-    /// Where its commands' output goes.
+    /// The file that captures its commands' output.
     fn output(&self) -> PathBuf {
         self.logs.join(format!("{}.log", label(self.launch, self.who)))
     }
 
-    /// That, and its own log file.
+    /// Its output file and its own log file.
     fn all_logs(&self) -> Vec<PathBuf> {
         let own = self.scope().program().log.as_ref().and_then(|path| self.scope().word(path).ok());
         [self.output()].into_iter().chain(own.map(|path| self.scope().site().dir.join(path))).collect()
     }
 
-    /// Starts its output afresh if that is too long, with its last lines.
+    /// Truncates its output file to the last lines if it is too long.
     pub(super) fn limit_output(&self) -> Result<(), Fault> {
         let log = self.output();
         if !fs::metadata(&log).is_ok_and(|file| file.len() > OUTPUT_MAX) {
@@ -121,12 +121,12 @@ impl Instance<'_> {
         })
     }
 
-    /// Runs a command to its end. Nothing if it takes too long.
+    /// Runs a command to completion. Returns `None` on timeout.
     fn status(&self, key: &str, script: &Script, within: Duration) -> Result<Option<ExitStatus>, Fault> {
         self.spawn(key, script)?.wait(within).map_err(|error| self.broken(format!("lost its {key}: {error}")))
     }
 
-    /// Runs the command of this key, if there is one. It must succeed.
+    /// Runs the command for this key, if there is one. It must succeed.
     pub(super) fn run(&self, key: &str, script: Option<&Script>) -> Result<(), Fault> {
         let Some(script) = script else { return Ok(()) };
         let within = self.scope().program().ready_timeout.0;
@@ -142,7 +142,8 @@ impl Instance<'_> {
         }
     }
 
-    /// Why `ready` does not hold yet. `searched` remembers how far its logs were read; a command has `left` to run.
+    /// Returns why `ready` does not hold yet. `searched` tracks how far its logs have been read, and `left`
+    /// is the timeout for a command.
     pub(super) fn unready(&self, searched: &mut [u64; 2], left: Duration) -> Result<Option<String>, Fault> {
         let scope = self.scope();
         let program = scope.program();
@@ -177,7 +178,7 @@ impl Instance<'_> {
             .map(|_| format!("nothing listens on {address}, which is {{{{host}}}}:{{{{port.{port}}}}}")))
     }
 
-    /// It is not ready in time.
+    /// The error for an instance that is not ready in time.
     pub(super) fn never_ready(&self, why: &str, process: Option<&Process>) -> Fault {
         let mut ports = process.map(|process| process.tree().listening()).unwrap_or_default();
         ports.retain(|port| {
@@ -191,13 +192,13 @@ impl Instance<'_> {
         self.failure(&what, &format!("{} {}", self.check("command"), self.raise("ready_timeout")))
     }
 
-    /// It ended, and nobody had asked it to.
+    /// The error for an instance that exited unexpectedly.
     pub(super) fn died(&self, status: ExitStatus, is_starting: bool) -> Fault {
         let cure = if is_starting { self.cure("command", status) } else { String::new() };
         self.failure(&format!("exited unexpectedly ({status})"), &cure)
     }
 
-    /// It did not end when it was asked to.
+    /// The error for an instance that did not stop when asked.
     pub(super) fn never_stopped(&self) -> Fault {
         let what = format!("did not stop within {:?}, and was killed", self.scope().program().stop_timeout.0);
         self.failure(&what, &format!("{} {}", self.check("stop_signal"), self.raise("stop_timeout")))
@@ -238,7 +239,7 @@ impl Instance<'_> {
         shown
     }
 
-    /// The cause, its last lines, and the cure.
+    /// Builds an error from the cause, its last log lines and the fix.
     fn failure(&self, what: &str, cure: &str) -> Fault {
         let lines = self.last_lines();
         let said = if lines.is_empty() { "It printed nothing." } else { "Its last lines:" };
@@ -254,7 +255,7 @@ impl Instance<'_> {
     }
 }
 
-/// The same command, run by a launcher such as `nsenter`.
+/// Wraps a command in a launcher such as `nsenter`.
 fn wrapped(launcher: &[String], command: &Command, directory: &Path) -> Command {
     let mut whole = Command::new(&launcher[0]);
     whole.args(&launcher[1..]).arg(command.get_program()).args(command.get_args()).current_dir(directory);
@@ -262,7 +263,7 @@ fn wrapped(launcher: &[String], command: &Command, directory: &Path) -> Command 
     whole
 }
 
-/// Whether a log has the text, from a position on. Moves that position.
+/// Whether a log contains `text` at or after `from`. Advances `from`.
 fn search(log: &Path, from: &mut u64, text: &str) -> io::Result<bool> {
     let mut file = match File::open(log) {
         Err(error) if error.kind() == ErrorKind::NotFound => return Ok(false),

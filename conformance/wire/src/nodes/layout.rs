@@ -50,7 +50,7 @@ pub(super) fn sites(
     Ok(sites)
 }
 
-/// What directories and logs are named after.
+/// The name used for an instance's directory and logs.
 pub(super) fn label(launch: &Launch, who: Who) -> String {
     match who {
         Who::Node(id) => format!("n{id}"),

@@ -25,16 +25,16 @@ use cuts::Cuts;
 use instance::Instance;
 pub(crate) use instance::tells_of_taken_port;
 
-/// Names a directory that keeps the logs.
+/// The environment variable that names a directory in which to keep the logs.
 const LOGS: &str = "HIGHWATER_LAUNCH_LOGS";
 
-/// Between two looks at whether a process is ready.
+/// The interval between readiness checks.
 const LOOK: Duration = Duration::from_millis(30);
 
-/// Between two looks for connections past the proxies, while links are cut.
+/// The interval between checks for connections that bypass the proxies, while links are cut.
 const AUDIT: Duration = Duration::from_secs(1);
 
-/// Which cluster of a product is wanted.
+/// Describes the cluster to start.
 pub(crate) struct Plan<'a> {
     pub(crate) ids: &'a [i32],
     pub(crate) settings: &'a BTreeMap<String, String>,
@@ -44,7 +44,7 @@ pub(crate) struct Plan<'a> {
     pub(crate) is_dynamic: bool,
 }
 
-/// A fault of a node, or its end. Links lead from that node to the one named here.
+/// A fault on a node, or its repair. Links run from that node to the one named here.
 #[derive(Debug, Clone, Copy)]
 pub(crate) enum Injection {
     Kill,
@@ -58,18 +58,18 @@ pub(crate) enum Injection {
     Heal(Member),
 }
 
-/// All nodes, up or down, by their numbers. Their processes end with it.
+/// All nodes, up or down, by number. Dropping this kills their processes.
 #[derive(Debug)]
 pub(crate) struct Nodes {
     launch: Arc<Launch>,
     layout: Layout,
     logs: PathBuf,
     paused: BTreeSet<i32>,
-    /// Until when the nodes that were started last may take to get ready.
+    /// The deadline for the most recently started nodes to become ready.
     pub(crate) deadline: Instant,
-    /// When connections past the proxies were last looked for.
+    /// When the last check for connections that bypass the proxies ran.
     audited: Instant,
-    /// Whether a scenario has had them.
+    /// Whether a scenario has used them.
     pub(crate) is_used: bool,
     // Fields are dropped in this order: processes before their network and their files.
     processes: BTreeMap<Who, Process>,
@@ -127,7 +127,7 @@ impl Nodes {
         })
     }
 
-    /// Starts these together, and waits for them.
+    /// Starts a group together and waits until it is ready.
     fn boot(&mut self, group: &[Who]) -> Result<(), Fault> {
         group.iter().try_for_each(|who| self.spawn(*who))?;
         for &who in group {
@@ -158,7 +158,7 @@ impl Nodes {
         Instance { launch: &self.launch, layout: &self.layout, who, logs: &self.logs, network }
     }
 
-    /// The nodes that have processes of their own.
+    /// The nodes that have their own process.
     fn with_processes(&self) -> Vec<i32> {
         let count = if self.launch.file.single_process { 1 } else { usize::MAX };
         self.layout.nodes().map(|(id, _)| id).take(count).collect()
@@ -169,7 +169,7 @@ impl Nodes {
         Who::Node(if self.launch.file.single_process { self.with_processes()[0] } else { id })
     }
 
-    /// Where the suite reaches each: directly, past any proxy.
+    /// The direct address of each node, bypassing any proxy.
     pub(crate) fn places(&self) -> BTreeMap<i32, Place> {
         let places = self.layout.nodes().map(|(id, site)| {
             let (broker, controller) = (site.ports[CLIENT], site.ports.get("controller").copied());
@@ -178,7 +178,7 @@ impl Nodes {
         places.collect()
     }
 
-    /// The id of a node's first process, if it runs.
+    /// The pid of a node's first process, if it is running.
     pub(crate) fn pid(&self, id: i32) -> Option<u32> {
         self.processes.get(&self.server_of(id)).map(Process::id)
     }
@@ -188,24 +188,24 @@ impl Nodes {
         &self.layout.sites[&self.server_of(id)].dir
     }
 
-    /// The ports that a node can advertise to clients: that of its proxy first.
+    /// The ports that a node can advertise to clients, with its proxy's first.
     pub(crate) fn client_ports(&self, id: i32) -> Vec<u16> {
         let site = &self.layout.sites[&Who::Node(id)];
         site.proxies.get(CLIENT).into_iter().copied().chain([site.ports[CLIENT]]).collect()
     }
 
-    /// The host and the port at which other nodes reach a port of a node.
+    /// The host and port at which other nodes reach a node's named port.
     pub(crate) fn advertised(&self, id: i32, port: &str) -> Option<(String, u16)> {
         let site = self.layout.sites.get(&Who::Node(id))?;
         Some((site.host.clone(), *site.proxies.get(port).or(site.ports.get(port))?))
     }
 
-    /// Whether they have these numbers, and these settings.
+    /// Whether the nodes have these ids and settings.
     pub(crate) fn are(&self, ids: &[i32], settings: &BTreeMap<String, String>) -> bool {
         self.layout.nodes().map(|(id, _)| id).eq(ids.iter().copied()) && self.layout.settings == *settings
     }
 
-    /// What the names of the suite's topics start with.
+    /// The prefix of the suite's topic names.
     pub(crate) fn topic_prefix(&self) -> &str {
         &self.launch.file.topic_prefix
     }
@@ -215,7 +215,7 @@ impl Nodes {
         self.launch.node.ready_timeout.0
     }
 
-    /// Whether it runs, and is not paused.
+    /// Whether the node is running and not paused.
     pub(crate) fn is_awake(&self, id: i32) -> bool {
         self.processes.contains_key(&self.server_of(id)) && !self.paused.contains(&id)
     }
@@ -226,7 +226,7 @@ impl Nodes {
     }
 
     /// # Errors
-    /// If a node or service ended by itself, or a cut leaks.
+    /// If a node or service exited unexpectedly, or a cut leaks.
     pub(crate) fn check(&mut self) -> Result<(), Fault> {
         self.processes.keys().try_for_each(|who| self.instance(*who).limit_output())?;
         let mut all = self.processes.iter_mut();
@@ -242,7 +242,7 @@ impl Nodes {
         })
     }
 
-    /// The error for a node that does not get ready by its protocol.
+    /// The error for a node that fails the protocol-level readiness check.
     pub(crate) fn never_ready(&self, id: i32, why: &str) -> Fault {
         let who = self.server_of(id);
         self.instance(who).never_ready(why, self.processes.get(&who))
@@ -282,7 +282,7 @@ impl Nodes {
         self.spawn(Who::Node(id))
     }
 
-    /// Ends a node's process in some way, and forgets it.
+    /// Ends a node's process using `how`, and forgets it.
     fn end<T>(&mut self, id: i32, how: impl FnOnce(&mut Process) -> io::Result<T>) -> Result<T, Fault> {
         self.paused.remove(&id);
         let mut process = self.processes.remove(&Who::Node(id)).ok_or_else(|| is_down(id))?;
@@ -339,7 +339,7 @@ impl Nodes {
         self.audit()
     }
 
-    /// Refuses cuts that nodes get around: they would look like a defect of the product.
+    /// Rejects cuts that nodes bypass, since they would look like a bug in the product.
     fn audit(&mut self) -> Result<(), Fault> {
         self.audited = Instant::now();
         let cut = self.cuts.iter().filter(|cuts| cuts.network.is_none()).flat_map(Cuts::all);
@@ -370,7 +370,7 @@ impl Nodes {
         self.cuts.as_ref().ok_or_else(|| Fault::Unsupported("links that can be cut".to_owned()))
     }
 
-    /// Undoes all faults: all nodes run, and hear each other.
+    /// Undoes all faults, so that all nodes are running and connected.
     pub(crate) fn mend(&mut self) -> Result<(), Fault> {
         for (from, to) in self.cuts.as_ref().map(Cuts::all).unwrap_or_default() {
             self.heal(from, to)?;
@@ -392,7 +392,7 @@ fn is_down(id: i32) -> Fault {
     Fault::Broken(format!("n{id} is not running"))
 }
 
-/// Makes the first of `cluster-1`, `cluster-2`, … that is not in `parent` yet.
+/// Creates the first of `cluster-1`, `cluster-2`, … that does not exist in `parent` yet.
 fn next_directory(parent: &Path) -> io::Result<PathBuf> {
     fs::create_dir_all(parent)?;
     let mut number = 0;

@@ -1,4 +1,4 @@
-//! The suite's cases on a target that is real processes.
+//! Runs the suite's cases on a target made of real processes.
 
 use std::time::{Duration, Instant};
 

@@ -1,4 +1,5 @@
-//! Small plays, the same for every product: what a target does and tells, act by act. What clusters must do is the cases' part.
+//! Small plays, the same for every product, that test a target's acts and observations one by one. The cases
+//! test what clusters must do.
 
 pub(crate) mod cases;
 
@@ -15,10 +16,10 @@ const N2: Member = Member(2);
 const N3: Member = Member(3);
 const ALL: [Member; 3] = [N1, N2, N3];
 
-/// Longer than anything takes that works, on a machine that is busy.
+/// Longer than any working operation takes on a busy machine.
 const PATIENCE: Duration = Duration::from_secs(60);
 
-/// How long a record may take.
+/// The timeout for a record.
 const SOON: Duration = Duration::from_secs(30);
 
 /// A cluster of three.
@@ -62,7 +63,7 @@ impl Play {
         }
     }
 
-    /// Asks again until `so`.
+    /// Polls until `so` returns a value.
     fn until<T>(&mut self, sought: &str, mut so: impl FnMut(&mut Self) -> Option<T>) -> T {
         let deadline = Instant::now() + PATIENCE;
         loop {
@@ -74,7 +75,7 @@ impl Play {
         }
     }
 
-    /// What a node says once it is so.
+    /// Waits until a node's view satisfies `so`, and returns it.
     fn see(&mut self, node: Member, sought: &str, so: impl Fn(&PartitionView) -> bool) -> PartitionView {
         let mut last = None;
         self.until(sought, |play| {
@@ -87,7 +88,7 @@ impl Play {
         })
     }
 
-    /// The two that are not the active controller.
+    /// The two nodes that are not the active controller.
     fn brokers_beside_the_controller(&mut self) -> Vec<Member> {
         let controller = self.until("n1 knows the active controller", |play| {
             play.partitions().controller(N1).expect("an answer")
@@ -100,7 +101,7 @@ impl Play {
         self.clients().produce("t", acks, &values, SOON)
     }
 
-    /// A new leader learns by and by how much is committed.
+    /// Polls, because a new leader only gradually learns how much is committed.
     fn reads(&mut self, values: &[&str]) {
         self.until(&format!("{values:?} are read"), |play| (play.consumed() == values).then_some(()));
     }
@@ -118,7 +119,7 @@ fn refusal<T: std::fmt::Debug>(done: Result<T, Fault>) -> String {
     }
 }
 
-/// Without any fault, as on a cluster that nobody here started.
+/// Uses no faults, so it also works on a cluster that the suite did not start.
 pub(crate) fn records_that_are_written_are_read(builder: &mut dyn Builder) {
     let mut play = Play::new(builder);
     play.topic(&[N2, N3, N1], 2, false);
@@ -129,7 +130,7 @@ pub(crate) fn records_that_are_written_are_read(builder: &mut dyn Builder) {
     assert!(known[0].is_some() && known.iter().all(|one| *one == known[0]), "{known:?}");
 }
 
-/// A killed leader's records are read of the next, and it joins the ISR when it is back.
+/// A killed leader's records are read from the next leader, and it rejoins the ISR when it restarts.
 pub(crate) fn leader_that_is_killed_is_followed_and_comes_back(builder: &mut dyn Builder) {
     let mut play = Play::new(builder);
     play.topic(&ALL, 2, false);
@@ -149,7 +150,8 @@ pub(crate) fn leader_that_is_killed_is_followed_and_comes_back(builder: &mut dyn
     });
 }
 
-/// With too few in sync nothing is taken with acks=all, and what is with acks=1 is not committed; refusals bear Kafka's names.
+/// With too few in-sync replicas, acks=all writes are refused and acks=1 writes are not committed. Refusals
+/// carry Kafka's error names.
 pub(crate) fn too_few_in_sync_replicas_refuse_and_commit_nothing(builder: &mut dyn Builder) {
     let mut play = Play::new(builder);
     play.topic(&[N1, N2], 2, false);
@@ -160,11 +162,11 @@ pub(crate) fn too_few_in_sync_replicas_refuse_and_commit_nothing(builder: &mut d
     assert_eq!(play.produce(Acks::All, &["a"]), Ok(vec![0]));
     play.lifecycle().stop(N2).expect("stopped");
     play.see(N3, "n2 is out of sync", |view| view.isr == [N1]);
-    // What the leader itself knows decides.
+    // The leader's own view is what counts.
     play.see(N1, "n1 knows so", |view| view.isr == [N1]);
     play.until("nothing is taken", |play| match play.produce(Acks::All, &["b"]) {
         Err(Fault::Refused(why)) if why == "NOT_ENOUGH_REPLICAS" => Some(()),
-        // As long as it waits for n2 it has appended.
+        // While it still waits for n2, it has appended the record.
         Err(Fault::InDoubt(_)) => None,
         other => panic!("found {other:?}, expected NOT_ENOUGH_REPLICAS"),
     });
@@ -178,7 +180,7 @@ pub(crate) fn too_few_in_sync_replicas_refuse_and_commit_nothing(builder: &mut d
     play.until("c is committed", |play| play.consumed().contains(&"c".to_owned()).then_some(()));
 }
 
-/// A leader that stands still is replaced, says nothing meanwhile, and follows when it goes on.
+/// A paused leader is replaced, does not respond meanwhile, and follows once resumed.
 pub(crate) fn leader_that_stands_still_is_replaced_and_follows(builder: &mut dyn Builder) {
     let mut play = Play::new(builder);
     play.topic(&ALL, 2, false);
@@ -192,7 +194,7 @@ pub(crate) fn leader_that_stands_still_is_replaced_and_follows(builder: &mut dyn
     play.reads(&["a", "b"]);
 }
 
-/// The active controller dies: the others agree on another, who decides.
+/// When the active controller dies, the others agree on a new one, which then makes decisions.
 pub(crate) fn controller_that_is_killed_is_followed(builder: &mut dyn Builder) {
     let mut play = Play::new(builder);
     let first = play.partitions().controller(N1).expect("an answer").expect("a controller");
@@ -210,8 +212,8 @@ pub(crate) fn controller_that_is_killed_is_followed(builder: &mut dyn Builder) {
     assert_eq!(play.produce(Acks::All, &["a"]), Ok(vec![0]));
 }
 
-/// A disk is lost: the replica is filled again. Not that of the active controller: Kafka's node ends itself if the others still take it for the leader that
-/// it cannot remember to be.
+/// A replica that loses its disk is refilled. This avoids the active controller, because a Kafka node exits
+/// if the others still consider it the leader and it has no record of that.
 pub(crate) fn disk_that_is_lost_is_filled_again(builder: &mut dyn Builder) {
     let mut play = Play::new(builder);
     let brokers = play.brokers_beside_the_controller();
@@ -225,8 +227,8 @@ pub(crate) fn disk_that_is_lost_is_filled_again(builder: &mut dyn Builder) {
     play.see(brokers[0], "it is in sync", |view| view.isr == ALL);
 }
 
-/// A link is cut one way: a follower that the leader does not hear leaves the ISR, until it is healed. Neither is the active controller: whoever is not
-/// heard by its node would be, and is fenced.
+/// With a link cut one way, a follower that cannot reach the leader leaves the ISR until the link is healed.
+/// Neither node is the active controller, because a broker that cannot reach the controller's node is fenced.
 pub(crate) fn follower_that_is_not_heard_leaves_the_isr_until_healed(builder: &mut dyn Builder) {
     let mut play = Play::new(builder);
     let brokers = play.brokers_beside_the_controller();
