@@ -1,10 +1,10 @@
-//! What the figures were obtained on, without which they mean nothing.
+//! Describes the machine that a benchmark ran on.
 
 use std::fs;
 use std::process::Command;
 use std::thread;
 
-/// One line each: processor, cores, memory, compiler, this build.
+/// Returns one line each for processor, cores, memory, system and compiler.
 pub(crate) fn describe() -> String {
     let processor = field("/proc/cpuinfo", "model name").unwrap_or_else(|| "unknown".to_owned());
     let memory = field("/proc/meminfo", "MemTotal")
@@ -19,7 +19,7 @@ pub(crate) fn describe() -> String {
     )
 }
 
-/// The value behind `name :` in one of Linux's files.
+/// Returns the value after `name :` in a Linux `/proc` file.
 pub(crate) fn field(path: &str, name: &str) -> Option<String> {
     let text = fs::read_to_string(path).ok()?;
     let line = text.lines().find(|line| line.starts_with(name))?;

@@ -6,20 +6,21 @@ use rustix::time::{ClockId, clock_gettime};
 
 use super::machine;
 
-/// What a run took.
+/// The resources that a run used.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Cost {
     /// Wall time.
     pub(crate) wall: Duration,
     /// User and system time of all threads of the process.
     pub(crate) cpu: Duration,
-    /// How far the resident set rose above where it stood before, at its peak; 0 where Linux does not tell.
+    /// Peak growth of the resident set during the run, or 0 if Linux does not report it.
     pub(crate) resident_bytes: u64,
 }
 
-/// Runs `run` and tells what it took.
+/// Calls `run` and measures its cost.
 ///
-/// The resident set means something only once a process: what an earlier run freed, the allocator may keep.
+/// The resident set figure is valid only for the first run in a process, because the allocator may keep what
+/// an earlier run freed.
 pub(crate) fn measure<T>(run: impl FnOnce() -> T) -> (T, Cost) {
     let resident = resident_kib("VmRSS");
     let (wall, cpu) = (Instant::now(), cpu_time());

@@ -1,4 +1,4 @@
-//! What a benchmark of searches needs beside the search: the machine, a meter, a table.
+//! Support code for search benchmarks: machine description, measurement and table output.
 
 pub(crate) mod machine;
 pub(crate) mod meter;
@@ -8,25 +8,25 @@ use std::time::Duration;
 
 use self::meter::Cost;
 
-/// What one run found and took, in a line between processes.
+/// The results and cost of one run, passed between processes as a line of text.
 #[derive(Debug, Clone)]
 pub(crate) struct Sample {
     /// Distinct states or orbits.
     pub(crate) unique: u64,
     /// Successors, initial states included.
     pub(crate) generated: u64,
-    /// Levels.
+    /// Number of levels.
     pub(crate) depth: u64,
-    /// Peak of the search's own tables; 0 where it does not tell.
+    /// Peak size of the search's own tables, or 0 if it does not report that.
     pub(crate) table_bytes: u64,
-    /// What it took.
+    /// Time and memory used.
     pub(crate) cost: Cost,
-    /// How often each kind of action fired; empty where the search does not tell.
+    /// How often each kind of action fired. Empty if the search does not report that.
     pub(crate) fired: Vec<u64>,
 }
 
 impl Sample {
-    /// As [`Sample::parse`] reads it.
+    /// Formats the sample for [`Sample::parse`].
     pub(crate) fn line(&self) -> String {
         let Self { unique, generated, depth, table_bytes, cost, fired } = self;
         let (wall, cpu) = (cost.wall.as_secs_f64(), cost.cpu.as_secs_f64());
@@ -38,7 +38,7 @@ impl Sample {
         line
     }
 
-    /// The sample of a line.
+    /// Parses a sample from a line.
     pub(crate) fn parse(line: &str) -> Option<Self> {
         let mut words = line.split_whitespace();
         let mut number = || words.next()?.parse::<u64>().ok();

@@ -1,8 +1,8 @@
-//! A table in fixed columns, printed row by row as the figures come in.
+//! A fixed-width table, printed row by row as results arrive.
 
 use super::Sample;
 
-/// Prints the heads of the columns.
+/// Prints the column headers.
 pub(crate) fn head(title: &str) {
     println!("\n{title}");
     println!(
@@ -22,7 +22,7 @@ pub(crate) fn head(title: &str) {
     );
 }
 
-/// Prints a row; bytes are per distinct state, at the peak.
+/// Prints a row. Byte figures are peak bytes per distinct state.
 pub(crate) fn print(name: &str, threads: usize, symmetry: bool, sample: &Sample) {
     let Sample { unique, generated, depth, table_bytes, cost, .. } = sample;
     let (wall, cpu) = (cost.wall.as_secs_f64(), cost.cpu.as_secs_f64());
@@ -38,7 +38,7 @@ pub(crate) fn print(name: &str, threads: usize, symmetry: bool, sample: &Sample)
     );
 }
 
-/// `737794` as `737,794`.
+/// Formats `737794` as `737,794`.
 pub(crate) fn grouped(number: u64) -> String {
     let digits = number.to_string();
     let mut text = String::new();

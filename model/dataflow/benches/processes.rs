@@ -1,8 +1,10 @@
-//! What it costs to share a search out: one process alone, one on the dataflow, and two, side by side.
+//! Measures the overhead of distributing a search. Compares a plain search with one and two processes on the
+//! dataflow.
 //!
-//! `cargo bench --bench processes` runs each in turns and compares medians of CPU time, of all processes together, each with one
-//! thread. Counts and verdict are asserted; what the ratios must reach, and what they were, stands in `specs/dataflow.md`. What stands after
-//! `--` is a model and its bounds, as in `raft epochs=3`, instead of small ones of kraft.
+//! `cargo bench --bench processes` runs the three in rotation, one thread per process, and compares the
+//! median CPU time summed over all processes. It asserts the counts and the verdict. `specs/dataflow.md` has
+//! the target and measured ratios. The default is kraft at small bounds. To override it, pass a model and its
+//! bounds after `--`, as in `raft epochs=3`.
 
 #![allow(clippy::print_stdout, reason = "a benchmark prints its figures")]
 
@@ -16,13 +18,14 @@ use highwater_dataflow::{Flow, Meeting, Peers, meet};
 use highwater_model::check::{Options, Verdict};
 use highwater_model::family::{Planned, Request, Searches, find};
 
-/// Runs of each kind, of which the median counts.
+/// Runs per configuration. The median is reported.
 const TURNS: usize = 3;
 
-/// The kernel's unit of CPU time in `/proc`, on every Linux.
+/// The unit of CPU time in `/proc`, the same on every Linux.
 const TICKS_PER_SECOND: f64 = 100.0;
 
-/// The words before a number and all addresses, by which a process knows that it is to take part. Its socket is standard input.
+/// The flag that starts a process as a search member. It is followed by the process's index and all
+/// addresses. The socket is passed as standard input.
 const MEMBER: &str = "--member";
 
 /// Bounds at which a run takes seconds.
@@ -42,7 +45,8 @@ fn main() {
         println!("{}", member(&arguments[1], plan(&arguments[2..]).as_ref()));
         return;
     }
-    // Cargo passes this when it benchmarks; `cargo test --all-targets` runs this too, and wants no figures.
+    // `cargo bench` passes this flag. `cargo test --all-targets` also runs this binary, and should not
+    // benchmark.
     let Some(bench) = arguments.iter().position(|argument| argument == "--bench") else { return };
     arguments.remove(bench);
     if arguments.is_empty() {
@@ -76,7 +80,7 @@ fn main() {
     }
 }
 
-/// The search for safety that the words ask for.
+/// Plans the safety search that the arguments describe.
 fn plan(words: &[String]) -> Box<dyn Planned> {
     let bound = |word: &String| {
         let (name, value) = word.split_once('=').expect("NAME=NUMBER");
@@ -87,7 +91,7 @@ fn plan(words: &[String]) -> Box<dyn Planned> {
     find(&words[0]).and_then(|entry| entry.plan(&request)).expect("a model and its bounds").remove(0)
 }
 
-/// Takes part in a search, or searches alone, and returns the counts and the bytes that were sent.
+/// Joins a search, or searches alone, and returns the counts and the bytes sent.
 fn member(place: &str, plan: &dyn Planned) -> String {
     let options = Options::default();
     let (index, addresses) = place.split_once('@').expect("written by this benchmark");
@@ -114,7 +118,7 @@ fn member(place: &str, plan: &dyn Planned) -> String {
     format!("{} {} {} {sent}", report.generated, report.unique, report.depth)
 }
 
-/// A search by so many processes; alone with 0.
+/// Runs one search with `processes` processes. 0 means no dataflow.
 fn sample(words: &[String], processes: usize) -> Sample {
     let (began, cpu) = (Instant::now(), cpu_of_children());
     let listeners: Vec<_> =
@@ -148,10 +152,10 @@ fn sample(words: &[String], processes: usize) -> Sample {
     }
 }
 
-/// CPU seconds of all processes that this one started and that ended.
+/// Total CPU seconds of the child processes that have exited.
 fn cpu_of_children() -> f64 {
     let stat = std::fs::read_to_string("/proc/self/stat").expect("Linux");
-    // What comes before may have spaces in it.
+    // The process name may contain spaces.
     let (_, fields) = stat.rsplit_once(')').expect("a name in parentheses");
     let ticks = fields.split_whitespace().skip(13).take(2).map(|field| field.parse().unwrap_or(0.0));
     ticks.sum::<f64>() / TICKS_PER_SECOND

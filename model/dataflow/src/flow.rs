@@ -1,4 +1,4 @@
-//! The dataflow of a search, as one process has it.
+//! One process's view of a search's dataflow.
 
 use std::cell::RefCell;
 use std::collections::VecDeque;
@@ -27,36 +27,36 @@ use timely::worker::Worker;
 use crate::link::{Link, Watch};
 use crate::packet::{Packet, Router};
 
-/// How long a process that is done waits until the others are, too: they found the same at the same time.
+/// How long a finished process waits for the others, which reach the same result at the same time.
 const FINISHING_MAX: Duration = Duration::from_secs(60);
 
-/// The same once one of them has ended.
+/// The same timeout once another process has exited.
 const DESERTED_MAX: Duration = Duration::from_millis(200);
 
-/// The other processes of a search, over a dataflow. Made by [`meet`](crate::meet()).
+/// Connects a process to its peers through a dataflow. Created by [`meet`](crate::meet()).
 pub struct Flow {
     index: usize,
     addresses: Vec<String>,
-    /// Its time is the step to which what is sent belongs. Gone once the search is over.
+    /// Its timestamp is the step that outgoing parcels belong to. `None` once the search is over.
     input: Option<Handle<u64, CapacityContainerBuilder<Packet>>>,
     worker: Option<Worker>,
     inbox: Rc<RefCell<Inbox>>,
     watch: Arc<Watch>,
     waiting: Gauges,
-    /// The threads of the connections.
+    /// The connection threads.
     connections: Option<CommsGuard>,
 }
 
-/// What came, and was not asked for yet.
+/// Parcels that have arrived but have not been consumed yet.
 #[derive(Default)]
 struct Inbox {
-    /// The step whose parcels are received now.
+    /// The step currently being received.
     step: u64,
     parcels: VecDeque<(usize, Parcel)>,
-    /// Of the next step: its sender was done with this one before we were.
+    /// Parcels for the next step, from senders that finished this one before we did.
     early: Vec<(u64, usize, Parcel)>,
     notices: VecDeque<(usize, Parcel)>,
-    /// The first step of which anything may still come. `None` after the last.
+    /// The earliest step for which parcels may still arrive. `None` after the last step.
     open: Option<u64>,
 }
 
@@ -73,14 +73,14 @@ impl Inbox {
     }
 }
 
-/// A process that was lost, and with it the search.
+/// A lost process, which ends the search.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Lost {
-    /// Which.
+    /// Its index.
     pub process: usize,
-    /// Where it was.
+    /// Its address.
     pub address: String,
-    /// How that showed.
+    /// How the loss was detected.
     pub how: String,
 }
 
@@ -91,7 +91,7 @@ impl fmt::Display for Lost {
 }
 
 impl Flow {
-    /// Puts a dataflow on connections: one to each other process, in their order.
+    /// Builds a dataflow over `links`, which holds one connection to each other process, in process order.
     pub(crate) fn new(
         index: usize,
         addresses: Vec<String>,
@@ -130,7 +130,7 @@ impl Flow {
         Ok(Self { index, addresses, input, worker, inbox, watch, waiting, connections })
     }
 
-    /// The process that was lost, if one was.
+    /// The lost process, if any.
     pub fn lost(&self) -> Option<Lost> {
         let (process, how) = self.watch.lost()?;
         Some(Lost { process: *process, address: self.addresses[*process].clone(), how: how.clone() })
@@ -211,7 +211,7 @@ impl Peers for Flow {
 }
 
 impl Drop for Flow {
-    /// Ends together with the others, unless one was lost.
+    /// Shuts down together with the other processes, unless one was lost.
     fn drop(&mut self) {
         if !self.is_broken() && !std::thread::panicking() {
             self.watch.finish();
@@ -229,12 +229,12 @@ impl Drop for Flow {
     }
 }
 
-/// How much waits in each queue between the worker and a connection.
+/// Bytes waiting in each queue between the worker and a connection.
 #[derive(Clone, Default)]
 struct Gauges(Arc<Mutex<Vec<Arc<AtomicU64>>>>);
 
 impl Gauges {
-    /// Timely asks these what to do with a long queue: nothing, but they note how long it is.
+    /// Returns spill policies for timely that never spill and only record the queue size.
     fn policies(&self) -> timely::communication::allocator::zero_copy::spill::SpillPolicyFn {
         let gauges = self.clone();
         Arc::new(move || {
@@ -250,7 +250,7 @@ impl Gauges {
     }
 }
 
-/// Asked after something was added.
+/// Called after something is enqueued.
 struct Filled(Arc<AtomicU64>);
 
 impl SpillPolicy for Filled {
@@ -261,7 +261,7 @@ impl SpillPolicy for Filled {
     }
 }
 
-/// Asked before everything is taken out.
+/// Called before the queue is drained.
 struct Emptied(Arc<AtomicU64>);
 
 impl SpillPolicy for Emptied {

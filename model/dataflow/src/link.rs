@@ -1,9 +1,10 @@
-//! A connection to another process, which neither panics nor hangs when that process is gone.
+//! A connection to another process that neither panics nor hangs when that process is gone.
 //!
-//! Timely has two threads for each connection, one that reads and one that writes, and both panic when it fails: what they share with
-//! the worker is then poisoned, and the process aborts. A [`Link`] never fails. When its peer is gone it notes that in the
-//! [`Watch`], which the worker looks at; what is written goes nowhere, and what is read ends as if the peer had ended it in good
-//! order, once the worker is gone and nobody reads it any more.
+//! Timely runs a reader thread and a writer thread per connection, and both panic if the connection fails.
+//! That poisons the state they share with the worker, and the process aborts. A [`Link`] never fails. When
+//! its peer is gone, it records that in the [`Watch`], which the worker polls. Writes are then discarded.
+//! Reads end as if the peer had shut down cleanly, but only once the worker is gone and nothing consumes
+//! them.
 
 use std::io::{self, Read, Write};
 use std::net::{Shutdown, TcpStream};
@@ -13,34 +14,36 @@ use std::time::{Duration, Instant};
 
 use timely::communication::allocator::zero_copy::stream::Stream;
 
-/// How long a connection waits before it looks whether it is still wanted.
+/// How long a read blocks before checking whether the connection is still needed.
 pub(crate) const READ_TIMEOUT: Duration = Duration::from_millis(200);
 
-/// How long others have to end after this process did.
+/// How long the other processes get to shut down after this one has.
 const ENDING_MAX: Duration = Duration::from_secs(10);
 
-/// What the connections of a process have to say to its worker, and the other way round.
+/// State shared between a process's connections and its worker.
 #[derive(Debug, Default)]
 pub(crate) struct Watch {
     lost: OnceLock<(usize, String)>,
-    /// Who ended the search in good order while it went on here. It has lost somebody itself, as a rule.
+    /// A peer that shut down cleanly while the search was still running here, usually because it lost another
+    /// process.
     left: OnceLock<(usize, String)>,
-    /// The search is done here: that others end their connections is as it should be.
+    /// Whether the search is done here, so that peers are expected to close their connections.
     finishing: AtomicBool,
-    /// Some did.
+    /// Whether a peer has closed its connection since then.
     deserted: AtomicBool,
-    /// Since when nobody reads any more what comes.
+    /// When the worker stopped reading incoming data.
     ended: Mutex<Option<Instant>>,
     pub(crate) sent_bytes: AtomicU64,
 }
 
 impl Watch {
-    /// Whether there is anybody to miss.
+    /// Whether a peer was lost or left early.
     pub(crate) fn is_broken(&self) -> bool {
         self.lost.get().or(self.left.get()).is_some()
     }
 
-    /// The first process that was lost, and how that showed. Who only left is named if nobody else is missing a moment later.
+    /// Returns the first process that was lost and how that was detected. A process that left cleanly is
+    /// named only if no other is lost shortly afterwards.
     pub(crate) fn lost(&self) -> Option<&(usize, String)> {
         let began = Instant::now();
         while self.lost.get().is_none() && self.left.get().is_some() && began.elapsed() < 2 * READ_TIMEOUT {
@@ -70,7 +73,7 @@ impl Watch {
         self.finishing.store(true, Relaxed);
     }
 
-    /// Whether others have ended since this process was done.
+    /// Whether a peer has exited since this process finished.
     pub(crate) fn is_deserted(&self) -> bool {
         self.deserted.load(Relaxed)
     }
@@ -84,12 +87,12 @@ impl Watch {
     }
 }
 
-/// One of the two ends of a connection that timely makes of it.
+/// The read or write half of a connection, as timely splits it.
 pub(crate) struct Link {
     socket: TcpStream,
     process: usize,
     watch: Arc<Watch>,
-    /// Where in timely's messages the reader is.
+    /// The reader's position in timely's message stream.
     place: Place,
     gone: bool,
 }
@@ -104,7 +107,7 @@ impl Link {
         self.watch.lose(self.process, how);
     }
 
-    /// Goes on with zeros to the end of the message that was broken off, and then with the one that ends all.
+    /// Pads the truncated message with zeros, then produces the end-of-stream message.
     fn complete(&mut self, buffer: &mut [u8]) -> usize {
         while self.watch.ended().is_none() {
             std::thread::sleep(READ_TIMEOUT / 10);
@@ -129,7 +132,7 @@ impl Read for Link {
                     return Ok(length);
                 }
                 Err(error) if error.kind() == io::ErrorKind::Interrupted => {}
-                // Nothing came for a while.
+                // The read timed out.
                 Err(error) if error.kind() == io::ErrorKind::WouldBlock => {
                     self.gone = self.watch.ended().is_some_and(|since| since.elapsed() > ENDING_MAX);
                 }
@@ -170,29 +173,29 @@ impl Stream for Link {
     }
 
     fn shutdown(&self, how: Shutdown) -> io::Result<()> {
-        // Where it fails there is no connection to shut down.
+        // This fails only if there is no connection to shut down.
         let _ = self.socket.shutdown(how);
         Ok(())
     }
 }
 
-/// Six numbers of eight bytes before each of timely's messages; the fifth says how many bytes follow.
+/// Each timely message starts with six 8-byte numbers. The fifth is the length of the content.
 const HEADER_BYTES: u64 = 48;
 const LENGTH_AT: std::ops::Range<u64> = 32..40;
 
-/// A place in a stream of timely's messages. One without content ends it.
+/// A position in a stream of timely messages. An empty message ends the stream.
 #[derive(Debug, Default)]
 struct Place {
-    /// Bytes of the header that were read, while it is not whole.
+    /// Bytes read of a partial header.
     header: u64,
     length: u64,
-    /// Bytes of the content that are still to come.
+    /// Content bytes still to come.
     content: u64,
     ended: bool,
 }
 
 impl Place {
-    /// Bytes to the end of the header or of the content.
+    /// Bytes remaining in the current header or content.
     fn left(&self) -> u64 {
         if self.content > 0 { self.content } else { HEADER_BYTES - self.header }
     }
@@ -260,7 +263,7 @@ mod tests {
                 place.follow(&zeros);
                 whole.extend(zeros);
             }
-            // As timely reads it: whole messages, and one without content at the very end.
+            // Parse it as timely does: complete messages, ending with an empty one.
             let mut rest = &whole[..];
             loop {
                 let header = MessageHeader::try_read(rest).expect("a whole message");

@@ -1,7 +1,8 @@
-//! How the processes of a search find each other, and see that they mean the same one.
+//! Connects the processes of a search and checks that they all run the same search.
 //!
-//! Each listens at its own address and calls those before it in the list. Who was connected tells the other what it is about to
-//! search; a difference is refused on both sides. The search begins when everybody has everybody.
+//! Each process listens on its own address and connects to those before it in the list. The two ends of a
+//! connection exchange descriptions of their search, and both reject a mismatch. The search begins once every
+//! process is connected to every other.
 
 use std::io::{self, Read, Write};
 use std::net::{TcpListener, TcpStream, ToSocketAddrs};
@@ -15,46 +16,47 @@ use socket2::{SockRef, TcpKeepalive};
 use crate::flow::Flow;
 use crate::link::{Link, READ_TIMEOUT, Watch};
 
-/// The first thing that is said on a connection.
+/// The first bytes sent on a connection.
 const GREETING: &[u8; 16] = b"highwater check\n";
 
-/// The longest introduction that is listened to.
+/// The maximum size of an introduction.
 const INTRODUCTION_BYTES_MAX: u32 = 1 << 20;
 
-/// How long an introduction may take.
+/// The timeout for an introduction.
 const INTRODUCTION_MAX: Duration = Duration::from_secs(5);
 
-/// Between two words on who is missing.
+/// The interval between reports of missing processes.
 const TOLD_INTERVAL: Duration = Duration::from_secs(5);
 
-/// How long a peer may be silent, or take nothing, until it is lost.
+/// How long a peer may be silent, or accept no data, before it counts as lost.
 const SILENCE_MAX: Duration = Duration::from_secs(30);
 
-/// How long a process may be gone that has been here. One that was not answered in time calls again at once; one that found a difference does not.
+/// How long a process that was connected may stay away. One whose handshake timed out reconnects at once, but
+/// one that found a mismatch does not.
 const GONE_MAX: Duration = Duration::from_secs(1);
 
-/// Said once a process is connected to all others.
+/// Sent once a process is connected to all others.
 const READY: u8 = b'!';
 
-/// Who is to meet, and for what.
+/// The parameters of [`meet`].
 pub struct Meeting<'a> {
-    /// This process: its position in `addresses`.
+    /// This process's position in `addresses`.
     pub index: usize,
     /// Where each process listens, `HOST:PORT`.
     pub addresses: &'a [String],
-    /// Already bound to this process's address; else it is bound here.
+    /// A listener already bound to this process's address. If `None`, one is bound here.
     pub listener: Option<TcpListener>,
-    /// What must be the same in all processes.
+    /// The settings that must match in all processes.
     pub charter: &'a Charter,
-    /// How long to wait for those that are missing.
+    /// How long to wait for missing processes.
     pub patience: Duration,
-    /// Told who is missing, now and then.
+    /// Called periodically to report which processes are missing.
     pub tell: &'a dyn Fn(&str),
-    /// Asked now and then for a reason to give up.
+    /// Polled periodically for a reason to give up.
     pub given_up: &'a dyn Fn() -> Option<String>,
 }
 
-/// What a process says of itself.
+/// The handshake message in which a process describes itself.
 #[derive(Debug, Serialize, Deserialize)]
 struct Introduction {
     index: usize,
@@ -65,7 +67,8 @@ struct Introduction {
 ///
 /// # Errors
 ///
-/// Says who did not come, who searches something else and what, or why this process cannot listen.
+/// The message says which processes did not connect, which one runs a different search and how it differs, or
+/// why this process cannot listen.
 pub fn meet(meeting: Meeting<'_>) -> Result<Flow, String> {
     let Meeting { index, addresses, .. } = meeting;
     let mut charter = meeting.charter.clone();
@@ -121,7 +124,7 @@ fn connect(meeting: &Meeting<'_>, introduction: &Introduction) -> Result<Vec<Opt
             if sockets[other].as_ref().is_some_and(has_ended) {
                 (sockets[other], gone[other]) = (None, Some(Instant::now()));
             }
-            // One that found a difference has ended, and will not be waited for by others.
+            // A process that found a mismatch has exited, so the others must not wait for it.
             if sockets[other].is_none() && gone[other].is_some_and(|since| since.elapsed() > GONE_MAX) {
                 return Err(left(other, &addresses[other]));
             }
@@ -163,7 +166,8 @@ fn call(address: &str) -> io::Result<TcpStream> {
     Err(problem)
 }
 
-/// Exchanges introductions. `None` if it was nobody of ours, or went away; a refusal if it searches something else.
+/// Exchanges introductions. Returns `None` if the peer is not one of our processes or disconnects, and an
+/// error if it runs a different search.
 fn introduce(
     meeting: &Meeting<'_>,
     mut socket: TcpStream,
@@ -212,7 +216,7 @@ fn not_as_listed(index: usize) -> String {
     )
 }
 
-/// Makes sure that a peer whose machine is gone is missed.
+/// Sets socket options so that the loss of a peer's machine is detected.
 fn prepare(socket: &TcpStream) -> io::Result<()> {
     socket.set_nodelay(true)?;
     socket.set_read_timeout(Some(READ_TIMEOUT))?;
@@ -240,7 +244,7 @@ fn left(process: usize, address: &str) -> String {
     format!("process {process} ({address}) exited before the search began; see its own output for the reason")
 }
 
-/// Waits until everybody has everybody.
+/// Waits until every process is connected to every other.
 fn all_ready(meeting: &Meeting<'_>, sockets: &mut [Option<TcpStream>], began: Instant) -> Result<(), String> {
     for (other, socket) in sockets.iter_mut().enumerate() {
         let Some(socket) = socket else { continue };

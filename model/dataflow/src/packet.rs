@@ -1,4 +1,4 @@
-//! What goes through the dataflow: parcels of bytes, each whole, each to one process.
+//! The dataflow's payload: parcels of bytes, each delivered whole to one process.
 
 use std::io::Write;
 use std::sync::Arc;
@@ -11,17 +11,17 @@ use timely::dataflow::channels::pushers::exchange::Distributor;
 use timely::dataflow::channels::{ContainerBytes, Message};
 use timely::progress::Stamp;
 
-/// A parcel on its way. To timely it is a container with one record, or with none.
+/// A parcel in flight. Timely sees it as a container of zero or one records.
 #[derive(Clone, Default)]
 pub(crate) struct Packet {
     pub(crate) from: usize,
     pub(crate) to: usize,
-    /// Whether it is to be heard at once, and belongs to no step.
+    /// Whether it is delivered immediately, outside any step.
     pub(crate) is_notice: bool,
     pub(crate) parcel: Option<Parcel>,
 }
 
-/// Sender, kind, length.
+/// The header holds sender, kind and length.
 const HEAD_BYTES: usize = 24;
 
 impl Packet {
@@ -37,7 +37,7 @@ impl Accountable for Packet {
 }
 
 impl ContainerBytes for Packet {
-    /// The parcel stays where it was received.
+    /// Leaves the parcel in the receive buffer, without copying.
     fn from_bytes(mut bytes: Bytes) -> Self {
         let head = bytes.extract_to(HEAD_BYTES);
         let word = |index: usize| {
@@ -63,7 +63,7 @@ impl ContainerBytes for Packet {
     }
 }
 
-/// Bytes in the buffer into which they were received.
+/// Bytes still in the receive buffer.
 struct Received(Bytes);
 
 impl AsRef<[u8]> for Received {
@@ -72,7 +72,7 @@ impl AsRef<[u8]> for Received {
     }
 }
 
-/// Sends each packet to where it says.
+/// Routes each packet to its destination.
 pub(crate) struct Router;
 
 impl Distributor<Packet> for Router {

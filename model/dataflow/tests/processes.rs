@@ -1,5 +1,5 @@
-//! Several processes over real connections find what one finds, and know when one of them is gone. They are threads here; the
-//! command's own tests have real ones.
+//! Checks that several processes on real connections get the same result as one, and detect a lost peer. The
+//! processes are threads here. The CLI tests use real ones.
 
 use std::io::Write;
 use std::net::{TcpListener, TcpStream};
@@ -9,7 +9,7 @@ use highwater_dataflow::{Flow, Meeting, meet};
 use highwater_model::check::{Charter, Cut, Options, Peers};
 use highwater_model::family::{Request, RunReport, RunScale, Searches, Switch, find};
 
-/// Lets so many processes meet, each with its own charter, and run `work`.
+/// Connects one process per charter and runs `work` in each.
 fn processes<T: Send>(
     charters: &[Charter],
     patience: Duration,
@@ -59,7 +59,7 @@ fn run(request: &Request, options: &Options<'_>, peers: Option<&mut dyn Peers>) 
     plan[0].run_in(options, peers, None).expect("a search")
 }
 
-/// What must not depend on who searched.
+/// The part of a report that must not depend on which processes ran the search.
 fn same(mut report: RunReport) -> String {
     report.seconds = 0.0;
     report.memory_bytes_peak = 0;
@@ -91,7 +91,7 @@ fn processes_that_search_different_things_refuse_each_other() {
     }
 }
 
-/// It was not answered for longer than it listens, since the other's machine stood still, say.
+/// The first attempt timed out, for example because the other machine stalled.
 #[test]
 fn process_that_gave_up_a_call_and_calls_again_is_no_other() {
     let listeners = [(); 2].map(|()| TcpListener::bind("127.0.0.1:0").expect("a free port"));

@@ -29,47 +29,47 @@
 
 use bytemuck::{Pod, Zeroable};
 
-/// A client's link to the service, seen by both.
+/// A client's link to the service, covering both sides' views.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default, Pod, Zeroable)]
 #[repr(transparent)]
 pub struct Link(u8);
 
 impl Link {
-    /// Connected, and the session lives.
+    /// Connected, with a live session.
     pub const UP: Self = Self(0);
     /// Connected, but the client is stopped (a long pause): it neither acts nor sends heartbeats.
     pub const PAUSED: Self = Self(1);
-    /// The connection is lost, the session still lives.
+    /// The connection is lost, but the session is still live.
     pub const LOST: Self = Self(2);
-    /// The connection is lost and the service has ended the session, which the client has yet to learn.
+    /// The connection is lost and the service has expired the session. The client does not know that yet.
     pub const EXPIRED: Self = Self(3);
-    /// The process is gone, and with it all that it knew.
+    /// The process is gone, along with all its state.
     pub const DOWN: Self = Self(4);
 
-    /// Names, in the order of the values.
+    /// The names, in value order.
     pub const NAMES: [&'static str; 5] = ["up", "paused", "lost", "expired", "down"];
 
-    /// The name of this link, for reading.
+    /// The display name.
     pub fn name(self) -> &'static str {
         Self::NAMES[usize::from(self.0)]
     }
 
-    /// The link of that name.
+    /// Looks up a link by name.
     pub fn named(name: &str) -> Option<Self> {
         Self::NAMES.iter().position(|known| *known == name).map(|at| Self(at as u8))
     }
 
-    /// The client's present session lives at the service.
+    /// Whether the client's current session is live at the service.
     pub fn live(self) -> bool {
         self <= Self::LOST
     }
 
-    /// The connection is open: events of watches can travel.
+    /// Whether the connection is open, so that watch events can be delivered.
     pub fn open(self) -> bool {
         self <= Self::PAUSED
     }
 
-    /// The client takes steps of its own, whether or not it can reach the service.
+    /// Whether the client is running, even if it cannot reach the service.
     pub fn runs(self) -> bool {
         matches!(self, Self::UP | Self::LOST | Self::EXPIRED)
     }
@@ -80,7 +80,7 @@ impl Link {
     }
 }
 
-/// An ephemeral node: whose it is, and in which kind of session. Absent by default.
+/// An ephemeral node: its client, and which of the client's sessions owns it. Absent by default.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default, Pod, Zeroable)]
 #[repr(transparent)]
 pub struct Ephemeral(u8);
@@ -88,24 +88,24 @@ pub struct Ephemeral(u8);
 /// Which of its client's sessions owns an [`Ephemeral`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Tie {
-    /// The present one.
+    /// The current session.
     Present,
-    /// A former one that the service has not yet expired: the client has been restarted meanwhile.
+    /// A session from before the client restarted, which the service has not expired yet.
     Former,
-    /// None: the service has ended the session and left the node. Only a broken service does that.
+    /// No session. The service ended the session but kept the node, which only a broken service does.
     Orphan,
 }
 
 impl Tie {
-    /// Names, in the order of the variants.
+    /// The names, in variant order.
     pub const NAMES: [&'static str; 3] = ["present", "former", "orphan"];
 
-    /// The name of this tie, for reading.
+    /// The display name.
     pub fn name(self) -> &'static str {
         Self::NAMES[self as usize]
     }
 
-    /// The tie of that name.
+    /// Looks up a tie by name.
     pub fn named(name: &str) -> Option<Self> {
         [Self::Present, Self::Former, Self::Orphan].into_iter().find(|tie| tie.name() == name)
     }
@@ -115,22 +115,22 @@ impl Ephemeral {
     /// No node.
     pub const ABSENT: Self = Self(0);
 
-    /// A node of the client with index `client`.
+    /// A node owned by the client with index `client`.
     pub fn of(client: u8, tie: Tie) -> Self {
         Self((client + 1) | ((tie as u8) << 4))
     }
 
-    /// Whether there is a node.
+    /// Whether the node exists.
     pub fn exists(self) -> bool {
         self != Self::ABSENT
     }
 
-    /// The index of the client that made it, if there is a node.
+    /// The index of the client that created the node, if it exists.
     pub fn client(self) -> Option<u8> {
         (self.0 & 0x0f).checked_sub(1)
     }
 
-    /// Which session owns it; meaningless of an absent node.
+    /// Which session owns the node. Meaningless if the node is absent.
     pub fn tie(self) -> Tie {
         match self.0 >> 4 {
             0 => Tie::Present,
@@ -139,23 +139,23 @@ impl Ephemeral {
         }
     }
 
-    /// Whether it is the node of that client's present session.
+    /// Whether the client's current session owns the node.
     pub fn is_of(self, client: u8) -> bool {
         self == Self::of(client, Tie::Present)
     }
 
-    /// Whether that client made it, in whatever session.
+    /// Whether the client created the node, in any session.
     pub fn made_by(self, client: u8) -> bool {
         self.client() == Some(client)
     }
 
-    /// The same node after its client's present session became another one.
+    /// Returns the node as it is after `client`'s current session is replaced.
     #[must_use]
     pub fn aged(self, client: u8, tie: Tie) -> Self {
         if self.is_of(client) { Self::of(client, tie) } else { self }
     }
 
-    /// The same node after the clients were renamed: `place[old] = new`.
+    /// Returns the node with clients renamed by `place[old] = new`.
     #[must_use]
     pub fn renamed(self, place: &[u8]) -> Self {
         match self.client() {

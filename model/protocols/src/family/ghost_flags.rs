@@ -9,7 +9,7 @@ pub(crate) fn names(flags: &[GhostFlag], bits: u8) -> Vec<String> {
     set.map(|(_, name)| (*name).to_owned()).collect()
 }
 
-/// The bit of this name.
+/// Looks up a bit by name.
 pub(crate) fn bit(flags: &[GhostFlag], name: &str) -> Option<u8> {
     flags.iter().find(|(_, known)| *known == name).map(|(bit, _)| *bit)
 }

@@ -25,9 +25,9 @@ pub trait Family: Spec<State: Pod> + Storyboard {
     /// A state as JSON: readable, and enough to start from (`--from`). Lossless.
     type Readable: Serialize + DeserializeOwned;
 
-    /// The model; the bounds were checked against [`Family::bounds`].
+    /// Creates the model. The bounds have been checked against [`Family::bounds`].
     fn new(bounds: Self::Bounds, rules: Self::Rules) -> Self;
-    /// The bounds in force.
+    /// The current bounds.
     fn bounds(&self) -> Self::Bounds;
     /// The same model, with `state` as its only initial state.
     fn starting_from(self, state: Self::State) -> Self;
@@ -37,7 +37,7 @@ pub trait Family: Spec<State: Pod> + Storyboard {
         Ok(())
     }
 
-    /// The table of bounds, in the order of reports.
+    /// The table of bounds, in report order.
     fn bound_table() -> &'static [Bound<Self::Bounds>];
     /// The bounds of each scale.
     fn bounds_at(scale: Scale) -> Self::Bounds;
@@ -54,7 +54,7 @@ pub trait Family: Spec<State: Pod> + Storyboard {
         &[]
     }
 
-    /// A state for reading and for `--from`.
+    /// Converts a state to the form used for display and for `--from`.
     fn readable(&self, state: &Self::State) -> Self::Readable;
     /// Converts a readable state back. The error says why the state is impossible.
     fn state_from(&self, readable: &Self::Readable) -> Result<Self::State, String>;
@@ -63,7 +63,7 @@ pub trait Family: Spec<State: Pod> + Storyboard {
 /// The sizes at which a model is run.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Scale {
-    /// Small: seconds in a test, without symmetry, against Stateright's own search.
+    /// Small enough for a test to compare with Stateright's own search in seconds, without symmetry.
     Test,
     /// `highwater check` without arguments.
     Default,
@@ -86,9 +86,9 @@ pub struct Bound<B> {
     pub min: u8,
     /// The largest value that fits the packed state.
     pub max: u8,
-    /// Reads it.
+    /// The getter.
     pub get: fn(&B) -> u8,
-    /// Writes it.
+    /// The setter.
     pub set: fn(&mut B, u8),
 }
 
@@ -101,7 +101,7 @@ pub struct Rule<R> {
     pub clause: &'static str,
     /// What the rule requires, in one sentence.
     pub summary: &'static str,
-    /// Breaks it.
+    /// Turns the rule off.
     pub off: fn(&mut R),
 }
 
@@ -112,20 +112,20 @@ pub struct Flaw<B, R> {
     pub id: &'static str,
     /// `commit-old-epoch`.
     pub name: &'static str,
-    /// What goes wrong, one sentence.
+    /// What goes wrong, in one sentence.
     pub summary: &'static str,
     /// The name of the rule that it breaks.
     pub rule: &'static str,
     /// The change.
     pub change: fn(&mut R),
-    /// The bounds at which it shows, from [`Scale::Flaw`].
+    /// Adjusts the [`Scale::Flaw`] bounds so that the bug shows.
     pub bounds: fn(&mut B),
     /// The properties that it must violate, each with the length of its shortest counterexample. The first is
     /// shown by default.
     pub breaks: &'static [Break],
     /// Properties that must still hold.
     pub keeps: &'static [&'static str],
-    /// A trade-off that an operator may choose, rather than a bug.
+    /// Whether this is a trade-off that an operator may choose, rather than a bug.
     pub legal: bool,
     /// The granularity to search at, if not the default.
     pub grain: Option<&'static str>,
@@ -151,7 +151,7 @@ pub struct Control<B, R> {
     pub summary: &'static str,
     /// The change.
     pub change: fn(&mut R),
-    /// The bounds, from [`Scale::Flaw`].
+    /// Adjusts the [`Scale::Flaw`] bounds.
     pub bounds: fn(&mut B),
 }
 

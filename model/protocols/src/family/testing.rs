@@ -1,4 +1,4 @@
-//! What the tests of models hold any of them to, and what they look at it with.
+//! Assertions and helpers shared by the tests of all models.
 
 use std::collections::HashSet;
 
@@ -17,21 +17,21 @@ pub(crate) fn correct<F: Family>(scale: Scale) -> F {
     F::new(F::bounds_at(scale), F::Rules::default())
 }
 
-/// The correct rules after a change.
+/// The correct rules with `change` applied.
 pub(crate) fn changed<F: Family>(change: fn(&mut F::Rules)) -> F::Rules {
     let mut rules = F::Rules::default();
     change(&mut rules);
     rules
 }
 
-/// The search for safety under `rules` at the bounds of flaws, changed.
+/// Runs the safety search under `rules`, at the flaw bounds adjusted by `change`.
 pub(crate) fn safety<F: Family>(rules: F::Rules, change: fn(&mut F::Bounds)) -> Outcome<F> {
     let mut bounds = F::bounds_at(Scale::Flaw);
     change(&mut bounds);
     check::search(&F::new(bounds, rules), &exhausted(true))
 }
 
-/// The search for liveness under `rules`.
+/// Runs the liveness search under `rules`.
 pub(crate) fn liveness<F: Family>(rules: F::Rules) -> Outcome<F> {
     check::liveness(&F::new(F::bounds_at(Scale::Liveness), rules), &exhausted(false))
 }
@@ -40,7 +40,7 @@ pub(crate) fn verdicts<M: Spec>(outcome: &Outcome<M>) -> Vec<(&'static str, Clai
     outcome.claims.iter().map(|claim| (claim.name, claim.verdict)).collect()
 }
 
-/// The steps of the shortest counterexample to `claim`, if it is refuted.
+/// The length of the shortest counterexample to `claim`, if it is violated.
 pub(crate) fn steps<M: Spec>(outcome: &Outcome<M>, claim: &str) -> Option<usize> {
     let claim = outcome.claims.iter().find(|outcome| outcome.name == claim)?;
     match claim.verdict {
@@ -49,7 +49,8 @@ pub(crate) fn steps<M: Spec>(outcome: &Outcome<M>, claim: &str) -> Option<usize>
     }
 }
 
-/// The first `count` states in breadth-first order, found by a walk that shares nothing with the checker.
+/// The first `count` states in breadth-first order, found by a traversal that shares no code with the
+/// checker.
 pub(crate) fn reachable<M: Spec>(model: &M, count: usize) -> Vec<M::State> {
     let mut states = model.init_states();
     let mut seen: HashSet<M::State> = states.iter().copied().collect();
@@ -70,7 +71,7 @@ pub(crate) fn reachable<M: Spec>(model: &M, count: usize) -> Vec<M::State> {
     states
 }
 
-/// Holds the test bounds to their counts, and to Stateright's own search.
+/// Asserts the counts at the test bounds, and compares them with Stateright's own search.
 pub(crate) fn assert_counts<F: Family<State: 'static>>(unique: u64, depth: u32) {
     let model: F = correct(Scale::Test);
     let ours = check::search(&model, &exhausted(false));
@@ -81,7 +82,7 @@ pub(crate) fn assert_counts<F: Family<State: 'static>>(unique: u64, depth: u32) 
     theirs.assert_properties();
 }
 
-/// Renaming reduces the states, by no more than the names that an `orbit` has, and changes no verdict.
+/// Asserts that symmetry reduces the state count, by a factor of at most `orbit`, and changes no verdict.
 pub(crate) fn assert_symmetry<F: Family>(bounds: F::Bounds, rules: F::Rules, orbit: u64) {
     let model = F::new(bounds, rules);
     let full = check::search(&model, &exhausted(false));
@@ -129,7 +130,8 @@ pub(crate) fn compare_reductions<F: Family>(
     (broken, differing)
 }
 
-/// Each flaw breaks what its entry says, in as many steps, and keeps what it says.
+/// Asserts that each flaw violates the listed properties in the listed number of steps, and preserves those
+/// in `keeps`.
 pub(crate) fn assert_flaws<F: Family>() {
     let live: HashSet<&str> = claims::<F>(ClaimKind::is_live).collect();
     for flaw in F::flaws() {
@@ -148,7 +150,7 @@ pub(crate) fn assert_flaws<F: Family>() {
     }
 }
 
-/// The matrix, the other way round: every rule has a flaw, and every claim that must hold is broken by some flaw.
+/// Asserts the converse: every rule has a flaw, and some flaw violates every property that must hold.
 pub(crate) fn assert_matrix<F: Family>() {
     let flawed: HashSet<&str> = F::flaws().iter().map(|flaw| flaw.rule).collect();
     let rules: HashSet<&str> = F::rules().iter().map(|rule| rule.name).collect();
@@ -159,13 +161,13 @@ pub(crate) fn assert_matrix<F: Family>() {
     assert_eq!(must_hold.collect::<HashSet<_>>(), broken);
 }
 
-/// The claims of these kinds, safety and liveness.
+/// The names of the safety and liveness properties whose kind is `wanted`.
 fn claims<F: Family>(wanted: fn(&ClaimKind<F>) -> bool) -> impl Iterator<Item = &'static str> {
     let claims = correct::<F>(Scale::Liveness).claims();
     claims.into_iter().filter(move |claim| wanted(&claim.kind)).map(|claim| claim.name)
 }
 
-/// What is written of the first `count` states for a reader can be read back without loss.
+/// Asserts that the first `count` states round-trip through their readable form.
 pub(crate) fn assert_lossless<F: Family>(model: &F, count: usize) {
     for state in reachable(model, count) {
         let json = serde_json::to_string(&model.readable(&state)).expect("a readable state is JSON");
@@ -174,8 +176,8 @@ pub(crate) fn assert_lossless<F: Family>(model: &F, count: usize) {
     }
 }
 
-/// Every step of the first `count` states has something to tell, and each message goes between lanes that exist and between
-/// which it may.
+/// Asserts that every step from the first `count` states narrates an event, and that each message travels
+/// between existing lanes that `may_go` allows.
 pub(crate) fn assert_told<F: Family>(model: &F, count: usize, may_go: fn(usize, usize) -> bool) {
     let lanes = model.lanes().len();
     let mut actions = Vec::new();

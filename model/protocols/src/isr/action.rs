@@ -1,4 +1,4 @@
-//! What can happen: one atomic step of one replica, of the controller or of the network.
+//! Actions: the atomic steps of a replica, the controller or the network.
 
 use super::Isr;
 use super::rules::{Acks, Election, Fence, LastMember, Registration, reserve};
@@ -9,22 +9,22 @@ use super::state::{
 /// One step. Slots are indices into [`State::messages`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Action {
-    /// A client's record reaches a presumed leader, which appends it; [`NOBODY`]: it reaches nobody (acks=0).
+    /// A presumed leader appends a client's record. With [`NOBODY`], the record reaches no broker (acks=0).
     Produce {
-        /// Who appends.
+        /// The appending replica.
         leader: u8,
     },
-    /// A follower sends a fetch (at the `atomic-fetch` grain: gets the answer and handles it).
+    /// A follower sends a fetch. At `atomic-fetch` granularity it also handles the response.
     Fetch {
-        /// Who fetches.
+        /// The fetching replica.
         follower: u8,
     },
-    /// A presumed leader handles a fetch and answers.
+    /// A presumed leader handles a fetch and responds.
     HandleFetch {
         /// The request.
         slot: u8,
     },
-    /// A follower handles the answer to its fetch.
+    /// A follower handles a fetch response.
     HandleResponse {
         /// The response.
         slot: u8,
@@ -34,9 +34,9 @@ pub enum Action {
         /// The request.
         slot: u8,
     },
-    /// A leader hears that its AlterPartition request named somebody who is not eligible.
+    /// A leader learns that its AlterPartition request named an ineligible replica.
     HandleRefusal {
-        /// The answer.
+        /// The response.
         slot: u8,
     },
     /// A message is lost.
@@ -44,64 +44,64 @@ pub enum Action {
         /// The message.
         slot: u8,
     },
-    /// A leader proposes an ISR without a follower that is behind.
+    /// A leader proposes removing a lagging follower from the ISR.
     Shrink {
-        /// Who proposes.
+        /// The proposing leader.
         leader: u8,
-        /// Who shall leave.
+        /// The follower to remove.
         follower: u8,
     },
-    /// A leader proposes an ISR with a follower that has caught up.
+    /// A leader proposes adding a caught-up follower to the ISR.
     Expand {
-        /// Who proposes.
+        /// The proposing leader.
         leader: u8,
-        /// Who shall join.
+        /// The follower to add.
         follower: u8,
     },
-    /// A broker learns the controller's newest metadata.
+    /// A broker receives the controller's latest metadata.
     Learn {
-        /// Who learns.
+        /// The broker.
         node: u8,
     },
-    /// The session of a broker ends: the controller fences it and, if it led, elects a successor.
+    /// A broker's session expires. The controller fences it and, if it was the leader, elects a successor.
     Fence {
-        /// Who is fenced.
+        /// The fenced broker.
         node: u8,
-        /// Who leads instead, or [`NOBODY`].
+        /// The new leader, or [`NOBODY`].
         successor: u8,
     },
-    /// The controller hears a heartbeat of a fenced broker.
+    /// The controller receives a heartbeat from a fenced broker.
     Unfence {
-        /// Who is unfenced.
+        /// The broker to unfence.
         node: u8,
     },
-    /// The controller elects a leader: where there is none, or because another is preferred.
+    /// The controller elects a leader, because there is none or another replica is preferred.
     Elect {
-        /// Who is elected.
+        /// The new leader.
         node: u8,
     },
     /// A broker shuts down with its log flushed and its clean-shutdown marker written.
     ShutDown {
-        /// Who stops.
+        /// The broker.
         node: u8,
     },
     /// A broker crashes; its log keeps the first `keep` records.
     Crash {
-        /// Who stops.
+        /// The broker.
         node: u8,
         /// How much of the log survives.
         keep: u8,
     },
     /// A stopped broker starts and registers.
     Restart {
-        /// Who starts.
+        /// The broker.
         node: u8,
     },
-    /// From here on no fault happens (liveness only).
+    /// No more faults happen after this step (liveness only).
     Stabilise,
 }
 
-/// The names of the kinds of action, in the order of [`Action::kind`].
+/// The names of the action kinds, indexed by [`Action::kind`].
 pub(super) const KINDS: &[&str] = &[
     "produce",
     "fetch",
@@ -123,7 +123,7 @@ pub(super) const KINDS: &[&str] = &[
 ];
 
 impl Action {
-    /// The index into the names of kinds, `KINDS`.
+    /// The action's index in `KINDS`.
     pub fn kind(&self) -> usize {
         match self {
             Self::Produce { .. } => 0,
@@ -148,8 +148,8 @@ impl Action {
 }
 
 impl Action {
-    /// The weak-fairness class: one a kind and replica of what brokers, controller and network owe. Nobody owes a
-    /// fault, a record or an election that nothing needs.
+    /// The weak-fairness class. There is one per kind and replica for the steps that brokers, the controller
+    /// and the network must eventually take. Faults, new records and unneeded elections have none.
     pub(super) fn fairness(&self) -> Option<u8> {
         let class = |kind: u8, node: u8| Some(kind * NODES_MAX as u8 + node);
         match *self {
@@ -170,7 +170,7 @@ impl Action {
 }
 
 impl Isr {
-    /// Everything that can happen in a state and changes it.
+    /// Collects the enabled actions that change the state.
     pub(super) fn enabled(&self, state: &State, actions: &mut Vec<Action>) {
         for node in 0..self.bounds.nodes {
             self.enabled_at(state, node, actions);
@@ -231,8 +231,8 @@ impl Isr {
         }
     }
 
-    /// A proposal that the controller's compare-and-set would refuse is not made: until it hears better, the
-    /// leader would only wait, with a larger maximal ISR.
+    /// Skips proposals that the controller's compare-and-set would reject. The leader would only wait for
+    /// newer metadata, with a larger maximal ISR.
     fn enabled_proposals(&self, state: &State, leader: u8, actions: &mut Vec<Action>) {
         let node = &state.nodes[leader as usize];
         let outdated = node.epoch != state.controller.epoch
@@ -312,8 +312,9 @@ impl Isr {
         }
     }
 
-    /// Only what nobody waits for is lost. A request or a response that is awaited would be sent again until
-    /// it gets through, with the same content or, of a response, newer: losing it is no more than being late.
+    /// Only messages that nobody is waiting for can be lost. An awaited request or response would be retried
+    /// until it got through, with the same content (or newer, for a response), so losing it is equivalent to
+    /// delaying it.
     fn may_lose(&self, state: &State, message: &Message) -> bool {
         let waits_from = |node: u8| {
             let node = &state.nodes[node as usize];
@@ -337,19 +338,19 @@ impl Isr {
         }
     }
 
-    /// Whether the bound on changes leaves the controller another one.
+    /// Whether the `changes` bound allows the controller another change.
     pub(super) fn may_change(&self, state: &State) -> bool {
         let reserve = if state.ghost.stable == 0 { reserve(&self.bounds).1 } else { 0 };
         state.controller.partition_epoch + reserve < self.bounds.changes
     }
 
-    /// The last epoch that may be begun now: some are kept in reserve for after stabilisation.
+    /// The highest epoch that may begin now. Some epochs are reserved for after stabilisation.
     pub(super) fn epochs_left(&self, state: &State) -> u8 {
         let reserve = if state.ghost.stable == 0 { reserve(&self.bounds).0 } else { 0 };
         self.bounds.epochs.saturating_sub(reserve)
     }
 
-    /// Whom the controller may elect, a mask.
+    /// A mask of the replicas that the controller may elect.
     pub(super) fn candidates(&self, state: &State) -> u8 {
         let controller = &state.controller;
         let present = !controller.fenced & ((1 << self.bounds.nodes) - 1);
@@ -369,15 +370,16 @@ impl Isr {
         }
     }
 
-    /// An unclean election wants no member of ISR or ELR present; before KIP-966 the last member may be
-    /// fenced and in the ISR.
+    /// An unclean election requires that no ISR or ELR member is available. Before KIP-966, the last member
+    /// stays in the ISR even when fenced.
     fn nobody_to_wait_for(&self, state: &State) -> bool {
         self.rules.last_member == LastMember::Stays || state.controller.isr == 0
     }
 }
 
-/// Whether a leader may ask for a follower to join, of this broker epoch as far as it knows. Once faults have ceased it asks no
-/// more for who would be refused: by then metadata have told it of brokers (KIP-841, KIP-903), and each refusal takes a change.
+/// Whether a leader may propose adding a follower, given the broker epoch it knows for it. Once faults have
+/// stopped, it no longer proposes followers that would be rejected: by then it has the broker metadata
+/// (KIP-841, KIP-903), and each rejection uses up a change.
 fn may_hope(state: &State, follower: u8, broker_epoch: u8) -> bool {
     let controller = &state.controller;
     let eligible =
@@ -385,7 +387,8 @@ fn may_hope(state: &State, follower: u8, broker_epoch: u8) -> bool {
     state.ghost.stable == 0 || eligible
 }
 
-/// Whether the leader waits to hear of an ISR with this replica: it is refused while it is fenced.
+/// Whether the leader has a pending ISR proposal that includes this replica. The proposal is rejected while
+/// the replica is fenced.
 fn is_proposed(state: &State, index: u8) -> bool {
     let leader = state.nodes.get(state.controller.leader as usize);
     leader.is_some_and(|leader| leader.leads() && leader.pending() & 1 << index != 0)

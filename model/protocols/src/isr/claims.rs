@@ -1,4 +1,4 @@
-//! What the model claims, and the witnesses that the claims are not vacuous.
+//! The model's properties, and witnesses that they are not vacuous.
 
 use crate::check::Claim;
 
@@ -8,7 +8,7 @@ use super::state::{
     STAIN_TRUNCATED_BELOW_HIGH_WATERMARK, State, members,
 };
 
-/// Every claim, safety first.
+/// All properties, safety first.
 pub(super) fn claims() -> Vec<Claim<Isr>> {
     vec![
         Claim::always(
@@ -126,7 +126,7 @@ pub(super) fn claims() -> Vec<Claim<Isr>> {
     ]
 }
 
-/// The leader of the newest epoch, once it knows.
+/// The leader of the newest epoch, once it knows that it leads.
 fn true_leader(state: &State) -> Option<&Node> {
     let controller = &state.controller;
     let leader = state.nodes.get(controller.leader as usize)?;
@@ -206,7 +206,7 @@ fn stale_high_watermark(_: &Isr, state: &State) -> bool {
     })
 }
 
-/// One leader, everybody follows it, all logs are the same, all of it is below every high watermark.
+/// Whether all replicas follow one leader, have the same log, and have their high watermark at its end.
 fn converged(model: &Isr, state: &State) -> bool {
     let nodes = &state.nodes[..model.bounds.nodes as usize];
     let all = (1 << model.bounds.nodes) - 1;

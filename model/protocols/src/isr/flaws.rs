@@ -1,4 +1,4 @@
-//! Historic bugs of Kafka's replication, losses that are legal, and controls, each a change to the rules.
+//! Historical Kafka replication bugs, permitted data losses, and controls. Each is a change to the rules.
 
 use crate::family::{Break, Control, Flaw};
 
@@ -8,12 +8,12 @@ use super::rules::{
     ReadLimit, Refusal, Registration, Rules, Truncation, UncleanRegistration,
 };
 
-/// A claim that breaks after so many steps.
+/// A property that is violated after `steps` steps.
 const fn after(steps: usize, claim: &'static str) -> Break {
     Break { claim, steps }
 }
 
-/// The flaws, in the order of their ids.
+/// The flaws, ordered by id.
 pub(super) const FLAWS: &[Flaw<Bounds, Rules>] = &[
     Flaw {
         id: "B01",
@@ -381,7 +381,7 @@ pub(super) const FLAWS: &[Flaw<Bounds, Rules>] = &[
     },
 ];
 
-/// What looks like a flaw and is none.
+/// Changes that look like flaws but are harmless.
 pub(super) const CONTROLS: &[Control<Bounds, Rules>] = &[
     Control {
         name: "min-isr-of-one",

@@ -104,18 +104,21 @@ pub struct Isr {
     bounds: Bounds,
     rules: Rules,
     start: Option<State>,
-    /// Without the reductions on loss and on learning: any fetch or response may be lost, and everybody learns late.
+    /// Disables the reductions on loss and learning: any fetch or response may be lost, and any broker may
+    /// learn late.
     literal: bool,
 }
 
 impl Isr {
-    /// The same model without the reductions on loss and on learning, to hold them, and what is to refine it, against.
+    /// The same model without the reductions on loss and learning, as a baseline for checking those
+    /// reductions and any refinement.
     #[must_use]
     pub fn literally(self) -> Self {
         Self { literal: true, ..self }
     }
 
-    /// Replica n1 leads epoch 1, everybody knows and is in the ISR, all logs are empty.
+    /// The initial state: n1 leads epoch 1, all replicas know that and are in the ISR, and all logs are
+    /// empty.
     fn first_state(&self) -> State {
         let mut state: State = bytemuck::Zeroable::zeroed();
         let all = (1 << self.bounds.nodes) - 1;
@@ -181,9 +184,8 @@ impl Spec for Isr {
         action.fairness()
     }
 
-    /// Nothing goes on where a leader is gone and cannot be replaced because a bound is used up: that on
-    /// leader epochs or that on changes by the controller.
-    /// Nor where all is done and faults have ceased.
+    /// A state may be terminal if a lost leader cannot be replaced because the bound on leader epochs or on
+    /// controller changes is used up, or if all work is done and faults have stopped.
     fn may_end(&self, state: &State) -> bool {
         if self.bounds.stabilise == 1 {
             return true;

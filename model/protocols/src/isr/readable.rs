@@ -1,4 +1,4 @@
-//! A state as JSON: readable, and enough to start from.
+//! A readable JSON form of a state, complete enough to start a search from.
 
 use serde::{Deserialize, Serialize};
 
@@ -9,7 +9,7 @@ use super::state::{
     value_of,
 };
 
-/// A state. Replicas are numbered from 1, as in stories; 0 is nobody, or the controller.
+/// A state. Replicas are numbered from 1, as in stories. 0 means nobody, or the controller.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case", deny_unknown_fields)]
 pub struct Readable {
@@ -17,9 +17,9 @@ pub struct Readable {
     pub replicas: Vec<ReadableReplica>,
     /// The controller's register.
     pub controller: ReadableController,
-    /// In flight.
+    /// The messages in flight.
     pub messages: Vec<ReadableMessage>,
-    /// What claims and bounds remember.
+    /// Ghost variables for properties and bounds.
     pub history: ReadableHistory,
 }
 
@@ -27,15 +27,15 @@ pub struct Readable {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case", deny_unknown_fields)]
 pub struct ReadableReplica {
-    /// Whether the process runs.
+    /// Whether the process is running.
     pub up: bool,
-    /// Whether it presumes to lead `epoch`.
+    /// Whether it believes that it leads `epoch`.
     pub leads: bool,
-    /// Whether it crashed uncleanly and was not in the ISR since.
+    /// Whether it crashed uncleanly and has not rejoined the ISR since.
     pub unclean: bool,
-    /// Whether its fetches skip the comparison of logs.
+    /// Whether its fetches skip the divergence check.
     pub trusting: bool,
-    /// The leader epoch it has learned; 0 is none.
+    /// The leader epoch it has learned, or 0.
     pub epoch: u8,
     /// Its log, each record as `x@1`: value and epoch.
     pub log: Vec<String>,
@@ -47,9 +47,9 @@ pub struct ReadableReplica {
     pub proposed: Vec<u8>,
     /// A leader's partition epoch.
     pub partition_epoch: u8,
-    /// Where a leader's epoch starts.
+    /// The offset at which a leader's epoch starts.
     pub start: u8,
-    /// What a leader knows of each follower: (log end offset, broker epoch), or nothing.
+    /// A leader's view of each follower: (log end offset, broker epoch), if known.
     pub followers: Vec<Option<(u8, u8)>>,
 }
 
@@ -59,7 +59,7 @@ pub struct ReadableReplica {
 pub struct ReadableController {
     /// The leader epoch.
     pub epoch: u8,
-    /// The leader, 0 where there is none.
+    /// The leader, or 0 if there is none.
     pub leader: u8,
     /// The ISR.
     pub isr: Vec<u8>,
@@ -71,7 +71,7 @@ pub struct ReadableController {
     pub partition_epoch: u8,
     /// The broker epoch of each broker.
     pub broker_epochs: Vec<u8>,
-    /// Who led each epoch from 1, as far as anybody still cares.
+    /// The leader of each epoch from 1 on, where that still matters.
     pub leaders: Vec<u8>,
 }
 
@@ -81,9 +81,9 @@ pub struct ReadableController {
 pub struct ReadableMessage {
     /// `fetch`, `records`, `diverging`, `alter-partition` or `ineligible`.
     pub kind: String,
-    /// The sender, 0 is the controller.
+    /// The sender. 0 is the controller.
     pub from: u8,
-    /// The receiver, 0 is the controller.
+    /// The receiver. 0 is the controller.
     pub to: u8,
     /// The leader epoch.
     pub epoch: u8,
@@ -97,7 +97,7 @@ pub struct ReadableMessage {
     pub tail: u8,
 }
 
-/// What claims and bounds remember.
+/// Ghost variables for properties and bounds.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case", deny_unknown_fields)]
 pub struct ReadableHistory {
@@ -107,11 +107,11 @@ pub struct ReadableHistory {
     pub acknowledged: String,
     /// The values that a consumer may have read.
     pub exposed: String,
-    /// Bits of what happened in steps.
+    /// Ghost flags that record events in earlier steps.
     pub stain: u8,
-    /// Processes that stopped.
+    /// How many processes have stopped.
     pub crashes: u8,
-    /// Whether faults have ceased.
+    /// Whether faults have stopped.
     pub stable: bool,
 }
 
@@ -198,7 +198,7 @@ fn read_message(message: &Message) -> ReadableMessage {
     }
 }
 
-/// The state that a reader wrote.
+/// Converts a readable state back to a packed one.
 #[inline]
 pub(super) fn write(model: &Isr, readable: &Readable) -> Result<State, String> {
     let nodes = model.bounds.nodes;

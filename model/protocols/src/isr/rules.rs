@@ -11,25 +11,25 @@ pub struct Rules {
     pub acks: Acks,
     /// How many in-sync replicas an acknowledgement needs.
     pub min_isr: MinIsr,
-    /// Over whose log ends the high watermark is the minimum.
+    /// Which replicas' log ends bound the high watermark.
     pub high_watermark_over: HighWatermarkOver,
     /// Whether the high watermark waits while the ISR is below min.insync.replicas.
     pub high_watermark_gate: HighWatermarkGate,
     /// How far a consumer may read on a leader.
     pub read_limit: ReadLimit,
-    /// Whether a leader refuses fetches of another epoch.
+    /// Whether a leader rejects fetches from another epoch.
     pub fetch_fence: Fence,
-    /// Whether a follower ignores responses of another epoch or another role.
+    /// Whether a follower ignores responses meant for another epoch or role.
     pub response_fence: Fence,
-    /// Whether a leader refuses a fetch of an older incarnation of a broker than it has seen.
+    /// Whether a leader rejects a fetch from an older incarnation of a broker than it has seen.
     pub incarnation_fence: Fence,
-    /// How a follower finds the point to truncate to.
+    /// How a follower finds its truncation point.
     pub truncation: Truncation,
-    /// What a leader says about a log that diverged.
+    /// What a leader reports about a diverged log.
     pub divergence: Divergence,
-    /// When a follower has its log compared with the leader's.
+    /// When a follower's log is compared with the leader's.
     pub comparison: Comparison,
-    /// Whether a diverging fetch says how much the follower holds.
+    /// Whether a diverging fetch counts as replication progress.
     pub diverging_fetch: DivergingFetch,
     /// What bounds a follower's high watermark.
     pub follower_high_watermark: FollowerHighWatermark,
@@ -41,24 +41,24 @@ pub struct Rules {
     pub partition_epoch: Fence,
     /// Whether AlterPartition is conditional on the broker epoch of each member.
     pub broker_epoch: Fence,
-    /// Whether the controller refuses fenced brokers as members of the ISR.
+    /// Whether the controller rejects fenced brokers as ISR members.
     pub fenced_member: Fence,
-    /// What is left of the partition epoch once a member was refused.
+    /// What happens to the partition epoch when a member is rejected.
     pub refusal: Refusal,
-    /// Whom the controller may elect.
+    /// Which replicas the controller may elect.
     pub election: Election,
     /// What happens to the last member of the ISR when its broker is fenced.
     pub last_member: LastMember,
-    /// What a registration after an unclean shutdown does to eligibility.
+    /// How registering after an unclean shutdown affects eligibility.
     pub unclean_registration: UncleanRegistration,
-    /// When the controller forgets the eligible leader replicas.
+    /// When the controller clears the eligible leader replicas.
     pub elr: ElrLife,
-    /// When a broker may register anew.
+    /// When a broker may register again.
     pub registration: Registration,
 }
 
 impl Rules {
-    /// Whether nobody acts across leader epochs, or just because one begins.
+    /// Whether no replica acts across leader epochs, or merely because a new one begins.
     pub(super) fn epochs_are_fenced(&self) -> bool {
         self.fetch_fence == Fence::Checked
             && self.response_fence == Fence::Checked
@@ -67,7 +67,7 @@ impl Rules {
     }
 }
 
-/// acks of the producer.
+/// The producer's `acks` setting.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub enum Acks {
     /// `acks=all`: once the record is below the leader's high watermark.
@@ -82,10 +82,10 @@ pub enum Acks {
 /// min.insync.replicas.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub enum MinIsr {
-    /// As the bound says.
+    /// The value of the bound.
     #[default]
     Configured,
-    /// 1, while the disks still fail as if it were what the bound says.
+    /// 1, although disks still fail as if it had the value of the bound.
     One,
 }
 
@@ -105,7 +105,7 @@ pub enum HighWatermarkGate {
     /// It moves only while the committed ISR has min.insync.replicas members (KIP-966).
     #[default]
     MinIsr,
-    /// It moves with any ISR; only the acknowledgement looks at min.insync.replicas.
+    /// It moves with any ISR. Only the acknowledgement checks min.insync.replicas.
     Open,
 }
 
@@ -122,27 +122,27 @@ pub enum ReadLimit {
 /// Whether a condition is checked.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub enum Fence {
-    /// It is.
+    /// The check is made.
     #[default]
     Checked,
-    /// It is not.
+    /// The check is skipped.
     Open,
 }
 
 /// How a follower truncates.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub enum Truncation {
-    /// By leader epoch, as the leader answers (KIP-101, KIP-595).
+    /// By leader epoch, using the leader's response (KIP-101, KIP-595).
     #[default]
     ByEpoch,
     /// To its own high watermark, on becoming follower.
     ToHighWatermark,
 }
 
-/// What a leader answers to a diverging fetch.
+/// How a leader responds to a diverging fetch.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub enum Divergence {
-    /// The largest epoch up to the one asked for, and its end offset (KIP-279).
+    /// The largest epoch up to the requested one, and its end offset (KIP-279).
     #[default]
     EpochAndEnd,
     /// Only the offset where the first larger epoch starts (KIP-101).
@@ -155,14 +155,14 @@ pub enum Comparison {
     /// In every leader epoch.
     #[default]
     EveryEpoch,
-    /// Only when the leader is another broker than before.
+    /// Only when the leader is a different broker than before.
     NewLeaderOnly,
 }
 
 /// Whether a diverging fetch counts.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub enum DivergingFetch {
-    /// It says nothing about what the follower holds.
+    /// It does not count as progress.
     #[default]
     Ignored,
     /// Its offset counts as replicated.
@@ -185,39 +185,40 @@ pub enum FollowerState {
     /// Unknown until the follower fetches in this epoch.
     #[default]
     Reset,
-    /// What this replica knew when it last led.
+    /// Kept from when this replica last led.
     Kept,
 }
 
 /// When the ISR grows.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub enum Expansion {
-    /// At the high watermark and at the start of the leader's epoch.
+    /// When the follower has reached both the high watermark and the start of the leader's epoch.
     #[default]
     HighWatermarkAndEpochStart,
-    /// At the high watermark.
+    /// When the follower has reached the high watermark.
     HighWatermark,
 }
 
-/// The partition epoch after a member was refused as not eligible.
+/// The partition epoch after a member is rejected as ineligible.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub enum Refusal {
-    /// It is used up, so that no copy of what was refused is granted later.
+    /// It is bumped, so that no copy of the rejected request can be granted later.
     #[default]
     UsesUpEpoch,
-    /// It stays as it was: Kafka's way.
+    /// It is unchanged, as in Kafka.
     LeavesEpoch,
 }
 
-/// Whom the controller elects.
+/// Which replicas the controller elects.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub enum Election {
-    /// A member of the ISR; with an empty ISR, of the ELR.
+    /// A member of the ISR, or of the ELR if the ISR is empty.
     #[default]
     Clean,
-    /// As `Clean` and, where nobody of these is there, any broker that is (`unclean.leader.election.enable`).
+    /// Like `Clean`, but any available broker if none of those is available
+    /// (`unclean.leader.election.enable`).
     Unclean,
-    /// Any broker that is there, at any time.
+    /// Any available broker, at any time.
     Anyone,
 }
 
@@ -227,7 +228,7 @@ pub enum LastMember {
     /// Leaves the ISR like any other and becomes an eligible leader replica (KIP-966).
     #[default]
     Leaves,
-    /// Stays in the ISR, whatever happens to it; there is no ELR.
+    /// Always stays in the ISR. There is no ELR.
     Stays,
 }
 
@@ -237,7 +238,7 @@ pub enum UncleanRegistration {
     /// The broker leaves the ELR.
     #[default]
     LeavesElr,
-    /// It stays.
+    /// The broker stays in the ELR.
     StaysInElr,
 }
 
@@ -247,7 +248,7 @@ pub enum ElrLife {
     /// As soon as the ISR has min.insync.replicas members again.
     #[default]
     UntilMinIsr,
-    /// Never: who once was eligible stays so.
+    /// Never. An eligible replica stays eligible.
     Forever,
 }
 
@@ -257,7 +258,7 @@ pub enum Registration {
     /// After its previous incarnation was fenced, under a new broker epoch.
     #[default]
     AfterFencing,
-    /// It goes on as if it had never stopped.
+    /// It continues as if it had never stopped.
     None,
 }
 
@@ -278,12 +279,12 @@ pub struct Bounds {
     pub crashes: u8,
     /// `min.insync.replicas`.
     pub min_isr: u8,
-    /// 1: a broker that was fenced while it ran stays fenced until a step of its own; 0: its next heartbeat is
-    /// part of the fencing.
+    /// 1: a running broker that is fenced is unfenced in a separate step. 0: its next heartbeat is part of
+    /// the fencing step.
     pub unfence: u8,
-    /// 1: a fetch and its answer are one step (a coarser grain).
+    /// 1: a fetch and its response are one step (a coarser granularity).
     pub atomic_fetch: u8,
-    /// 1: the world becomes good at some point, for liveness.
+    /// 1: faults eventually stop, for liveness.
     pub stabilise: u8,
 }
 
@@ -371,7 +372,7 @@ pub const BOUNDS: &[Bound<Bounds>] = &[
     },
 ];
 
-/// A rule by its name, clause and the way to break it.
+/// Builds a rule from its name, its clause and the change that turns it off.
 const fn rule(
     name: &'static str,
     clause: &'static str,
@@ -565,7 +566,7 @@ pub(super) fn bounds_at(scale: Scale) -> Bounds {
     }
 }
 
-/// Combinations that the table cannot forbid.
+/// Rejects combinations of bounds that the table cannot rule out.
 pub(super) fn admit(bounds: &Bounds) -> Result<(), String> {
     if bounds.min_isr > bounds.nodes {
         return Err(format!(
@@ -587,13 +588,13 @@ pub(super) fn admit(bounds: &Bounds) -> Result<(), String> {
     Ok(())
 }
 
-/// The leader epochs and the changes that are kept for after stabilisation: a broker that is down may be
-/// elected before it is fenced, and each may have to be fenced, registered and admitted.
+/// The leader epochs and changes reserved for after stabilisation. A broker that is down may be elected
+/// before it is fenced, and each broker may have to be fenced, registered and admitted.
 pub(super) fn reserve(bounds: &Bounds) -> (u8, u8) {
     if bounds.stabilise == 1 { (bounds.nodes, 3 * bounds.nodes) } else { (0, 0) }
 }
 
-/// The grains beside the default.
+/// The granularities other than the default.
 pub(super) const GRAINS: &[Grain<Bounds>] = &[Grain {
     name: "atomic-fetch",
     summary: "a fetch and its response are one step, so neither can be stale",

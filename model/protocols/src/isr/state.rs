@@ -1,40 +1,41 @@
-//! The state: replicas, the controller's register, what is in flight, and the ghosts that claims read.
+//! The state: replicas, the controller's register, messages in flight, and ghost variables for properties.
 //!
-//! Everything is a byte, so that the state has no padding and hashes as nine words.
+//! Every field is a byte, so the state has no padding and hashes as nine words.
 
 use std::hash::{Hash, Hasher};
 
 use bytemuck::{Pod, Zeroable};
 
-/// The most replicas that a state has room for.
+/// The maximum number of replicas in a state.
 pub const NODES_MAX: usize = 3;
-/// The most records, which is also the longest log: each record is appended by one leader once.
+/// The maximum number of records. It is also the maximum log length, since each record is appended once, by
+/// one leader.
 pub const RECORDS_MAX: usize = 4;
-/// The most messages in flight.
+/// The maximum number of messages in flight.
 pub const MESSAGES_MAX: usize = 4;
-/// The most leader epochs: the controller remembers who led each in two bits.
+/// The maximum number of leader epochs. The controller stores each epoch's leader in two bits.
 pub const EPOCHS_MAX: u8 = 4;
 
-/// No replica: [`Controller::leader`] while nobody leads, and the successor of a fencing that has none.
+/// No replica. Used for [`Controller::leader`] while there is no leader, and for a fencing with no successor.
 pub const NOBODY: u8 = 3;
 
-/// [`Node::status`]: the process runs.
+/// [`Node::status`]: the process is running.
 pub const UP: u8 = 1;
-/// [`Node::status`]: it presumes to lead [`Node::epoch`].
+/// [`Node::status`]: it believes that it leads [`Node::epoch`].
 pub const LEADS: u8 = 2;
-/// [`Node::status`]: it crashed uncleanly and has not been back in the ISR since. A ghost while it runs
-/// (the crash budget reads it); while it is down, the missing clean-shutdown marker.
+/// [`Node::status`]: it crashed uncleanly and has not rejoined the ISR since. While it is down, this is the
+/// missing clean-shutdown marker. While it runs, it is a ghost variable for the crash budget.
 pub const UNCLEAN: u8 = 4;
 /// [`Node::status`]: its fetches skip the divergence check. Never set under the correct rules.
 pub const TRUSTING: u8 = 8;
 
-/// [`Ghost::stain`]: a follower cut records below its own high watermark.
+/// [`Ghost::stain`]: a follower truncated below its own high watermark.
 pub const STAIN_TRUNCATED_BELOW_HIGH_WATERMARK: u8 = 1;
-/// [`Ghost::stain`]: a presumed leader cut its own log.
+/// [`Ghost::stain`]: a presumed leader truncated its own log.
 pub const STAIN_LEADER_TRUNCATED: u8 = 2;
-/// [`Ghost::stain`]: some follower has cut records (a witness, not a fault).
+/// [`Ghost::stain`]: some follower truncated its log (a witness, not a fault).
 pub const STAIN_TRUNCATED: u8 = 4;
-/// [`Ghost::stain`]: a replica that crashed uncleanly came back into the ISR (a witness).
+/// [`Ghost::stain`]: a replica that crashed uncleanly rejoined the ISR (a witness).
 pub const STAIN_RECOVERED: u8 = 8;
 
 /// [`Message::kind`]: an empty slot.
@@ -47,13 +48,13 @@ pub const RECORDS: u8 = 2;
 pub const DIVERGING: u8 = 3;
 /// [`Message::kind`]: an AlterPartition request.
 pub const ALTER: u8 = 4;
-/// [`Message::kind`]: the controller's answer that a proposed member is not eligible.
+/// [`Message::kind`]: the controller's response that a proposed member is ineligible.
 pub const REFUSED: u8 = 5;
 
-/// A replica and what it believes.
+/// A replica's local state.
 ///
-/// - A replica that is down or has learned nothing since its start has `epoch` 0.
-/// - Whoever does not lead keeps `isr`, `pending`, `partition_epoch`, `start` and `followers` at 0.
+/// - A replica that is down, or has learned nothing since it started, has `epoch` 0.
+/// - A non-leader keeps `isr`, `pending`, `partition_epoch`, `start` and `followers` at 0.
 /// - `high_watermark <= leo()`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Pod, Zeroable)]
 #[repr(C)]
@@ -66,38 +67,38 @@ pub struct Node {
     pub epoch: u8,
     /// [`UP`], [`LEADS`], [`UNCLEAN`], [`TRUSTING`].
     pub status: u8,
-    /// A leader's committed ISR in the low four bits, the proposed one (0: none) in the high ones.
+    /// A leader's committed ISR in the low four bits, and its proposed ISR (0 if none) in the high four.
     pub isr_pending: u8,
     /// A leader's partition epoch: the version of its committed ISR.
     pub partition_epoch: u8,
     /// A leader's log end offset when its epoch began.
     pub start: u8,
-    /// What a leader knows of each follower by its fetches in this epoch; see [`Follower`].
+    /// A leader's view of each follower, from its fetches in this epoch. See [`Follower`].
     pub followers: [u8; NODES_MAX],
 }
 
-/// What a leader knows of a follower: 0 before its first fetch in this epoch.
+/// A leader's view of a follower. The packed form is 0 until the follower's first fetch in this epoch.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Follower {
-    /// The offset of its last fetch: it holds everything below.
+    /// The offset of its last fetch. It holds everything below that.
     pub leo: u8,
     /// The broker epoch that it fetched under.
     pub broker_epoch: u8,
 }
 
 impl Follower {
-    /// Packs it.
+    /// Packs it into a byte.
     pub fn pack(self) -> u8 {
         0x80 | self.broker_epoch << 4 | self.leo
     }
 
-    /// Reads it back.
+    /// Unpacks it from a byte.
     pub fn unpack(byte: u8) -> Option<Self> {
         (byte != 0).then_some(Self { leo: byte & 0xf, broker_epoch: byte >> 4 & 0x7 })
     }
 }
 
-/// A record: the leader epoch it was appended in and which of the client's values it carries.
+/// Packs a record from the leader epoch it was appended in and the index of the client's value.
 pub const fn record(epoch: u8, value: u8) -> u8 {
     epoch << 4 | (value + 1)
 }
@@ -112,8 +113,8 @@ pub const fn value_of(record: u8) -> u8 {
     (record & 0xf) - 1
 }
 
-/// The largest epoch at most `epoch` in a log of `leo` records, and the offset after its last record;
-/// (0, 0) where there is none.
+/// Returns the largest epoch up to `epoch` in a log of `leo` records, and the offset after its last record.
+/// Returns (0, 0) if there is none.
 pub fn end_of_epoch(log: &[u8; RECORDS_MAX], leo: u8, epoch: u8) -> (u8, u8) {
     (0..leo)
         .rev()
@@ -127,32 +128,32 @@ impl Node {
         self.log.iter().take_while(|&&record| record != 0).count() as u8
     }
 
-    /// The epoch of the last record, 0 of an empty log.
+    /// The epoch of the last record, or 0 if the log is empty.
     pub fn last_epoch(&self) -> u8 {
         self.leo().checked_sub(1).map_or(0, |last| epoch_of(self.log[last as usize]))
     }
 
-    /// Whether the process runs.
+    /// Whether the process is running.
     pub fn is_up(&self) -> bool {
         self.status & UP != 0
     }
 
-    /// Whether it runs and presumes to lead its epoch.
+    /// Whether it is running and believes that it leads its epoch.
     pub fn leads(&self) -> bool {
         self.status & (UP | LEADS) == UP | LEADS
     }
 
-    /// Whether it crashed uncleanly and was not in the ISR since.
+    /// Whether it crashed uncleanly and has not rejoined the ISR since.
     pub fn is_unclean(&self) -> bool {
         self.status & UNCLEAN != 0
     }
 
-    /// The ISR as this leader knows it committed.
+    /// The committed ISR, as far as this leader knows.
     pub fn isr(&self) -> u8 {
         self.isr_pending & 0xf
     }
 
-    /// The ISR that this leader has proposed and got no answer on; 0 where it awaits none.
+    /// The ISR that this leader has proposed and is awaiting a response to, or 0.
     pub fn pending(&self) -> u8 {
         self.isr_pending >> 4
     }
@@ -175,7 +176,7 @@ impl Node {
             .fold(0, |mask, &record| mask | 1 << value_of(record))
     }
 
-    /// Cuts the log to `end` records.
+    /// Truncates the log to `end` records.
     pub fn truncate(&mut self, end: u8) {
         for record in &mut self.log[end as usize..] {
             *record = 0;
@@ -183,7 +184,7 @@ impl Node {
         self.high_watermark = self.high_watermark.min(end);
     }
 
-    /// Forgets what only a leader knows.
+    /// Clears the leader-only state.
     pub fn forget_leadership(&mut self) {
         self.status &= !LEADS;
         self.isr_pending = 0;
@@ -193,7 +194,7 @@ impl Node {
     }
 }
 
-/// The controller's register of the partition and of its brokers: always consistent, never down.
+/// The controller's register for the partition and its brokers. It is always consistent and never down.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Pod, Zeroable)]
 #[repr(C)]
 pub struct Controller {
@@ -211,12 +212,12 @@ pub struct Controller {
     pub partition_epoch: u8,
     /// The broker epoch under which each broker is registered, from 1.
     pub broker_epochs: [u8; NODES_MAX],
-    /// Who led each leader epoch, two bits each, epoch 1 lowest.
+    /// The leader of each epoch, two bits each, with epoch 1 lowest.
     pub leaders: u8,
 }
 
 impl Controller {
-    /// Who leads, or led, a leader epoch.
+    /// The leader of a current or past epoch.
     pub fn leader_of(&self, epoch: u8) -> u8 {
         if epoch == 0 { NOBODY } else { self.leaders >> (2 * (epoch - 1)) & 3 }
     }
@@ -241,9 +242,11 @@ impl Controller {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Pod, Zeroable)]
 #[repr(C)]
 pub struct Message {
-    /// Kind in the low four bits, sender in the next two, receiver ([`NOBODY`]: the controller) in the highest.
+    /// Kind in the low four bits, sender in the next two, receiver in the top two ([`NOBODY`] is the
+    /// controller).
     pub head: u8,
-    /// Leader epoch in the low three bits, broker epoch of the follower in the next two, offset in the highest.
+    /// Leader epoch in the low three bits, the follower's broker epoch in the next two, offset in the top
+    /// three.
     pub terms: u8,
     /// See the table.
     pub body: u8,
@@ -252,7 +255,7 @@ pub struct Message {
 }
 
 impl Message {
-    /// A message without body.
+    /// A message without a body.
     pub fn new(kind: u8, from: u8, to: u8, epoch: u8, broker_epoch: u8, offset: u8) -> Self {
         Self {
             head: kind | from << 4 | to << 6,
@@ -292,42 +295,43 @@ impl Message {
         self.terms >> 5
     }
 
-    /// The epoch of a diverging answer, or the partition epoch of an AlterPartition request.
+    /// The epoch of a diverging response, or the partition epoch of an AlterPartition request.
     pub fn high(&self) -> u8 {
         self.body >> 4
     }
 
-    /// The end offset of a diverging answer, or the ISR of an AlterPartition request.
+    /// The end offset of a diverging response, or the ISR of an AlterPartition request.
     pub fn low(&self) -> u8 {
         self.body & 0xf
     }
 
-    /// The broker epoch that an AlterPartition request states for a member; 0 where the leader knows none.
+    /// The broker epoch that an AlterPartition request gives for a member, or 0 if the leader does not know
+    /// it.
     pub fn member_epoch(&self, node: u8) -> u8 {
         self.tail >> (2 * node) & 3
     }
 
-    /// Whether it is a response to a fetch.
+    /// Whether it is a fetch response.
     pub fn is_response(&self) -> bool {
         matches!(self.kind(), RECORDS | DIVERGING)
     }
 }
 
-/// What only claims and bounds read.
+/// Ghost variables, read only by properties and bounds.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Pod, Zeroable)]
 #[repr(C)]
 pub struct Ghost {
-    /// Values produced so far; the next value.
+    /// The number of values produced so far, which is also the next value.
     pub produced: u8,
-    /// Values whose producer was told that they are safe, a mask.
+    /// Values acknowledged to the producer, a mask.
     pub acknowledged: u8,
     /// Values that a consumer may have read, a mask.
     pub exposed: u8,
-    /// Faults and witnesses about steps.
+    /// Flags for faults and witnesses seen in earlier steps.
     pub stain: u8,
     /// Processes stopped so far, cleanly or not.
     pub crashes: u8,
-    /// 1 once the network and the brokers are good for ever.
+    /// 1 once the network and the brokers have stopped failing for good.
     pub stable: u8,
 }
 
@@ -339,9 +343,9 @@ pub struct State {
     pub nodes: [Node; NODES_MAX],
     /// The controller.
     pub controller: Controller,
-    /// In flight, sorted descending, empty slots last.
+    /// The messages in flight, sorted descending, with empty slots last.
     pub messages: [Message; MESSAGES_MAX],
-    /// Ghosts.
+    /// Ghost variables.
     pub ghost: Ghost,
     /// Always 0.
     pub padding: [u8; 1],
@@ -362,14 +366,14 @@ impl State {
         self.messages.sort_unstable_by(|a, b| b.cmp(a));
     }
 
-    /// Whether another fetch may be in flight, of `bound` fetches and responses. AlterPartition requests
-    /// go another way and do not count.
+    /// Whether another fetch fits, given at most `bound` fetches and responses in flight. AlterPartition
+    /// requests use a separate channel and do not count.
     pub fn has_room_for_fetch(&self, bound: u8) -> bool {
         let fetches = self.messages.iter().filter(|message| (FETCH..=DIVERGING).contains(&message.kind()));
         fetches.count() < bound as usize && self.has_room()
     }
 
-    /// Whether a slot is empty.
+    /// Whether any slot is empty.
     pub fn has_room(&self) -> bool {
         self.messages.iter().any(|message| message.kind() == EMPTY)
     }

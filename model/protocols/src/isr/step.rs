@@ -38,7 +38,8 @@ impl Isr {
                 let request = take(state, slot);
                 if let Some(refusal) = self.handle_alter(state, request) {
                     state.messages[slot as usize] = refusal;
-                    // Who is not answered asks again, so a copy may be under way; it is dropped where it is refused for ever.
+                    // Unanswered requests are retried, so a copy may be in flight. It is dropped once it can
+                    // never be granted.
                     put(state, request);
                 }
             }
@@ -72,7 +73,7 @@ impl Isr {
                 stop(state, node);
                 let node = &mut state.nodes[node as usize];
                 node.truncate(keep);
-                // The checkpoint of the high watermark may be as old as one likes.
+                // The high watermark checkpoint may be arbitrarily old.
                 node.high_watermark = 0;
                 node.status |= UNCLEAN;
             }
@@ -83,7 +84,7 @@ impl Isr {
         after
     }
 
-    /// What follows from every step: what consumers may read now, and which messages can matter no more.
+    /// Runs after every step. Records what consumers can read, and drops messages that can no longer matter.
     fn settle(&self, state: &mut State) {
         for index in 0..self.bounds.nodes {
             self.expose(state, index);
@@ -103,10 +104,10 @@ impl Isr {
         forget_leaders(state);
     }
 
-    /// A replica in an epoch that is over, whose leader leads it no more, can only wait for newer metadata. When
-    /// it learns that it shall follow changes nothing but that it may fetch, so it learns at once. (Not where
-    /// a rule lets somebody act across epochs, or acts on becoming follower.) Who still has a leader
-    /// lags behind as long as it likes, and so does whoever is to lead.
+    /// A replica whose epoch is over and whose leader has stepped down can only wait for newer metadata.
+    /// Learning that it is a follower only lets it fetch, so it learns at once. This is off if a rule allows
+    /// acting across epochs, or acts on becoming a follower. A replica that still has a leader, or is about
+    /// to lead, may lag indefinitely.
     fn follow_at_once(&self, state: &mut State, index: u8) {
         let node = state.nodes[index as usize];
         let controller = &state.controller;
@@ -154,7 +155,8 @@ impl Isr {
         }
     }
 
-    /// Moves a presumed leader's high watermark as far as its followers' fetches allow, and acknowledges.
+    /// Advances a presumed leader's high watermark as far as its followers' fetches allow, and acknowledges
+    /// the records.
     fn advance_high_watermark(&self, state: &mut State, leader: u8) {
         let node = &mut state.nodes[leader as usize];
         let quorum = match self.rules.high_watermark_over {
@@ -179,7 +181,7 @@ impl Isr {
         }
     }
 
-    /// min.insync.replicas as the brokers and the controller have it.
+    /// The min.insync.replicas that the brokers and the controller use.
     pub(super) fn min_isr(&self) -> u8 {
         match self.rules.min_isr {
             MinIsr::Configured => self.bounds.min_isr,
@@ -189,8 +191,8 @@ impl Isr {
 
     // ---- fetching ----
 
-    /// Whether a follower has a reason to fetch: a fetch that would be refused is not sent, nor one that
-    /// would teach neither side anything.
+    /// Whether a follower has a reason to fetch. A fetch is not sent if it would be rejected or would change
+    /// nothing on either side.
     pub(super) fn may_fetch(&self, state: &State, index: u8) -> bool {
         let node = &state.nodes[index as usize];
         let target = state.controller.leader_of(node.epoch);
@@ -241,7 +243,7 @@ impl Isr {
             && (!older || self.rules.incarnation_fence == Fence::Open)
     }
 
-    /// What a leader does with a fetch: compare the logs, note what the follower holds, answer.
+    /// Handles a fetch at the leader: compares the logs, records the follower's progress and responds.
     fn handle_fetch(&self, state: &mut State, request: Message) -> Option<Message> {
         let (index, follower) = (request.to(), request.from());
         let leader = &mut state.nodes[index as usize];
@@ -272,7 +274,7 @@ impl Isr {
         let (leo, offset, last) = (leader.leo(), request.offset(), request.body);
         let compared = self.rules.truncation == Truncation::ByEpoch && request.tail == 0;
         if !compared {
-            // An offset past the leader's end is out of range: the follower goes back to that end.
+            // An offset past the leader's log end is out of range, so the follower truncates to that end.
             return (offset > leo).then_some((last, leo));
         }
         let (epoch, end) = end_of_epoch(&leader.log, leo, last);
@@ -285,7 +287,7 @@ impl Isr {
         }
     }
 
-    /// Whether the receiver of a response would take it.
+    /// Whether the receiver of a response would accept it.
     pub(super) fn accepts(&self, state: &State, response: &Message) -> bool {
         let node = &state.nodes[response.to() as usize];
         let expected = node.is_up() && node.leo() == response.offset();
@@ -331,8 +333,8 @@ impl Isr {
             && (known.leo >= leader.start || self.rules.expansion == Expansion::HighWatermark)
     }
 
-    /// The controller's answer to AlterPartition: done, or a refusal, or silence, upon which the leader
-    /// waits for the newer metadata that made its request obsolete.
+    /// Handles AlterPartition at the controller, which applies it, rejects it or does not respond. Without a
+    /// response, the leader waits for the newer metadata that made its request obsolete.
     fn handle_alter(&self, state: &mut State, request: Message) -> Option<Message> {
         let controller = &state.controller;
         let eligible = |&member: &u8| {
@@ -356,7 +358,7 @@ impl Isr {
         None
     }
 
-    /// Writes an ISR; those who left it stay eligible while it is below min.insync.replicas.
+    /// Sets the ISR. Replicas that left it stay eligible while it is below min.insync.replicas.
     fn set_isr(&self, state: &mut State, isr: u8, left: u8) {
         for member in members(isr & !state.controller.isr) {
             let node = &mut state.nodes[member as usize];
@@ -380,7 +382,7 @@ impl Isr {
 
     // ---- the controller and its brokers ----
 
-    /// Fences a broker: it leaves the ISR and leads no more.
+    /// Fences a broker, which removes it from the ISR and ends its leadership.
     pub(super) fn fence(&self, state: &mut State, index: u8) {
         let bit = 1 << index;
         let controller = &mut state.controller;
@@ -412,7 +414,7 @@ impl Isr {
         }
     }
 
-    /// Starts a broker; it registers, and is unfenced, before it does anything else.
+    /// Starts a broker. It registers and is unfenced before it does anything else.
     fn restart(&self, state: &mut State, index: u8) {
         let bit = 1 << index;
         let node = &mut state.nodes[index as usize];
@@ -432,7 +434,7 @@ impl Isr {
         }
     }
 
-    /// Whether the controller has news for a broker: a new leader epoch, or a new ISR for a leader.
+    /// Whether the controller has newer metadata for a broker: a new leader epoch, or a new ISR for a leader.
     pub(super) fn may_learn(&self, state: &State, index: u8) -> bool {
         let node = &state.nodes[index as usize];
         let controller = &state.controller;
@@ -479,7 +481,8 @@ impl Isr {
         }
     }
 
-    /// Whether a message can change nothing any more: dropping it at once is the same as losing it.
+    /// Whether a message can no longer change anything, so that dropping it at once is equivalent to losing
+    /// it.
     fn is_futile(&self, state: &State, message: &Message) -> bool {
         let controller = &state.controller;
         match message.kind() {
@@ -508,7 +511,7 @@ impl Isr {
     }
 }
 
-/// Ends a process: what it kept in memory is gone, and so is what was on its way to it.
+/// Stops a process, which loses its in-memory state and the messages in flight to it.
 fn stop(state: &mut State, index: u8) {
     state.ghost.crashes += 1;
     let node = &mut state.nodes[index as usize];
@@ -522,7 +525,7 @@ fn stop(state: &mut State, index: u8) {
     }
 }
 
-/// Sends AlterPartition with one member more or less.
+/// Sends an AlterPartition request that adds or removes one member.
 fn propose(state: &mut State, leader: u8, follower: u8) {
     let epochs = state.controller.broker_epochs;
     let node = &mut state.nodes[leader as usize];
@@ -541,7 +544,7 @@ fn propose(state: &mut State, leader: u8, follower: u8) {
     put(state, request);
 }
 
-/// Who led an epoch that nobody believes in any more is forgotten.
+/// Clears the leader of each past epoch that no replica is still in.
 fn forget_leaders(state: &mut State) {
     for epoch in 1..state.controller.epoch {
         if state.nodes.iter().all(|node| node.epoch != epoch) {

@@ -1,4 +1,4 @@
-//! Replication as a story: a lane a replica, and the controller's.
+//! Replication as a story, with one lane per replica and one for the controller.
 
 use crate::check::Walk;
 use crate::trace::{Event, Lane, LaneKind, LaneView, LogView, Mark, RecordView, Storyboard};
@@ -49,7 +49,7 @@ impl Storyboard for Isr {
     }
 }
 
-/// `x`, `y`, `z`, `w` in the order of production.
+/// The value's letter: `x`, `y`, `z` or `w`, in production order.
 #[inline]
 fn value(value: u8) -> char {
     ['x', 'y', 'z', 'w'][value as usize]
@@ -146,7 +146,7 @@ fn controller(state: &State) -> LaneView {
     LaneView { up: true, role: String::new(), fields, log: None }
 }
 
-/// The words of a message, the same wherever it is met.
+/// The label of a message, identical wherever it appears.
 #[inline]
 fn words(message: &Message) -> String {
     match message.kind() {
@@ -232,7 +232,7 @@ impl Teller<'_> {
         self.tell_network(handled);
     }
 
-    /// What the action itself says and no change of state shows.
+    /// Narrates the part of an action that no state change shows.
     #[inline]
     fn tell_cause(&mut self, action: &Action) {
         match *action {
@@ -354,7 +354,7 @@ impl Teller<'_> {
         }
     }
 
-    /// Messages that are new were sent; those that are gone and were not handled are lost.
+    /// Narrates new messages as sent, and those that vanished without being handled as lost.
     #[inline]
     fn tell_network(&mut self, handled: Option<Message>) {
         let mut gone: Vec<Message> = present(self.before);

@@ -1,18 +1,18 @@
-//! Replicas are interchangeable: one state stands for all that differ by their names.
+//! Replicas are interchangeable, so one state represents all that differ only in replica names.
 
 use super::state::{ALTER, EMPTY, FETCH, NOBODY, NODES_MAX, REFUSED, State};
 
-/// Where each replica goes, [`NOBODY`] staying where it is.
+/// Maps each replica to its new index. [`NOBODY`] maps to itself.
 type Renaming = [u8; NODES_MAX + 1];
 
 /// All renamings that fix the replicas beyond the bound.
 const RENAMINGS: [Renaming; 6] =
     [[0, 1, 2, 3], [1, 0, 2, 3], [0, 2, 1, 3], [2, 1, 0, 3], [1, 2, 0, 3], [2, 0, 1, 3]];
 
-/// The least of the states that differ from `state` only by names.
+/// Returns the least of the states that differ from `state` only in names.
 ///
-/// Replicas are first put in the order of what they look like without names; only those that look alike
-/// are tried in every order.
+/// Replicas are first sorted by a name-independent signature. Only those with equal signatures are tried in
+/// every order.
 pub(super) fn canonical(state: &State, nodes: u8) -> State {
     let nodes = nodes as usize;
     let mut looks = [0u128; NODES_MAX];
@@ -33,14 +33,14 @@ pub(super) fn canonical(state: &State, nodes: u8) -> State {
     best.unwrap_or(*state)
 }
 
-/// Every state that differs from `state` only by names.
+/// Every state that differs from `state` only in names.
 #[cfg(test)]
 pub(super) fn orbit(state: &State, nodes: usize) -> Vec<State> {
     let keeps_bound = |renaming: &&Renaming| (nodes..NODES_MAX).all(|i| renaming[i] as usize == i);
     RENAMINGS.iter().filter(keeps_bound).map(|renaming| rename(state, renaming)).collect()
 }
 
-/// What a replica looks like to somebody who cannot read names.
+/// A replica's name-independent signature.
 fn look_of(state: &State, index: usize) -> u128 {
     let node = &state.nodes[index];
     let controller = &state.controller;
@@ -81,7 +81,7 @@ fn look_of(state: &State, index: usize) -> u128 {
     ])
 }
 
-/// Whether a renaming puts the looks in order.
+/// Whether a renaming sorts the signatures.
 fn sorts(looks: &[u128], renaming: &Renaming) -> bool {
     let mut sorted = [0u128; NODES_MAX];
     for (index, &look) in looks.iter().enumerate() {
@@ -90,7 +90,7 @@ fn sorts(looks: &[u128], renaming: &Renaming) -> bool {
     sorted[..looks.len()].is_sorted()
 }
 
-/// The state with every name replaced.
+/// Applies a renaming to the state.
 fn rename(state: &State, to: &Renaming) -> State {
     let mask = |mask: u8| (0..NODES_MAX).fold(0, |renamed, index| renamed | (mask >> index & 1) << to[index]);
     let mut renamed = *state;

@@ -1,4 +1,4 @@
-//! Exact counts, flaws at their exact lengths, and what must stay green.
+//! Checks exact state counts, exact counterexample lengths, and the properties that must hold.
 
 use std::collections::HashSet;
 
@@ -16,7 +16,8 @@ fn whole(model: &Isr, symmetry: bool) -> Outcome<Isr> {
     search(model, &Options { symmetry, stop: Stop::Exhausted, ..Options::default() })
 }
 
-/// What is refuted besides witnesses: those are for the scales, not for every bound.
+/// The violated properties. Witnesses are excluded, since they apply to the standard scales and not to all
+/// bounds.
 fn refuted(outcome: &Outcome<Isr>) -> Vec<&'static str> {
     let refuted = |claim: &&crate::check::ClaimOutcome<Isr>| {
         claim.verdict == ClaimVerdict::Violated && claim.kind != "sometimes"
@@ -28,7 +29,7 @@ fn three_replicas() -> Bounds {
     Bounds { nodes: 3, changes: 2, messages: 1, ..Isr::bounds_at(Scale::Flaw) }
 }
 
-/// All states, by a search that shares nothing with the checker.
+/// All reachable states, found by a search that shares no code with the checker.
 fn reachable(model: &Isr) -> HashSet<State> {
     let mut seen: HashSet<State> = model.init_states().into_iter().collect();
     let mut left: Vec<State> = seen.iter().copied().collect();
@@ -62,7 +63,7 @@ fn symmetry_changes_no_verdict() {
             outcome.claims.iter().map(|claim| (claim.name, claim.verdict)).collect()
         };
         assert_eq!(verdicts(&full), verdicts(&reduced));
-        // n1 leads at first, so the members of an orbit may lie at different depths; it is the nearest that counts.
+        // n1 leads initially, so an orbit's members may lie at different depths. The shallowest one counts.
         assert!(reduced.depth <= full.depth);
         assert!(reduced.unique < full.unique && reduced.unique * orbit >= full.unique);
     }

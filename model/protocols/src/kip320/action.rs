@@ -3,60 +3,60 @@
 use super::Kip320;
 use super::state::{NONE, State, name};
 
-/// One step of one part. Replicas are indices, epochs count from 0.
+/// One step of one component. Replicas are indices, and epochs count from 0.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Action {
     /// The controller makes a member of the ISR the leader (`kip320/controller/1`).
     ElectLeader {
-        /// Who will lead.
+        /// The new leader.
         leader: u8,
     },
-    /// The controller takes a replica that failed out of the ISR (`kip320/controller/2`).
+    /// The controller removes a failed replica from the ISR (`kip320/controller/2`).
     ControllerShrinkIsr {
-        /// Who failed.
+        /// The failed replica.
         replica: u8,
     },
-    /// The leader of a request takes it (`kip320/role/1`).
+    /// The leader named in a request applies it (`kip320/role/1`).
     BecomeLeader {
-        /// Of the request.
+        /// The request's epoch.
         epoch: u8,
     },
-    /// Another replica takes a request and truncates its log (`kip320/role/2`, `kip320/follower/1`).
+    /// Another replica applies a request and truncates its log (`kip320/role/2`, `kip320/follower/1`).
     BecomeFollower {
-        /// Who takes it.
+        /// The new follower.
         replica: u8,
-        /// Of the request.
+        /// The request's epoch.
         epoch: u8,
     },
     /// A presumed leader appends a producer's record (`kip320/leader/1`).
     Write {
-        /// Who leads.
+        /// The leader.
         leader: u8,
     },
-    /// A leader's high watermark moves on by one (`kip320/leader/2`).
+    /// A leader's high watermark advances by one (`kip320/leader/2`).
     AdvanceHighWatermark {
-        /// Who leads.
+        /// The leader.
         leader: u8,
     },
     /// The true leader drops a follower from the ISR (`kip320/leader/3`).
     ShrinkIsr {
-        /// Who leads.
+        /// The leader.
         leader: u8,
-        /// Who is dropped.
+        /// The follower to drop.
         follower: u8,
-        /// Why: two reasons for one step are two successors, as TLC counts.
+        /// The reason. A step with two reasons is two successors, which matches how TLC counts.
         reason: Reason,
     },
-    /// The true leader takes a follower back into the ISR (`kip320/leader/4`).
+    /// The true leader adds a follower back to the ISR (`kip320/leader/4`).
     ExpandIsr {
-        /// Who leads.
+        /// The leader.
         leader: u8,
-        /// Who is in sync again.
+        /// The follower that is back in sync.
         follower: u8,
     },
-    /// A follower fetches one record, and with it the high watermark (`kip320/follower/2`).
+    /// A follower fetches one record along with the high watermark (`kip320/follower/2`).
     Fetch {
-        /// Who fetches, from the leader that it presumes.
+        /// The follower. It fetches from its presumed leader.
         follower: u8,
     },
 }
@@ -99,7 +99,7 @@ impl Action {
 }
 
 impl Kip320 {
-    /// Every step that is enabled; each changes the state.
+    /// Collects the enabled steps. Each changes the state.
     pub(super) fn enabled(&self, state: &State, actions: &mut Vec<Action>) {
         self.controller_steps(state, actions);
         self.role_steps(state, actions);
@@ -131,13 +131,13 @@ impl Kip320 {
 
     fn role_steps(&self, state: &State, actions: &mut Vec<Action>) {
         for epoch in 0..state.quorum.epochs_issued() {
-            // A request without a leader is taken by nobody: the specification has it so.
+            // As in the specification, no replica applies a request that has no leader.
             let (leader, _) = state.quorum.request(epoch);
             if leader == NONE {
                 continue;
             }
             let leader = leader - 1;
-            // Epochs of replicas count from 1, so that "newer than" reads "at most".
+            // Replicas store epochs counted from 1, so `<=` tests that the request is newer.
             if state.replicas[usize::from(leader)].epoch <= epoch {
                 actions.push(Action::BecomeLeader { epoch });
             }
@@ -175,7 +175,7 @@ impl Kip320 {
         }
     }
 
-    /// What a replica that presumes to lead can do.
+    /// Collects the steps of a presumed leader.
     fn leader_steps(&self, state: &State, leader: u8, actions: &mut Vec<Action>) {
         let index = usize::from(leader);
         let replica = &state.replicas[index];
@@ -218,7 +218,7 @@ impl Kip320 {
         replica.end() > replica.high_watermark && self.replicas().all(acknowledged)
     }
 
-    /// Whether the leader's high watermark is in its own epoch, or at its end.
+    /// Whether the leader's high watermark is in its own epoch, or at its log end.
     fn may_expand(&self, state: &State, leader: usize) -> bool {
         let replica = &state.replicas[leader];
         let high_watermark = replica.high_watermark;
@@ -227,7 +227,7 @@ impl Kip320 {
             || high_watermark < replica.end() && replica.epoch_at(high_watermark) == replica.epoch
     }
 
-    /// The state after a step that is enabled.
+    /// The state after an enabled step.
     pub(super) fn after(&self, state: &State, action: Action) -> State {
         let mut next = *state;
         match action {
@@ -274,7 +274,8 @@ impl Kip320 {
         let quorum = &mut next.quorum;
         let leads = quorum.leader == name(replica);
         let rest = quorum.isr & !(1 << replica);
-        // kip320/controller/3: the last member stays although it leads no longer: somebody must be electable.
+        // kip320/controller/3: the last member stays in the ISR after it stops leading, so that someone is
+        // electable.
         let isr = if leads && rest == 0 { quorum.isr } else { rest };
         let steps_down = leads && self.rules.failed_leader_steps_down;
         quorum.update(if steps_down { NONE } else { quorum.leader }, isr);
@@ -299,6 +300,6 @@ fn fetch(next: &mut State, follower: usize) {
     let follower = &mut next.replicas[follower];
     let end = usize::from(follower.end());
     follower.log[end] = leader.log[end];
-    // The follower's own high watermark may go back here: the specification has it so.
+    // As in the specification, the follower's high watermark may move backwards here.
     follower.high_watermark = leader.high_watermark.min(end as u8 + 1);
 }

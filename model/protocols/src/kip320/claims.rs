@@ -1,4 +1,4 @@
-//! What the specification claims, each claim with a witness that it is not vacuous.
+//! The specification's properties, each with a witness that it is not vacuous.
 
 use super::state::{NONE, State, name};
 use super::{Kip320, Replica};

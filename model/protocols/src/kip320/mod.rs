@@ -1,41 +1,40 @@
-//! The public TLA+ specification `Kip320`, as a benchmark: the same state machine, state for state.
+//! The public TLA+ specification `Kip320`, reproduced state for state as a benchmark.
 //!
-//! `hachikuji/kafka-specification` is the specification by which Kafka's committers found the rules of
-//! KIP-320: one partition, its leaders elected by a controller from the in-sync replicas (ISR). TLC has
-//! known its state space for years, which makes it the yardstick for the search in [`crate::check`]: with
-//! [`Bounds::COMPARISON`] this model has exactly the distinct states, the depth and the generated successors
-//! that TLC reports for it.
+//! Kafka's committers used `hachikuji/kafka-specification` to find the rules of KIP-320. It models one
+//! partition whose leaders a controller elects from the in-sync replicas (ISR). TLC's figures for it are well
+//! known, which makes it the yardstick for the search in [`crate::check`]. With [`Bounds::COMPARISON`], this
+//! model has exactly the distinct states, depth and generated successors that TLC reports.
 //!
 //! # Roles
 //!
 //! | part | does | clauses |
 //! |---|---|---|
-//! | controller | elects a member of the ISR; takes a replica out of it; each bumps the leader epoch and sends a LeaderAndIsr request | `kip320/controller/1`–`3` |
-//! | replica | takes any request of a newer epoch, as its leader or as a follower, in any order | `kip320/role/1`–`2` |
+//! | controller | elects a member of the ISR or removes a replica from it; either bumps the leader epoch and sends a LeaderAndIsr request | `kip320/controller/1`–`3` |
+//! | replica | applies any request of a newer epoch, as its leader or as a follower, in any order | `kip320/role/1`–`2` |
 //! | leader | writes, advances its high watermark, shrinks and expands the ISR in the quorum | `kip320/leader/1`–`4` |
-//! | follower | truncates when its epoch changes, then fetches a record at a time | `kip320/follower/1`–`2` |
+//! | follower | truncates when its epoch changes, then fetches one record at a time | `kip320/follower/1`–`2` |
 //!
-//! Requests are never consumed: a request that is lost is one that nobody takes, one that is late is one
-//! that is taken after a newer one was sent, and a duplicate is refused by its epoch. A crash is the
-//! controller's shrinking of the ISR; a replica that was shut down and a zombie are not told apart.
+//! Requests are never consumed. A lost request is one that no replica applies, a late one is applied after a
+//! newer one was sent, and a duplicate is rejected by its epoch. A crash is modelled as the controller
+//! shrinking the ISR, so a replica that was shut down is indistinguishable from a zombie.
 //!
-//! # How it is packed
+//! # Packing
 //!
-//! The specification keeps a *set* of requests. Each request has an epoch of its own, so the set is an array
-//! indexed by epoch, a byte each (leader and ISR), and `nextLeaderEpoch` is the length of it. Records are
-//! unique by their id, a byte each with their epoch. A [`State`] of three replicas is 32 bytes, and the map
-//! from the specification's states to these is one to one.
+//! The specification keeps a *set* of requests. Each request has its own epoch, so the set becomes an array
+//! indexed by epoch, one byte each (leader and ISR), and `nextLeaderEpoch` is its length. Records have unique
+//! ids and take one byte each, including their epoch. A [`State`] with three replicas is 32 bytes, and the
+//! mapping from the specification's states is one to one.
 //!
 //! # How successors are counted
 //!
-//! TLC generates a successor for every *way* to satisfy the next-state relation. Only one action here has two
-//! ways to the same successor: a leader drops a follower from the ISR because the follower is not in its
-//! epoch **or** because its log is shorter, and where both are so TLC counts two. [`Action::ShrinkIsr`]
-//! carries that [`Reason`], so that the generated successors are equal too.
+//! TLC generates a successor for every *way* to satisfy the next-state relation. Only one action here reaches
+//! the same successor in two ways: a leader drops a follower from the ISR because the follower is not in its
+//! epoch **or** because its log is shorter. If both hold, TLC counts two. [`Action::ShrinkIsr`] carries that
+//! [`Reason`], so that the generated counts match too.
 //!
 //! # The rules and what breaks without them
 //!
-//! The rules that KIP-320 found are switches of [`Rules`], and one of the controller's beside them:
+//! [`Rules`] has a switch for each rule of KIP-320, plus one for the controller:
 //!
 //! | without | violates | steps | epochs | records |
 //! |---|---|---|---|---|
@@ -47,17 +46,18 @@
 //!
 //! # Sources
 //!
-//! KIP-101, KIP-279, KIP-320; the modules `Kip320`, `Kip279`, `KafkaReplication`, `FiniteReplicatedLog` and
-//! `IdSequence` of the specification, read and put in our own words in `specs/kip320.md`.
+//! KIP-101, KIP-279, KIP-320, and the specification's modules `Kip320`, `Kip279`, `KafkaReplication`,
+//! `FiniteReplicatedLog` and `IdSequence`, restated in our own words in `specs/kip320.md`.
 //!
 //! # What is not modelled
 //!
-//! What the specification leaves out: ZooKeeper itself (its writes are atomic and seen by all), fetch request
-//! and response apart (a fetch is one step on both ends), the loss of an unflushed tail, unclean election,
-//! producers and acks. [`crate::isr`] is the model that has these. What this model leaves out of the
-//! specification: its fairness (it states no temporal property that would need it), and `TypeOk`, which the
-//! types here say. `LeaderInIsr`, which is false in the specification's own initial state (there is no leader
-//! yet), is checked only in states that have a leader.
+//! The specification leaves out ZooKeeper itself (its writes are atomic and visible to all), separate fetch
+//! requests and responses (a fetch is one step on both ends), the loss of an unflushed tail, unclean
+//! election, producers and acks. [`crate::isr`] models these.
+//!
+//! This model also omits the specification's fairness (no temporal property needs it) and `TypeOk`, which the
+//! Rust types cover. `LeaderInIsr` is false in the specification's own initial state, which has no leader
+//! yet, so it is checked only in states that have a leader.
 
 mod action;
 mod claims;
@@ -74,7 +74,7 @@ pub use action::{Action, Reason};
 pub use rules::{Bounds, Rules};
 pub use state::{Quorum, REPLICAS_MAX, Replica, State};
 
-/// The specification `Kip320` at some bounds.
+/// The `Kip320` specification at given bounds.
 #[derive(Debug, Clone, Copy)]
 pub struct Kip320 {
     bounds: Bounds,
@@ -82,28 +82,28 @@ pub struct Kip320 {
 }
 
 impl Kip320 {
-    /// The protocol as it should be.
+    /// Creates the model with the correct rules.
     ///
     /// # Panics
     ///
-    /// If a bound is beyond what a [`State`] holds.
+    /// If a bound exceeds what a [`State`] can hold.
     #[must_use]
     pub fn new(bounds: Bounds) -> Self {
         Self::with_rules(bounds, Rules::default())
     }
 
-    /// The protocol with rules of the caller's choice.
+    /// Creates the model with the given rules.
     ///
     /// # Panics
     ///
-    /// If a bound is beyond what a [`State`] holds.
+    /// If a bound exceeds what a [`State`] can hold.
     #[must_use]
     pub fn with_rules(bounds: Bounds, rules: Rules) -> Self {
         bounds.assert_fits();
         Self { bounds, rules }
     }
 
-    /// The bounds in force.
+    /// The current bounds.
     #[must_use]
     pub const fn bounds(&self) -> Bounds {
         self.bounds
@@ -149,7 +149,8 @@ impl Spec for Kip320 {
         claims::all()
     }
 
-    /// Where the controller has no epoch left, or nobody left to elect: until then it always has a step.
+    /// A state may be terminal once the controller has no epoch or no candidate left. Until then it always
+    /// has a step.
     fn may_end(&self, state: &State) -> bool {
         let quorum = &state.quorum;
         quorum.epochs_issued() > self.bounds.leader_epoch_max || quorum.isr == 0

@@ -2,14 +2,14 @@
 
 use super::state::{EPOCHS_MAX, LOG_MAX, REPLICAS_MAX};
 
-/// The constants of the specification, by its names.
+/// The specification's constants.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Bounds {
     /// The size of `Replicas`, 1 to 3.
     pub replicas: u8,
     /// `LogSize`: records that a log can hold, 1 to 4.
     pub log_size: u8,
-    /// `MaxRecords`: records that producers write in all, 1 to 8.
+    /// `MaxRecords`: the total number of records that producers write, 1 to 8.
     pub records_max: u8,
     /// `MaxLeaderEpoch`: the last leader epoch; the first is 0. At most 3.
     pub leader_epoch_max: u8,
@@ -28,28 +28,29 @@ impl Bounds {
     }
 }
 
-/// The rules without which the claims fall, each on by default; the first four are those of KIP-320.
+/// The rules that the properties depend on, all on by default. The first four come from KIP-320.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Rules {
-    /// `kip320/follower/2`: a fetch is answered only to a follower in the leader's epoch.
+    /// `kip320/follower/2`: a leader serves fetches only from followers in its epoch.
     ///
-    /// Off: to any replica that takes the leader for its leader.
+    /// Off: it serves any replica that considers it the leader.
     pub fetch_fenced: bool,
-    /// `kip320/follower/1`: where to truncate is asked of a leader that is in the new epoch itself.
+    /// `kip320/follower/1`: a follower gets its truncation point only from a leader that is itself in the new
+    /// epoch.
     ///
-    /// Off (KIP-279): of the leader's log as it happens to be.
+    /// Off (KIP-279): it uses the leader's log in whatever state it is.
     pub truncation_fenced: bool,
     /// `kip320/leader/2`: only followers in the leader's epoch count towards its high watermark.
     ///
-    /// Off: a follower counts that takes the leader for its leader.
+    /// Off: any follower that considers it the leader counts.
     pub high_watermark_fenced: bool,
     /// `kip320/leader/4`: the ISR expands only when the high watermark is in the leader's own epoch.
     ///
     /// Off (KAFKA-7128): as soon as the follower has reached the high watermark.
     pub expansion_awaits_epoch: bool,
-    /// `kip320/controller/2`: a leader that fails leads no longer.
+    /// `kip320/controller/2`: a failed leader loses leadership.
     ///
-    /// Off: it leaves the ISR and keeps its office.
+    /// Off: it leaves the ISR but stays leader.
     pub failed_leader_steps_down: bool,
 }
 

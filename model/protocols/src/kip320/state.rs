@@ -5,17 +5,17 @@ use std::hash::{Hash, Hasher};
 
 use bytemuck::{Pod, Zeroable};
 
-/// Replicas that a [`State`] has room for.
+/// The maximum number of replicas in a [`State`].
 pub const REPLICAS_MAX: usize = 3;
-/// Records that a log has room for.
+/// The maximum number of records in a log.
 pub(super) const LOG_MAX: usize = 4;
-/// Leader epochs that a [`State`] has room for.
+/// The maximum number of leader epochs in a [`State`].
 pub(super) const EPOCHS_MAX: usize = 4;
 
-/// Nobody, where a replica is named by its index plus one.
+/// No replica, in fields that store a replica's index plus one.
 pub(super) const NONE: u8 = 0;
 
-/// What a replica is called where [`NONE`] must be possible.
+/// Encodes a replica index for a field that can also be [`NONE`].
 pub(super) const fn name(replica: u8) -> u8 {
     replica + 1
 }
@@ -40,13 +40,13 @@ pub struct Replica {
     pub epoch: u8,
     /// The presumed leader's index plus one, or 0.
     pub leader: u8,
-    /// The presumed ISR, a bit a replica.
+    /// The presumed ISR, one bit per replica.
     pub isr: u8,
     /// High watermark: the offset up to which records are known to be committed.
     pub high_watermark: u8,
 }
 
-/// What the controller keeps, and every request that it ever sent.
+/// The controller's state, and every request that it has sent.
 #[derive(Clone, Copy, PartialEq, Eq, Pod, Zeroable)]
 #[repr(C)]
 pub struct Quorum {
@@ -56,9 +56,9 @@ pub struct Quorum {
     pub epoch: u8,
     /// The leader's index plus one, or 0.
     pub leader: u8,
-    /// The ISR, a bit a replica.
+    /// The ISR, one bit per replica.
     pub isr: u8,
-    /// Records written so far; the id of the next.
+    /// The number of records written so far, which is also the next id.
     pub records: u8,
 }
 
@@ -70,7 +70,7 @@ impl State {
         state
     }
 
-    /// Whether `leader` leads in the eyes of the quorum and its own, in the same epoch.
+    /// Whether the quorum and `leader` itself agree that it leads, in the same epoch.
     pub(super) fn is_true_leader(&self, leader: usize) -> bool {
         let replica = &self.replicas[leader];
         self.quorum.leader == name(leader as u8)
@@ -78,12 +78,12 @@ impl State {
             && replica.epoch == self.quorum.epoch
     }
 
-    /// Whether `follower` follows `leader`, who presumes to lead, in the same epoch. A leader follows itself.
+    /// Whether `follower` follows the presumed leader `leader` in the same epoch. A leader follows itself.
     pub(super) fn is_following_in_epoch(&self, leader: usize, follower: usize) -> bool {
         self.is_following(leader, follower) && self.replicas[follower].epoch == self.replicas[leader].epoch
     }
 
-    /// Whether `follower` follows `leader`, who presumes to lead, in whatever epoch.
+    /// Whether `follower` follows the presumed leader `leader`, in any epoch.
     pub(super) fn is_following(&self, leader: usize, follower: usize) -> bool {
         self.replicas[leader].leader == name(leader as u8)
             && self.replicas[follower].leader == name(leader as u8)
@@ -93,17 +93,17 @@ impl State {
 impl Replica {
     /// The offset after the last record.
     pub(super) fn end(&self) -> u8 {
-        // Records are never 0 and stand without gaps, so the highest byte that is set is the last record.
+        // Records are nonzero and contiguous, so the highest nonzero byte is the last record.
         let empty = self.word().leading_zeros() / 8;
         (LOG_MAX as u32 - empty) as u8
     }
 
-    /// The epoch plus one of the record at `offset`, which is below the end.
+    /// The epoch plus one of the record at `offset`, which must be below the log end.
     pub(super) fn epoch_at(&self, offset: u8) -> u8 {
         self.log[usize::from(offset)] & 0xf
     }
 
-    /// The offset up to which `follower`'s log must go: after the last entry that both hold.
+    /// The offset that `follower` must truncate to: just after the last entry that both logs hold.
     pub(super) fn end_in_common(&self, follower: &Self) -> u8 {
         let agree = |offset: &u8| {
             let at = usize::from(*offset);
@@ -117,35 +117,35 @@ impl Replica {
         self.log = (self.word() & first_records(end)).to_le_bytes();
     }
 
-    /// Whether the first `count` records of both logs are there and the same.
+    /// Whether both logs have the same first `count` records.
     pub(super) fn agrees_up_to(&self, other: &Self, count: u8) -> bool {
         self.end() >= count && (self.word() ^ other.word()) & first_records(count) == 0
     }
 
-    /// The log in one word, offset 0 lowest, so that the claims, read once a state, need no loop.
+    /// The log as one word, offset 0 lowest, so that the properties, evaluated in every state, need no loop.
     const fn word(&self) -> u32 {
         u32::from_le_bytes(self.log)
     }
 }
 
-/// The bits of the first `count` records in a log's word.
+/// A mask of the first `count` records in a log's word.
 const fn first_records(count: u8) -> u32 {
     ((1_u64 << (8 * count)) - 1) as u32
 }
 
 impl Quorum {
-    /// How many epochs, hence requests, there were; the next epoch.
+    /// The number of epochs, and so of requests, issued so far. This is also the next epoch.
     pub(super) const fn epochs_issued(&self) -> u8 {
         self.epoch
     }
 
-    /// The leader (index plus one, or 0) and the ISR of the request with an epoch below the next.
+    /// The leader (index plus one, or 0) and the ISR in the request of an epoch already issued.
     pub(super) fn request(&self, epoch: u8) -> (u8, u8) {
         let request = self.requests[usize::from(epoch)];
         (request >> 4, request & 0xf)
     }
 
-    /// A new leader and ISR under a new epoch, written to the quorum and sent to all.
+    /// Writes a new leader and ISR to the quorum under a new epoch, and sends the request to all replicas.
     pub(super) fn update(&mut self, leader: u8, isr: u8) {
         self.requests[usize::from(self.epoch)] = leader << 4 | isr;
         self.epoch += 1;

@@ -1,4 +1,4 @@
-//! Counts against TLC's and Stateright's; each rule is needed; nothing ends that should not.
+//! Checks that counts match TLC and Stateright, that each rule is needed, and that there are no deadlocks.
 
 use stateright::{Checker, Model};
 
@@ -13,7 +13,7 @@ fn exhaust(model: Kip320) -> Outcome<Kip320> {
     check::search(&model, &Options { stop: Stop::Exhausted, ..Options::default() })
 }
 
-/// The `always` claims that fall, each with the length of its shortest counterexample.
+/// The violated `always` properties, each with the length of its shortest counterexample.
 fn fallen(bounds: Bounds, rules: Rules) -> Vec<(&'static str, usize)> {
     let claims = exhaust(Kip320::with_rules(bounds, rules)).claims.into_iter();
     claims
@@ -22,7 +22,7 @@ fn fallen(bounds: Bounds, rules: Rules) -> Vec<(&'static str, usize)> {
         .collect()
 }
 
-/// What TLC reports of the specification at these constants.
+/// The expected counts are TLC's for the specification at these constants.
 #[test]
 fn comparison_bounds_have_the_counts_of_tlc() {
     let outcome = exhaust(Kip320::new(Bounds::COMPARISON));
@@ -43,7 +43,7 @@ fn comparison_bounds_have_the_counts_of_stateright() {
     checker.assert_properties();
 }
 
-/// Depth-first search meets the states in another order: the count must not depend on it.
+/// Depth-first search visits states in a different order, which must not affect the count.
 #[test]
 fn small_bounds_have_the_counts_of_stateright_depth_first() {
     let bounds = three_replicas(2, 1);
@@ -53,7 +53,8 @@ fn small_bounds_have_the_counts_of_stateright_depth_first() {
     assert_eq!(checker.unique_state_count(), 39_619);
 }
 
-/// An ISR that the controller emptied has nobody to elect: an end of the specification, not a deadlock.
+/// Once the controller has emptied the ISR, there is nobody to elect. That is a terminal state, not a
+/// deadlock.
 #[test]
 fn two_replicas_end_without_deadlock() {
     let bounds = Bounds { replicas: 2, log_size: 2, records_max: 2, leader_epoch_max: 2 };

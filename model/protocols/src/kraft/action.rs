@@ -1,37 +1,37 @@
-//! What can happen next, and when.
+//! The actions, and when each is enabled.
 
 use super::Kraft;
 use super::rules::{BeginQuorum, RepeatedVote, VoteMemory, grain};
 use super::state::{Message, Node, State, kind, role};
 use crate::voting::{NOBODY, VoteRequest};
 
-/// One atomic step of one voter, of the network, or of fate. Voters are indices, 0 and up.
+/// One atomic step of a voter, the network or the environment. Voters are indices from 0.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[expect(missing_docs, reason = "the fields are voters by index and what the variants say")]
 pub enum Action {
-    /// A follower has not heard of its leader for too long, and campaigns.
+    /// A follower has not heard from its leader for too long, and campaigns.
     FetchTimeout { node: u8 },
-    /// A voter without a leader has waited long enough, and campaigns.
+    /// A voter without a leader times out and campaigns.
     ElectionTimeout { node: u8 },
-    /// A follower hears that its leader resigned, and campaigns at once.
+    /// A follower learns that its leader resigned, and campaigns at once.
     EndQuorumEpoch { node: u8 },
     /// The vote request of a candidate's last campaign arrives at a voter.
     RequestVote { voter: u8, candidate: u8 },
-    /// The announcement of the leader of an epoch arrives at a voter.
+    /// A leader's announcement of its epoch arrives at a voter.
     BeginQuorumEpoch { voter: u8, epoch: u8 },
     /// A follower sends a fetch.
     Fetch { node: u8 },
     /// A message arrives and is handled.
     Deliver { message: Message },
-    /// A message arrives and is handled; a copy of it stays in flight.
+    /// A message arrives and is handled, and a copy stays in flight.
     Duplicate { message: Message },
     /// A message is lost.
     Lose { message: Message },
     /// A client's record is appended to a leader's log.
     Append { node: u8 },
-    /// A leader gives up: it is shut down, or it has not been fetched from by a majority for too long.
+    /// A leader resigns, because it is shutting down or a majority has not fetched from it for too long.
     Resign { node: u8 },
-    /// A voter stops and starts again; with `lost`, without what it had not flushed.
+    /// A voter restarts. With `lost`, it loses its unflushed records.
     Restart { node: u8, lost: bool },
     /// A voter comes back with a blank disk.
     Wipe { node: u8 },
@@ -39,7 +39,7 @@ pub enum Action {
     Stabilise { stopped: u8 },
 }
 
-/// The names of the kinds of action.
+/// The names of the action kinds.
 pub(super) const KINDS: &[&str] = &[
     "fetch-timeout",
     "election-timeout",
@@ -88,7 +88,8 @@ impl Action {
         }
     }
 
-    /// The class of weak fairness: one for each thing that a live voter, or a stable network, does in the end.
+    /// The weak-fairness class. There is one for each thing that a live voter or a stable network must
+    /// eventually do.
     ///
     /// Liveness bounds have at most three voters, which keeps every class below 64.
     pub(super) fn fairness(self) -> Option<u8> {
@@ -121,7 +122,7 @@ impl Action {
 }
 
 impl Kraft {
-    /// Every action that is enabled.
+    /// Collects the enabled actions.
     pub(super) fn enabled(&self, state: &State, actions: &mut Vec<Action>) {
         let bounds = &self.bounds;
         let stable = state.is_stable();
@@ -156,11 +157,12 @@ impl Kraft {
         for message in state.in_flight() {
             actions.push(Action::Deliver { message });
             if !stable {
-                // What stays in flight for ever is as good as lost: loss is a step only where it makes room.
+                // A message that stays in flight forever is as good as lost, so loss is a step only when it
+                // frees a slot.
                 if !room || !self.reduces() {
                     actions.push(Action::Lose { message });
                 }
-                // The answer to a duplicated fetch needs a slot beside the copy that stays.
+                // The response to a duplicated fetch needs a slot in addition to the remaining copy.
                 let fits = room || message.fields().kind != kind::FETCH;
                 if may_fail && fits && state.duplicates < bounds.duplicates {
                     actions.push(Action::Duplicate { message });
@@ -175,7 +177,7 @@ impl Kraft {
         }
     }
 
-    /// The timer of a voter, which makes it campaign.
+    /// Collects the timeouts that make a voter campaign.
     fn enabled_timer(&self, state: &State, node: u8, voter: &Node, actions: &mut Vec<Action>) {
         let faults = self.bounds.stable_after > 0 && !state.is_stable();
         let last = if faults { self.bounds.stable_after } else { self.bounds.epochs };
@@ -196,8 +198,9 @@ impl Kraft {
         }
     }
 
-    /// Once the network is stable, timeouts are longer than an election takes, and differ: a timer runs out only
-    /// when all votes and announcements have arrived, never under a leader, and once in a round of timers.
+    /// Once the network is stable, timeouts are staggered and longer than an election. A timer then fires
+    /// only after all votes and announcements have arrived, never under a leader, and once per round of
+    /// timers.
     fn timer_may_fire(&self, state: &State, node: u8, voter: &Node) -> bool {
         if !self.awaits_leader(state, voter) {
             return false;
@@ -217,7 +220,7 @@ impl Kraft {
         quiet && (state.calm >> node & 1 == 0 || round_over)
     }
 
-    /// Whether a voter's timer runs: it neither leads nor follows somebody who does.
+    /// Whether a voter's timer is running: it is not a leader and does not follow an active one.
     pub(super) fn awaits_leader(&self, state: &State, voter: &Node) -> bool {
         match voter.role {
             role::GONE | role::LEADER => false,
@@ -229,7 +232,8 @@ impl Kraft {
         }
     }
 
-    /// Vote requests and announcements that would change something at (or, by a rejection, because of) a voter.
+    /// Collects the vote requests and announcements to a voter that would change its state or, through a
+    /// rejection, the sender's.
     fn enabled_requests(
         &self,
         state: &State,
@@ -264,7 +268,7 @@ impl Kraft {
         }
     }
 
-    /// Whether the request of `candidate` would change anything.
+    /// Whether `candidate`'s request would change anything.
     fn request_matters(&self, state: &State, voter: &Node, candidate: u8, room: bool) -> bool {
         let asking = &state.nodes[usize::from(candidate)];
         if asking.asked == 0 {
@@ -285,7 +289,7 @@ impl Kraft {
         }
     }
 
-    /// Whether a voter that is in the candidate's epoch by now votes for it.
+    /// Whether a voter that has reached the candidate's epoch grants its vote.
     pub(super) fn grants(&self, voter: &Node, asking: &Node, candidate: u8) -> bool {
         let rules = &self.rules;
         let candidate = candidate + 1;
@@ -304,10 +308,11 @@ impl Kraft {
         votes_at_all && rules.vote.grants(voter.ballot, request, voter.end())
     }
 
-    /// Whether a follower may fetch: no exchange about the same position is under way.
+    /// Whether a follower may fetch. No request or response for the same position may be in flight.
     fn may_fetch(&self, state: &State, node: u8, voter: &Node, room: bool) -> bool {
         let leader = state.voter(voter.leader);
-        // A leader holds a fetch for as long as it has nothing to say: as if it had not been sent yet.
+        // A leader parks a fetch while it has nothing to return, which is the same as the fetch not being
+        // sent yet.
         let idle = leader.leads()
             && leader.ballot.epoch == voter.ballot.epoch
             && leader.progress.get(usize::from(node)) == voter.log.len()

@@ -1,4 +1,4 @@
-//! What is claimed of every state, of some state, and of every fair behaviour.
+//! The properties: invariants, witnesses and liveness.
 
 use super::Kraft;
 use super::rules::{Bounds, grain};
@@ -6,7 +6,7 @@ use super::state::{Node, State, kind, record_epoch, role, stain};
 use crate::check::Claim;
 use crate::voting::majority;
 
-/// Everything that the model claims.
+/// All of the model's properties.
 pub(super) fn claims(bounds: &Bounds) -> Vec<Claim<Kraft>> {
     let mut claims = vec![
         Claim::always(
@@ -78,7 +78,7 @@ pub(super) fn claims(bounds: &Bounds) -> Vec<Claim<Kraft>> {
     claims
 }
 
-/// What must happen somewhere lest the claims hold of nothing, as far as the bounds leave room for it.
+/// Witnesses that the properties are not vacuous, as far as the bounds allow them.
 fn witnesses(bounds: &Bounds) -> Vec<Claim<Kraft>> {
     let mut witnesses = vec![
         Claim::sometimes(
@@ -104,7 +104,7 @@ fn witnesses(bounds: &Bounds) -> Vec<Claim<Kraft>> {
             |model, state| live(model, state).any(|node| node.leads() && node.ballot.epoch >= 2),
         ));
     }
-    // Of two voters, a second leader needs the vote of the first, which then knows.
+    // With two voters, a second leader needs the first one's vote, so the first one knows about it.
     if bounds.epochs > 1 && bounds.nodes > 2 {
         witnesses.push(Claim::sometimes(
             "two-leaders-of-different-epochs",
@@ -151,7 +151,7 @@ fn witnesses(bounds: &Bounds) -> Vec<Claim<Kraft>> {
     witnesses
 }
 
-/// The voters that take part.
+/// The voters that still participate.
 fn live<'a>(model: &Kraft, state: &'a State) -> impl Iterator<Item = &'a Node> {
     state.nodes[..usize::from(model.bounds.nodes)].iter().filter(|node| node.role != role::GONE)
 }
@@ -167,7 +167,8 @@ fn election_safety(model: &Kraft, state: &State) -> bool {
         })
 }
 
-/// Whether `holds` of each pair of voters and the offsets below the ends of both where their logs differ.
+/// Whether `holds` is true for every pair of voters, at each offset from where their logs first differ to the
+/// end of the shorter one.
 fn differing(model: &Kraft, state: &State, holds: fn(u8, u8) -> bool) -> bool {
     let nodes = &state.nodes[..usize::from(model.bounds.nodes)];
     nodes.iter().enumerate().all(|(at, left)| {
@@ -184,7 +185,7 @@ fn unique_record(model: &Kraft, state: &State) -> bool {
 }
 
 fn log_matching(model: &Kraft, state: &State) -> bool {
-    // From the first difference on, equal epochs at an offset would follow different prefixes.
+    // After the first difference, equal epochs at an offset would have different prefixes.
     differing(model, state, |left, right| record_epoch(left) != record_epoch(right))
 }
 
@@ -202,7 +203,7 @@ fn state_machine_safety(model: &Kraft, state: &State) -> bool {
 }
 
 fn committed_durable(model: &Kraft, state: &State) -> bool {
-    // A disk that was lost is out of every protocol's hands: it counts as one that holds.
+    // No protocol can help a lost disk, so it counts as holding the records.
     let nodes = &state.nodes[..usize::from(model.bounds.nodes)];
     let holding = (0..).zip(nodes).filter(|(index, node)| {
         state.wiped >> index & 1 == 1 || node.log.prefix(node.flushed).starts_with(state.committed)
@@ -211,7 +212,7 @@ fn committed_durable(model: &Kraft, state: &State) -> bool {
 }
 
 fn committed_indirectly(model: &Kraft, state: &State) -> bool {
-    // The leader of the first record's epoch still leads it and knows of nothing committed.
+    // The first record's leader still leads that epoch and knows of no commit.
     let epoch = record_epoch(state.committed.get(0));
     live(model, state).any(|node| {
         node.leads() && node.ballot.epoch == epoch && node.high_watermark == 0 && state.committed_in > epoch

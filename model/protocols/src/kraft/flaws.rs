@@ -1,4 +1,4 @@
-//! Historic bugs, each a change to the rules, and changes that are none.
+//! Historical bugs and harmless controls, each a change to the rules.
 
 use super::rules::{
     BeginQuorum, Bounds, CommitGate, FetchCorrelation, FetchCount, FollowerHighWatermark, Identity,
@@ -7,7 +7,7 @@ use super::rules::{
 use crate::family::{Break, Control, Flaw};
 use crate::voting::LogCheck;
 
-/// The bounds of [`Scale::Flaw`](crate::family::Scale::Flaw), the least at which something happens.
+/// The bounds of [`Scale::Flaw`](crate::family::Scale::Flaw), the smallest that are interesting.
 pub(super) const FLAW_BOUNDS: Bounds = Bounds {
     nodes: 3,
     epochs: 2,
@@ -37,7 +37,7 @@ pub(super) const LIVENESS_BOUNDS: Bounds = Bounds {
     grain: 0,
 };
 
-/// The flaws, in the order of their ids.
+/// The flaws, ordered by id.
 pub(super) const FLAWS: &[Flaw<Bounds, Rules>] = &[
     Flaw {
         id: "A01",
@@ -484,7 +484,7 @@ pub(super) const FLAWS: &[Flaw<Bounds, Rules>] = &[
     },
 ];
 
-/// Changes that look like flaws.
+/// Changes that look like flaws but are harmless.
 pub(super) const CONTROLS: &[Control<Bounds, Rules>] = &[
     Control {
         name: "leader-starts-without-high-watermark",

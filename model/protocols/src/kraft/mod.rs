@@ -89,19 +89,19 @@ use crate::family::{Bound, Control, Family, Flaw, Grain, Rule, Scale};
 use rules::{BOUNDS, DEFAULT_BOUNDS, GRAINS, RULES};
 use state::{LOG_MAX, role};
 
-/// The quorum of KRaft controllers as a model.
+/// The model of a KRaft controller quorum.
 #[derive(Debug, Clone, Copy)]
 pub struct Kraft {
     bounds: Bounds,
     rules: Rules,
     start: State,
-    /// Leaves the reductions out, so that a test can compare.
+    /// Disables the reductions, so that a test can compare with them.
     #[cfg(test)]
     literal: bool,
 }
 
 impl Kraft {
-    /// Whether behaviours that others subsume are left out. It is a constant outside tests.
+    /// Whether subsumed behaviours are pruned. Constant outside tests.
     #[inline(always)]
     fn reduces(&self) -> bool {
         #[cfg(test)]
@@ -153,8 +153,8 @@ impl Spec for Kraft {
     }
 
     fn may_end(&self, state: &State) -> bool {
-        // Elections go on for ever in the protocol; here they end with the last epoch.
-        // Nor is progress owed once half of the voters have lost their disks.
+        // The protocol holds elections forever, but the model stops at the last epoch. Progress is also not
+        // required once half of the voters have lost their disks.
         let gone = state.nodes.iter().filter(|node| node.role == role::GONE).count();
         state.nodes.iter().any(|node| node.role != role::GONE && node.ballot.epoch >= self.bounds.epochs)
             || 2 * gone >= usize::from(self.bounds.nodes)

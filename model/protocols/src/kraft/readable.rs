@@ -1,4 +1,4 @@
-//! A state as JSON: for reading, and to start from.
+//! A readable JSON form of a state, from which a search can also start.
 
 use serde::{Deserialize, Serialize};
 
@@ -23,13 +23,13 @@ pub struct ReadableState {
     /// The longest log that any leader's high watermark ever passed: records such as `x@2`.
     #[serde(default)]
     pub committed: Vec<String>,
-    /// The largest epoch whose leader committed something new; 0 for none.
+    /// The largest epoch whose leader committed something new, or 0.
     #[serde(default)]
     pub committed_in: u8,
-    /// Who won each epoch that still matters, epoch 1 first; `-` for nobody.
+    /// The winner of each epoch that still matters, epoch 1 first. `-` means nobody.
     #[serde(default)]
     pub leaders: Vec<String>,
-    /// What went wrong in a step: `second-leader`, `leader-log-cut`, `high-watermark-back`.
+    /// Violations in earlier steps: `second-leader`, `leader-log-cut`, `high-watermark-back`.
     #[serde(default)]
     pub stains: Vec<String>,
     /// Client records so far.
@@ -44,7 +44,7 @@ pub struct ReadableState {
     /// Duplicated messages so far.
     #[serde(default)]
     pub duplicates: u8,
-    /// Whether nothing fails any more.
+    /// Whether faults have stopped.
     #[serde(default)]
     pub stable: bool,
 }
@@ -57,10 +57,10 @@ pub struct ReadableVoter {
     pub role: String,
     /// Its epoch.
     pub epoch: u8,
-    /// Whom it voted for in that epoch, such as `n2`; `-` for nobody.
+    /// Its vote in that epoch, such as `n2`, or `-` for none.
     #[serde(default = "nobody")]
     pub voted: String,
-    /// The leader that it knows; `-` for none.
+    /// The leader it knows of, or `-`.
     #[serde(default = "nobody")]
     pub leader: String,
     /// Records such as `x@2`, from offset 0.
@@ -72,10 +72,11 @@ pub struct ReadableVoter {
     /// Records below it are committed as far as it knows.
     #[serde(default)]
     pub high_watermark: u8,
-    /// A leader: how far each voter has fetched; a candidate: 1 for each vote. n1 first.
+    /// For a leader, how far each voter has fetched. For a candidate, 1 for each vote received. n1 comes
+    /// first.
     #[serde(default)]
     pub progress: Vec<u8>,
-    /// The epoch of its last campaign whose requests may still arrive; 0 for none.
+    /// The epoch of its last campaign whose requests may still arrive, or 0.
     #[serde(default)]
     pub asked_epoch: u8,
     /// The end offset of its log when it campaigned.
@@ -87,7 +88,7 @@ pub struct ReadableVoter {
     /// Whether its disk was lost.
     #[serde(default)]
     pub wiped: bool,
-    /// Whether its timer ran out in this round of timers.
+    /// Whether its timer has fired in this round of timers.
     #[serde(default)]
     pub fired: bool,
 }
@@ -104,22 +105,22 @@ pub struct ReadableMessage {
     pub to: String,
     /// The sender's epoch.
     pub epoch: u8,
-    /// Of a fetch and its answers: the fetch offset.
+    /// For a fetch and its responses: the fetch offset.
     #[serde(default)]
     pub offset: u8,
-    /// Of a fetch and its answers: the last fetched epoch.
+    /// For a fetch and its responses: the last fetched epoch.
     #[serde(default)]
     pub fetched_epoch: u8,
-    /// Of `records`: the record, if there is one.
+    /// For `records`: the record, if any.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub record: Option<String>,
-    /// Of `diverging`: the diverging epoch.
+    /// For `diverging`: the diverging epoch.
     #[serde(default)]
     pub diverging_epoch: u8,
-    /// Of `diverging`: where that epoch ends in the leader's log.
+    /// For `diverging`: where that epoch ends in the leader's log.
     #[serde(default)]
     pub diverging_end: u8,
-    /// Of answers: the leader's high watermark.
+    /// For responses: the leader's high watermark.
     #[serde(default)]
     pub high_watermark: u8,
 }

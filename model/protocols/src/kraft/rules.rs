@@ -3,26 +3,26 @@
 use crate::family::{Bound, Grain, Rule};
 use crate::voting::{LogCheck, VoteRules};
 
-/// The rules of KRaft's consensus protocol. `Default` is the protocol as it should be.
+/// The rules of KRaft's consensus protocol. `Default` is the correct protocol.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Rules {
-    /// What a voter asks of a candidate's log (`kraft/vote/2`).
+    /// What a voter requires of a candidate's log (`kraft/vote/2`).
     pub vote: VoteRules,
     /// How long a vote is remembered (`kraft/vote/1`).
     pub vote_memory: VoteMemory,
-    /// The vote is on disk before it is answered (`kraft/vote/3`).
+    /// The vote is on disk before the response is sent (`kraft/vote/3`).
     pub durable_vote: bool,
     /// A candidate counts only votes of its own epoch (`kraft/vote/4`).
     pub vote_epoch_check: bool,
-    /// Who grants a repeated request of the candidate it voted for (`kraft/vote/1`).
+    /// When a voter grants a repeated request from the candidate it voted for (`kraft/vote/1`).
     pub repeated_vote: RepeatedVote,
     /// A candidate needs more than half of all voters (`kraft/vote/5`).
     pub election_majority: bool,
-    /// Whoever hears of a later epoch gives up its role (`kraft/epoch/1`).
+    /// A voter that sees a later epoch gives up its role (`kraft/epoch/1`).
     pub step_down: bool,
-    /// What a leader comes back as when it restarts (`kraft/epoch/2`).
+    /// A leader's role after a restart (`kraft/epoch/2`).
     pub restart_role: RestartRole,
-    /// What makes a voter the same voter (`kraft/epoch/3`).
+    /// What identifies a voter (`kraft/epoch/3`).
     pub identity: Identity,
     /// What BeginQuorumEpoch does (`kraft/epoch/4`).
     pub begin_quorum: BeginQuorum,
@@ -30,25 +30,25 @@ pub struct Rules {
     pub leader_change: bool,
     /// Which high watermarks a leader may move to (`kraft/commit/1`).
     pub commit_gate: CommitGate,
-    /// A leader counts to more than half of all voters (`kraft/commit/3`).
+    /// A commit needs more than half of all voters (`kraft/commit/3`).
     pub commit_majority: bool,
-    /// The high watermark only moves on (`kraft/commit/4`).
+    /// The high watermark never moves back (`kraft/commit/4`).
     pub high_watermark_max: bool,
-    /// What a follower takes for its high watermark (`kraft/commit/5`).
+    /// How a follower sets its high watermark (`kraft/commit/5`).
     pub follower_high_watermark: FollowerHighWatermark,
     /// What a new leader knows of the high watermark (`kraft/commit/4`).
     pub leader_high_watermark: LeaderHighWatermark,
-    /// When a leader takes note of how far a follower has got (`kraft/fetch/1`).
+    /// When a leader records a follower's progress (`kraft/fetch/1`).
     pub fetch_count: FetchCount,
     /// A leader answers only fetches of its own epoch (`kraft/fetch/2`).
     pub fetch_request_fence: bool,
     /// A leader compares the last fetched epoch with its own log (`kraft/fetch/3`).
     pub divergence_check: bool,
-    /// How a follower tells whether an answer is to its outstanding fetch (`kraft/fetch/4`).
+    /// How a follower matches a response to its outstanding fetch (`kraft/fetch/4`).
     pub fetch_correlation: FetchCorrelation,
-    /// A follower flushes before it fetches on (`kraft/flush/1`).
+    /// A follower flushes before its next fetch (`kraft/flush/1`).
     pub follower_flush: bool,
-    /// A candidate flushes before it names the end of its log (`kraft/flush/3`).
+    /// A candidate flushes before it reports its log end (`kraft/flush/3`).
     pub candidate_flush: bool,
     /// When a leader flushes (`kraft/flush/2`).
     pub leader_flush: LeaderFlush,
@@ -87,36 +87,36 @@ impl Default for Rules {
 /// How long a vote is remembered.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum VoteMemory {
-    /// Until a later epoch; and whoever knows the leader of an epoch votes for nobody in it.
+    /// Until a later epoch. A voter that knows an epoch's leader also casts no vote in that epoch.
     WholeEpoch,
-    /// Until the voter follows somebody, and followers vote as well (flaw A08).
+    /// Until the voter becomes a follower, and followers vote too (flaw A08).
     UntilFollowing,
 }
 
-/// Who grants a repeated request of the candidate that it voted for.
+/// When a voter grants a repeated request from the candidate it voted for.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum RepeatedVote {
-    /// A voter that knows no leader yet.
+    /// While it knows of no leader.
     WhileUnattached,
-    /// A follower of that candidate, too.
+    /// Also while it follows that candidate.
     Always,
 }
 
-/// What a leader comes back as when it restarts in its epoch.
+/// A leader's role after it restarts in its own epoch.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum RestartRole {
     /// Resigned: it neither leads nor votes in that epoch again.
     Resigned,
-    /// Leader, as if nothing had been (flaw A23, KAFKA-10527).
+    /// Leader, as if nothing had happened (flaw A23, KAFKA-10527).
     Leader,
-    /// Unattached without a vote (flaw A24, KAFKA-10661, which the cure of A23 made).
+    /// Unattached without a vote (flaw A24, KAFKA-10661, introduced by the fix for A23).
     Unattached,
 }
 
-/// What makes a voter the same voter.
+/// What identifies a voter.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Identity {
-    /// Its id and the id of its directory: on a blank disk it is another one, and abstains.
+    /// Its id and its directory id. With a blank disk it is a different voter, and abstains.
     DirectoryId,
     /// Its id alone (flaw A30).
     IdOnly,
@@ -125,11 +125,11 @@ pub enum Identity {
 /// What BeginQuorumEpoch does.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum BeginQuorum {
-    /// Makes a voter that knows no leader of the epoch a follower; one that does ignores it.
+    /// A voter that knows no leader of the epoch becomes a follower. Other voters ignore it.
     Once,
-    /// Also makes a follower fetch anew, although a fetch of its own may be in flight (control).
+    /// It also makes a follower fetch again, even if a fetch is already in flight (control).
     Resent,
-    /// It is never sent: voters learn of no leader (flaw E08).
+    /// It is never sent, so voters never learn of a leader (flaw E08).
     Never,
 }
 
@@ -144,7 +144,7 @@ pub enum CommitGate {
     Off,
 }
 
-/// What a follower takes for its high watermark.
+/// How a follower sets its high watermark.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum FollowerHighWatermark {
     /// The leader's, up to the end that the leader has verified.
@@ -162,41 +162,42 @@ pub enum LeaderHighWatermark {
     Unknown,
 }
 
-/// When a leader takes note of how far a follower has got.
+/// When a leader records a follower's progress.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum FetchCount {
-    /// Once the position was found valid.
+    /// After validating the position.
     AfterValidation,
     /// At once (flaw A14).
     BeforeValidation,
 }
 
-/// How a follower tells whether an answer is to its outstanding fetch.
+/// How a follower matches a response to its outstanding fetch.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum FetchCorrelation {
-    /// Leader and epoch are those that it follows, fetch offset and last fetched epoch those of its log.
+    /// Leader and epoch match those it follows, and fetch offset and last fetched epoch match its log.
     Exact,
-    /// Fetch offset and last fetched epoch are those of its log, from whomever (control).
+    /// Fetch offset and last fetched epoch match its log, whoever the sender is (control).
     Position,
-    /// Leader and epoch are those that it follows, the fetch offset is the end of its log (flaw E06).
+    /// Leader and epoch match those it follows, and the fetch offset is its log end (flaw E06).
     EpochAndOffset,
     /// The fetch offset is the end of its log (flaws A15, E05).
     Offset,
-    /// Any answer will do.
+    /// Any response is accepted.
     Absent,
 }
 
 /// When a leader flushes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum LeaderFlush {
-    /// What it counts itself for, when it counts; it may serve records that it is still writing.
+    /// Before it counts its own copy of a record. It may serve records that it is still writing.
     BeforeCounting,
-    /// All that it has, before it serves (control: stricter).
+    /// Everything, before it serves (a stricter control).
     BeforeServing,
-    /// When it comes to it: a fetch makes it flush nothing, and it counts itself for what is on disk by then. No step of this model
-    /// flushes for it; whoever holds an implementation to it says when.
+    /// Asynchronously. A fetch triggers no flush, and the leader counts only what is already on its disk. No
+    /// step of this model flushes for it: the code that checks an implementation against the model decides
+    /// when.
     InItsOwnTime,
-    /// Never: it counts what is in memory (flaw E03).
+    /// Never. It counts what is in memory (flaw E03).
     Never,
 }
 
@@ -333,7 +334,7 @@ pub const RULES: &[Rule<Rules>] = &[
     },
 ];
 
-/// How large the model is.
+/// The size of the model.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Bounds {
     /// Voters.
@@ -344,7 +345,7 @@ pub struct Bounds {
     pub records: u8,
     /// Messages in flight at a time.
     pub messages: u8,
-    /// Restarts, with or without the loss of what was not flushed.
+    /// Restarts, with or without loss of unflushed records.
     pub restarts: u8,
     /// Leaders that resign.
     pub resignations: u8,
@@ -354,14 +355,16 @@ pub struct Bounds {
     pub faults: u8,
     /// Disks lost.
     pub wipes: u8,
-    /// The last epoch in which anything fails, after which the network is stable; 0 for never (safety).
+    /// The last epoch with faults, after which the network is stable. 0 means that faults never stop
+    /// (safety).
     pub stable_after: u8,
     /// Which exchanges are one atomic step: bits of [`grain`].
     pub grain: u8,
 }
 
 impl Bounds {
-    /// As wide as a state has room for, so that no bound is why something is not enabled: to follow what happens elsewhere, not to search.
+    /// The largest bounds that a state can hold, so that no bound disables an action. Meant for following an
+    /// external trace, not for searching.
     pub fn widest(nodes: u8) -> Self {
         Self {
             nodes,
@@ -381,11 +384,11 @@ impl Bounds {
 
 /// Bits of [`Bounds::grain`].
 pub mod grain {
-    /// A fetch, its handling and its answer are one step.
+    /// A fetch, its handling and its response are one step.
     pub const ATOMIC_FETCH: u8 = 1;
-    /// A vote request, its handling and its answer are one step.
+    /// A vote request, its handling and its response are one step.
     pub const ATOMIC_VOTE: u8 = 2;
-    /// What is under way to or from a voter is lost with its connections.
+    /// Messages in flight to or from a voter are lost with its connections.
     pub const CONNECTIONS: u8 = 4;
 }
 
@@ -473,7 +476,7 @@ pub const BOUNDS: &[Bound<Bounds>] = &[
     },
 ];
 
-/// The grains beside the fine one.
+/// The granularities other than the default, fine one.
 pub const GRAINS: &[Grain<Bounds>] = &[
     Grain {
         name: "connections",

@@ -1,22 +1,22 @@
-//! What the quorum is made of: voters, logs, messages, and the history that claims need.
+//! The quorum's state: voters, logs, messages, and the history that properties need.
 
 use bytemuck::{Pod, Zeroable};
 
 use crate::slots;
 use crate::voting::{Ballot, LogEnd, NOBODY};
 
-/// The most voters that a [`State`] has room for.
+/// The maximum number of voters in a [`State`].
 pub const NODES_MAX: usize = 4;
-/// The most records that a [`Log`] has room for.
+/// The maximum number of records in a [`Log`].
 pub const LOG_MAX: u8 = 6;
-/// The most messages that can be in flight.
+/// The maximum number of messages in flight.
 pub const MESSAGES_MAX: usize = 4;
 
-/// The whole quorum at one moment.
+/// The state of the whole quorum.
 ///
-/// - `messages` is sorted, so that the order of sending makes no difference.
-/// - `committed` only ever grows; it is history, not something that a node knows.
-/// - Nodes, messages and history refer to voters by id, 1 and up; arrays by index, 0 and up.
+/// - `messages` is sorted, so the order of sending makes no difference.
+/// - `committed` only grows. It is a ghost variable, not something that a node knows.
+/// - Nodes, messages and history refer to voters by id, from 1. Arrays use indices, from 0.
 #[derive(Debug, Clone, Copy, Eq, Pod, Zeroable)]
 #[repr(C)]
 pub struct State {
@@ -26,11 +26,11 @@ pub struct State {
     pub messages: [Message; MESSAGES_MAX],
     /// History: the longest log that any leader's high watermark ever passed.
     pub committed: Log,
-    /// History: who was elected first in each epoch, as long as that epoch can still matter.
+    /// History: the first leader elected in each epoch, while that epoch can still matter.
     pub leaders: Leaders,
     /// History: the largest epoch whose leader made `committed` grow.
     pub committed_in: u8,
-    /// History: what went wrong in a step; see [`stain`].
+    /// History: flags for violations in earlier steps. See [`stain`].
     pub stain: u8,
     /// Client records produced so far.
     pub produced: u8,
@@ -42,15 +42,15 @@ pub struct State {
     pub resignations: u8,
     /// One bit for each voter whose disk was lost.
     pub wiped: u8,
-    /// [`STABLE`] once the network is stable and nothing fails any more (liveness bounds only), with one bit for
-    /// each voter whose timer ran out in this round of timers.
+    /// [`STABLE`] once the network is stable and faults have stopped (liveness bounds only), plus one bit for
+    /// each voter whose timer has fired in this round of timers.
     pub calm: u8,
 }
 
-/// The bit of [`State::calm`] that says that nothing fails any more.
+/// The bit of [`State::calm`] that is set once faults have stopped.
 pub const STABLE: u8 = 1 << 7;
 
-/// What a step may have broken: bits of [`State::stain`].
+/// Ghost flags for violations in a step: the bits of [`State::stain`].
 pub mod stain {
     /// A second, different leader was elected in an epoch.
     pub const SECOND_LEADER: u8 = 1;
@@ -62,8 +62,8 @@ pub mod stain {
 
 /// One voter.
 ///
-/// `ballot`, `leader` (beside the role it decides on restart), `flushed` records of `log` and, as far as it
-/// was not lost, the rest of `log` are on disk. All else is memory.
+/// On disk are `ballot`, `leader` (which determines the role after a restart), the `flushed` records of
+/// `log`, and whatever was not lost of the rest of `log`. Everything else is in memory.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Pod, Zeroable)]
 #[repr(C)]
 pub struct Node {
@@ -77,11 +77,11 @@ pub struct Node {
     pub role: u8,
     /// The leader of `ballot.epoch` as far as it knows (a voter id), or [`NOBODY`].
     pub leader: u8,
-    /// The high watermark as far as it knows; 0 also stands for unknown.
+    /// The high watermark as far as it knows. 0 also means unknown.
     pub high_watermark: u8,
     /// Records below this offset survive anything but the loss of the disk.
     pub flushed: u8,
-    /// The epoch of its last campaign whose vote requests may still arrive somewhere; 0 if there is none.
+    /// The epoch of its last campaign whose vote requests may still arrive, or 0.
     pub asked: u8,
     /// With `asked`: the epoch of the last record when it campaigned.
     pub asked_last: u8,
@@ -93,34 +93,34 @@ pub struct Node {
 
 /// Roles, the values of [`Node::role`].
 pub mod role {
-    /// Knows no leader of its epoch; may or may not have voted in it.
+    /// Knows no leader of its epoch. It may have voted in it.
     pub const UNATTACHED: u8 = 0;
     /// Fetches from the leader of its epoch.
     pub const FOLLOWER: u8 = 1;
-    /// Wants to lead its epoch.
+    /// Campaigns to lead its epoch.
     pub const CANDIDATE: u8 = 2;
     /// Leads its epoch.
     pub const LEADER: u8 = 3;
-    /// Led its epoch, or did before it restarted, and does nothing more in it.
+    /// Led its epoch, possibly before a restart, and does nothing more in it.
     pub const RESIGNED: u8 = 4;
-    /// Takes no part any more: a blank disk under a new directory id, or stopped for good.
+    /// No longer participates. It has a blank disk with a new directory id, or has stopped for good.
     pub const GONE: u8 = 5;
     /// The names, by value.
     pub const NAMES: [&str; 6] = ["unattached", "follower", "candidate", "leader", "resigned", "gone"];
 }
 
 impl Node {
-    /// The end of its log, as votes compare it.
+    /// Its log end, in the form that votes compare.
     pub fn end(&self) -> LogEnd {
         LogEnd { epoch: self.log.last_epoch(), offset: self.log.len() }
     }
 
-    /// Where the records of its own epoch begin in its log (of a leader: its LeaderChange record).
+    /// The offset where its own epoch begins in its log. For a leader, this is its LeaderChange record.
     pub fn epoch_start(&self) -> u8 {
         self.log.end_of_epoch(self.ballot.epoch - 1).offset
     }
 
-    /// Turns to another role; what only the old role knew is forgotten.
+    /// Switches role and clears the old role's state.
     pub fn become_role(&mut self, role: u8, leader: u8) {
         self.role = role;
         self.leader = leader;
@@ -140,7 +140,7 @@ const RECORD_BITS: u32 = 5;
 const RECORD_MASK: u32 = (1 << RECORD_BITS) - 1;
 const VALUE_BITS: u8 = 2;
 
-/// The record of `epoch` (1 to 7) and `value` (0 to 3).
+/// Packs a record from `epoch` (1 to 7) and `value` (0 to 3).
 pub const fn record(epoch: u8, value: u8) -> Record {
     epoch << VALUE_BITS | value
 }
@@ -157,18 +157,18 @@ pub const fn record_value(record: Record) -> u8 {
 
 /// A log of up to [`LOG_MAX`] records, five bits each, offset 0 lowest.
 ///
-/// No record is zero, hence the length is where the set bits end, and two logs are compared in one step.
+/// No record is zero, so the highest set bit gives the length, and two logs compare in one operation.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Default, Pod, Zeroable)]
 #[repr(transparent)]
 pub struct Log(pub u32);
 
 impl Log {
-    /// How many records it has, which is its end offset.
+    /// The number of records, which is also the end offset.
     pub const fn len(self) -> u8 {
         (u32::BITS - self.0.leading_zeros()).div_ceil(RECORD_BITS) as u8
     }
 
-    /// Whether there are none.
+    /// Whether the log is empty.
     pub const fn is_empty(self) -> bool {
         self.0 == 0
     }
@@ -183,7 +183,7 @@ impl Log {
         self.len() >= LOG_MAX
     }
 
-    /// With `record` at its end; it must not be full.
+    /// Returns the log with `record` appended. It must not be full.
     #[must_use]
     pub const fn with(self, record: Record) -> Self {
         Self(self.0 | (record as u32) << (RECORD_BITS * self.len() as u32))
@@ -200,7 +200,7 @@ impl Log {
         if self.is_empty() { 0 } else { record_epoch(self.get(self.len() - 1)) }
     }
 
-    /// Whether `other` is how it begins.
+    /// Whether `other` is a prefix of this log.
     pub const fn starts_with(self, other: Self) -> bool {
         self.prefix(other.len()).0 == other.0
     }
@@ -218,7 +218,7 @@ impl Log {
         LogEnd { epoch: 0, offset: 0 }
     }
 
-    /// The first offset at which the two differ, be it because one of them ends.
+    /// The first offset at which the two logs differ or one of them ends.
     pub const fn first_difference(self, other: Self) -> u8 {
         let difference = self.0 ^ other.0;
         if difference == 0 { self.len() } else { (difference.trailing_zeros() / RECORD_BITS) as u8 }
@@ -230,24 +230,23 @@ impl Log {
     }
 }
 
-/// Four bits for each voter: a leader keeps the offset that each has fetched up to, a candidate a 1 for each
-/// vote.
+/// Four bits per voter. A leader stores each voter's fetch offset, and a candidate stores 1 for each vote.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Pod, Zeroable)]
 #[repr(transparent)]
 pub struct Progress(pub u16);
 
 impl Progress {
-    /// What is kept of the voter with index `node`.
+    /// The value for the voter with index `node`.
     pub const fn get(self, node: usize) -> u8 {
         (self.0 >> (4 * node) & 15) as u8
     }
 
-    /// Keeps `value` (at most 15) of the voter with index `node`.
+    /// Stores `value` (at most 15) for the voter with index `node`.
     pub const fn set(&mut self, node: usize, value: u8) {
         self.0 = self.0 & !(15 << (4 * node)) | (value as u16) << (4 * node);
     }
 
-    /// How many of a candidate's votes there are.
+    /// The number of votes that a candidate has.
     pub const fn votes(self) -> u8 {
         self.0.count_ones() as u8
     }
@@ -264,7 +263,7 @@ impl Leaders {
         (self.0 >> (4 * epoch as u32) & 15) as u8
     }
 
-    /// Notes that `voter` won `epoch`, or forgets who did.
+    /// Records that `voter` won `epoch`, or clears the entry.
     pub const fn set(&mut self, epoch: u8, voter: u8) {
         self.0 = self.0 & !(15 << (4 * epoch as u32)) | (voter as u32) << (4 * epoch as u32);
     }
@@ -275,25 +274,26 @@ impl Leaders {
     }
 }
 
-/// A message in flight, packed; zero is an empty slot.
+/// A packed message in flight. Zero is an empty slot.
 ///
-/// Which fields a kind uses: [`kind::VOTE_GRANTED`] none beyond the epoch; [`kind::FETCH`] `offset` and
-/// `last` (last fetched epoch); [`kind::RECORDS`] `offset` and `fetched` of the request, `record` or 0,
-/// `high_watermark`; [`kind::DIVERGING`] the same, with the diverging epoch as `last` and its end offset as
-/// `record`.
+/// The fields used depend on the kind:
+/// - [`kind::VOTE_GRANTED`]: only the epoch.
+/// - [`kind::FETCH`]: `offset` and `last` (last fetched epoch).
+/// - [`kind::RECORDS`]: the request's `offset` and `fetched`, `record` or 0, and `high_watermark`.
+/// - [`kind::DIVERGING`]: the same, with the diverging epoch in `last` and its end offset in `record`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Default, Pod, Zeroable)]
 #[repr(transparent)]
 pub struct Message(pub u32);
 
-/// Kinds of message, the values of the kind of a [`Message`].
+/// The kinds of [`Message`].
 pub mod kind {
     /// A vote, from the voter to the candidate.
     pub const VOTE_GRANTED: u8 = 1;
     /// A fetch request, from a follower to its leader.
     pub const FETCH: u8 = 2;
-    /// The answer to a fetch whose position is valid.
+    /// The response to a fetch with a valid position.
     pub const RECORDS: u8 = 3;
-    /// The answer to a fetch whose log has diverged.
+    /// The response to a fetch from a diverged log.
     pub const DIVERGING: u8 = 4;
     /// The names, by value.
     pub const NAMES: [&str; 5] = ["", "vote-granted", "fetch", "records", "diverging"];
@@ -310,7 +310,7 @@ pub struct Fields {
     pub to: usize,
     /// The sender's epoch.
     pub epoch: u8,
-    /// The fetch offset, of a request and of its answer.
+    /// The fetch offset, in both the request and its response.
     pub offset: u8,
     /// The last fetched epoch or the diverging epoch.
     pub last: u8,
@@ -318,12 +318,12 @@ pub struct Fields {
     pub record: u8,
     /// The leader's high watermark.
     pub high_watermark: u8,
-    /// Of an answer: the last fetched epoch of the request.
+    /// In a response: the request's last fetched epoch.
     pub fetched: u8,
 }
 
 impl Message {
-    /// Packs.
+    /// Packs the fields.
     pub const fn new(fields: Fields) -> Self {
         Self(
             (fields.kind as u32) << 24
@@ -338,7 +338,7 @@ impl Message {
         )
     }
 
-    /// Unpacks.
+    /// Unpacks the fields.
     pub const fn fields(self) -> Fields {
         Fields {
             kind: (self.0 >> 24 & 7) as u8,
@@ -362,12 +362,12 @@ impl Message {
 crate::whole_words!(State);
 
 impl State {
-    /// Whether nothing fails any more.
+    /// Whether faults have stopped.
     pub const fn is_stable(&self) -> bool {
         self.calm & STABLE != 0
     }
 
-    /// The voter with id `id`; it must not be [`NOBODY`].
+    /// The voter with id `id`, which must not be [`NOBODY`].
     pub fn voter(&self, id: u8) -> &Node {
         debug_assert_ne!(id, NOBODY, "nobody is no voter");
         &self.nodes[usize::from(id - 1)]
@@ -388,12 +388,12 @@ impl State {
         self.in_flight().count() as u8
     }
 
-    /// Puts `message` in flight; one that is in flight already is there once. There must be room.
+    /// Puts `message` in flight, unless it already is. There must be a free slot.
     pub fn send(&mut self, message: Message) {
         slots::put(&mut self.messages, message);
     }
 
-    /// Takes `message` out of flight.
+    /// Removes `message` from the network.
     pub fn take(&mut self, message: Message) {
         slots::take(&mut self.messages, message);
     }
