@@ -1,9 +1,11 @@
-//! Orders of a few things that differ only by name: what symmetry tries.
+//! Permutations of a few interchangeable items, for symmetry reduction.
 
-/// An order of up to four things. Who uses it says whether it gives each thing its place or each place its thing.
+/// A permutation of up to four items. The caller decides whether it maps items to positions or positions to
+/// items.
 pub type Order = [u8; 4];
 
-/// Every order of four things. Those of fewer come first, and leave the rest in place; the very first changes nothing.
+/// All permutations of four items. Permutations of fewer items come first and leave the rest in place. The
+/// first is the identity.
 pub static ORDERS: [Order; 24] = [
     [0, 1, 2, 3],
     [1, 0, 2, 3],
@@ -31,10 +33,10 @@ pub static ORDERS: [Order; 24] = [
     [3, 2, 1, 0],
 ];
 
-/// How many of [`ORDERS`] are orders of so many things.
+/// How many of [`ORDERS`] are permutations of n items, indexed by n.
 const LEN: [usize; 5] = [1, 1, 2, 6, 24];
 
-/// The orders of `things`, 0 to 4.
+/// The permutations of `things` items, 0 to 4.
 #[inline]
 pub fn orders(things: usize) -> &'static [Order] {
     &ORDERS[..LEN[things]]

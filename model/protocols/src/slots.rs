@@ -1,9 +1,9 @@
-//! A few slots as a set: in falling order, then empty ones.
+//! A small set stored in an array, in descending order with empty slots last.
 //!
-//! States keep what is in flight so, lest the order of sending make a difference. An empty slot is the default value,
-//! which has to be the least one.
+//! States store messages in flight this way so that the order of sending makes no difference. An empty slot
+//! holds the default value, which must be the least value.
 
-/// What the slots hold.
+/// The items in the slots.
 #[inline]
 pub fn filled<T: Copy + Default + PartialEq, const SLOTS: usize>(
     slots: [T; SLOTS],
@@ -11,7 +11,7 @@ pub fn filled<T: Copy + Default + PartialEq, const SLOTS: usize>(
     slots.into_iter().take_while(|item| *item != T::default())
 }
 
-/// Puts `item` in its place; one that is there already is there once. There must be room.
+/// Inserts `item` in order, unless it is already present. There must be a free slot.
 #[inline]
 pub fn put<T: Copy + Default + Ord, const SLOTS: usize>(slots: &mut [T; SLOTS], item: T) {
     let mut moving = item;
@@ -29,7 +29,7 @@ pub fn put<T: Copy + Default + Ord, const SLOTS: usize>(slots: &mut [T; SLOTS], 
     debug_assert!(moving == T::default(), "there is no room in the slots");
 }
 
-/// Takes `item` out, if it is there.
+/// Removes `item` if it is present.
 #[inline]
 pub fn take<T: Copy + Default + PartialEq, const SLOTS: usize>(slots: &mut [T; SLOTS], item: T) {
     if let Some(found) = slots.iter().position(|slot| *slot == item) {

@@ -1,28 +1,29 @@
-//! Votes: the part that KRaft and Raft share.
+//! The voting logic that KRaft and Raft share.
 //!
-//! One vote per epoch, durable before it is answered, only for a log at least as up to date, first come
-//! first served (Raft 5.2 and 5.4.1; KIP-595). [`kraft`](crate::kraft) and [`raft`](crate::raft) carry the
-//! [`Ballot`] in their states and ask [`VoteRules`] what a voter does with a request.
+//! A voter casts one vote per epoch, first come first served, and only for a log at least as up to date as
+//! its own. The vote is durable before the response is sent (Raft 5.2 and 5.4.1; KIP-595).
+//! [`kraft`](crate::kraft) and [`raft`](crate::raft) keep the [`Ballot`] in their states and use
+//! [`VoteRules`] to decide on a request.
 
 use bytemuck::{Pod, Zeroable};
 
-/// Nobody: the value of `voted` and `leader` in a [`Ballot`] that has none. Voters count from 1.
+/// The value of `voted` in a [`Ballot`], or of a `leader`, when there is none. Voters count from 1.
 pub const NOBODY: u8 = 0;
 
-/// What a voter must not forget.
+/// A voter's durable state.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Default, Pod, Zeroable)]
 #[repr(C)]
 pub struct Ballot {
-    /// The largest epoch (Raft: term) heard of.
+    /// The largest epoch (Raft: term) seen.
     pub epoch: u8,
-    /// Who got this voter's vote in `epoch`; [`NOBODY`] if none did.
+    /// The candidate it voted for in `epoch`, or [`NOBODY`].
     pub voted: u8,
 }
 
-/// The end of a log, as votes compare it.
+/// A log end, in the form that votes compare.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub struct LogEnd {
-    /// Epoch of the last record; 0 of an empty log.
+    /// Epoch of the last record, or 0 for an empty log.
     pub epoch: u8,
     /// Offset after the last record.
     pub offset: u8,
@@ -31,12 +32,12 @@ pub struct LogEnd {
 /// How a voter compares a candidate's log with its own.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub enum LogCheck {
-    /// The later epoch wins; the longer log among equals (Raft 5.4.1).
+    /// The later epoch wins, and the longer log breaks a tie (Raft 5.4.1).
     #[default]
     EpochThenOffset,
     /// The longer log wins, whatever its epochs (flaw A07).
     OffsetOnly,
-    /// Any log will do (flaw A06).
+    /// Any log is accepted (flaw A06).
     Absent,
 }
 
@@ -62,7 +63,7 @@ pub struct VoteRequest {
     pub end: LogEnd,
 }
 
-/// What a voter asks of a request before it grants it.
+/// The conditions for granting a vote request.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub struct VoteRules {
     /// How the logs are compared.
@@ -72,8 +73,9 @@ pub struct VoteRules {
 impl VoteRules {
     /// Whether the holder of `ballot`, whose log ends at `mine`, grants `request`.
     ///
-    /// The request must be of the ballot's own epoch ([`Ballot::hear`] comes first), and of the candidate
-    /// that has the vote if anyone has: a repeated request is granted again, since the reply may be lost.
+    /// The request must be for the ballot's epoch, so call [`Ballot::hear`] first. If the vote is already
+    /// cast, the request must come from that candidate. A repeated request is granted again, since the reply
+    /// may have been lost.
     pub fn grants(self, ballot: Ballot, request: VoteRequest, mine: LogEnd) -> bool {
         ballot.epoch == request.epoch
             && (ballot.voted == NOBODY || ballot.voted == request.candidate)
@@ -82,7 +84,7 @@ impl VoteRules {
 }
 
 impl Ballot {
-    /// Takes note of `epoch`. A later one than ours becomes ours, with no vote cast in it: true.
+    /// Adopts `epoch` and clears the vote if it is later than ours. Returns whether it was.
     pub fn hear(&mut self, epoch: u8) -> bool {
         if epoch <= self.epoch {
             return false;
@@ -92,7 +94,7 @@ impl Ballot {
     }
 }
 
-/// The least number of `voters` that is more than half of them.
+/// The smallest majority of `voters`.
 pub const fn majority(voters: u8) -> u8 {
     voters / 2 + 1
 }

@@ -1,6 +1,7 @@
 //! States as whole words, which are faster to hash and to compare than their fields one by one.
 
-/// Gives a state `words()`, by which it is compared and hashed. It has to be [`Pod`](bytemuck::Pod), and its size a multiple of eight bytes.
+/// Gives a state `words()`, and compares and hashes it by that. The state must be [`Pod`](bytemuck::Pod),
+/// with a size that is a multiple of eight bytes.
 #[macro_export]
 macro_rules! whole_words {
     ($state:ty) => {

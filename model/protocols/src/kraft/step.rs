@@ -12,7 +12,7 @@ use super::state::{
 use crate::voting::{Ballot, NOBODY, majority};
 
 impl Kraft {
-    /// The state after `action`, or `None` where that changes nothing.
+    /// The state after `action`, or `None` if it changes nothing.
     pub(super) fn step(&self, before: &State, action: Action) -> Option<State> {
         let mut state = *before;
         match action {
@@ -71,7 +71,7 @@ impl Kraft {
         (state != *before).then_some(state)
     }
 
-    /// Takes note of a later epoch.
+    /// Moves the node to `epoch` if that is later than its own.
     fn hear(&self, node: &mut Node, epoch: u8) {
         if node.ballot.hear(epoch) && (self.rules.step_down || !node.leads()) {
             node.become_role(role::UNATTACHED, NOBODY);
@@ -99,7 +99,8 @@ impl Kraft {
         let asking = state.nodes[candidate];
         let at = &mut state.nodes[voter];
         if asking.asked < at.ballot.epoch {
-            // The rejection carries the later epoch. It counts as arrived at once: a late one is a late request.
+            // The rejection carries the later epoch. It arrives at once, since a late one is equivalent to a
+            // late request.
             let epoch = at.ballot.epoch;
             if asking.role == role::CANDIDATE && asking.ballot.epoch == asking.asked {
                 self.hear(&mut state.nodes[candidate], epoch);
@@ -125,7 +126,7 @@ impl Kraft {
         }
     }
 
-    /// Counts a vote at a candidate, which may win by it.
+    /// Counts a vote for a candidate, and elects it if that makes a quorum.
     fn count_vote(&self, state: &mut State, candidate: usize, voter: usize) {
         let voters = self.bounds.nodes;
         let quorum = if self.rules.election_majority { majority(voters) } else { voters / 2 };
@@ -208,10 +209,10 @@ impl Kraft {
         }
     }
 
-    /// Whether an answer changes anything at its receiver as it is now.
+    /// Whether a response would change its receiver's current state.
     ///
-    /// An answer without record or news is not sent: a real leader holds such a fetch until there is something
-    /// to say, and if the follower changes meanwhile, it fetches again.
+    /// A response with no record and nothing new is not sent. A real leader parks such a fetch until it has
+    /// something to return, and a follower that changes in the meantime fetches again.
     fn is_news(&self, state: &State, answer: Message) -> bool {
         let fields = answer.fields();
         fields.kind == kind::DIVERGING || fields.record != 0 || {
@@ -221,7 +222,7 @@ impl Kraft {
         }
     }
 
-    /// A fetch at whom it was sent to, and the answer.
+    /// Handles a fetch at its receiver and returns the response.
     fn serve(&self, state: &mut State, request: Fields) -> Option<Message> {
         let leader = &mut state.nodes[request.to];
         let fenced = self.rules.fetch_request_fence && request.epoch != leader.ballot.epoch;
@@ -262,7 +263,7 @@ impl Kraft {
         }))
     }
 
-    /// Moves a leader's high watermark as far as its view of the others admits.
+    /// Advances a leader's high watermark as far as its view of the others allows.
     fn advance(&self, state: &mut State, node: usize) {
         let voters = self.bounds.nodes;
         let leader = &mut state.nodes[node];
@@ -293,7 +294,7 @@ impl Kraft {
         }
     }
 
-    /// The answer to a fetch at the follower.
+    /// Handles a fetch response at the follower.
     fn take_answer(&self, state: &mut State, answer: Fields) {
         let follower = &mut state.nodes[answer.to];
         if follower.role != role::FOLLOWER || !self.is_awaited(follower, answer) {
@@ -314,7 +315,7 @@ impl Kraft {
         follower.flushed = follower.flushed.min(follower.log.len());
     }
 
-    /// Whether a follower takes an answer for that to its outstanding fetch.
+    /// Whether a follower accepts a response as matching its outstanding fetch.
     fn is_awaited(&self, follower: &Node, answer: Fields) -> bool {
         let current =
             follower.ballot.epoch == answer.epoch && usize::from(follower.leader) == answer.from + 1;
@@ -349,7 +350,7 @@ impl Kraft {
                 RestartRole::Resigned => voter.role = role::RESIGNED,
                 RestartRole::Leader => voter.role = role::LEADER,
                 RestartRole::Unattached => {
-                    // The file named the leader instead of the vote, and the leader is forgotten.
+                    // The file stored the leader instead of the vote, and the leader is forgotten.
                     voter.ballot.voted = NOBODY;
                     voter.become_role(role::UNATTACHED, NOBODY);
                 }
@@ -367,8 +368,8 @@ impl Kraft {
         state.wiped |= 1 << node;
     }
 
-    /// What is under way to or from a voter is lost, where a message lives no longer than its connection. Of vote requests it is not known who has
-    /// got them already: all are lost.
+    /// Drops the messages to and from a voter, if messages are lost with their connections. All vote requests
+    /// are dropped, since the state does not record who has already received them.
     fn disconnect(&self, state: &mut State, node: usize) {
         if self.bounds.grain & grain::CONNECTIONS == 0 {
             return;
@@ -384,7 +385,7 @@ impl Kraft {
         }
     }
 
-    /// Notes what the step did to high watermarks and leaders' logs.
+    /// Sets the ghost flags for what the step did to high watermarks and leaders' logs.
     fn note_history(&self, before: &State, action: Action, after: &mut State) {
         if matches!(action, Action::Wipe { .. }) {
             return;
@@ -406,9 +407,9 @@ impl Kraft {
         }
     }
 
-    /// Drops what can never make a difference again, so that states which behave alike are one.
+    /// Clears state that can never matter again, so that equivalent states merge.
     ///
-    /// Epochs never go back unless votes or identities get lost; only then, nothing is dropped by epoch.
+    /// Epochs go back only if votes or identities can be lost. In that case nothing is cleared by epoch.
     fn tidy(&self, state: &mut State) {
         let kept = state.messages;
         for message in kept {
@@ -416,7 +417,7 @@ impl Kraft {
                 state.take(message);
             }
         }
-        // A follower votes for nobody, and comes back as one: for whom it voted no longer matters.
+        // A follower grants no votes and restarts as a follower, so its past vote no longer matters.
         if self.rules.vote_memory == VoteMemory::WholeEpoch
             && self.rules.repeated_vote == RepeatedVote::WhileUnattached
         {
@@ -427,7 +428,7 @@ impl Kraft {
             }
         }
         if state.restarts >= self.bounds.restarts || state.faults() >= self.bounds.faults {
-            // Nothing will be lost any more: what is not flushed yet might as well be.
+            // Nothing more can be lost, so unflushed records count as flushed.
             for node in &mut state.nodes {
                 node.flushed = node.log.len();
             }
@@ -435,7 +436,7 @@ impl Kraft {
         if !self.rules.durable_vote || self.rules.identity == Identity::IdOnly {
             return;
         }
-        // Two least epochs, to know the least among the others of any one voter.
+        // Find the two lowest epochs, which give the minimum over all voters but one.
         let (mut least, mut second) = (u8::MAX, u8::MAX);
         for node in &state.nodes[..usize::from(self.bounds.nodes)] {
             if node.role == role::GONE {
@@ -458,14 +459,14 @@ impl Kraft {
             }
             let counted = node.role != role::GONE;
             let others = if counted && node.ballot.epoch == least { second } else { least };
-            // Nobody is left whom the request would bring forward: a vote for a past campaign changes nothing.
+            // The request would advance no voter's epoch, and a vote for a past campaign changes nothing.
             if others >= node.asked {
                 (node.asked, node.asked_last, node.asked_end) = (0, 0, 0);
             }
         }
     }
 
-    /// Whether handling `message` will never change anything again.
+    /// Whether `message` can never change anything again.
     fn is_dead(&self, state: &State, message: Message) -> bool {
         let fields = message.fields();
         let receiver = &state.nodes[fields.to];
@@ -485,7 +486,7 @@ impl Kraft {
                     receiver.role == role::FOLLOWER && usize::from(receiver.leader) == fields.from + 1;
                 let fenced = past || current && !follows;
                 match self.rules.fetch_correlation {
-                    // A follower that has moved on from a position never comes back to it under that leader.
+                    // A follower never returns to an earlier position under the same leader.
                     FetchCorrelation::Exact => fenced || !self.is_awaited(receiver, fields),
                     FetchCorrelation::EpochAndOffset => fenced,
                     _ => false,
@@ -495,19 +496,19 @@ impl Kraft {
     }
 }
 
-/// Whether a restart that lost no records took nothing but the high watermark: then it is as good as none, since a
+/// Whether a restart that lost no records reset only the high watermark. Such a restart is redundant, since a
 /// voter that learns the high watermark late behaves the same.
 fn is_same_but_high_watermark(after: &State, before: &State, node: usize) -> bool {
     let (after, before) = (&after.nodes[node], &before.nodes[node]);
     Node { high_watermark: before.high_watermark, flushed: before.flushed, ..*after } == *before
 }
 
-/// Whether a log reaches `offset` and its record before that is of epoch `last`.
+/// Whether a log reaches `offset` and the record before it has epoch `last`.
 fn holds_position(log: Log, offset: u8, last: u8) -> bool {
     offset == 0 || offset <= log.len() && record_epoch(log.get(offset - 1)) == last
 }
 
-/// A follower's high watermark is the leader's, as far as its own log goes, and never goes back.
+/// Adopts the leader's high watermark, capped at the follower's log end. It never moves back.
 fn learn_high_watermark(follower: &mut Node, leader: u8) {
     follower.high_watermark = follower.high_watermark.max(leader.min(follower.log.len()));
 }

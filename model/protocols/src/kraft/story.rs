@@ -1,4 +1,4 @@
-//! A walk through the quorum as a story.
+//! Renders a trace of the quorum as a story.
 
 use super::Kraft;
 use super::action::Action;
@@ -8,19 +8,19 @@ use crate::check::Walk;
 use crate::trace::{Event, Lane, LaneKind, LaneView, LogView, Mark, RecordView, Storyboard};
 use crate::voting::NOBODY;
 
-/// `n1` of the voter with index 0.
+/// The name for a voter index: `n1` for 0.
 #[inline]
 pub(super) fn node_name(index: usize) -> String {
     format!("n{}", index + 1)
 }
 
-/// `n1` of the voter with id 1, `-` of nobody.
+/// The name for a voter id: `n1` for 1, and `-` for nobody.
 #[inline]
 pub(super) fn voter_name(id: u8) -> String {
     if id == NOBODY { "-".to_owned() } else { format!("n{id}") }
 }
 
-/// `LC` of a LeaderChange record, `x`, `y`, `z` of the first, second, third client record.
+/// `LC` for a LeaderChange record, and `x`, `y` and `z` for the client records in order.
 #[inline]
 pub(super) fn value_name(value: u8) -> &'static str {
     ["LC", "x", "y", "z"][usize::from(value)]
@@ -32,7 +32,7 @@ pub(super) fn record_name(record: Record) -> String {
     format!("{}@{}", value_name(record_value(record)), record_epoch(record))
 }
 
-/// What is written beside the arrow of a message.
+/// The label on a message's arrow.
 #[inline]
 fn message_text(fields: Fields) -> String {
     let Fields { epoch, offset, last, record, high_watermark, .. } = fields;
@@ -141,7 +141,7 @@ impl Kraft {
         }
     }
 
-    /// What set the step off.
+    /// Narrates what triggered the step.
     #[inline]
     fn causes(&self, before: &State, action: Action, after: &State, events: &mut Vec<Event>) {
         let note = |lane: u8, mark, text: String| Event::Note { lane: lane.into(), mark, text };
@@ -256,7 +256,7 @@ impl Kraft {
         events.push(Event::Note { lane: voter, mark: Mark::Plain, text });
     }
 
-    /// What the step did to one voter.
+    /// Narrates the step's effects on one voter.
     #[inline]
     fn effects(&self, before: &State, action: Action, after: &State, index: usize, events: &mut Vec<Event>) {
         let (was, is) = (&before.nodes[index], &after.nodes[index]);
@@ -306,9 +306,9 @@ impl Kraft {
         }
     }
 
-    /// Raft's Figure 8, as far as a walk goes through all of it: (a) a leader has a record of its epoch, (b) another
-    /// one has a different record at that offset, (c) the first leads again and counts the old record as committed,
-    /// (d) one without the record leads.
+    /// Finds the stages of Raft's Figure 8, if a trace goes through all of them: (a) a leader has a record of
+    /// its epoch, (b) another leader has a different record at that offset, (c) the first leads again and
+    /// counts the old record as committed, (d) a voter without the record leads.
     #[inline]
     fn figure_8(&self, states: &[&State]) -> Option<Vec<(usize, String)>> {
         let nodes = usize::from(self.bounds.nodes);

@@ -1,4 +1,4 @@
-//! Voters differ only by name: the representative of all states that are alike but for the names.
+//! Symmetry reduction: one state represents all that differ only in voter names.
 
 use super::Kraft;
 use super::state::{Leaders, Message, NODES_MAX, Node, Progress, STABLE, State};
@@ -6,8 +6,8 @@ use crate::orders::{Order, orders};
 use crate::voting::NOBODY;
 
 impl Kraft {
-    /// The representative of the orbit of `state`: voters in falling order of what is theirs without any name,
-    /// and among ties the arrangement whose words are least.
+    /// The representative of the orbit of `state`. Voters are sorted by descending signature, and ties go to
+    /// the arrangement with the least words.
     pub(super) fn representative(&self, state: &State) -> State {
         let nodes = usize::from(self.bounds.nodes);
         let mut signatures = [0; NODES_MAX];
@@ -31,7 +31,7 @@ impl Kraft {
     }
 }
 
-/// Everything about a voter that names nobody: the same for it in every arrangement.
+/// A voter's name-independent signature, which is the same in every arrangement.
 fn local(state: &State, node: usize) -> u64 {
     let id = node as u8 + 1;
     let at = &state.nodes[node];
@@ -54,7 +54,7 @@ fn local(state: &State, node: usize) -> u64 {
     ] {
         signature = signature << bits | u64::from(value);
     }
-    // Eight bits are left: how many messages come and go.
+    // Eight bits are left. Use them for the number of incoming and outgoing messages.
     let (mut to, mut from) = (0, 0);
     for message in state.in_flight() {
         let fields = message.fields();
@@ -64,7 +64,7 @@ fn local(state: &State, node: usize) -> u64 {
     signature << 6 | to << 3 | from
 }
 
-/// The same state with `order[i]` named `i`.
+/// Returns the state with voter `order[i]` renamed to `i`.
 fn arrange(state: &State, order: &Order, nodes: usize) -> State {
     let mut name = [0; NODES_MAX];
     for (new, old) in order.iter().enumerate() {

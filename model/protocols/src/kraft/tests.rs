@@ -25,7 +25,7 @@ fn violated(outcome: &Outcome<Kraft>) -> Vec<(&'static str, usize)> {
         .collect()
 }
 
-/// The safety claims that a change of the rules breaks, with the liveness claims where the bounds decide those.
+/// The safety properties that `rules` violate, plus the liveness properties if these are liveness bounds.
 fn broken(bounds: Bounds, rules: Rules) -> Vec<(&'static str, usize)> {
     if bounds.stable_after == 0 {
         return violated(&search(&Kraft::new(bounds, rules), &options(true)));
@@ -275,8 +275,8 @@ fn messages_stay_sorted_and_unique() {
     assert_eq!(state.in_flight().map(|message| message.0).collect::<Vec<_>>(), [9, 5]);
 }
 
-/// What a message in flight may do, it may do with more room beside it: were a reduction to drop what matters, a
-/// larger model would miss, or take longer to, what a smaller one reaches.
+/// More message slots must never remove a behaviour. If a reduction dropped something that matters, a larger
+/// model would miss what a smaller one reaches, or take longer to reach it.
 #[test]
 fn shortest_counterexamples_do_not_grow_with_room_in_flight() {
     for flaw in Kraft::flaws().iter().filter(|flaw| flaw_bounds(flaw.bounds).stable_after == 0) {
@@ -301,14 +301,14 @@ fn shortest_counterexamples_do_not_grow_with_room_in_flight() {
 #[test]
 fn reductions_hide_nothing() {
     let shrink = |flaw: &str, bounds: &mut Bounds| {
-        // With two epochs, the unreduced forms of these two are much the largest.
+        // With two epochs, the unreduced forms of these two are by far the largest.
         let epochs = if matches!(flaw, "A30" | "E01") { 1 } else { 2 };
         (bounds.epochs, bounds.stable_after) = (bounds.epochs.min(epochs), 0);
     };
     let (broken, differing) =
         testing::compare_reductions::<Kraft>(shrink, |model| Kraft { literal: true, ..model });
-    // E41 lets a leader commit alone what it has flushed. The model counts everything as flushed once nothing can be lost; the
-    // unreduced form has no such step, and flushes a leader only up to what a follower has.
+    // E41 lets a leader commit on its own what it has flushed. The model counts everything as flushed once
+    // nothing can be lost. The unreduced form does not, and flushes a leader only up to what a follower has.
     assert_eq!(differing, ["E41"]);
     assert!(broken >= 17, "{broken}");
 }

@@ -4,7 +4,7 @@ use crate::check::Claim;
 use crate::reconfig::state::{State, ghost};
 use crate::reconfig::{Bounds, Protocol, Reconfig};
 
-/// A witness is claimed only at bounds that have its feature.
+/// A witness is included only if the bounds enable its feature.
 pub(crate) fn claims<P: Protocol>(bounds: &Bounds) -> Vec<Claim<Reconfig<P>>> {
     let mut claims: Vec<Claim<Reconfig<P>>> = vec![
         Claim::always("election-safety", "kraft/safety/1", "no epoch is won twice", |_, state: &State| {

@@ -1,10 +1,11 @@
-//! KRaft as Kafka 4 has it: voters that change (KIP-853), pre-vote (KIP-996) and snapshots (KIP-630).
+//! KRaft as of Kafka 4: voter changes (KIP-853), pre-vote (KIP-996) and snapshots (KIP-630).
 //!
-//! The state machine is [`reconfig`](crate::reconfig), which also lists the reductions. This module holds the bounds, rules,
-//! properties and flaws. The clauses are in `specs/kraft.md`.
+//! The state machine is [`reconfig`](crate::reconfig), which also lists the reductions. This module holds the
+//! bounds, rules, properties and flaws. The clauses are in `specs/kraft.md`.
 //!
-//! **Not modelled:** UpdateRaftVoter and endpoints, the upgrade from `kraft.version` 0, copying the initial voters into the log, and
-//! snapshots that arrive in parts. Any voter may be removed, as in Kafka; the reference refuses some removals (`kraft/voters/5`).
+//! **Not modelled:** UpdateRaftVoter and endpoints, the upgrade from `kraft.version` 0, copying the initial
+//! voters into the log, and snapshots that arrive in parts. Any voter may be removed, as in Kafka; the
+//! reference refuses some removals (`kraft/voters/5`).
 
 use crate::family::{Bound, Control, Flaw, Rule, Scale};
 use crate::reconfig::rules::bound;

@@ -1,37 +1,37 @@
-//! What can happen: one step of one server, or one event of one message.
+//! Actions: one step of a server, or one event of a message.
 
 use super::state::{Kind, Message};
 
 /// One step. Servers count from 0.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Action {
-    /// The election timer of a server runs out: it becomes a candidate of the next term.
+    /// A server's election timer expires, and it becomes a candidate in the next term.
     Timeout(u8),
     /// A candidate sends RequestVote to a peer.
     AskVote(u8, u8),
     /// A leader sends AppendEntries to a peer: the entry at nextIndex, or none.
     SendAppend(u8, u8),
-    /// A leader sends AppendEntries without an entry to a peer that it has entries for.
+    /// A leader sends an empty AppendEntries to a peer although it has entries for it.
     Heartbeat(u8, u8),
-    /// A client's record is appended by a leader.
+    /// A leader appends a client's record.
     Append(u8),
     /// A message arrives.
     Deliver(Message),
-    /// A message arrives and stays in flight: it may arrive again.
+    /// A message arrives and stays in flight, so it may arrive again.
     Duplicate(Message),
     /// A message is lost.
     Lose(Message),
-    /// A server crashes and restarts; what is written survives.
+    /// A server crashes and restarts, keeping everything it wrote.
     Restart(u8),
     /// A server crashes, loses the unflushed tail of its log, and restarts.
     PowerLoss(u8),
     /// A server's log is flushed.
     Flush(u8),
-    /// From now on nothing is lost, doubled or restarted, and timers wait for messages.
+    /// From now on there are no losses, duplicates or restarts, and timers wait for messages.
     Stabilise,
 }
 
-/// The kinds of action, as coverage reports them.
+/// The action kinds, as named in coverage reports.
 pub(crate) const KINDS: &[&str] = &[
     "timeout",
     "ask-vote",
@@ -74,8 +74,8 @@ impl Action {
         }
     }
 
-    /// The weak-fairness class. Once the network is stable, servers keep their timers, send what they owe,
-    /// and messages arrive; clients and faults owe nothing.
+    /// The weak-fairness class. Once the network is stable, timers fire, servers send their pending messages,
+    /// and messages arrive. Clients and faults have no fairness.
     pub(crate) fn fairness(&self) -> Option<u8> {
         match *self {
             Self::Timeout(server) => Some(server),

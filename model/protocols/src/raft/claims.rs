@@ -1,12 +1,12 @@
-//! What the model claims: the safety of the paper's Figure 3 and of its section 5, the witnesses that none
-//! of it is vacuous, and liveness in a stable network.
+//! The model's properties: safety from the paper's Figure 3 and section 5, witnesses that it is not vacuous,
+//! and liveness in a stable network.
 
 use crate::check::Claim;
 
 use super::Raft;
 use super::state::{Log, Role, State, stain};
 
-/// All claims.
+/// All properties.
 pub(crate) fn claims() -> Vec<Claim<Raft>> {
     vec![
         Claim::always(
@@ -164,7 +164,7 @@ pub(crate) fn claims() -> Vec<Claim<Raft>> {
     ]
 }
 
-/// The servers that lead now.
+/// The current leaders.
 fn leaders<'a>(model: &Raft, state: &'a State) -> impl Iterator<Item = usize> + 'a {
     (0..usize::from(model.bounds.nodes)).filter(|&server| state.role(server) == Role::Leader)
 }
@@ -182,7 +182,8 @@ fn complete(state: &State, leader: usize) -> bool {
     })
 }
 
-/// The last index at which the terms agree settles it: what matches up to there matches below.
+/// Whether two logs are identical up to the last index at which their terms agree. That covers all lower
+/// indices too.
 fn match_up(one: Log, other: Log) -> bool {
     let shared = one.len().min(other.len());
     (1..=shared)

@@ -1,4 +1,4 @@
-//! The historic bugs of Raft, each a change to one rule, and the changes that break nothing.
+//! Historical Raft bugs, each a change to one rule, and controls that break nothing.
 
 use crate::family::{Break, Control, Flaw};
 use crate::voting::LogCheck;
@@ -263,7 +263,7 @@ pub(crate) const FLAWS: &[Flaw<Bounds, Rules>] = &[
     },
 ];
 
-/// What must stay green.
+/// Changes that must violate nothing.
 pub(crate) const CONTROLS: &[Control<Bounds, Rules>] = &[
     Control {
         name: "no-op-off-is-safe",

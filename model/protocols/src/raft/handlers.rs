@@ -1,19 +1,20 @@
-//! The model's message handlers without its network, for a caller that carries the messages itself.
+//! The model's message handlers without its network, for callers that deliver messages themselves.
 //!
-//! The checker's network forgets stale messages and delivers refusals at once. A test generator needs just those.
+//! The checker's network drops stale messages and delivers rejections at once, but a test generator needs
+//! exactly those messages.
 
 use super::Raft;
 use super::rules::{Bounds, Rules};
 use super::state::{ENTRIES_MAX, Entry, Kind, Message, RECORDS_MAX, Role, State, TERMS_MAX};
 
-/// The servers of the model. They count from 0.
+/// The model's servers, numbered from 0.
 #[derive(Debug, Clone)]
 pub struct Servers {
     model: Raft,
     state: State,
 }
 
-/// What can be seen of one server.
+/// The observable state of one server.
 #[derive(Debug, Clone)]
 #[non_exhaustive]
 pub struct Server {
@@ -23,7 +24,7 @@ pub struct Server {
     pub leads: bool,
     /// Whether it is a candidate.
     pub campaigns: bool,
-    /// For whom it has voted.
+    /// The server it voted for.
     pub voted: Option<usize>,
     /// The term and value of each entry. A no-op has the value 0.
     pub log: Vec<(u8, u8)>,
@@ -32,7 +33,7 @@ pub struct Server {
 }
 
 impl Servers {
-    /// Blank servers. Of the bounds only the number of nodes counts.
+    /// Creates blank servers. Only the number of nodes is used from the bounds.
     pub fn new(bounds: Bounds, rules: Rules) -> Self {
         let model = Raft { forgets: false, ..Raft::with(bounds, rules) };
         Self { state: model.start, model }
@@ -51,7 +52,7 @@ impl Servers {
         }
     }
 
-    /// The election timer runs out. False, and nothing happens, if the state has no room for another term.
+    /// Fires the election timer. Does nothing and returns false if the state has no room for another term.
     pub fn time_out(&mut self, server: usize) -> bool {
         let room = self.state.term(server) < TERMS_MAX && self.state.logs[server].len() < ENTRIES_MAX;
         if room {
@@ -60,7 +61,7 @@ impl Servers {
         room
     }
 
-    /// A leader appends a record. False, and nothing happens, if its log is full.
+    /// Appends a record at a leader. Does nothing and returns false if its log is full.
     pub fn append(&mut self, leader: usize) -> bool {
         let length = self.state.logs[leader].len();
         if length < ENTRIES_MAX {
@@ -70,7 +71,7 @@ impl Servers {
         length < ENTRIES_MAX
     }
 
-    /// A server loses what is not flushed, and restarts.
+    /// Restarts a server, which loses its unflushed entries.
     pub fn restart(&mut self, server: usize) {
         self.state.logs[server] = self.state.logs[server].prefix(self.state.flushed(server));
         self.state.set_unflushed(server, 0);
@@ -90,7 +91,7 @@ impl Servers {
         self.model.heartbeat(&self.state, leader, peer)
     }
 
-    /// A message arrives. Returns the answer to it, refusals included.
+    /// Delivers a message and returns the response, including rejections.
     pub fn receive(&mut self, message: Message) -> Option<Message> {
         let answer = self.model.receive(&mut self.state, message);
         let (me, candidate) = (message.to(), message.from());

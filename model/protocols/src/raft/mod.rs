@@ -84,16 +84,16 @@ pub struct Raft {
     bounds: Bounds,
     rules: Rules,
     start: State,
-    /// Whether messages that can change nothing any more are forgotten. That is sound only under the rules
-    /// that make them so, whence a broken rule among these keeps them all.
+    /// Whether messages that can no longer change anything are dropped. That is sound only under certain
+    /// rules, so breaking any of them keeps all messages.
     forgets: bool,
-    /// Leaves the other reductions out, so that a test can compare.
+    /// Disables the other reductions, so that a test can compare with them.
     #[cfg(test)]
     literal: bool,
 }
 
 impl Raft {
-    /// Whether losses and timeouts that make no difference are left out. It is a constant outside tests.
+    /// Whether losses and timeouts that make no difference are pruned. Constant outside tests.
     #[inline(always)]
     fn reduces(&self) -> bool {
         #[cfg(test)]
@@ -103,7 +103,7 @@ impl Raft {
         true
     }
 
-    /// The model with these parameters, started from nothing.
+    /// The model with these parameters and a blank initial state.
     fn with(bounds: Bounds, rules: Rules) -> Self {
         let forgets = rules.one_vote
             && rules.ballot_durable
@@ -169,11 +169,11 @@ impl Spec for Raft {
     }
 
     fn may_end(&self, state: &State) -> bool {
-        // Out of terms: a server that is not leading can do no more than answer. In a stable network
-        // nothing more is owed once all is told; what should have happened by then, liveness says.
+        // Once terms run out, a non-leader can only respond. In a stable network nothing more is required
+        // once everything has been sent, and the liveness properties say what must have happened by then.
         (0..usize::from(self.bounds.nodes)).all(|server| state.term(server) == self.bounds.terms)
             || state.is_stable()
-            // Nobody can depose a leader that is alone.
+            // A lone leader cannot be deposed.
             || self.bounds.nodes == 1 && state.role(0) == state::Role::Leader
     }
 

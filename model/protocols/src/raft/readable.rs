@@ -1,4 +1,4 @@
-//! A state as JSON: for reading, and to start from.
+//! A readable JSON form of a state, from which a search can also start.
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -9,14 +9,14 @@ use crate::voting::{Ballot, NOBODY};
 use super::Raft;
 use super::state::{ENTRIES_MAX, Entry, Kind, Log, Message, Parts, Progress, Role, STABILISED, State, stain};
 
-/// A state of the cluster, for reading and for `--from`. Servers count from 1, entries read `x@2`: record x
-/// of term 2.
+/// A state of the cluster, for display and for `--from`. Servers count from 1. The entry `x@2` is record x of
+/// term 2.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct ReadableState {
     /// Each server.
     pub servers: Vec<ReadableServer>,
-    /// What is in flight.
+    /// The messages in flight.
     #[serde(default)]
     pub messages: Vec<ReadableMessage>,
     /// Every entry that was ever committed, in order, and the term that committed it.
@@ -28,7 +28,7 @@ pub struct ReadableState {
     /// Records that clients appended so far.
     #[serde(default)]
     pub produced: u8,
-    /// What steps broke so far: `term-won-twice`, `leader-rewrote`, `commit-went-back`.
+    /// Violations in earlier steps: `term-won-twice`, `leader-rewrote`, `commit-went-back`.
     #[serde(default)]
     pub broken: Vec<String>,
     /// Whether the network is stable.
@@ -48,7 +48,7 @@ pub struct ReadableServer {
     /// votedFor.
     #[serde(default)]
     pub voted: Option<u8>,
-    /// What it is.
+    /// Its role.
     pub role: ReadableRole,
     /// Its log.
     pub log: Vec<String>,
@@ -61,7 +61,7 @@ pub struct ReadableServer {
     /// A candidate's votes.
     #[serde(default)]
     pub votes: Vec<u8>,
-    /// The peers that a candidate asked since the network is stable.
+    /// The peers that a candidate has asked since the network stabilised.
     #[serde(default)]
     pub asked: Vec<u8>,
     /// What a leader knows of its peers.
@@ -69,7 +69,7 @@ pub struct ReadableServer {
     pub peers: Vec<ReadablePeer>,
 }
 
-/// What a server is.
+/// A server's role.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "kebab-case")]
 #[allow(missing_docs)]
@@ -98,7 +98,7 @@ pub struct ReadablePeer {
 pub struct ReadableCommit {
     /// The entry.
     pub entry: String,
-    /// The term of the server that was the first to commit it.
+    /// The term of the first server to commit it.
     pub in_term: u8,
 }
 
@@ -114,13 +114,13 @@ pub struct ReadableMessage {
     pub to: u8,
     /// The sender's term.
     pub term: u8,
-    /// Granted, or successful.
+    /// Whether the vote was granted or the append succeeded.
     #[serde(default)]
     pub yes: bool,
-    /// The last, previous, matched or refused index.
+    /// The last, previous, matched or rejected index.
     #[serde(default)]
     pub index: u8,
-    /// The term of the entry there.
+    /// The term of the entry at that index.
     #[serde(default)]
     pub log_term: u8,
     /// The entry that it carries.
@@ -386,7 +386,7 @@ fn readable_message(parts: Parts) -> ReadableMessage {
     }
 }
 
-/// The servers of a set, counted from 1.
+/// The servers in a set, counted from 1.
 #[inline]
 fn members(set: u32) -> Vec<u8> {
     (0..8).filter(|server| set >> server & 1 != 0).map(|server| server + 1).collect()

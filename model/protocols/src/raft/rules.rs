@@ -10,21 +10,21 @@ use super::state::{ENTRIES_MAX, MESSAGES_MAX, RECORDS_MAX, SERVERS_MAX, TERMS_MA
 pub struct Rules {
     /// How a voter compares logs.
     pub log_check: LogCheck,
-    /// A server votes for one candidate a term.
+    /// A server votes for one candidate per term.
     pub one_vote: bool,
     /// Term and vote survive a restart.
     pub ballot_durable: bool,
-    /// A vote counts only in the term that it was given in.
+    /// A vote counts only in the term in which it was cast.
     pub vote_of_term: bool,
-    /// A candidate whose timer runs out begins a new term.
+    /// A candidate whose timer expires begins a new term.
     pub new_term: bool,
     /// A leader that hears of a later term becomes a follower.
     pub step_down: bool,
     /// A leader begins its term with a no-op entry.
     pub no_op: bool,
-    /// AppendEntries of an earlier term are refused.
+    /// AppendEntries from an earlier term is rejected.
     pub stale_append: bool,
-    /// AppendEntries need the entry before theirs in the follower's log.
+    /// AppendEntries requires the preceding entry to be in the follower's log.
     pub consistency: bool,
     /// What a follower deletes.
     pub truncation: Truncation,
@@ -32,17 +32,17 @@ pub struct Rules {
     pub flush: bool,
     /// A success counts only in the term of its request.
     pub reply_of_term: bool,
-    /// What a success vouches for.
+    /// Which index a success acknowledges.
     pub acknowledgement: Acknowledgement,
-    /// A refusal moves nextIndex one back.
+    /// A rejection decrements nextIndex.
     pub walk_back: bool,
     /// An entry is committed on a majority; half is not enough.
     pub majority: bool,
     /// Only an entry of the leader's own term is committed by counting.
     pub commit_gate: bool,
-    /// How far a follower follows leaderCommit.
+    /// How far a follower advances towards leaderCommit.
     pub commit_bound: CommitBound,
-    /// commitIndex takes the larger value.
+    /// commitIndex never decreases.
     pub commit_grows: bool,
 }
 
@@ -71,18 +71,18 @@ impl Default for Rules {
     }
 }
 
-/// What a follower deletes from its log when AppendEntries pass the consistency check.
+/// What a follower deletes from its log when AppendEntries passes the consistency check.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Truncation {
     /// A conflicting entry and all that follow it, nothing else.
     OnConflict,
     /// Everything after prevLogIndex, whether it conflicts or not.
     Always,
-    /// Nothing: an entry that is there stays.
+    /// Nothing. Existing entries stay.
     Never,
 }
 
-/// Up to where a success says that the logs match.
+/// The index up to which a success reports that the logs match.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Acknowledgement {
     /// The last entry that this request carried or checked.
@@ -91,7 +91,7 @@ pub enum Acknowledgement {
     OwnEnd,
 }
 
-/// How far a follower follows leaderCommit.
+/// How far a follower advances towards leaderCommit.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum CommitBound {
     /// To the last entry that this request carried or checked.
@@ -111,11 +111,11 @@ pub struct Bounds {
     pub records: u8,
     /// Messages in flight at a time.
     pub messages: u8,
-    /// Whether servers crash and restart, as often as they like.
+    /// Whether servers may crash and restart, any number of times.
     pub restarts: u8,
     /// Whether the network stabilises at some point, for liveness.
     pub stabilises: u8,
-    /// Whether a request, its handling and its answer are one step.
+    /// Whether a request, its handling and its response are one step.
     pub atomic: bool,
 }
 
@@ -184,7 +184,7 @@ pub(crate) fn bounds_at(scale: Scale) -> Bounds {
     }
 }
 
-/// Combinations of bounds that the packed state has no room for, or that make no sense.
+/// Rejects combinations of bounds that do not fit the packed state or make no sense.
 pub(crate) fn admit(bounds: &Bounds, rules: &Rules) -> Result<(), String> {
     let no_ops = if rules.no_op { bounds.terms } else { 0 };
     if no_ops + bounds.records > ENTRIES_MAX {
@@ -210,7 +210,7 @@ pub(crate) fn admit(bounds: &Bounds, rules: &Rules) -> Result<(), String> {
     Ok(())
 }
 
-/// The coarser grain.
+/// The coarser granularity.
 pub(crate) const GRAINS: &[Grain<Bounds>] = &[Grain {
     name: "atomic-append",
     summary: "a request, its handling and its response are one step, so no message is late, lost or \

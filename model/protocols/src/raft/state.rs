@@ -1,4 +1,4 @@
-//! The packed state: five servers at most, their logs, what is in flight, and the ghosts.
+//! The packed state: up to five servers, their logs, messages in flight, and ghost variables.
 
 use std::hash::{Hash, Hasher};
 
@@ -7,15 +7,15 @@ use bytemuck::{Pod, Zeroable};
 use crate::slots;
 use crate::voting::{Ballot, LogEnd};
 
-/// Servers that a state has room for.
+/// The maximum number of servers.
 pub(crate) const SERVERS_MAX: usize = 5;
-/// Messages in flight that a state has room for.
+/// The maximum number of messages in flight.
 pub(crate) const MESSAGES_MAX: usize = 3;
-/// Entries that a log has room for.
+/// The maximum number of entries in a log.
 pub(crate) const ENTRIES_MAX: u8 = 6;
-/// The last term that fits.
+/// The highest term that fits.
 pub(crate) const TERMS_MAX: u8 = 7;
-/// Client records that fit.
+/// The maximum number of client records.
 pub(crate) const RECORDS_MAX: u8 = 3;
 
 /// A state of the whole cluster.
@@ -31,7 +31,7 @@ pub struct State {
     pub(crate) logs: [Log; SERVERS_MAX],
     /// A candidate's votes or a leader's nextIndex and matchIndex: see [`Progress`].
     pub(crate) progress: [Progress; SERVERS_MAX],
-    /// What is in flight.
+    /// The messages in flight.
     pub(crate) messages: [Message; MESSAGES_MAX],
     /// Ghost: every entry that was ever committed, in order.
     pub(crate) committed: Log,
@@ -41,7 +41,7 @@ pub struct State {
     pub(crate) ballots: [Ballot; SERVERS_MAX],
     /// Role (bits 0–1), commitIndex (2–4) and the length of the unflushed tail (5–7).
     pub(crate) life: [u8; SERVERS_MAX],
-    /// Ghost: the terms whose election was won, a bit each.
+    /// Ghost: the terms whose election was won, one bit each.
     pub(crate) won: u8,
     /// Ghost: rules that some step broke; see [`stain`].
     pub(crate) stain: u8,
@@ -74,7 +74,7 @@ impl Hash for State {
     }
 }
 
-/// What a server is.
+/// A server's role.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Role {
     /// Answers requests.
@@ -110,7 +110,7 @@ impl State {
         self.life[server] = self.life[server] & !(7 << 2) | index << 2;
     }
 
-    /// Entries at the end of the log that a power loss takes.
+    /// The number of entries at the end of the log that a power loss would drop.
     pub(crate) fn unflushed(&self, server: usize) -> u8 {
         self.life[server] >> 5
     }
@@ -119,12 +119,12 @@ impl State {
         self.life[server] = self.life[server] & 0x1f | entries << 5;
     }
 
-    /// Entries that are on disk.
+    /// The number of entries on disk.
     pub(crate) fn flushed(&self, server: usize) -> u8 {
         self.logs[server].len() - self.unflushed(server)
     }
 
-    /// The term in which the ghost's entry at `index` was committed.
+    /// The term in which the entry at `index` of the `committed` ghost was committed.
     pub(crate) fn committed_in(&self, index: u8) -> u8 {
         (self.committed_in >> (3 * (index - 1)) & 7) as u8
     }
@@ -138,7 +138,7 @@ impl State {
         slots::filled(self.messages)
     }
 
-    /// Puts a message in flight; false where `most` are already. One that is in flight already stays one.
+    /// Puts a message in flight, unless it already is. Returns false if `most` other messages are in flight.
     pub(crate) fn post(&mut self, message: Message, most: u8) -> bool {
         if self.messages.contains(&message) {
             return true;
@@ -150,12 +150,12 @@ impl State {
         true
     }
 
-    /// Takes a message out of flight.
+    /// Removes a message from the network.
     pub(crate) fn withdraw(&mut self, message: Message) {
         slots::take(&mut self.messages, message);
     }
 
-    /// Keeps only the messages that `keep` wants.
+    /// Keeps only the messages for which `keep` is true.
     pub(crate) fn retain(&mut self, keep: impl Fn(&Self, Message) -> bool) {
         for place in (0..MESSAGES_MAX).rev() {
             let message = self.messages[place];
@@ -201,7 +201,7 @@ impl Log {
         (32 - self.0.leading_zeros() as u8).div_ceil(5)
     }
 
-    /// The entry at `index`, which counts from 1; no entry beyond the end and at 0.
+    /// The entry at `index`, counted from 1. There is no entry at 0 or beyond the end.
     pub(crate) fn get(self, index: u8) -> Entry {
         if index == 0 || index > ENTRIES_MAX {
             return Entry::NONE;
@@ -219,8 +219,8 @@ impl Log {
         Self(self.0 & ((1 << (5 * u32::from(entries.min(ENTRIES_MAX)))) - 1))
     }
 
-    /// With one entry more. Only a broken protocol can fill a log, since its bounds leave room for every
-    /// no-op and record; then nothing is appended.
+    /// Returns the log with `entry` appended, or unchanged if it is full. Only a broken protocol can fill a
+    /// log, since the bounds leave room for every no-op and record.
     pub(crate) fn with(self, entry: Entry) -> Self {
         let len = self.len();
         if len == ENTRIES_MAX { self } else { Self(self.0 | u32::from(entry.0) << (5 * len)) }
@@ -232,10 +232,11 @@ impl Log {
     }
 }
 
-/// What a candidate or a leader knows of its peers.
+/// A candidate's or leader's view of its peers.
 ///
-/// A candidate: bits 0–4 are its votes, bits 8–12 the peers that it asked since the network is stable.
-/// A leader: six bits a peer, nextIndex in the lower three, matchIndex in the upper three.
+/// For a candidate, bits 0–4 are its votes and bits 8–12 are the peers it has asked since the network
+/// stabilised. A leader has six bits per peer: nextIndex in the lower three and matchIndex in the upper
+/// three.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Pod, Zeroable)]
 #[repr(transparent)]
 pub(crate) struct Progress(pub(crate) u32);
@@ -283,11 +284,11 @@ pub struct Message(pub(crate) u32);
 pub(crate) enum Kind {
     /// RequestVote: index and log term are those of the candidate's last entry.
     VoteRequest,
-    /// Its answer: `yes` if granted; a refusal tells the voter's term.
+    /// The response: `yes` if granted. A rejection carries the voter's term.
     VoteReply,
     /// AppendEntries: index and log term are prevLogIndex and prevLogTerm.
     Append,
-    /// Its answer: `yes` with the index up to which the logs match, or a refusal with the index refused.
+    /// The response: `yes` with the index up to which the logs match, or a rejection with the rejected index.
     AppendReply,
 }
 
@@ -358,7 +359,7 @@ impl Message {
         }
     }
 
-    /// The same message between the servers that `renamed` says.
+    /// Returns the message with its sender and receiver mapped through `renamed`.
     pub(crate) fn renamed(self, renamed: &[usize; SERVERS_MAX]) -> Self {
         let ends = (renamed[self.from()] as u32) << 26 | (renamed[self.to()] as u32) << 23;
         Self(self.0 & !(63 << 23) | ends)

@@ -8,7 +8,7 @@ use super::rules::{Acknowledgement, CommitBound, Truncation};
 use super::state::{Entry, Kind, Log, Message, Parts, Progress, Role, STABILISED, State, stain};
 
 impl Raft {
-    /// Pushes the steps that are enabled.
+    /// Collects the enabled steps.
     pub(crate) fn enabled(&self, state: &State, actions: &mut Vec<Action>) {
         let bounds = &self.bounds;
         let nodes = usize::from(bounds.nodes);
@@ -19,8 +19,8 @@ impl Raft {
             actions.push(Action::Deliver(message));
             if !stable {
                 actions.push(Action::Duplicate(message));
-                // A message that never arrives is as good as lost: losing it matters where its slot is
-                // needed, and where from then on everything arrives.
+                // A message that never arrives is as good as lost. Loss matters only when the slot is needed,
+                // or when the network will stabilise and deliver everything.
                 if !room || bounds.stabilises == 1 || !self.reduces() {
                     actions.push(Action::Lose(message));
                 }
@@ -78,7 +78,7 @@ impl Raft {
         }
     }
 
-    /// The state after a step, or `None` where it changes nothing.
+    /// The state after a step, or `None` if it changes nothing.
     pub(crate) fn after(&self, before: &State, action: Action) -> Option<State> {
         let mut state = *before;
         match action {
@@ -104,7 +104,8 @@ impl Raft {
                 state.withdraw(message);
                 self.arrive(&mut state, message);
             }
-            // Where the answer finds no room the message has to arrive for good, or another be lost.
+            // If there is no slot for the response, the message must be consumed instead, or another one
+            // lost.
             Action::Duplicate(message) => {
                 if !self.arrive(&mut state, message) {
                     return None;
@@ -138,20 +139,21 @@ impl Raft {
         if let Action::Duplicate(message) = action
             && !state.messages.contains(&message)
         {
-            // It arrived and can do no more: that is what delivering it leads to.
+            // The copy can do nothing more, so this is the same as a plain delivery.
             return None;
         }
         (state != *before).then_some(state)
     }
 
-    /// The last term that a timer may begin: before the network is stable, one a server is kept in reserve.
+    /// The highest term that a timeout may begin. Until the network is stable, one term per server is
+    /// reserved.
     fn last_term(&self, stable: bool) -> u8 {
         let reserve = if self.bounds.stabilises == 1 && !stable { self.bounds.nodes } else { 0 };
         self.bounds.terms - reserve
     }
 
-    /// Whether no message is in flight, no server leads and no candidate has yet to ask: only then does a
-    /// timer run out in a stable network.
+    /// Whether no message is in flight, no server leads and no candidate has a request left to send. In a
+    /// stable network, timers expire only then.
     fn quiet(&self, state: &State) -> bool {
         let nodes = usize::from(self.bounds.nodes);
         state.messages[0].0 == 0
@@ -164,8 +166,8 @@ impl Raft {
             })
     }
 
-    /// Whether a server's term left a trace elsewhere. Where it did not, a further timeout would only use
-    /// up a term: what follows is what would follow without it, one term lower.
+    /// Whether a server's term has left a trace elsewhere. If not, another timeout would only waste a term,
+    /// since the same behaviours exist one term lower.
     fn is_heard_of(&self, state: &State, server: usize) -> bool {
         let term = state.term(server);
         term == 0
@@ -174,14 +176,15 @@ impl Raft {
             || state.in_flight().any(|message| message.parts().term == term)
     }
 
-    /// Whether a server may crash and restart. Under the rules that [`Raft::forgets`] asks for, nothing that
-    /// matters is volatile but the role: a follower or candidate that restarts does nothing that a silent one
-    /// would not, nor does a leader before its timer runs out. So only leaders do, and stand at once.
+    /// Whether a server may crash and restart. Under the rules that [`Raft::forgets`] requires, the role is
+    /// the only volatile state that matters. A restarted follower or candidate does nothing that a silent one
+    /// would not, and neither does a restarted leader until its timer expires. So only leaders restart, and
+    /// they campaign at once.
     fn may_restart(&self, state: &State, server: usize) -> bool {
         !self.forgets || state.role(server) == Role::Leader && state.term(server) < self.last_term(false)
     }
 
-    /// Whether a candidate has something to ask of a peer.
+    /// Whether a candidate has a reason to request a peer's vote.
     fn may_ask(&self, state: &State, candidate: usize, peer: usize) -> bool {
         let progress = state.progress[candidate];
         progress.votes() >> peer & 1 == 0
@@ -189,7 +192,7 @@ impl Raft {
             && self.is_news(state, self.vote_request(&mut state.clone(), candidate, peer))
     }
 
-    // Servers act.
+    // Server steps.
 
     pub(super) fn time_out(&self, state: &mut State, server: usize) {
         let again = state.role(server) == Role::Candidate && !self.rules.new_term;
@@ -232,7 +235,7 @@ impl Raft {
         .pack()
     }
 
-    /// AppendEntries without an entry, whatever is still to be sent.
+    /// An AppendEntries without an entry, even if entries remain to be sent.
     pub(crate) fn heartbeat(&self, state: &State, leader: usize, peer: usize) -> Message {
         let request = self.append_request(state, leader, peer).parts();
         Parts { entry: Entry::NONE, ..request }.pack()
@@ -256,10 +259,10 @@ impl Raft {
         }
     }
 
-    // Messages travel.
+    // Message transport.
 
-    /// Sends a request. One that its receiver would refuse for its term is answered in the same step: the
-    /// refusal promises nothing, and a request that is refused later is as good as one sent later.
+    /// Sends a request. If the receiver would reject it for its term, the response arrives in the same step.
+    /// A rejection promises nothing, and a request rejected later is equivalent to one sent later.
     fn send(&self, state: &mut State, request: Message) {
         if self.is_answered_at_once(state, request) {
             if let Some(reply) = self.receive(state, request) {
@@ -270,7 +273,7 @@ impl Raft {
         }
     }
 
-    /// Whether a request and its answer are one step.
+    /// Whether a request and its response are one step.
     pub(crate) fn is_answered_at_once(&self, state: &State, request: Message) -> bool {
         let parts = request.parts();
         let obeyed = parts.kind == Kind::Append && !self.rules.stale_append;
@@ -278,8 +281,8 @@ impl Raft {
         self.bounds.atomic || heartbeat || parts.term < state.term(parts.to) && !obeyed
     }
 
-    /// A message arrives. A success is sent back; a refusal, which promises nothing, is heard at once.
-    /// False where the success finds no room in flight.
+    /// Delivers a message. A success is put in flight, and a rejection, which promises nothing, is delivered
+    /// at once. Returns false if there is no slot for the success.
     fn arrive(&self, state: &mut State, message: Message) -> bool {
         match self.receive(state, message) {
             Some(reply) if !reply.parts().yes => {
@@ -293,9 +296,9 @@ impl Raft {
         }
     }
 
-    // Messages arrive.
+    // Message handlers.
 
-    /// What the receiver of a message does, and its answer.
+    /// Handles a message at its receiver and returns the response.
     pub(crate) fn receive(&self, state: &mut State, message: Message) -> Option<Message> {
         let parts = message.parts();
         let me = parts.to;
@@ -314,8 +317,8 @@ impl Raft {
         }
     }
 
-    /// Grants, tells a late candidate the term, or says nothing: a refusal in the candidate's own term
-    /// would change nothing there.
+    /// Grants the vote, sends a stale candidate the current term, or does not respond. A rejection in the
+    /// candidate's own term would change nothing.
     fn on_vote_request(&self, state: &mut State, request: &Parts) -> Option<Message> {
         let (me, candidate) = (request.to, request.from as u8 + 1);
         let term = state.term(me);
@@ -370,7 +373,7 @@ impl Raft {
             state.stain |= stain::LEADER_REWROTE;
         }
         state.logs[me] = merged;
-        // What was cut off and written again is no longer on disk.
+        // Entries that were truncated and rewritten are no longer on disk.
         let kept = if merged.prefix(log.len()) == log { log.len() } else { request.index };
         self.written(state, me, flushed.min(kept));
 
@@ -387,9 +390,9 @@ impl Raft {
         Some(Parts { yes: true, index: matched, ..reply }.pack())
     }
 
-    /// A follower's log after AppendEntries that passed the consistency check.
+    /// A follower's log after an AppendEntries that passed the consistency check.
     fn merge(&self, log: Log, request: &Parts) -> Log {
-        // Where the check is skipped there may be a gap; the entry then goes to the end of the log.
+        // If the check is skipped there may be a gap, and the entry goes at the end of the log.
         let place = request.index.min(log.len());
         let there = log.get(place + 1);
         match self.rules.truncation {
@@ -427,7 +430,7 @@ impl Raft {
             }
             self.advance_commit(state, me);
         } else if reply.index > 0 {
-            // A refusal of an earlier probe, or of what matched since, is stale.
+            // A rejection of an earlier probe, or of an index that has since matched, is stale.
             if self.rules.walk_back && reply.index + 1 == next && reply.index > matched {
                 progress.set(peer, next - 1, matched);
             }
@@ -435,7 +438,7 @@ impl Raft {
         None
     }
 
-    // What follows from it.
+    // Elections and commits.
 
     fn count_votes(&self, state: &mut State, candidate: usize) {
         if state.progress[candidate].votes().count_ones() < u32::from(self.bounds.nodes / 2 + 1) {
@@ -457,13 +460,14 @@ impl Raft {
         }
     }
 
-    /// Entries beyond `flushed` were written: they are on disk at once, or some day.
+    /// Records that entries beyond `flushed` were written. They reach the disk at once or later, depending on
+    /// the flush rule.
     fn written(&self, state: &mut State, server: usize, flushed: u8) {
         let tail = if self.rules.flush { 0 } else { state.logs[server].len() - flushed };
         state.set_unflushed(server, tail);
     }
 
-    /// Moves a leader's commitIndex as far as its matchIndex values and the gate let it.
+    /// Advances a leader's commitIndex as far as its matchIndex values and the commit gate allow.
     fn advance_commit(&self, state: &mut State, leader: usize) {
         let (nodes, log, progress) = (self.bounds.nodes, state.logs[leader], state.progress[leader]);
         let needed = if self.rules.majority { nodes / 2 + 1 } else { nodes / 2 };
@@ -478,7 +482,7 @@ impl Raft {
         }
     }
 
-    /// Moves a server's commitIndex on, and tells the ghost what is committed for the first time.
+    /// Advances a server's commitIndex, and adds newly committed entries to the ghost.
     fn set_commit(&self, state: &mut State, server: usize, index: u8) {
         let term = state.term(server);
         for known in state.committed.len() + 1..=index {
@@ -488,8 +492,8 @@ impl Raft {
         state.set_commit(server, index);
     }
 
-    /// Whether a message can still change anything, now or later, under the rules that
-    /// [`Raft::forgets`] asks for: a term never goes back, nor does a leader's matchIndex.
+    /// Whether a message can still change anything, now or later. Relies on the rules that [`Raft::forgets`]
+    /// requires, under which terms and a leader's matchIndex never decrease.
     fn matters(&self, state: &State, message: Message) -> bool {
         let parts = message.parts();
         let (from, to) = (parts.from, parts.to);
@@ -499,7 +503,7 @@ impl Raft {
         }
         let current = parts.term == mine;
         match parts.kind {
-            // A late request would be refused; its sender can hear that by sending another.
+            // A stale request would be rejected, and its sender can learn that by sending another.
             _ if !current => false,
             Kind::VoteRequest => {
                 let voted = state.ballots[to].voted;
@@ -517,7 +521,8 @@ impl Raft {
         }
     }
 
-    /// Whether too many servers voted otherwise, or are in a later term, for a candidate ever to win.
+    /// Whether a candidate can no longer win, because too many servers voted for others or are in a later
+    /// term.
     fn is_hopeless(&self, state: &State, candidate: usize) -> bool {
         let term = state.term(candidate);
         let may_count = |&peer: &usize| {
@@ -532,8 +537,8 @@ impl Raft {
         (0..usize::from(self.bounds.nodes)).filter(may_count).count() <= usize::from(self.bounds.nodes / 2)
     }
 
-    /// A peer in a later term refuses whatever a leader sends: nextIndex is of no use there, nor is a
-    /// matchIndex that commits nothing new.
+    /// Resets a leader's progress for peers in a later term, which reject whatever it sends. Their nextIndex
+    /// is useless, as is a matchIndex that commits nothing new.
     fn forget_the_gone(&self, state: &mut State, leader: usize) {
         for peer in 0..usize::from(self.bounds.nodes) {
             let matched = state.progress[leader].matched(peer);
@@ -545,7 +550,8 @@ impl Raft {
         }
     }
 
-    /// Whether a follower has all that AppendEntries of its own term say, and their sender knows.
+    /// Whether a follower already has everything in an AppendEntries of its own term, and the sender knows
+    /// that.
     fn absorbed(&self, state: &State, request: &Parts) -> bool {
         let (from, to) = (request.from, request.to);
         let log = state.logs[to];

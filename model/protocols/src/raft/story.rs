@@ -1,4 +1,4 @@
-//! A walk as a story: a lane a server, and the states of the paper's Figure 8 by name.
+//! Renders a trace as a story, with one lane per server and labels for the states of the paper's Figure 8.
 
 use crate::check::Walk;
 use crate::trace::{Event, Lane, LaneKind, LaneView, LogView, Mark, RecordView, Storyboard};
@@ -136,7 +136,7 @@ impl Raft {
         }
     }
 
-    /// A request leaves; where it is answered in the same step, that too.
+    /// Narrates sending a request, and its response if that is part of the same step.
     #[inline]
     fn tell_request(&self, state: &State, request: Message, after: &State, events: &mut Vec<Event>) {
         events.push(Event::Send { from: request.from(), to: request.to(), text: text_of(request) });
@@ -145,7 +145,7 @@ impl Raft {
         }
     }
 
-    /// A message arrives; its answer leaves, and a refusal arrives too.
+    /// Narrates a message's arrival and the response. A rejection is also delivered.
     #[inline]
     fn tell_arrival(&self, state: &State, message: Message, after: &State, events: &mut Vec<Event>) {
         let (from, to) = (message.from(), message.to());
@@ -162,7 +162,7 @@ impl Raft {
     }
 }
 
-/// What a server's changes say by themselves.
+/// Narrates the changes to a server's state.
 #[inline]
 fn tell_changes(before: &State, after: &State, server: usize, restarted: bool, events: &mut Vec<Event>) {
     let term = after.term(server);
@@ -204,7 +204,7 @@ fn note(lane: usize, mark: Mark, text: String) -> Event {
     Event::Note { lane, mark, text }
 }
 
-/// A message as text, the same wherever it is told of.
+/// The label of a message, identical wherever it appears.
 #[inline]
 fn text_of(message: Message) -> String {
     let parts = message.parts();
@@ -225,8 +225,8 @@ fn text_of(message: Message) -> String {
     }
 }
 
-/// The paper's Figure 8 in a walk: the old leader's entry is replicated by its later self, and overwritten
-/// by (or, with the gate, outlives) the leader of a term in between.
+/// The paper's Figure 8 in a trace. An old leader replicates its entry in a later term. The leader of a term
+/// in between then overwrites the entry or, with the commit gate, cannot.
 struct Figure8 {
     places: Vec<(usize, char)>,
 }
@@ -236,8 +236,8 @@ impl Figure8 {
     fn find(model: &Raft, states: &[&State]) -> Option<Self> {
         let nodes = usize::from(model.bounds.nodes);
         let majority = nodes / 2 + 1;
-        // (c): S1 leads again, its entry of an earlier term is on a majority, S5 holds another of a term
-        // between the two.
+        // (c): S1 leads again, its entry of an earlier term is on a majority, and S5 holds a rival entry from
+        // a term in between.
         let (at_c, first, fifth, index) = states.iter().enumerate().find_map(|(at, state)| {
             (0..nodes).filter(|&first| state.role(first) == Role::Leader).find_map(|first| {
                 let log = state.logs[first];
@@ -254,8 +254,8 @@ impl Figure8 {
         let at_c_state = states[at_c];
         let entry = at_c_state.logs[first].get(index);
         let rival = at_c_state.logs[fifth].get(index);
-        // (a): the entry's own leader has it, be it S1 or, in a shorter story, another. (b): S5 leads the
-        // rival's term and has that.
+        // (a): the entry's own leader has it. That is S1 or, in a shorter story, another server. (b): S5
+        // leads the rival's term and has the rival.
         let leads = |state: &State, server: usize, entry: Entry| {
             state.role(server) == Role::Leader
                 && state.term(server) == entry.term()

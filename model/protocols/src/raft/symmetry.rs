@@ -1,7 +1,7 @@
-//! Servers are alike: states that differ by their names only have one representative.
+//! Symmetry reduction: states that differ only in server names share one representative.
 //!
-//! Each server gets a signature that says all about it but names. Servers are sorted by signature; among
-//! those that tie every order is tried, and the least state wins. Equal orbits therefore meet in one state.
+//! Servers are sorted by a name-independent signature. Tied servers are tried in every order, and the least
+//! state wins. So all states of an orbit map to the same state.
 
 use super::Raft;
 use super::state::{Entry, Log, Parts, Role, SERVERS_MAX, State};
@@ -23,7 +23,7 @@ impl Raft {
         best.unwrap_or(*state)
     }
 
-    /// All about a server that does not depend on names.
+    /// A server's name-independent signature.
     fn signature(&self, state: &State, server: usize) -> u64 {
         let nodes = usize::from(self.bounds.nodes);
         let voted = match state.ballots[server].voted {
@@ -37,7 +37,7 @@ impl Raft {
             | voted << 41
             | u64::from(state.calm >> server & 1) << 43;
         let mut signature = mix(own);
-        // What others know of it, and say to it, in any order: sums.
+        // Add its messages and what others know of it. Sums make this order-independent.
         for message in state.in_flight() {
             let anonymous = u64::from(message.0 & !(63 << 23));
             if message.from() == server {
@@ -69,7 +69,7 @@ impl Raft {
     }
 }
 
-/// Tries every order of the servers that tie from place `at` on, and keeps the least state.
+/// Tries every order of tied servers from position `at` on, and keeps the least state.
 fn least(
     state: &State,
     signatures: &[u64; SERVERS_MAX],
@@ -96,13 +96,13 @@ fn least(
     }
 }
 
-/// The state with its client records named in the order of the terms and indices at which they stand.
-/// Nothing tells records apart but their names, and a new one gets a name that none has.
+/// Returns the state with its client records renamed in order of term and index. Records differ only in their
+/// names, and a new one always gets an unused name.
 fn named_in_order(state: &State, nodes: usize) -> State {
     if state.produced < 2 {
         return *state;
     }
-    // Where each record stands first; a record that is lost comes last.
+    // Find each record's first position. Lost records come last.
     let mut places = [u8::MAX; 4];
     let mut stands = |entry: Entry, index: u8| {
         let place = &mut places[usize::from(entry.value())];
@@ -141,12 +141,12 @@ fn named_in_order(state: &State, nodes: usize) -> State {
     result
 }
 
-/// What states are compared by: all of them, since any total order will do.
+/// The sort key: the whole state, since any total order will do.
 fn key(state: &State) -> [u64; std::mem::size_of::<State>() / 8] {
     bytemuck::cast(*state)
 }
 
-/// The state in which server `order[i]` is called `i`.
+/// Returns the state with server `order[i]` renamed to `i`.
 fn permuted(state: &State, order: &[usize; SERVERS_MAX], nodes: usize) -> State {
     let mut renamed = [0, 1, 2, 3, 4];
     for (new, &old) in order.iter().enumerate().take(nodes) {
@@ -181,7 +181,7 @@ fn permuted(state: &State, order: &[usize; SERVERS_MAX], nodes: usize) -> State 
     result
 }
 
-/// A cheap permutation of the words, so that sums of it rarely tie by chance.
+/// A cheap bijective mixer, so that sums of its outputs rarely collide.
 fn mix(word: u64) -> u64 {
     let word = (word ^ word >> 32).wrapping_mul(0x9e37_79b9_7f4a_7c15);
     (word ^ word >> 29).wrapping_mul(0xbf58_476d_1ce4_e5b9) ^ word >> 31

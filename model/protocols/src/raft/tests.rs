@@ -1,4 +1,4 @@
-//! What the model is held to: exact counts under two searches, symmetry, every flaw, liveness, Figure 8.
+//! Checks exact counts under two searches, symmetry, every flaw, liveness and Figure 8.
 
 use stateright::{Checker, Model};
 
@@ -62,7 +62,7 @@ fn symmetry_finds_the_same_in_fewer_states() {
         let model = Raft::with(bounds, rules);
         let (full, reduced) = (exhaust(&model, false), exhaust(&model, true));
         assert!(reduced.unique < full.unique);
-        // Three servers and two records have at most 3! · 2! names.
+        // Three servers and two records have at most 3! · 2! renamings.
         assert!(reduced.unique * 12 >= full.unique);
         for (one, other) in full.claims.iter().zip(&reduced.claims) {
             assert_eq!((one.name, one.verdict), (other.name, other.verdict));
@@ -139,7 +139,7 @@ fn figure_8_from_nothing_passes_a_to_d() {
     assert_eq!(elections, 4);
 }
 
-/// Models whose states have, together, all that a state may have.
+/// Models whose states together cover every feature of a state.
 fn varied() -> [Raft; 3] {
     let bounds = Bounds { terms: 1, records: 1, messages: 1, ..small() };
     [

@@ -57,7 +57,7 @@ pub enum Action {
         /// The receiver.
         successor: u8,
     },
-    /// Raft: a leader gives up a transfer and takes its lease back, which takes a flaw.
+    /// Raft: a leader aborts a transfer and takes its lease back. Only a flaw enables this.
     AbortTransfer(u8),
     /// Raft: a leader serves a read under its lease.
     Read(u8),
@@ -69,7 +69,7 @@ pub(super) const RAFT_KINDS: &[&str] =
     &["elect", "append", "change", "replicate", "restart", "timeout", "depose", "transfer", "read"];
 
 impl Action {
-    /// The index into the kinds of the protocol that has this action.
+    /// The action's index in its protocol's list of kinds.
     #[inline]
     pub(super) fn kind(&self) -> usize {
         match self {

@@ -4,7 +4,8 @@ use super::Machine;
 use super::state::{Node, Nodes, Record, State, Voters, each, ghost, has, is_majority, only, role, size};
 
 impl Machine {
-    /// Whether `nodes` decide in `voters`. `both_halves` is the rule for joint configurations that applies.
+    /// Whether `nodes` are a quorum of `voters`. `both_halves` is the applicable rule for joint
+    /// configurations.
     pub(super) fn decides(&self, voters: Voters, nodes: Nodes, both_halves: bool) -> bool {
         if !both_halves {
             is_majority(nodes, voters.incoming())
@@ -47,7 +48,7 @@ impl Machine {
         (if is_known { node.log.epoch_before(end) } else { 0 }, end)
     }
 
-    /// The other voters that would vote for `node` in a new epoch, timers aside.
+    /// The other voters that would vote for `node` in a new epoch, ignoring timers.
     pub(super) fn supporters(&self, state: &State, node: usize, compare_logs: bool) -> Nodes {
         let candidate = &state.nodes[node];
         let end = self.log_end(candidate);
@@ -62,7 +63,7 @@ impl Machine {
         supporters
     }
 
-    /// Whether `votes` and its own elect `node`.
+    /// Whether `votes` plus its own vote elect `node`.
     pub(super) fn wins(&self, state: &State, node: usize, votes: Nodes) -> bool {
         let voters = self.electorate(&state.nodes[node]);
         let own = self.electors(state, voters) & only(node);
@@ -148,7 +149,7 @@ impl Machine {
         state.nodes[leader].enter(epoch);
     }
 
-    /// CheckQuorum: whether `node` leads, and a quorum has answered it within the lease time.
+    /// CheckQuorum: whether `node` leads, and a quorum has responded to it within the lease time.
     pub(super) fn is_in_contact(&self, state: &State, node: usize) -> bool {
         let (leader, rules) = (&state.nodes[node], &self.rules);
         let (ids, contacts) = (leader.voters.ids(), leader.contacts | only(node));
@@ -160,7 +161,7 @@ impl Machine {
                 || miscounted != 0 && 2 * size(contacts & ids | miscounted) > size(ids))
     }
 
-    /// Whether `node` may serve a read without asking anybody.
+    /// Whether `node` may serve a read without contacting other nodes.
     pub(super) fn has_lease(&self, state: &State, node: usize) -> bool {
         let leader = &state.nodes[node];
         self.is_in_contact(state, node)
@@ -168,7 +169,8 @@ impl Machine {
             && (leader.role != role::TRANSFERRING || !self.rules.transfer_ends_lease)
     }
 
-    /// The timer of `node` expires. Clocks drift little, so every leader has stopped counting on it by then.
+    /// Expires the timer of `node`. Clock drift is small, so every leader has stopped counting on the node by
+    /// then.
     pub(super) fn time_out(&self, state: &mut State, node: usize) {
         state.nodes[node].heard = 0;
         state.nodes[node].forgot_vote = u8::from(!self.rules.pre_vote_keeps_vote);

@@ -71,13 +71,13 @@ impl Machine {
     }
 }
 
-/// What one of the two models declares. The constants are those of [`Family`].
+/// The declarations of one of the two models. The constants match those of [`Family`].
 pub trait Protocol: Copy + Send + Sync + 'static {
     /// The name on the command line.
     const NAME: &'static str;
     /// One line for `--help`.
     const SUMMARY: &'static str;
-    /// Whether it is KRaft or Raft.
+    /// True for KRaft, false for Raft.
     const IS_KRAFT: bool;
     /// The bounds that apply to it.
     const BOUNDS: &'static [Bound<Bounds>];

@@ -65,7 +65,7 @@ impl Machine {
             }
         }
         let is_quorum = |nodes: Nodes| quorums >> nodes & 1 != 0;
-        // More running nodes can only help, so the minimal quorums decide.
+        // More running nodes can only help, so checking the minimal quorums is enough.
         let is_minimal = |nodes: Nodes| !each(nodes).any(|spare| is_quorum(nodes & !only(spare)));
         (1..=self.all()).filter(|&running| is_quorum(running) && is_minimal(running)).all(|running| {
             each(running)

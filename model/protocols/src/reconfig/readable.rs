@@ -10,7 +10,7 @@ use super::Machine;
 use super::state::{LOG_MAX, Log, Node, Nodes, Record, State, Used, Voters, each, ghost, has, only, role};
 use crate::family::ghost_flags;
 
-/// A state, for reading and for `--from`.
+/// A state, for display and for `--from`.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct ReadableState {
@@ -149,7 +149,8 @@ impl Machine {
         for (slot, &end) in node.matched.iter_mut().zip(&readable.matched) {
             *slot = at_most("matched", end, log.len(), "the log's length")?;
         }
-        // These limits keep room in every log for all that the bounds still allow. A joint configuration has C-new to come.
+        // These limits leave room in every log for all that the bounds still allow. A joint configuration is
+        // still to be followed by C-new.
         let extra = used.records + used.changes * (1 + bounds.joint);
         for end in 0..=log.len() {
             let epoch = at_most("a record's epoch", log.epoch_before(end), node.epoch, "the node's epoch")?;
@@ -199,7 +200,7 @@ impl Machine {
         }
     }
 
-    /// The nodes, and those of them that are marked with a second directory id.
+    /// Parses a set of nodes. Returns them and the subset marked with a second directory id.
     #[inline]
     fn set_of(&self, text: &str) -> Result<(Nodes, Nodes), String> {
         let wrong =

@@ -1,4 +1,4 @@
-//! How records, voter sets and snapshots travel, and when they are committed.
+//! Replication and commitment of records, voter sets and snapshots.
 
 use super::Machine;
 use super::state::{LOG_MAX, NODES_MAX, Node, Nodes, Record, State, Voters, each, ghost, has, only, size};
@@ -77,7 +77,7 @@ impl Machine {
             || miscounted != 0 && 2 * size(counted | miscounted) > size(voters.ids())
     }
 
-    /// Moves a leader's high watermark as far as it can go.
+    /// Advances a leader's high watermark as far as possible.
     fn advance(&self, state: &mut State, node: usize) {
         let leader = &state.nodes[node];
         let is_own = |end: u8| leader.log.epoch_before(end) == leader.epoch || !self.rules.commit_gate;
@@ -160,7 +160,7 @@ impl Machine {
         let offset = state.nodes[follower].log.len();
         let server = &mut state.nodes[leader];
         if has(state.new_disks & !server.new_disks, follower) {
-            // Another directory id is another replica, which has acknowledged nothing yet.
+            // A new directory id means a new replica, which has acknowledged nothing yet.
             server.new_disks |= only(follower);
             server.matched[follower] = 0;
         }

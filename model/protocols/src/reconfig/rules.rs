@@ -97,7 +97,7 @@ switches! {
     /// C-new is appended only after the joint configuration is committed.
     joint_committed_first,
 
-    /// A leader without recent answers from a quorum has no lease, and steps down.
+    /// A leader without recent responses from a quorum has no lease, and steps down.
     check_quorum,
     /// Only voters count towards that quorum.
     check_quorum_voters_only,
@@ -107,13 +107,13 @@ switches! {
     sticky_leader,
     /// A restarted node rejects votes for one election timeout.
     sticky_after_restart,
-    /// The lease that an answer gives ends before the follower's election timeout.
+    /// The lease that a response grants ends before the follower's election timeout.
     lease_within_timeout,
     /// A leader serves reads only after it has committed a record of its own epoch.
     read_after_own_commit,
     /// Sending TimeoutNow ends the lease.
     transfer_ends_lease,
-    /// The lease stays ended if the transfer times out.
+    /// The lease is not restored if the transfer times out.
     no_lease_after_transfer,
 }
 
@@ -127,11 +127,11 @@ pub struct Bounds {
     pub voters: u8,
     /// Epochs (Raft: terms).
     pub epochs: u8,
-    /// Voter changes. Entering and leaving a joint configuration is one.
+    /// Voter changes. Entering and leaving a joint configuration count as one.
     pub changes: u8,
     /// Records that clients append.
     pub records: u8,
-    /// 1 if nodes crash and restart, as often as they like.
+    /// 1 if nodes may crash and restart, any number of times.
     pub restarts: u8,
     /// 1 if election timers are tracked, for pre-vote, CheckQuorum and leases.
     pub timers: u8,
@@ -193,7 +193,7 @@ macro_rules! bound {
 }
 pub(crate) use bound;
 
-/// What the flaws of both models have in common, for struct update syntax.
+/// The defaults shared by both models' flaws, for struct update syntax.
 pub(crate) const FLAW: Flaw<Bounds, Rules> = Flaw {
     id: "",
     name: "",

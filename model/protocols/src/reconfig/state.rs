@@ -129,7 +129,7 @@ impl Log {
         (128 - self.0.leading_zeros()).div_ceil(16) as u8
     }
 
-    /// Beyond the end, a record of epoch 0.
+    /// The record at `offset`. Beyond the end, this is a record of epoch 0.
     #[inline]
     pub(crate) fn get(self, offset: u8) -> Record {
         Record(self.0.unbounded_shr(16 * u32::from(offset)) as u16)
@@ -222,9 +222,9 @@ pub(crate) struct Node {
     pub(crate) commit: u8,
     /// 1 if it has heard from a leader within its election timeout.
     pub(crate) heard: u8,
-    /// 1 if it has forgotten its vote in `epoch`, which takes a flaw.
+    /// 1 if it has forgotten its vote in `epoch`. Only a flaw causes this.
     pub(crate) forgot_vote: u8,
-    /// A leader's view: the nodes that have answered it within the lease time.
+    /// A leader's view: the nodes that have responded within the lease time.
     pub(crate) contacts: Nodes,
     /// A leader's view: the nodes that last fetched with their second directory id.
     pub(crate) new_disks: Nodes,
@@ -264,7 +264,7 @@ impl Node {
         self.log.epoch_before(self.commit) == self.epoch
     }
 
-    /// A voter set counts as soon as it is in the log.
+    /// Appends a record. A voter set takes effect as soon as it is in the log.
     #[inline]
     pub(crate) fn append(&mut self, record: Record) {
         self.log = self.log.with(record);
@@ -276,7 +276,7 @@ impl Node {
         (self.role, self.contacts, self.new_disks, self.matched) = (role::FOLLOWER, 0, 0, [0; NODES_MAX]);
     }
 
-    /// Votes or follows in `epoch`.
+    /// Enters `epoch`, to vote or follow in it.
     #[inline]
     pub(crate) fn enter(&mut self, epoch: u8) {
         if epoch > self.epoch {
@@ -286,7 +286,7 @@ impl Node {
     }
 }
 
-/// The bits of [`State::ghosts`]: what a step did wrong.
+/// The bits of [`State::ghosts`], which flag violations in a step.
 pub(crate) mod ghost {
     use crate::family::ghost_flags::GhostFlag;
 
@@ -336,7 +336,7 @@ pub struct State {
 
 crate::whole_words!(State);
 
-/// What a node is to the voters, for those who turn the model's steps into tests.
+/// A summary of a node's role and voter sets, for generating tests from the model's steps.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 #[non_exhaustive]
 pub struct Outline {
@@ -369,13 +369,13 @@ impl State {
         }
     }
 
-    /// The last voter set in a whole log, whatever a node believes.
+    /// The last voter set in a whole log, regardless of what a node believes.
     #[inline]
     pub(crate) fn voters_in(&self, log: Log) -> Voters {
         log.last_voters(LOG_MAX).map_or(self.initial, |(_, voters)| voters)
     }
 
-    /// The nodes that `test` accepts. Unused slots hold zeros.
+    /// The nodes for which `test` is true. Unused slots hold zeros.
     #[inline]
     pub(crate) fn such(&self, test: impl Fn(&Node) -> bool) -> Nodes {
         (0..NODES_MAX).fold(0, |nodes, node| nodes | u8::from(test(&self.nodes[node])) << node)

@@ -121,7 +121,8 @@ impl Machine {
         next
     }
 
-    /// The epoch, the vote, the log and the snapshot are on disk. The high watermark is not.
+    /// The node after a restart. The epoch, vote, log and snapshot are on disk, but the high watermark is
+    /// not.
     fn restarted(&self, node: &Node) -> Node {
         let mut node = Node { commit: node.snapshot, ..*node };
         node.step_down();

@@ -1,4 +1,4 @@
-//! A walk as a story: one lane for each node, and the messages that each step stands for.
+//! Renders a trace as a story, with one lane per node and the messages that each step stands for.
 
 use super::readable::{set_text, voters_text};
 use super::replication::Response;
@@ -29,7 +29,7 @@ impl Machine {
         if self.is_kraft { kraft } else { raft }
     }
 
-    /// A voter set, `x` for a client's record, or the record with which a leader begins.
+    /// A record's label: its voter set, `x` for a client's record, or the name of a leader's first record.
     #[inline]
     fn value(&self, log: Log, offset: u8) -> String {
         match log.get(offset).voters() {
@@ -253,7 +253,7 @@ impl Teller<'_> {
         }
     }
 
-    /// A node has learned of a later epoch.
+    /// Narrates a leader stepping down after it learns of a later epoch.
     #[inline]
     fn deposed(&mut self, node: usize) {
         if self.before.nodes[node].leads() && !self.after.nodes[node].leads() {
@@ -261,7 +261,7 @@ impl Teller<'_> {
         }
     }
 
-    /// What happened to a node's log and high watermark.
+    /// Narrates the changes to a node's log and high watermark.
     #[inline]
     fn changes(&mut self, node: usize) {
         let (machine, old, new) = (self.machine, &self.before.nodes[node], &self.after.nodes[node]);

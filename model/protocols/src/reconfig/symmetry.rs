@@ -4,7 +4,7 @@ use super::Machine;
 use super::state::{NODES_MAX, Node, Nodes, State, Voters, has};
 use crate::orders::{ORDERS, Order, orders};
 
-/// For each of [`ORDERS`], taken as each node's new place, what becomes of each set of nodes.
+/// How each of [`ORDERS`], read as each node's new position, maps each set of nodes.
 static RENAMED: [[Nodes; 16]; 24] = {
     let mut table = [[0; 16]; 24];
     let mut at = 0;
@@ -17,7 +17,7 @@ static RENAMED: [[Nodes; 16]; 24] = {
 };
 
 impl Machine {
-    /// The least state among the renamings that sort the nodes by what does not depend on names.
+    /// The least state among the renamings that sort the nodes by a name-independent key.
     #[inline(never)]
     pub(super) fn representative(&self, state: &State) -> State {
         let count = usize::from(self.bounds.nodes);
@@ -54,7 +54,7 @@ fn key(state: &State, node: usize) -> u64 {
     ])
 }
 
-/// The state with its nodes in the places that `ORDERS[order]` gives them.
+/// Returns the state with its nodes permuted by `ORDERS[order]`.
 pub(super) fn renamed(state: &State, order: usize) -> State {
     let (places, table): (&Order, _) = (&ORDERS[order], &RENAMED[order]);
     let nodes = |nodes: Nodes| table[usize::from(nodes & 15)];

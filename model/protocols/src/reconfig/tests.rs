@@ -78,7 +78,8 @@ fn renaming_changes_neither_steps_nor_representative() {
     for_both!(check);
 }
 
-/// So each flaw's counterexample is due to the flaw. These bounds also reach the witnesses that the default ones are too small for.
+/// This shows that each flaw's counterexample is caused by the flaw. These bounds also reach the witnesses
+/// that the default bounds are too small for.
 #[test]
 fn correct_protocols_hold_at_the_bounds_of_every_flaw() {
     fn check<P: Protocol>() -> u64 {
@@ -114,11 +115,11 @@ fn figure_8_loses_a_record_without_the_commit_gate() {
     assert_eq!(for_both!(steps), [Some(6), Some(5)]);
 }
 
-/// A state of the protocol whose elections go vote by vote, and may be lost.
+/// A state of the unreduced protocol, in which elections go vote by vote and may be lost.
 #[derive(Clone, Copy, PartialEq, Eq, Hash)]
 struct Unreduced {
     state: State,
-    /// Whether each node has voted in its epoch. Following a leader does not use the vote up.
+    /// Whether each node has voted in its epoch. Following a leader does not use up the vote.
     voted: [bool; NODES_MAX],
     /// The votes of each candidate, its own included.
     votes: [Nodes; NODES_MAX],

@@ -1,26 +1,26 @@
-//! What can happen next, and when.
+//! The actions, and when each is enabled.
 
 use super::Zab;
 use super::rules::{Bounds, FailedSync, LastZxid, Oracle};
 use super::state::{Mode, Plan, SERVERS_MAX, Server, State, phase};
 
-/// One atomic step of one server, of a link, or of fate. Servers are indices, 0 and up.
+/// One atomic step of a server, a link or the environment. Servers are indices from 0.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[expect(missing_docs, reason = "the fields are servers by index and what the variants say")]
 pub enum Action {
-    /// Two servers that look for a leader elect one of them; the other registers with it (FOLLOWERINFO), and it
-    /// proposes an epoch.
+    /// Two looking servers elect one of themselves. The other registers with it (FOLLOWERINFO), and the
+    /// leader proposes an epoch.
     Elect { leader: u8, follower: u8 },
-    /// A server that looks for a leader finds one, and registers with it.
+    /// A looking server finds a leader and registers with it.
     Join { leader: u8, follower: u8 },
     /// LEADERINFO arrives at a learner, which acknowledges the epoch.
     LeaderInfo { learner: u8 },
-    /// ACKEPOCH arrives at the leader. It synchronises the learner; with `snapshot`, since its log does not reach back,
-    /// by all that it has.
+    /// ACKEPOCH arrives at the leader, which synchronises the learner. With `snapshot`, its log does not
+    /// reach back far enough and it sends its whole state.
     AckEpoch { learner: u8, snapshot: bool },
     /// The first packet of a synchronisation arrives.
     Sync { learner: u8 },
-    /// NEWLEADER arrives, and the transactions before it.
+    /// NEWLEADER arrives, along with the transactions before it.
     NewLeader { learner: u8 },
     /// The acknowledgement of NEWLEADER arrives at the leader.
     AckNewLeader { learner: u8 },
@@ -30,7 +30,7 @@ pub enum Action {
     Propose { leader: u8 },
     /// A proposal arrives at a learner, which logs and acknowledges it.
     Proposal { learner: u8 },
-    /// What a leader has proposed is on its own disk.
+    /// A leader flushes its proposals to its own disk.
     Log { leader: u8 },
     /// The acknowledgement of a proposal arrives at the leader.
     Ack { learner: u8 },
@@ -38,23 +38,23 @@ pub enum Action {
     Commit { learner: u8 },
     /// The link between a learner and its leader breaks.
     Disconnect { learner: u8 },
-    /// A leader stops leading, and its links end.
+    /// A leader steps down and its links close.
     GiveUp { leader: u8 },
-    /// A server crashes and starts again, without what was not on its disk.
+    /// A server crashes and restarts, losing whatever was not on its disk.
     Restart { server: u8 },
-    /// NEWLEADER arrives, and the learner crashes and starts again between its two writes.
+    /// NEWLEADER arrives, and the learner crashes and restarts between its two writes.
     CrashInSync { learner: u8 },
-    /// Full election: a notification arrives at a server that looks for a leader.
+    /// Full election: a notification arrives at a looking server.
     Notify { from: u8, to: u8 },
-    /// Full election: a server has heard enough, and follows `leader` or is it.
+    /// Full election: a server has enough votes, and follows `leader` or leads itself.
     Decide { server: u8, leader: u8 },
-    /// Full election: a server gives its leader up, or its own leadership, and looks again.
+    /// Full election: a server abandons its leader, or its own leadership, and starts looking again.
     Abandon { server: u8 },
-    /// From now on nothing fails, except that `stopped` (from 1, 0 for nobody) has stopped for good.
+    /// From now on nothing fails, except that `stopped` (from 1, or 0 for nobody) has stopped for good.
     Stabilise { stopped: u8 },
 }
 
-/// The names of the kinds of action.
+/// The names of the action kinds.
 pub(super) const KINDS: &[&str] = &[
     "elect",
     "join",
@@ -107,7 +107,8 @@ impl Action {
         }
     }
 
-    /// The class of weak fairness: one for each thing that a live server, or a link that holds, does in the end.
+    /// The weak-fairness class. There is one for each thing that a live server or an intact link must
+    /// eventually do.
     pub(super) const fn fairness(self) -> Option<u8> {
         let servers = SERVERS_MAX as u8;
         match self {
@@ -136,11 +137,11 @@ impl Action {
     }
 }
 
-/// Epochs that are held in reserve for the time after faults have stopped.
+/// Epochs reserved for after faults have stopped.
 pub(super) const RESERVE: u8 = 2;
 
 impl Zab {
-    /// Every action that is enabled.
+    /// Collects the enabled actions.
     pub(super) fn enabled(&self, state: &State, actions: &mut Vec<Action>) {
         let bounds = &self.bounds;
         if bounds.is_full_election() {
@@ -168,7 +169,8 @@ impl Zab {
         }
     }
 
-    /// Servers that look for a leader: the oracle says who may lead, and who leads already.
+    /// Collects the steps of looking servers. The oracle decides which may lead, and knows the current
+    /// leaders.
     fn enabled_meetings(&self, state: &State, actions: &mut Vec<Action>) {
         for follower in 0..self.bounds.servers {
             if state.servers[usize::from(follower)].phase != phase::LOOKING {
@@ -191,14 +193,14 @@ impl Zab {
         }
     }
 
-    /// The last epoch that may be proposed by now.
+    /// The highest epoch that may be proposed in this state.
     fn last_epoch(&self, state: &State) -> u8 {
         let Bounds { epochs, stabilise, .. } = self.bounds;
         if stabilise != 0 && !state.is_stable() { epochs.saturating_sub(RESERVE) } else { epochs }
     }
 
-    /// Whether a leader's epoch is one that a looking server would answer. Once nothing fails, nobody turns to a leader that
-    /// would turn it away.
+    /// Whether a looking server would acknowledge this leader's epoch. Once faults have stopped, no server
+    /// joins a leader that would reject it.
     fn may_join(&self, state: &State, leader: &Server, other: &Server) -> bool {
         let refused = leader.summary != 0 && self.is_ahead(other, leader.summary - 1, leader);
         leader.epoch >= other.accepted && !(state.is_stable() && refused)
@@ -218,8 +220,8 @@ impl Zab {
         }
     }
 
-    /// Whether a leader has no learner that gets anywhere, and nobody who could become one. Its patience ends only then, once
-    /// nothing fails.
+    /// Whether a leader has no learner that can make progress, and no server could become one. Once faults
+    /// have stopped, it times out only then.
     fn is_hopeless(&self, state: &State, leader: usize, at: &Server) -> bool {
         let counts = |server: &Server| at.phase != phase::DISCOVERING || server.accepted < at.epoch;
         let joins = |server: &Server| {
@@ -235,7 +237,7 @@ impl Zab {
         let leader = &state.servers[state.leader_of(learner.into())];
         match at.phase {
             phase::REGISTERED => actions.push(Action::LeaderInfo { learner }),
-            // Who repeats itself waits until others have acknowledged the epoch.
+            // A learner that had already accepted the epoch waits until others have acknowledged it.
             phase::REPEATING if leader.phase == phase::DISCOVERING => {}
             phase::ACCEPTED | phase::REPEATING => {
                 actions.push(Action::AckEpoch { learner, snapshot: false });
@@ -272,7 +274,8 @@ impl Zab {
         }
     }
 
-    /// Whether the first packet of a synchronisation does something by itself. If not it comes with those behind it.
+    /// Whether the first packet of a synchronisation has an effect of its own. If not, it arrives with the
+    /// packets that follow.
     pub(super) fn opens_alone(&self, plan: Plan) -> bool {
         match plan.mode {
             Mode::Trunc => true,

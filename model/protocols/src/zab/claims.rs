@@ -1,4 +1,4 @@
-//! What is claimed of every state, of some state, and of every fair behaviour.
+//! The properties: invariants, witnesses and liveness.
 
 use super::Zab;
 use super::election::has_quorum;
@@ -8,7 +8,7 @@ use super::state::{
 };
 use crate::check::Claim;
 
-/// Everything that the model claims.
+/// All of the model's properties.
 pub(super) fn all(bounds: &Bounds) -> Vec<Claim<Zab>> {
     let mut claims = if bounds.is_full_election() { of_votes() } else { of_histories() };
     claims.extend(if bounds.is_full_election() { vote_witnesses(bounds) } else { witnesses(bounds) });
@@ -94,7 +94,7 @@ fn of_histories() -> Vec<Claim<Zab>> {
     ]
 }
 
-/// What must happen somewhere lest the claims hold of nothing, as far as the bounds leave room for it.
+/// Witnesses that the properties are not vacuous, as far as the bounds allow them.
 fn witnesses(bounds: &Bounds) -> Vec<Claim<Zab>> {
     let mut witnesses = vec![
         Claim::sometimes(
@@ -239,7 +239,7 @@ fn sync_witnesses() -> [Claim<Zab>; 6] {
     ]
 }
 
-/// How learners are being synchronised.
+/// The learners' synchronisation plans.
 fn plans<'a>(model: &Zab, state: &'a State) -> impl Iterator<Item = Plan> + use<'a> {
     servers(model, state).filter(|server| server.plan != 0).map(|server| Plan::unpack(server.plan))
 }
@@ -314,13 +314,13 @@ fn vote_witnesses(bounds: &Bounds) -> Vec<Claim<Zab>> {
     witnesses
 }
 
-/// The servers that look for a leader, with their indices.
+/// The looking servers, with their indices.
 fn lookers<'a>(model: &Zab, state: &'a State) -> impl Iterator<Item = (usize, &'a Server)> + use<'a> {
     let servers = state.servers[..usize::from(model.bounds.servers)].iter().enumerate();
     servers.filter(|(_, server)| server.phase == phase::LOOKING)
 }
 
-/// The leaders that others say they have, elected in another round than the server's own.
+/// The leaders that other servers report, if elected in a different round from this server's.
 fn settled(server: &Server) -> impl Iterator<Item = u8> + '_ {
     (0..SERVERS_MAX).filter_map(|other| match server.ballot.heard(other) {
         Heard::Settled(leader) => Some(leader),
@@ -328,12 +328,12 @@ fn settled(server: &Server) -> impl Iterator<Item = u8> + '_ {
     })
 }
 
-/// The servers that take part.
+/// The servers that are up.
 fn servers<'a>(model: &Zab, state: &'a State) -> impl Iterator<Item = &'a Server> + use<'a> {
     state.servers[..usize::from(model.bounds.servers)].iter().filter(|server| server.is_up())
 }
 
-/// What each server has delivered.
+/// Each server's delivered history.
 fn served(model: &Zab, state: &State) -> impl Iterator<Item = History> {
     servers(model, state).map(|server| server.log.prefix(server.delivered))
 }
@@ -363,7 +363,7 @@ fn committed_durable(model: &Zab, state: &State) -> bool {
     model.bounds.is_quorum(holding.count())
 }
 
-/// Whether some leader is established, and a quorum serves.
+/// Whether some leader is established and a quorum is serving.
 pub(super) fn is_led(model: &Zab, state: &State) -> bool {
     if model.bounds.is_full_election() {
         return (0..usize::from(model.bounds.servers)).any(|server| has_quorum(state, server));

@@ -1,18 +1,20 @@
-//! Fast leader election in full: the grain `full-election`.
+//! Fast leader election in full, for the `full-election` granularity.
 //!
-//! Servers differ by what they begin with: each history is empty or (if the bounds have transactions) has one, each current epoch is 1 or
-//! 2, in every combination. Nothing is written, so a vote is as good as the number of the server that it names.
+//! Servers start from every combination of histories and current epochs. A history is empty or, if the bounds
+//! allow transactions, has one transaction. A current epoch is 1 or 2. Nothing is written, so a vote is fully
+//! determined by the id of the server that it names.
 //!
-//! Notifications are not kept. Who looks repeats his, and who does not answers whoever looks, so at any time anything that a
-//! server would say now may arrive. What arrives late could have arrived before its sender changed, and the receiver would
-//! remember the same of it, or has begun another round and ignores it.
+//! Notifications are not stored. A looking server repeats its notification and any other server responds to
+//! those that are looking, so whatever a server would send now may arrive at any time. A late notification
+//! could also have arrived before its sender changed. The receiver would either remember the same thing, or
+//! have begun another round and ignore it.
 
 use super::Zab;
 use super::action::Action;
 use super::rules::{Bounds, VoteOrder};
 use super::state::{Ballot, Heard, History, SERVERS_MAX, Server, State, phase, stain, zxid};
 
-/// What the servers may begin with: current epoch and history, in every combination.
+/// The initial states: every combination of current epochs and histories.
 pub(super) fn beginnings(bounds: &Bounds) -> Vec<State> {
     let one = History::default().with(zxid(1, 1));
     let kinds = [(1, History::default()), (2, History::default()), (1, one), (2, one)];
@@ -31,7 +33,7 @@ pub(super) fn beginnings(bounds: &Bounds) -> Vec<State> {
     (0..combinations).map(beginning).collect()
 }
 
-/// A server looks for a leader in its next round, and votes for itself.
+/// Makes a server start looking in its next round, voting for itself.
 pub(super) fn begin_round(server: &mut Server, index: usize) {
     let round = server.ballot.round() + 1;
     server.look();
@@ -39,7 +41,7 @@ pub(super) fn begin_round(server: &mut Server, index: usize) {
 }
 
 impl Zab {
-    /// Whether a vote for one server, from 1, is greater than one for another.
+    /// Whether a vote for server `vote` beats one for server `than`. Both count from 1.
     fn is_greater(&self, state: &State, vote: u8, than: u8) -> bool {
         let of = |vote: u8| &state.servers[usize::from(vote - 1)];
         let (new, old) = (of(vote), of(than));
@@ -52,7 +54,7 @@ impl Zab {
         }
     }
 
-    /// What a server says when it is asked changes the ballot of one that looks into this.
+    /// The ballot of the looking server `to` after a notification from `from`.
     fn notified(&self, state: &State, from: usize, to: usize) -> Ballot {
         let (says, hears) = (state.servers[from].ballot, state.servers[to].ballot);
         let vote = says.vote();
@@ -71,7 +73,7 @@ impl Zab {
         let mut ballot =
             Ballot::new(says.round(), if self.is_greater(state, vote, own) { vote } else { own });
         for other in 0..SERVERS_MAX {
-            // Votes are those of a round. Who has a leader still has it.
+            // Votes belong to a round, but a server that has a leader still has it.
             if let Heard::Settled(leader) | Heard::SettledHere(leader) = hears.heard(other) {
                 ballot = ballot.hearing(other, Heard::Settled(leader));
             }
@@ -79,7 +81,7 @@ impl Zab {
         ballot.hearing(from, Heard::Vote(vote))
     }
 
-    /// The leader that a looking server has heard enough of, from 1.
+    /// The leader that a looking server has enough votes for, counted from 1.
     fn decision(&self, server: &Server, index: usize) -> Option<u8> {
         let ballot = server.ballot;
         let others =
@@ -112,7 +114,7 @@ impl Zab {
                 }
             }
         }
-        // Once nothing fails, servers wait long enough to hear all that is said.
+        // Once faults stop, servers wait long enough to receive every notification.
         let hasty = !state.is_stable() || actions.len() == quiet;
         let mut waits = true;
         for server in 0..servers {
@@ -152,13 +154,14 @@ impl Zab {
         let at = &mut state.servers[server];
         at.leader = leader;
         at.phase = if usize::from(leader) == server + 1 { phase::DISCOVERING } else { phase::REGISTERED };
-        // What it says from now on is whom it has, and the round that this one was elected in.
+        // From now on it reports its leader and the round in which that leader was elected.
         let joins = at.ballot.vote() != leader && chosen.leads();
         at.ballot = Ballot::new(if joins { chosen.ballot.round() } else { at.ballot.round() }, leader);
     }
 }
 
-/// Whether a server leads or follows one that leads and is followed by somebody: the rest of the protocol takes it from there.
+/// Whether a server is or follows a leader that has a follower. The rest of the protocol takes over from
+/// there.
 pub(super) fn has_quorum(state: &State, server: usize) -> bool {
     let leader = state.servers[server].leader;
     leader != 0 && {

@@ -1,4 +1,4 @@
-//! Historic bugs, each a change to the rules, and changes that are none.
+//! Historical bugs and harmless controls, each a change to the rules.
 
 use super::rules::{
     Bounds, Commits, EpochProposal, EpochWrite, FailedSync, Forwarding, LastZxid, Oracle, RepeatedProposal,
@@ -6,7 +6,7 @@ use super::rules::{
 };
 use crate::family::{Break, Control, Flaw};
 
-/// The flaws, in the order of their ids. Bounds are the least at which each shows.
+/// The flaws, ordered by id. Each has the smallest bounds at which it shows.
 pub(super) const FLAWS: &[Flaw<Bounds, Rules>] = &[
     Flaw {
         id: "C01",
@@ -464,7 +464,7 @@ pub(super) const FLAWS: &[Flaw<Bounds, Rules>] = &[
     },
 ];
 
-/// What looks like a flaw, and is none.
+/// Changes that look like flaws but are harmless.
 pub(super) const CONTROLS: &[Control<Bounds, Rules>] = &[
     Control {
         name: "anybody-may-lead",

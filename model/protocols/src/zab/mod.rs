@@ -107,12 +107,12 @@ use crate::check::{Claim, Spec, stateright_properties};
 use crate::family::{Bound, Control, Family, Flaw, Grain, Rule, Scale};
 use state::{HISTORY_MAX, ROUNDS_MAX};
 
-/// An ensemble of ZooKeeper's servers as a model.
+/// The model of a ZooKeeper ensemble.
 #[derive(Debug, Clone, Copy)]
 pub struct Zab {
     bounds: Bounds,
     rules: Rules,
-    /// Where it starts, if not at the beginning.
+    /// A custom initial state, if any.
     start: Option<State>,
 }
 
@@ -160,8 +160,8 @@ impl Spec for Zab {
         self.representative(state)
     }
 
-    /// Elections go on for ever in the protocol. Here they end with the last epoch or round, unless there is a leader whom
-    /// nothing disturbs any more.
+    /// The protocol holds elections forever. The model stops at the last epoch or round, or once there is an
+    /// undisturbed leader.
     fn may_end(&self, state: &State) -> bool {
         let spent = |server: &state::Server| {
             let last = self.bounds.epochs;

@@ -10,7 +10,7 @@ use super::state::{
 use super::story::zxid_name;
 use crate::family::ghost_flags::{self, GhostFlag};
 
-/// A state, for reading and for `--from`. Transactions read like `x@2`, the first of epoch 2.
+/// A state, for display and for `--from`. Transactions are written like `x@2`, the first of epoch 2.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case", deny_unknown_fields)]
 pub struct ReadableState {
@@ -18,52 +18,52 @@ pub struct ReadableState {
     pub servers: Vec<ReadableServer>,
     /// The longest history that any server ever delivered.
     pub delivered: Vec<String>,
-    /// The epoch in which it grew last.
+    /// The epoch in which it last grew.
     pub delivered_in: u8,
     /// The epochs in which a leader was established.
     pub established: Vec<u8>,
     /// The epochs that a quorum has acknowledged to a leader.
     pub acknowledged: Vec<u8>,
-    /// What went wrong on the way.
+    /// Violations in earlier steps.
     pub stains: Vec<String>,
     /// Transactions proposed so far.
     pub transactions: u8,
     /// Restarts so far.
     pub restarts: u8,
-    /// Snapshots sent so far where transactions would have done.
+    /// Snapshots sent so far where transactions would have been enough.
     pub snapshots: u8,
-    /// Whether nothing fails any more.
+    /// Whether faults have stopped.
     pub stable: bool,
 }
 
-/// A server. What is 0 or empty is left out.
+/// A server. Zero and empty fields are omitted.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case", deny_unknown_fields, default)]
 pub struct ReadableServer {
     /// `looking`, `discovering`, `synchronising`, `established`, `registered`, `accepted`, …
     pub phase: String,
-    /// The leader's number; its own if it leads.
+    /// The leader's number, which is its own if it leads.
     #[serde(skip_serializing_if = "is_zero")]
     pub leader: u8,
     /// The accepted epoch.
     pub accepted: u8,
     /// The current epoch.
     pub current: u8,
-    /// Its history as it knows it.
+    /// Its history in memory.
     pub log: Vec<String>,
-    /// What of it is on disk, where that is not all.
+    /// Its history on disk, if different.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub disk: Option<Vec<String>>,
-    /// Of a leader: the epoch that it proposes or leads.
+    /// For a leader: the epoch that it proposes or leads.
     #[serde(skip_serializing_if = "is_zero")]
     pub epoch: u8,
-    /// Of a leader whose epoch is not acknowledged yet: one more than the current epoch that it began with.
+    /// For a leader whose epoch is not acknowledged yet: its initial current epoch plus one.
     #[serde(skip_serializing_if = "is_zero")]
     pub summary: u8,
     /// How many transactions it has delivered.
     #[serde(skip_serializing_if = "is_zero")]
     pub delivered: u8,
-    /// How it is being synchronised.
+    /// Its synchronisation plan.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub sync: Option<ReadableSync>,
     /// How many of the leader's transactions have reached it.
@@ -75,33 +75,33 @@ pub struct ReadableServer {
     /// How many of the leader's commits have reached it.
     #[serde(skip_serializing_if = "is_zero")]
     pub told: u8,
-    /// How many of its leader's transactions it still counts for there, whatever it has lost since.
+    /// How many transactions its leader still counts it as having acknowledged, whatever it has lost since.
     #[serde(skip_serializing_if = "is_zero")]
     pub vouched: u8,
-    /// The zxid that it takes for its last, where its history ends otherwise.
+    /// The zxid that it believes is its last, if its history ends elsewhere.
     #[serde(skip_serializing_if = "String::is_empty")]
     pub claims: String,
-    /// The transactions, by index, that it cannot pass on.
+    /// The indices of the transactions that it cannot pass on.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub unlisted: Vec<u8>,
-    /// Its part in the full election.
+    /// Its state in the full election.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub ballot: Option<ReadableBallot>,
 }
 
-/// How a learner is being synchronised.
+/// A learner's synchronisation plan.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case", deny_unknown_fields)]
 pub struct ReadableSync {
     /// `DIFF`, `TRUNC` or `SNAP`.
     pub mode: String,
-    /// The first of the leader's transactions, by index, that it is sent.
+    /// The index of the first of the leader's transactions that it is sent.
     pub from: u8,
-    /// The end of those that it is sent before NEWLEADER.
+    /// The end of the transactions that it is sent before NEWLEADER.
     pub to: u8,
 }
 
-/// A server's part in the full election.
+/// A server's state in the full election.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case", deny_unknown_fields)]
 pub struct ReadableBallot {
@@ -109,7 +109,8 @@ pub struct ReadableBallot {
     pub round: u8,
     /// The number of the server that it votes for, or has as its leader.
     pub vote: u8,
-    /// What it remembers of each server: `-`, `vote 2`, `settled 2` or, of its own round, `settled-here 2`.
+    /// What it last heard from each server: `-`, `vote 2`, `settled 2` or, for its own round,
+    /// `settled-here 2`.
     pub heard: Vec<String>,
 }
 
