@@ -1,4 +1,4 @@
-//! The protocol's rules, each with the ways it has been got wrong, and the bounds of the model.
+//! The protocol's rules, each with its known faulty variants, and the model's bounds.
 
 use super::state::{ROUNDS_MAX, SERVERS_MAX};
 use crate::family::{Bound, Grain, Rule, Scale};
@@ -16,29 +16,29 @@ pub struct Rules {
     pub epoch_stored_first: bool,
     /// Whether a leader waits until a quorum has acknowledged its epoch.
     pub epoch_quorum: bool,
-    /// Whether a learner loses what the leader does not have before it gets what it lacks.
+    /// Whether a learner drops what the leader lacks before it receives what it is missing.
     pub truncation: bool,
-    /// From when on a learner is sent proposals.
+    /// When a learner starts receiving proposals.
     pub forwarding: Forwarding,
-    /// From when on a learner is sent commits.
+    /// When a learner starts receiving commits.
     pub commits: Commits,
-    /// What a learner does with a proposal that it has.
+    /// What a learner does with a proposal that it already has.
     pub repeated_proposal: RepeatedProposal,
-    /// When a learner has on disk what it was synchronised with.
+    /// When a learner flushes the synchronised transactions.
     pub sync_flush: SyncFlush,
     /// When a learner writes its current epoch.
     pub epoch_write: EpochWrite,
-    /// What a learner goes by when its synchronisation ended early.
+    /// Which history a learner uses after an interrupted synchronisation.
     pub failed_sync: FailedSync,
-    /// What a learner takes for its last zxid.
+    /// What a learner reports as its last zxid.
     pub last_zxid: LastZxid,
-    /// Whether a server can pass on what it was synchronised with.
+    /// Whether a server can pass on transactions that it received through synchronisation.
     pub sync_listed: bool,
-    /// Whether a leader gives up when its counter is used up.
+    /// Whether a leader steps down when its counter is exhausted.
     pub counter_limit: bool,
-    /// Whether an acknowledgement counts no longer than the transaction is on the follower's disk.
+    /// Whether an acknowledgement counts only while the transaction is on the follower's disk.
     pub acks_end: bool,
-    /// Whom the oracle lets lead.
+    /// Which servers the oracle lets lead.
     pub oracle: Oracle,
 }
 
@@ -69,18 +69,18 @@ impl Default for Rules {
 /// How two votes are compared.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum VoteOrder {
-    /// By epoch, among equals by zxid, among equals by server.
+    /// By epoch, then by zxid, then by server id.
     Total,
-    /// With equal zxids the greater server wins, whatever the epochs (flaw C01).
+    /// With equal zxids the higher server id wins, regardless of epoch (flaw C01).
     ServerBeforeEpoch,
 }
 
-/// Whom the oracle lets lead, where elections are not held in full.
+/// Which servers the oracle lets lead when elections are not modelled in full.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Oracle {
-    /// Who has a history at least as recent as a quorum's: what fast leader election gives.
+    /// A server whose history is at least as recent as a quorum's, as fast leader election guarantees.
     MostRecent,
-    /// Anybody (control).
+    /// Any server (control).
     Anybody,
 }
 
@@ -89,47 +89,47 @@ pub enum Oracle {
 pub enum EpochProposal {
     /// One more than the greatest that any of the quorum has accepted.
     BeyondAll,
-    /// One more than its own, raised only by who has accepted more than that (flaw C25).
+    /// One more than its own, raised only if a member has accepted an epoch above that (flaw C25).
     NotBelowAll,
 }
 
-/// From when on a learner is sent proposals.
+/// When a learner starts receiving proposals.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Forwarding {
-    /// From those on that it was not synchronised with.
+    /// From the first proposal that the synchronisation did not include.
     SinceSync,
-    /// The same, and the last that this leader proposed before comes a second time (flaw C33; harmless alone).
+    /// The same, but this leader's last earlier proposal is sent a second time (flaw C33; harmless alone).
     Overlapping,
-    /// From its acknowledgement of NEWLEADER on (flaw C32).
+    /// After it acknowledges NEWLEADER (flaw C32).
     SinceAck,
 }
 
-/// From when on a learner is sent commits.
+/// When a learner starts receiving commits.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Commits {
     /// From its synchronisation on.
     SinceSync,
-    /// From its acknowledgement of NEWLEADER on; UPTODATE commits only what it acknowledged (flaw C34).
+    /// After it acknowledges NEWLEADER. UPTODATE commits only what it acknowledged (flaw C34).
     SinceAck,
 }
 
-/// What a learner does with a proposal that it has.
+/// What a learner does with a proposal that it already has.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum RepeatedProposal {
-    /// Nothing.
+    /// It ignores it.
     Ignored,
     /// It leaves the leader (flaw C33).
     Refused,
 }
 
-/// When a learner has on disk what it was synchronised with.
+/// When a learner flushes the synchronised transactions.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum SyncFlush {
     /// Before it acknowledges NEWLEADER.
     BeforeAck,
-    /// It is written before, and flushed in its own time (flaw C13b).
+    /// They are written before that, but flushed asynchronously (flaw C13b).
     InItsOwnTime,
-    /// It is written when UPTODATE comes (flaw C13).
+    /// They are written when UPTODATE arrives (flaw C13).
     AtUpToDate,
 }
 
@@ -144,21 +144,21 @@ pub enum EpochWrite {
     AtUpToDate,
 }
 
-/// What a learner goes by when its synchronisation ended early.
+/// Which history a learner uses after an interrupted synchronisation.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum FailedSync {
-    /// Its disk.
+    /// The one on disk.
     DiskCounts,
-    /// Its memory, with a snapshot that was never saved (flaw C11).
+    /// The one in memory, including a snapshot that was never saved (flaw C11).
     MemoryCounts,
 }
 
-/// What a learner takes for its last zxid.
+/// What a learner reports as its last zxid.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum LastZxid {
-    /// That of the last transaction that it has.
+    /// The zxid of its last transaction.
     OfHistory,
-    /// That which a DIFF promises, from its first packet on (flaw C18).
+    /// The zxid that a DIFF announces, as soon as its first packet arrives (flaw C18).
     OfDiff,
 }
 
@@ -271,34 +271,34 @@ pub(super) const RULES: &[Rule<Rules>] = &[
     },
 ];
 
-/// How large the model is.
+/// The size of the model.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Bounds {
     /// Servers, all of which vote.
     pub servers: u8,
-    /// The last epoch that anyone proposes; in the full election the last round.
+    /// The highest epoch that may be proposed. In the full election, the highest round.
     pub epochs: u8,
-    /// Transactions, of all epochs together.
+    /// Total transactions across all epochs.
     pub transactions: u8,
-    /// Transactions that an epoch's counter has room for.
+    /// The most transactions that an epoch's counter can number.
     pub counter: u8,
-    /// Restarts that lose what only memory held.
+    /// Restarts that lose in-memory state.
     pub restarts: u8,
-    /// Snapshots that are sent where the missing transactions would have done.
+    /// Snapshots sent where the missing transactions would have been enough.
     pub snapshots: u8,
-    /// 1 adds the step after which nothing fails; liveness is claimed from there.
+    /// 1 adds the step after which faults stop. Liveness is checked from there.
     pub stabilise: u8,
-    /// 1 in the grain `full-election`.
+    /// 1 at `full-election` granularity.
     pub full_election: u8,
 }
 
 impl Bounds {
-    /// Whether elections are held in full, and the rest is abstract.
+    /// Whether elections are modelled in full and the rest is abstracted.
     pub const fn is_full_election(&self) -> bool {
         self.full_election != 0
     }
 
-    /// Whether so many servers are a quorum.
+    /// Whether this many servers are a quorum.
     pub const fn is_quorum(&self, servers: usize) -> bool {
         2 * servers > self.servers as usize
     }
@@ -364,7 +364,7 @@ pub(super) const BOUNDS: &[Bound<Bounds>] = &[
     },
 ];
 
-/// The grains beside the fine one.
+/// The granularities other than the default, fine one.
 pub(super) const GRAINS: &[Grain<Bounds>] = &[Grain {
     name: "full-election",
     summary: "models votes, rounds and notifications in full; a leader is established once a quorum follows it, and there are no writes",

@@ -1,17 +1,17 @@
-//! What an ensemble is made of: servers, their histories and disks, and what claims need to remember.
+//! The ensemble's state: servers, their histories and disks, and ghost variables for properties.
 
 use bytemuck::{Pod, Zeroable};
 
-/// The most servers that a [`State`] has room for.
+/// The maximum number of servers in a [`State`].
 pub const SERVERS_MAX: usize = 3;
-/// The most transactions that a [`History`] has room for.
+/// The maximum number of transactions in a [`History`].
 pub const HISTORY_MAX: u8 = 6;
 
-/// The whole ensemble at one moment.
+/// The state of the whole ensemble.
 ///
-/// - What is under way on a link follows from its two ends, which is why there are no packets here: see the
-///   [module's essay](super).
-/// - Servers are numbered from 1 in fields that may name nobody (0), and by index in arrays.
+/// - There are no packets, because what is in flight on a link follows from its two ends. See the [module
+///   docs](super).
+/// - Fields that can name nobody (0) number servers from 1. Arrays use indices.
 #[derive(Debug, Clone, Copy, Eq, Pod, Zeroable)]
 #[repr(C, align(8))]
 pub struct State {
@@ -19,107 +19,108 @@ pub struct State {
     pub servers: [Server; SERVERS_MAX],
     /// Ghost: the longest history that any server ever delivered.
     pub delivered: History,
-    /// Ghost: the epoch in which [`State::delivered`] grew last.
+    /// Ghost: the epoch in which [`State::delivered`] last grew.
     pub delivered_in: u8,
     /// Ghost: a bit for each epoch in which a leader was established.
     pub established: u8,
     /// Ghost: a bit for each epoch that a quorum has acknowledged to a leader.
     pub acknowledged: u8,
-    /// Ghost: what went wrong in a step; see [`stain`].
+    /// Ghost: flags for violations in earlier steps. See [`stain`].
     pub stain: u8,
     /// Transactions proposed so far.
     pub transactions: u8,
     /// Restarts so far.
     pub restarts: u8,
-    /// Snapshots sent so far where the missing transactions would have done.
+    /// Snapshots sent so far where the missing transactions would have been enough.
     pub snapshots: u8,
-    /// 1 once nothing fails any more (liveness bounds only).
+    /// 1 once faults have stopped (liveness bounds only).
     pub stable: u8,
     /// Always 0.
     pub padding: [u8; 4],
 }
 
-/// What a step may have broken: bits of [`State::stain`].
+/// Ghost flags for violations in a step: the bits of [`State::stain`].
 pub mod stain {
     /// A second leader was established in an epoch.
     pub const SECOND_LEADER: u8 = 1;
-    /// An epoch was proposed that a quorum had acknowledged to another leader.
+    /// A leader proposed an epoch that a quorum had already acknowledged to another leader.
     pub const EPOCH_AGAIN: u8 = 2;
-    /// A server that was up cut off what it had delivered.
+    /// A running server truncated transactions that it had delivered.
     pub const TAKEN_BACK: u8 = 4;
-    /// A learner got from its leader what does not follow on what it has.
+    /// A learner received something from its leader that does not continue its history.
     pub const STREAM_BROKEN: u8 = 8;
-    /// Votes elected a server with a history that is older than a voter's.
+    /// The elected server's history is older than that of one of its voters.
     pub const STALE_ELECTED: u8 = 16;
 }
 
 /// One server.
 ///
-/// `disk`, `accepted` and `current` outlive a crash; all else is memory.
+/// `disk`, `accepted` and `current` survive a crash. Everything else is in memory.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Pod, Zeroable)]
 #[repr(C)]
 pub struct Server {
-    /// Its history as it knows it.
+    /// Its history in memory.
     pub log: History,
-    /// What of it a crash leaves.
+    /// Its history on disk.
     pub disk: History,
-    /// Its part in the full election; zero in the other grain.
+    /// Its state in the full election. Zero at the other granularity.
     pub ballot: Ballot,
     /// One of [`phase`].
     pub phase: u8,
-    /// Whom it follows; itself if it leads; 0 while it looks for a leader.
+    /// The server it follows, itself if it leads, or 0 while it is looking.
     pub leader: u8,
     /// The accepted epoch.
     pub accepted: u8,
     /// The current epoch.
     pub current: u8,
-    /// Of a leader: the epoch that it proposes or leads.
+    /// For a leader: the epoch that it proposes or leads.
     pub epoch: u8,
-    /// Of a leader that waits for the epoch to be acknowledged: one more than its current epoch when it began.
+    /// For a leader waiting for its epoch to be acknowledged: its initial current epoch plus one.
     pub summary: u8,
     /// How many transactions it has delivered since its process started.
     pub delivered: u8,
-    /// Of a learner: what it is being synchronised with, packed by [`Plan`], until the leader has counted it.
+    /// For a learner: its packed synchronisation [`Plan`], until the leader has counted it.
     pub plan: u8,
-    /// Of a learner from then on: how many of the leader's transactions have reached it.
+    /// For a learner after that: how many of the leader's transactions have reached it.
     pub received: u8,
-    /// And of how many of those the leader has the acknowledgement.
+    /// How many of its acknowledgements of those have reached the leader.
     pub acked: u8,
-    /// And how many of the leader's commits have reached it.
+    /// How many of the leader's commits have reached it.
     pub told: u8,
-    /// How many of its leader's transactions it still counts for there, whatever it has lost since (flaw C35 only).
+    /// How many transactions its leader still counts it as having acknowledged, whatever it has lost since
+    /// (flaw C35 only).
     pub vouched: u8,
-    /// A zxid that it takes for its last although its history ends otherwise (flaw C18 only).
+    /// A zxid that it believes is its last, although its history ends elsewhere (flaw C18 only).
     pub claimed: Zxid,
     /// A bit for each transaction of its history that it cannot pass on (flaw C16 only).
     pub unlisted: u8,
 }
 
-/// Where a server stands, the values of [`Server::phase`]. The table is in the [module's essay](super).
+/// The values of [`Server::phase`]. The [module docs](super) have a table of them.
 pub mod phase {
-    /// Looks for a leader.
+    /// Looking for a leader.
     pub const LOOKING: u8 = 0;
-    /// Leads, and waits until a quorum acknowledges its epoch.
+    /// Leader: waiting for a quorum to acknowledge its epoch.
     pub const DISCOVERING: u8 = 1;
-    /// Leads, and waits until a quorum has its history.
+    /// Leader: waiting for a quorum to have its history.
     pub const SYNCHRONISING: u8 = 2;
-    /// Leads, and takes requests.
+    /// Leader: accepting requests.
     pub const ESTABLISHED: u8 = 3;
-    /// Learner: LEADERINFO is on its way to it.
+    /// Learner: LEADERINFO is in flight to it.
     pub const REGISTERED: u8 = 4;
-    /// Learner: its ACKEPOCH is on its way, and counts.
+    /// Learner: its ACKEPOCH is in flight, and counts.
     pub const ACCEPTED: u8 = 5;
-    /// Learner: its ACKEPOCH is on its way, and does not count, since it had accepted that epoch before.
+    /// Learner: its ACKEPOCH is in flight, but does not count because it had already accepted that epoch.
     pub const REPEATING: u8 = 6;
-    /// Learner: DIFF, TRUNC or SNAP is on its way to it.
+    /// Learner: DIFF, TRUNC or SNAP is in flight to it.
     pub const SYNCING: u8 = 7;
-    /// Learner: NEWLEADER is on its way to it, behind the transactions that it lacks.
+    /// Learner: NEWLEADER is in flight to it, after the transactions that it lacks.
     pub const SYNCED: u8 = 8;
-    /// Learner: its ACK of NEWLEADER is on its way.
+    /// Learner: its ACK of NEWLEADER is in flight.
     pub const READY: u8 = 9;
     /// Learner: counted by the leader, which sends UPTODATE when it is established.
     pub const JOINED: u8 = 10;
-    /// Learner: has UPTODATE, and serves.
+    /// Learner: has received UPTODATE and is serving.
     pub const SERVING: u8 = 11;
     /// Stopped for good (liveness bounds only).
     pub const GONE: u8 = 12;
@@ -152,17 +153,17 @@ impl Server {
         self.phase >= phase::REGISTERED && self.phase <= phase::SERVING
     }
 
-    /// Whether it takes part at all.
+    /// Whether it has not stopped for good.
     pub const fn is_up(&self) -> bool {
         self.phase != phase::GONE
     }
 
-    /// The last zxid, as it tells others.
+    /// The last zxid that it reports to others.
     pub const fn last(&self) -> Zxid {
         if self.claimed != 0 { self.claimed } else { self.log.last() }
     }
 
-    /// Looks for a leader again: what belonged to the old one is forgotten.
+    /// Starts looking for a leader again, and clears the state tied to the old one.
     pub fn look(&mut self) {
         *self = Self {
             log: self.log,
@@ -183,7 +184,7 @@ pub type Zxid = u8;
 
 const COUNTER_BITS: u8 = 2;
 
-/// The zxid of `epoch` and `counter`.
+/// Packs a zxid from `epoch` and `counter`.
 pub const fn zxid(epoch: u8, counter: u8) -> Zxid {
     epoch << COUNTER_BITS | counter
 }
@@ -198,9 +199,9 @@ pub const fn counter_of(zxid: Zxid) -> u8 {
     zxid & ((1 << COUNTER_BITS) - 1)
 }
 
-/// Up to [`HISTORY_MAX`] transactions, each by its zxid in five bits, the first lowest.
+/// Up to [`HISTORY_MAX`] transactions, stored as five-bit zxids with the first lowest.
 ///
-/// No zxid is zero, hence the length is where the set bits end. A history is not always in order: flaws see to that.
+/// No zxid is zero, so the highest set bit gives the length. Flaws can put a history out of order.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default, Pod, Zeroable)]
 #[repr(transparent)]
 pub struct History(pub u32);
@@ -209,12 +210,12 @@ const ZXID_BITS: u32 = 5;
 const ZXID_MASK: u32 = (1 << ZXID_BITS) - 1;
 
 impl History {
-    /// How many transactions it has.
+    /// The number of transactions.
     pub const fn len(self) -> u8 {
         (u32::BITS - self.0.leading_zeros()).div_ceil(ZXID_BITS) as u8
     }
 
-    /// Whether it has none.
+    /// Whether the history is empty.
     pub const fn is_empty(self) -> bool {
         self.0 == 0
     }
@@ -229,7 +230,8 @@ impl History {
         if self.is_empty() { 0 } else { self.get(self.len() - 1) }
     }
 
-    /// With `zxid` at its end. Only a broken protocol can fill a history; then nothing is added.
+    /// Returns the history with `zxid` appended, or unchanged if it is full. Only a broken protocol can fill
+    /// one.
     #[must_use]
     pub const fn with(self, zxid: Zxid) -> Self {
         let len = self.len();
@@ -242,12 +244,12 @@ impl History {
         Self(self.0 & ((1 << (ZXID_BITS * len as u32)) - 1))
     }
 
-    /// Whether `other` is how it begins.
+    /// Whether `other` is a prefix of this history.
     pub const fn starts_with(self, other: Self) -> bool {
         self.prefix(other.len()).0 == other.0
     }
 
-    /// How many transactions both begin with.
+    /// The length of the common prefix.
     pub const fn common(self, other: Self) -> u8 {
         let difference = self.0 ^ other.0;
         if difference == 0 { self.len() } else { (difference.trailing_zeros() / ZXID_BITS) as u8 }
@@ -263,7 +265,7 @@ impl History {
         self.zxids().any(|own| own == zxid)
     }
 
-    /// Up to the last transaction that is not beyond `zxid`: what a log is truncated to.
+    /// Returns the history truncated before its first transaction beyond `zxid`.
     #[must_use]
     pub fn truncated(self, zxid: Zxid) -> Self {
         let kept = self.zxids().take_while(|own| *own <= zxid).count();
@@ -271,25 +273,25 @@ impl History {
     }
 }
 
-/// How a learner is synchronised, packed into [`Server::plan`].
+/// A learner's synchronisation plan, packed into [`Server::plan`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Plan {
-    /// What the first packet says.
+    /// The type of the first packet.
     pub mode: Mode,
-    /// The first of the leader's transactions, by index, that it is sent.
+    /// The index of the first of the leader's transactions that it is sent.
     pub from: u8,
     /// The end of the leader's transactions that it is sent before NEWLEADER.
     pub to: u8,
 }
 
-/// What the first packet of a synchronisation says.
+/// The type of a synchronisation's first packet.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Mode {
-    /// DIFF: keep what you have.
+    /// DIFF: keep the existing history.
     Diff,
-    /// TRUNC: cut off what is beyond this.
+    /// TRUNC: truncate to the given zxid.
     Trunc,
-    /// SNAP: here is all that there is.
+    /// SNAP: replace everything with a snapshot.
     Snap,
 }
 
@@ -305,12 +307,12 @@ impl Mode {
 }
 
 impl Plan {
-    /// Packs; never 0.
+    /// Packs the plan into a nonzero byte.
     pub const fn pack(self) -> u8 {
         (self.mode as u8 + 1) << 6 | self.from << 3 | self.to
     }
 
-    /// Unpacks what [`Plan::pack`] packed.
+    /// The inverse of [`Plan::pack`].
     pub const fn unpack(plan: u8) -> Self {
         let mode = match plan >> 6 {
             2 => Mode::Trunc,
@@ -321,30 +323,30 @@ impl Plan {
     }
 }
 
-/// A server's part in the full election: four bits for each server of what was heard of it, two for the vote, two for
-/// the round. Zero in the other grain.
+/// A server's state in the full election: four bits for what it heard from each server, two for the vote and
+/// two for the round. Zero at the other granularity.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Pod, Zeroable)]
 #[repr(transparent)]
 pub struct Ballot(pub u16);
 
-/// The most rounds that a [`Ballot`] has room for.
+/// The maximum number of rounds in a [`Ballot`].
 pub const ROUNDS_MAX: u8 = 3;
 
-/// What a looking server remembers of another one's last notification. Servers are numbered from 1.
+/// What a looking server remembers of another server's last notification. Servers are numbered from 1.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Heard {
     /// Nothing that counts.
     Nothing,
-    /// A vote for this server, cast in the own round by one who looks.
+    /// A looking server's vote for this server, in the current round.
     Vote(u8),
-    /// It follows this server, or is it; elected in another round.
+    /// The sender follows this server, or is this server, elected in another round.
     Settled(u8),
-    /// The same, elected in the own round.
+    /// The same, but elected in the current round.
     SettledHere(u8),
 }
 
 impl Ballot {
-    /// The first ballot of a round: for itself, and nothing heard.
+    /// A round's first ballot, with `vote` and nothing heard yet.
     pub const fn new(round: u8, vote: u8) -> Self {
         Self((round as u16) << 14 | (vote as u16) << 12)
     }
@@ -354,18 +356,18 @@ impl Ballot {
         (self.0 >> 14) as u8
     }
 
-    /// The server that it is for, from 1.
+    /// The server that it votes for, from 1.
     pub const fn vote(self) -> u8 {
         (self.0 >> 12 & 3) as u8
     }
 
-    /// The same with another vote.
+    /// Returns the ballot with a different vote.
     #[must_use]
     pub const fn voting(self, vote: u8) -> Self {
         Self(self.0 & !(3 << 12) | (vote as u16) << 12)
     }
 
-    /// What was heard of the server with this index.
+    /// What was heard from the server with this index.
     pub const fn heard(self, server: usize) -> Heard {
         let bits = (self.0 >> (4 * server)) as u8 & 15;
         let named = bits & 3;
@@ -377,7 +379,7 @@ impl Ballot {
         }
     }
 
-    /// The same with what was heard of the server with this index.
+    /// Returns the ballot with `heard` recorded for the server with this index.
     #[must_use]
     pub const fn hearing(self, server: usize, heard: Heard) -> Self {
         let bits = match heard {
@@ -393,7 +395,7 @@ impl Ballot {
 crate::whole_words!(State);
 
 impl State {
-    /// Whether nothing fails any more.
+    /// Whether faults have stopped.
     pub const fn is_stable(&self) -> bool {
         self.stable != 0
     }

@@ -8,7 +8,7 @@ use super::state::{
 };
 
 impl Zab {
-    /// The state after `action`, or `None` where that changes nothing.
+    /// The state after `action`, or `None` if it changes nothing.
     pub(super) fn step(&self, before: &State, action: Action) -> Option<State> {
         let mut state = *before;
         match action {
@@ -113,7 +113,7 @@ impl Zab {
                 self.leave(&mut state.servers[learner]);
                 return;
             }
-            // Three servers at most: the leader and one learner are a quorum.
+            // With at most three servers, the leader and one learner are a quorum.
             debug_assert!(self.bounds.is_quorum(2), "a quorum of more than two waits for more");
             state.acknowledged |= 1 << leading.epoch;
             let leading = &mut state.servers[leader];
@@ -133,7 +133,7 @@ impl Zab {
         at.phase = if self.opens_alone(plan) { phase::SYNCING } else { phase::SYNCED };
     }
 
-    /// How a leader brings a learner to its own history. It knows of that no more than its last zxid.
+    /// Plans how a leader synchronises a learner. The leader knows only the learner's last zxid.
     pub(super) fn plan(&self, leader: &Server, learner: &Server) -> Plan {
         let to = if leader.phase == phase::ESTABLISHED { leader.delivered } else { leader.log.len() };
         let history = leader.log.prefix(to);
@@ -156,7 +156,7 @@ impl Zab {
         Plan { mode, from: if mode == Mode::Snap { 0 } else { from }, to }
     }
 
-    /// The first packet of a synchronisation by itself.
+    /// Handles the first packet of a synchronisation on its own.
     fn open_sync(&self, state: &mut State, learner: usize) {
         let leader = state.servers[state.leader_of(learner)];
         let had = state.servers[learner].log;
@@ -175,7 +175,7 @@ impl Zab {
         note_loss(state, learner, had);
     }
 
-    /// A learner with the history that it was synchronised with, in memory and on disk.
+    /// The learner after synchronisation, with the new history in memory and on disk.
     pub(super) fn synchronised(&self, leader: &Server, learner: &Server) -> Server {
         let plan = Plan::unpack(learner.plan);
         let mut after = Server { claimed: 0, ..*learner };
@@ -254,7 +254,7 @@ impl Zab {
         note_delivery(state, learner, epoch);
     }
 
-    /// The zxid of an established leader's next transaction, if it may have one.
+    /// The zxid of an established leader's next transaction, if it may propose one.
     pub(super) fn next_zxid(&self, leader: &Server) -> Option<Zxid> {
         let last = leader.log.last();
         if epoch_of(last) < leader.epoch {
@@ -282,7 +282,7 @@ impl Zab {
         at.received += 1;
         if !at.log.contains(zxid) {
             at.log = at.log.with(zxid);
-            // To flush this is to flush what was written before.
+            // Flushing this also flushes earlier writes.
             at.disk = if at.disk.0 == at.log.prefix(at.disk.len()).0 { at.log } else { at.disk.with(zxid) };
         } else if self.rules.repeated_proposal == RepeatedProposal::Refused {
             state.stain |= stain::STREAM_BROKEN;
@@ -290,7 +290,7 @@ impl Zab {
         }
     }
 
-    /// A leader commits, in order, what a quorum has on disk.
+    /// Commits, in order, the leader's transactions that a quorum has on disk.
     fn try_to_commit(&self, state: &mut State, leader: usize) {
         loop {
             let leading = &state.servers[leader];
@@ -323,14 +323,14 @@ impl Zab {
             note_delivery(state, learner, leader.epoch);
         } else if !at.log.prefix(at.delivered).contains(zxid) {
             state.stain |= stain::STREAM_BROKEN;
-            // Without any transaction that waits for a commit it goes on; with another one it stops.
+            // The learner continues if no transaction is awaiting a commit, and leaves if a different one is.
             if next != 0 {
                 self.leave(&mut state.servers[learner]);
             }
         }
     }
 
-    /// A server's link to its leader ends, and it looks for one again. Its process goes on.
+    /// Closes a server's link to its leader, so that it starts looking again. Its process keeps running.
     pub(super) fn leave(&self, server: &mut Server) {
         if !self.rules.acks_end && server.phase == phase::SERVING {
             server.vouched = server.vouched.max(server.acked);
@@ -346,7 +346,7 @@ impl Zab {
         server.look();
     }
 
-    /// A server stops leading, if it does: its links end. What it has proposed is flushed.
+    /// Makes a server step down if it leads, which closes its links and flushes its proposals.
     fn give_up(&self, state: &mut State, leader: usize) {
         let learners: [bool; SERVERS_MAX] =
             std::array::from_fn(|index| state.learners(leader).any(|learner| learner == index));
@@ -360,7 +360,7 @@ impl Zab {
         at.look();
     }
 
-    /// A server loses its memory, and its links with it.
+    /// Crashes a server, which loses its memory and its links.
     fn crash(&self, state: &mut State, server: usize) {
         let disk = state.servers[server].disk;
         self.give_up(state, server);
@@ -369,7 +369,7 @@ impl Zab {
     }
 }
 
-/// A server turns to a leader with its accepted epoch, and is told the new one.
+/// Registers a server with a leader, which gets its accepted epoch and sends the new one.
 fn register(state: &mut State, leader: usize, follower: usize) {
     let at = &mut state.servers[follower];
     at.phase = phase::REGISTERED;
@@ -383,12 +383,12 @@ fn accept_epoch(state: &mut State, learner: usize) {
     at.accepted = epoch;
 }
 
-/// What a log keeps that is truncated as planned.
+/// Truncates a log according to the plan.
 fn cut(log: History, leader: &Server, plan: Plan) -> History {
     if plan.from == 0 { History::default() } else { log.truncated(leader.log.get(plan.from - 1)) }
 }
 
-/// A leader writes what it has proposed itself. Only then its disk is what its memory is.
+/// Flushes a leader's own proposals. Only then does its disk match its memory.
 fn flush_proposals(leader: &mut Server) {
     if !leader.leads() {
         return;
@@ -400,7 +400,7 @@ fn flush_proposals(leader: &mut Server) {
     }
 }
 
-/// A quorum has the leader's history, and with that it is committed.
+/// Establishes a leader once a quorum has its history, which commits that history.
 fn establish(state: &mut State, leader: usize) {
     let leading = &mut state.servers[leader];
     leading.phase = phase::ESTABLISHED;
@@ -413,7 +413,7 @@ fn establish(state: &mut State, leader: usize) {
     note_delivery(state, leader, epoch);
 }
 
-/// Remembers what a server has delivered, if it is more than anybody had.
+/// Updates the ghost history if this server has delivered more than any before it.
 fn note_delivery(state: &mut State, server: usize, epoch: u8) {
     let at = &state.servers[server];
     let delivered = at.log.prefix(at.delivered);
@@ -423,7 +423,7 @@ fn note_delivery(state: &mut State, server: usize, epoch: u8) {
     }
 }
 
-/// Notes whether a server that was up has lost what it had delivered of the history that it `had`.
+/// Sets a ghost flag if a running server has lost delivered transactions from the history that it `had`.
 fn note_loss(state: &mut State, server: usize, had: History) {
     let at = &mut state.servers[server];
     let kept = at.log.common(had);
@@ -433,7 +433,7 @@ fn note_loss(state: &mut State, server: usize, had: History) {
     }
 }
 
-/// A server looks again, in a new round.
+/// Makes a server start looking again in a new round.
 fn abandon(state: &mut State, server: usize) {
     super::election::begin_round(&mut state.servers[server], server);
 }

@@ -1,4 +1,4 @@
-//! A walk through the ensemble as a story: a lane a server, packets by ZooKeeper's names.
+//! Renders a trace of the ensemble as a story, with one lane per server and ZooKeeper's packet names.
 
 use super::Zab;
 use super::action::Action;
@@ -8,19 +8,19 @@ use super::state::{
 };
 use crate::trace::{Event, Lane, LaneKind, LaneView, LogView, Mark, RecordView, Storyboard};
 
-/// `n1` of the server with index 0.
+/// The name for a server index: `n1` for 0.
 #[inline]
 pub(super) fn server_name(index: usize) -> String {
     format!("n{}", index + 1)
 }
 
-/// `x`, `y`, `z` of the first, second, third transaction of an epoch; `0` where a counter ran over.
+/// `x`, `y` and `z` for an epoch's transactions in order, or `0` after the counter overflowed.
 #[inline]
 fn value_name(zxid: Zxid) -> &'static str {
     ["0", "x", "y", "z"][usize::from(counter_of(zxid))]
 }
 
-/// `x@2`: the first transaction of epoch 2; `-` of none.
+/// A zxid's label: `x@2` for the first transaction of epoch 2, or `-` for none.
 #[inline]
 pub(super) fn zxid_name(zxid: Zxid) -> String {
     if zxid == 0 { "-".to_owned() } else { format!("{}@{}", value_name(zxid), epoch_of(zxid)) }
@@ -101,7 +101,7 @@ impl Zab {
         }
     }
 
-    /// What follows the first packet of a synchronisation, or is all of it.
+    /// The label for a synchronisation, without its first packet if that arrives separately.
     #[inline]
     fn sync_text(&self, leader: &Server, plan: Plan) -> String {
         let listed = (plan.from..plan.to).filter(|index| leader.unlisted >> index & 1 == 0);
@@ -115,7 +115,7 @@ impl Zab {
     }
 }
 
-/// The first packet of a synchronisation, where it comes alone.
+/// The label for a synchronisation's first packet, when it arrives separately.
 #[inline]
 fn opening_text(leader: &Server, plan: Plan) -> String {
     let zxid = match plan.mode {
@@ -154,7 +154,7 @@ struct Teller<'a> {
 }
 
 impl Teller<'_> {
-    /// What set the step off.
+    /// Narrates what triggered the step.
     #[inline]
     fn cause(&mut self, action: Action) {
         let before = self.before;
@@ -266,7 +266,7 @@ impl Teller<'_> {
         }
     }
 
-    /// What the step did to one server.
+    /// Narrates the step's effects on one server.
     #[inline]
     fn effects(&mut self, action: Action, server: usize) {
         let (was, is) = (self.before.servers[server], self.after.servers[server]);
@@ -311,7 +311,7 @@ impl Teller<'_> {
         }
     }
 
-    /// What leaves in this step, to arrive in a later one.
+    /// Narrates the packets that this step sends and a later one delivers.
     #[inline]
     fn sendings(&mut self, action: Action) {
         if self.model.bounds.is_full_election() {
@@ -352,7 +352,7 @@ impl Teller<'_> {
             if matches!(action, Action::Proposal { .. }) && is.received > was.received {
                 self.send(learner, leader, format!("ACK {}", zxid_name(leads.log.get(was.received))));
             }
-            // What the leader says to all whom it forwards to.
+            // The leader's broadcasts to the learners that it forwards to.
             let forwards = |late: bool| is.phase >= if late { phase::JOINED } else { phase::SYNCING };
             if leads.log.len() > led.log.len()
                 && forwards(self.model.rules.forwarding == Forwarding::SinceAck)
@@ -368,7 +368,7 @@ impl Teller<'_> {
         }
     }
 
-    /// A packet of its leader arrives at a learner.
+    /// Narrates a learner receiving a packet from its leader.
     #[inline]
     fn learner_gets(&mut self, learner: u8, text: impl Fn(&Server, &Server) -> String) {
         let leader = self.before.leader_of(learner.into());
@@ -376,7 +376,7 @@ impl Teller<'_> {
         self.receive(leader, learner.into(), text);
     }
 
-    /// A packet of a learner arrives at its leader.
+    /// Narrates a leader receiving a packet from a learner.
     #[inline]
     fn leader_gets(&mut self, learner: u8, text: String) {
         self.receive(learner.into(), self.before.leader_of(learner.into()), text);

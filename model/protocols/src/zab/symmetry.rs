@@ -1,14 +1,14 @@
-//! Servers differ only by name: the representative of all states that are alike but for the names.
+//! Symmetry reduction: one state represents all that differ only in server names.
 //!
-//! Not in the full election, where the greater name wins.
+//! It does not apply to the full election, where the higher server id wins.
 
 use super::Zab;
 use super::state::{SERVERS_MAX, Server, State};
 use crate::orders::{Order, orders};
 
 impl Zab {
-    /// The representative of the orbit of `state`: servers in falling order of what is theirs without any name, and
-    /// among ties the arrangement whose words are least.
+    /// The representative of the orbit of `state`. Servers are sorted by descending signature, and ties go to
+    /// the arrangement with the least words.
     pub(super) fn representative(&self, state: &State) -> State {
         if self.bounds.is_full_election() {
             return *state;
@@ -35,7 +35,7 @@ impl Zab {
     }
 }
 
-/// Everything about a server that names nobody: the same for it in every arrangement.
+/// A server's name-independent signature, which is the same in every arrangement.
 fn local(server: &Server, index: usize) -> [u64; 3] {
     let leader = match server.leader {
         0 => 0,
@@ -45,7 +45,7 @@ fn local(server: &Server, index: usize) -> [u64; 3] {
     bytemuck::cast(Server { leader, ..*server })
 }
 
-/// The same state with `order[i]` named `i`.
+/// Returns the state with server `order[i]` renamed to `i`.
 fn arrange(state: &State, order: &Order, servers: usize) -> State {
     let mut name = [0; SERVERS_MAX];
     for (new, old) in order.iter().enumerate().take(SERVERS_MAX) {

@@ -1,5 +1,5 @@
-//! The ensemble's counts are pinned, its claims hold in both grains, and each of its flaws breaks what it must, in as many
-//! steps as its page says.
+//! Pins the state counts, checks the properties at both granularities, and checks that each flaw violates the
+//! expected properties in the documented number of steps.
 
 use std::collections::BTreeSet;
 
@@ -27,20 +27,20 @@ fn full_election(scale: Scale) -> Bounds {
     bounds
 }
 
-/// What must hold and does not, with the steps of the shortest way there.
+/// The violated properties, each with the length of its shortest counterexample.
 fn broken(outcome: &Outcome<Zab>) -> BTreeSet<(&'static str, usize)> {
     let claims = outcome.claims.iter().filter(|claim| claim.kind != "sometimes");
     let violated = claims.filter(|claim| claim.verdict == ClaimVerdict::Violated);
     violated.map(|claim| (claim.name, claim.walk.as_ref().map_or(0, |walk| walk.steps.len()))).collect()
 }
 
-/// Stateright's own search counts what ours counts.
+/// Stateright's own search gets the same counts as ours.
 #[test]
 fn counts_are_pinned_and_stateright_agrees() {
     testing::assert_counts::<Zab>(169_114, 40);
 }
 
-/// Renaming servers reduces the states and changes no verdict.
+/// Symmetry reduces the state count and changes no verdict.
 #[test]
 fn symmetry_agrees() {
     let bounds = Bounds { restarts: 0, ..Zab::bounds_at(Scale::Test) };
@@ -80,7 +80,7 @@ fn leader_is_established_in_both_grains() {
     }
 }
 
-/// Each flaw breaks what its entry says, in as many steps, and nothing else.
+/// Each flaw violates exactly the listed properties, in the listed number of steps.
 #[test]
 fn flaws_break_what_they_say_and_nothing_else() {
     for flaw in Zab::flaws() {
@@ -96,7 +96,7 @@ fn flaws_break_what_they_say_and_nothing_else() {
     }
 }
 
-/// The matrix, the other way round: every rule has a flaw, and every claim that must hold is broken by some flaw.
+/// The converse: every rule has a flaw, and some flaw violates every property that must hold.
 #[test]
 fn every_rule_and_claim_is_broken_by_a_flaw() {
     let flawed: BTreeSet<&str> = Zab::flaws().iter().map(|flaw| flaw.rule).collect();
@@ -119,7 +119,7 @@ fn controls_break_nothing() {
     }
 }
 
-/// Witnesses are claimed where the bounds have room for them, and are then seen.
+/// Witnesses are included only if the bounds allow them, and are then reached.
 #[test]
 fn small_bounds_of_every_shape_hold() {
     for servers in 2..=3 {
@@ -136,7 +136,7 @@ fn small_bounds_of_every_shape_hold() {
     }
 }
 
-/// What is written for a reader can be read back without loss.
+/// States round-trip through their readable form.
 #[test]
 fn readable_is_lossless() {
     for bounds in [Zab::bounds_at(Scale::Test), full_election(Scale::Test)] {
@@ -165,7 +165,7 @@ fn impossible_states_are_refused() {
     assert!(refused(follows_a_looker).contains("is not a leader"));
 }
 
-/// Every step of many states has something to tell, by lanes that exist; nobody sends to itself.
+/// Every step from many states narrates an event on existing lanes, and no server sends to itself.
 #[test]
 fn every_step_is_told() {
     for bounds in [Zab::bounds_at(Scale::Test), full_election(Scale::Test)] {
@@ -195,7 +195,8 @@ fn history_is_compared_and_cut_by_zxid() {
     assert_eq!(history.common(history.prefix(1).with(zxid(2, 1))), 1);
 }
 
-/// The plan of each of the cases that `LearnerHandlerTest` of ZooKeeper has, as far as a history without a beginning has them.
+/// Checks the plan for each case of ZooKeeper's `LearnerHandlerTest` that applies to a history with no log
+/// start.
 #[test]
 fn learner_is_brought_to_the_leaders_history() {
     let model: Zab = correct(Scale::Test);
@@ -213,11 +214,11 @@ fn learner_is_brought_to_the_leaders_history() {
     assert_eq!(plan(&[(1, 1)]), ("DIFF", 1, 3));
     assert_eq!(plan(&[]), ("DIFF", 0, 3));
     assert_eq!(plan(&[(1, 1), (1, 2), (3, 1), (3, 2)]), ("TRUNC", 3, 3));
-    // What follows on its last transaction is of another epoch: it may lack what it would be truncated to.
+    // The transaction after its last one is from another epoch, so it may lack the truncation point.
     assert_eq!(plan(&[(1, 1), (1, 2), (1, 3)]), ("SNAP", 0, 3));
 }
 
-/// With the oracle's licence to let anybody lead, somebody who must be turned away does lead.
+/// If the oracle lets any server lead, a server that ought to be rejected really does lead.
 #[test]
 fn anybody_leads_if_the_oracle_says_so() {
     let bounds = Zab::bounds_at(Scale::Test);

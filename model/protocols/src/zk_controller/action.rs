@@ -1,129 +1,129 @@
-//! What can happen.
+//! The model's actions.
 
 /// One atomic step. Brokers and partitions are counted from 0, leaders from 1.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub enum Action {
-    /// A broker tries to create `/controller`. If the answer is lost, so is the connection.
+    /// A broker tries to create `/controller`. If the response is lost, so is the connection.
     Race {
-        /// Who.
+        /// The broker.
         broker: u8,
-        /// Whether the answer arrives.
+        /// Whether the response arrives.
         answered: bool,
     },
     /// A broker that has created `/controller` increments `/controller_epoch` (flaw E36 only).
     Increment {
-        /// Who.
+        /// The broker.
         broker: u8,
     },
-    /// A broker that was beaten asks whether `/controller` exists, and watches it.
+    /// A broker that lost the race checks whether `/controller` exists, and watches it.
     Watch {
-        /// Who.
+        /// The broker.
         broker: u8,
     },
-    /// A broker hears that `/controller` has gone.
+    /// A broker is notified that `/controller` was deleted.
     Wake {
-        /// Who.
+        /// The broker.
         broker: u8,
     },
-    /// A broker registers below `/brokers/ids`.
+    /// A broker registers under `/brokers/ids`.
     Register {
-        /// Who.
+        /// The broker.
         broker: u8,
     },
-    /// A broker's own logic hears that its session was replaced.
+    /// A broker's own logic learns that its session was replaced.
     Learn {
-        /// Who.
+        /// The broker.
         broker: u8,
     },
     /// A new controller reads all state from the tree.
     Restore {
-        /// Who.
+        /// The controller.
         broker: u8,
     },
-    /// A controller hears that `/brokers/ids` changed, and reads it again.
+    /// A controller is notified that `/brokers/ids` changed, and rereads it.
     Refresh {
-        /// Who.
+        /// The controller.
         broker: u8,
     },
     /// A controller adopts the epoch that it finds (flaw B24 only).
     Adopt {
-        /// Who.
+        /// The controller.
         broker: u8,
     },
-    /// A controller elects a partition's leader: one conditional transaction.
+    /// A controller elects a partition's leader in one conditional transaction.
     Elect {
         /// The controller.
         broker: u8,
-        /// What.
+        /// The partition.
         partition: u8,
-        /// Whom, from 1; 0 is nobody.
+        /// The new leader, from 1, or 0 for none.
         leader: u8,
     },
     /// A controller sends a partition's state to a broker.
     Send {
         /// The controller.
         broker: u8,
-        /// What.
+        /// The partition.
         partition: u8,
-        /// To whom.
+        /// The receiving broker.
         to: u8,
     },
     /// A request arrives.
     Deliver {
-        /// Where it lies.
+        /// The request's slot.
         slot: u8,
-        /// At whom.
+        /// The receiving broker.
         broker: u8,
     },
     /// A leader drops a replica from the ISR.
     Shrink {
         /// The leader.
         broker: u8,
-        /// Of which partition.
+        /// The partition.
         partition: u8,
-        /// Whom.
+        /// The replica to drop.
         dropped: u8,
     },
-    /// A broker connects: within its session if that lives, else with a new one.
+    /// A broker connects, resuming its session if that is live and otherwise starting a new one.
     Connect {
-        /// Who.
+        /// The broker.
         broker: u8,
     },
     /// A connection to the service is lost.
     Disconnect {
-        /// Whose.
+        /// The broker.
         broker: u8,
     },
-    /// A broker stops.
+    /// A broker pauses.
     Pause {
-        /// Who.
+        /// The broker.
         broker: u8,
     },
-    /// A broker goes on where it stopped.
+    /// A paused broker resumes.
     Resume {
-        /// Who.
+        /// The broker.
         broker: u8,
     },
-    /// A broker's process ends and forgets.
+    /// A broker's process dies and loses its state.
     Crash {
-        /// Who.
+        /// The broker.
         broker: u8,
     },
-    /// The service ends a session that nobody attends.
+    /// The service expires an unattended session.
     Expire {
-        /// Whose.
+        /// The session's broker.
         broker: u8,
     },
-    /// The service ends the session of a former life of a broker.
+    /// The service expires the session of a broker's previous incarnation.
     ExpireFormer {
-        /// Whose.
+        /// The session's broker.
         broker: u8,
     },
-    /// From now on no fault happens.
+    /// No more faults happen after this step.
     Stabilise,
 }
 
-/// The kinds of action.
+/// The names of the action kinds.
 pub(super) const KINDS: &[&str] = &[
     "race",
     "increment",
@@ -175,8 +175,9 @@ impl Action {
         }
     }
 
-    /// What is owed: a broker's own steps, deliveries, reconnection, the end of a pause, and the end of unattended
-    /// former sessions. Faults are owed by nobody, and no leader has to shrink its ISR.
+    /// The weak-fairness class. A broker's own steps, deliveries, reconnection, the end of a pause and the
+    /// expiry of former sessions must eventually happen. Faults need not, and no leader has to shrink its
+    /// ISR.
     pub(super) fn fairness(&self) -> Option<u8> {
         let class = |kind: u8, broker: u8| Some(kind * 3 + broker);
         match *self {
@@ -193,7 +194,7 @@ impl Action {
             Self::Connect { broker } => class(11, broker),
             Self::Resume { broker } => class(12, broker),
             Self::ExpireFormer { broker } => class(13, broker),
-            // Classes 42 to 59: a request of each controller to each broker about each partition.
+            // Classes 42 to 59: one for each controller, receiving broker and partition.
             Self::Send { broker, partition, to } => class(14 + broker * 2 + partition, to),
             _ => None,
         }

@@ -1,4 +1,4 @@
-//! What the controller model claims.
+//! The controller model's properties.
 
 use crate::check::Claim;
 use crate::coordination::{Link, Tie};
@@ -8,7 +8,7 @@ use super::state::{
 };
 use super::{Bounds, ZkController};
 
-/// Every claim; those about the time after faults have stopped only where they do stop.
+/// All properties. Liveness is included only if faults eventually stop.
 pub(super) fn all(bounds: &Bounds) -> Vec<Claim<ZkController>> {
     let mut claims = vec![
         Claim::always(
@@ -96,7 +96,7 @@ pub(super) fn all(bounds: &Bounds) -> Vec<Claim<ZkController>> {
     claims
 }
 
-/// The witnesses that nothing above holds only because nothing happens. Each is claimed where the bounds allow it.
+/// Witnesses that the properties above are not vacuous. Each is included only if the bounds allow it.
 fn witnesses(bounds: &Bounds) -> Vec<Claim<ZkController>> {
     let (epochs, leader_epochs) = if bounds.stabilises() {
         (bounds.epochs.saturating_sub(1), bounds.leader_epochs.saturating_sub(4))
@@ -178,12 +178,12 @@ fn governs_in_session(broker: &Broker) -> bool {
 }
 
 impl ZkController {
-    /// Some broker's process is alive.
+    /// Whether any broker's process is alive.
     pub(super) fn alive(&self, state: &State) -> bool {
         state.brokers.iter().any(|broker| broker.link != Link::DOWN)
     }
 
-    /// Some broker acts as the controller, by a session that lives, with the epoch in the tree.
+    /// Whether some broker acts as the controller, with a live session and the epoch in the tree.
     pub(super) fn governed(&self, state: &State) -> bool {
         state.brokers.iter().any(|broker| {
             broker.phase == Phase::ACTIVE
@@ -193,7 +193,7 @@ impl ZkController {
         })
     }
 
-    /// Every ISR has a member whose process is alive.
+    /// Whether every ISR has a member whose process is alive.
     pub(super) fn leadable(&self, state: &State) -> bool {
         state.partitions[..usize::from(self.bounds.partitions)].iter().all(|partition| {
             let isr = partition.unpack().isr;
@@ -202,7 +202,7 @@ impl ZkController {
         })
     }
 
-    /// Every partition's leader is alive, and knows.
+    /// Whether every partition's leader is alive and knows that it leads.
     pub(super) fn led(&self, state: &State) -> bool {
         (0..usize::from(self.bounds.partitions)).all(|slot| {
             let tree = state.partitions[slot].unpack();

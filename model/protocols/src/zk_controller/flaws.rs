@@ -1,4 +1,4 @@
-//! Historic bugs of the controller, each a change to the rules.
+//! Historical controller bugs, each a change to the rules.
 
 use crate::family::{Break, Control, Flaw};
 
@@ -7,7 +7,7 @@ use super::rules::{
     Reelection, RequestFence, Rules, TreeFence, Win,
 };
 
-/// The flaws, in the order of their ids.
+/// The flaws, ordered by id.
 pub(super) const FLAWS: &[Flaw<Bounds, Rules>] = &[
     Flaw {
         id: "B22",
@@ -194,7 +194,7 @@ pub(super) const FLAWS: &[Flaw<Bounds, Rules>] = &[
     },
 ];
 
-/// What looks like a flaw and is none.
+/// Changes that look like flaws but are harmless.
 pub(super) const CONTROLS: &[Control<Bounds, Rules>] = &[Control {
     name: "requests-out-of-order",
     summary: "two requests reach a broker out of order, and it orders them by their epochs",

@@ -107,17 +107,17 @@ use stateright::{Model, Property};
 use crate::check::{self, Claim, Spec};
 use crate::family::{Bound, Control, Family, Flaw, Rule, Scale};
 
-/// The most brokers that a state has room for.
+/// The maximum number of brokers in a state.
 pub const BROKERS_MAX: usize = 3;
-/// The most partitions that a state has room for.
+/// The maximum number of partitions in a state.
 pub const PARTITIONS_MAX: usize = 2;
-/// The most requests in flight that a state has room for.
+/// The maximum number of requests in flight.
 pub const REQUESTS_MAX: usize = 3;
-/// The most controller epochs that a state has room for.
+/// The maximum number of controller epochs.
 pub const EPOCHS_MAX: u8 = 7;
-/// The most leader epochs that a state has room for.
+/// The maximum number of leader epochs.
 pub const LEADER_EPOCHS_MAX: u8 = 7;
-/// The largest version of a partition's node that a state has room for.
+/// The maximum version of a partition's znode.
 const VERSIONS_MAX: u8 = 15;
 
 /// The model: brokers, one of them the controller, and a coordination service.
@@ -168,8 +168,8 @@ impl Spec for ZkController {
         state.canonical(self.bounds.brokers)
     }
 
-    /// With no fault left, everything comes to rest: under a controller that has done all that the bound on leader
-    /// epochs lets it do, or without one once every win has been used up, or when no broker is alive.
+    /// Once no faults are left, the system may stop under a controller that has done all that the leader
+    /// epoch bound allows, or without one if all wins are used up or no broker is alive.
     fn may_end(&self, state: &State) -> bool {
         self.governed(state) || state.wins >= self.bounds.epochs || !self.alive(state)
     }

@@ -12,7 +12,7 @@ use super::state::{
 use super::step::owed_bit;
 use super::{EPOCHS_MAX, LEADER_EPOCHS_MAX, REQUESTS_MAX, VERSIONS_MAX, ZkController};
 
-/// A state, for reading and for `--from`. Brokers are numbered from 1, partitions from 0.
+/// A state, for display and for `--from`. Brokers are numbered from 1, partitions from 0.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case", deny_unknown_fields)]
 pub struct ReadableState {
@@ -22,7 +22,7 @@ pub struct ReadableState {
     pub requests: Vec<ReadableRequest>,
     /// The partitions' states in the tree.
     pub partitions: Vec<ReadablePartition>,
-    /// Of each partition: who was accepted as leader of each leader epoch, from 1; 0 of nobody yet.
+    /// For each partition, the broker accepted as leader of each leader epoch, from 1. 0 means none yet.
     pub led: Vec<Vec<u8>>,
     /// `/controller`, if it exists.
     pub controller: Option<ReadableNode>,
@@ -30,11 +30,11 @@ pub struct ReadableState {
     pub ids: Vec<Option<ReadableNode>>,
     /// `/controller_epoch`.
     pub controller_epoch: u8,
-    /// How often `/controller` was won.
+    /// How many times `/controller` was won.
     pub wins: u8,
     /// Faults so far.
     pub faults: u8,
-    /// Rules broken on the way.
+    /// Violations in earlier steps.
     pub stains: Vec<String>,
     /// Whether faults have stopped.
     pub stabilised: bool,
@@ -48,37 +48,37 @@ pub struct ReadableBroker {
     pub link: String,
     /// `standby`, `beaten`, `watching`, `woken`, `won`, `active`.
     pub phase: String,
-    /// Its session was replaced, and its own logic has not heard.
+    /// Whether its session was replaced without its own logic knowing yet.
     pub unaware: bool,
-    /// It believes that it is registered.
+    /// Whether it believes that it is registered.
     pub registered: bool,
-    /// The event that `/brokers/ids` changed is on its way to it.
+    /// Whether a watch event for `/brokers/ids` is in flight to it.
     pub brokers_changed: bool,
     /// The largest controller epoch that it has accepted.
     pub fence: u8,
-    /// The largest win whose request it has accepted.
+    /// The latest controller win from which it has accepted a request.
     pub fence_reign: u8,
-    /// The partitions as it was told.
+    /// The partition states that it was sent.
     pub roles: Vec<ReadablePartition>,
-    /// What it holds as controller.
+    /// Its state as controller.
     pub office: ReadableOffice,
 }
 
-/// What a broker holds as controller.
+/// A broker's state as controller.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case", deny_unknown_fields)]
 pub struct ReadableOffice {
-    /// The epoch that it acts with.
+    /// The controller epoch that it uses.
     pub epoch: u8,
-    /// The win that it acts by.
+    /// The number of the win that made it controller.
     pub reign: u8,
-    /// The brokers that it thinks alive.
+    /// The brokers that it believes are alive.
     pub alive: Vec<u8>,
-    /// Those whose nodes are still the ones that it has read.
+    /// The brokers whose znodes are still the ones that it read.
     pub unchanged: Vec<u8>,
-    /// Requests that it has yet to send: partition and broker.
+    /// The requests that it has yet to send, as (partition, broker).
     pub owed: Vec<(u8, u8)>,
-    /// The partitions as it has last read or written them.
+    /// The partitions as it last read or wrote them.
     pub cache: Vec<ReadablePartition>,
 }
 
@@ -86,13 +86,13 @@ pub struct ReadableOffice {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case", deny_unknown_fields)]
 pub struct ReadablePartition {
-    /// The leader; 0 of none.
+    /// The leader, or 0 for none.
     pub leader: u8,
     /// The leader epoch.
     pub epoch: u8,
-    /// The ISR, a bit a broker.
+    /// The ISR, one bit per broker.
     pub isr: u8,
-    /// The version of the node.
+    /// The znode's version.
     pub version: u8,
 }
 
@@ -100,9 +100,9 @@ pub struct ReadablePartition {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case", deny_unknown_fields)]
 pub struct ReadableNode {
-    /// The broker that made it.
+    /// The broker that created it.
     pub broker: u8,
-    /// Which of its sessions: `present`, `former` or `orphan`.
+    /// The owning session: `present`, `former` or `orphan`.
     pub session: String,
 }
 
@@ -114,9 +114,9 @@ pub struct ReadableRequest {
     pub from: u8,
     /// The receiver.
     pub to: u8,
-    /// The controller epoch that it bears.
+    /// The controller epoch that it carries.
     pub controller_epoch: u8,
-    /// The win that its sender acts by.
+    /// The number of the win that made its sender controller.
     pub reign: u8,
     /// The partition.
     pub partition: u8,

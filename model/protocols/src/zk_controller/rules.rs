@@ -1,4 +1,4 @@
-//! The rules of the controller, each with the ways it has been got wrong, and the bounds of the model.
+//! The controller's rules, each with its known faulty variants, and the model's bounds.
 
 use crate::family::{Bound, Rule, Scale};
 
@@ -7,35 +7,35 @@ use super::{BROKERS_MAX, EPOCHS_MAX, LEADER_EPOCHS_MAX, PARTITIONS_MAX, REQUESTS
 /// The controller's rules. `Default` is the correct protocol.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub struct Rules {
-    /// What a broker checks of a controller's request.
+    /// What a broker checks in a controller's request.
     pub request_fence: RequestFence,
-    /// Where a controller takes its epoch from.
+    /// Where a controller gets its epoch.
     pub epoch_source: EpochSource,
-    /// What a controller's write to the tree depends on.
+    /// The condition on a controller's writes to the tree.
     pub tree_fence: TreeFence,
-    /// How a broker that finds its node in place knows it for its own.
+    /// How a broker decides that an existing znode is its own.
     pub node_owner: NodeOwner,
-    /// What a broker does that finds itself elected already.
+    /// What a broker does when it finds that it is already elected.
     pub reelection: Reelection,
     /// What a controller does when it learns that its session was replaced.
     pub on_new_session: OnNewSession,
-    /// What the service does with the nodes of a session that it ends.
+    /// What the service does with an expired session's znodes.
     pub expiry: Expiry,
     /// When `/controller_epoch` is incremented.
     pub win: Win,
-    /// Whether a controller's write depends on the version of the partition's state.
+    /// Whether a controller's write is conditional on the version of the partition's state.
     pub election_write: PartitionWrite,
-    /// Whether a leader's write of its ISR depends on the version of the partition's state.
+    /// Whether a leader's ISR write is conditional on the version of the partition's state.
     pub isr_write: PartitionWrite,
-    /// How a controller notices that a broker came back.
+    /// How a controller detects that a broker restarted.
     pub bounce: Bounce,
-    /// Whom a controller elects.
+    /// Which brokers a controller may elect.
     pub electorate: Electorate,
     /// What an election does to the leader epoch.
     pub leader_epoch: LeaderEpoch,
 }
 
-/// What a broker checks of a controller's request.
+/// What a broker checks in a controller's request.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub enum RequestFence {
     /// Its controller epoch is at least the largest seen.
@@ -45,27 +45,27 @@ pub enum RequestFence {
     Absent,
 }
 
-/// Where a controller takes its epoch from.
+/// Where a controller gets its epoch.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub enum EpochSource {
     /// From its own win, once.
     #[default]
     OwnWin,
-    /// From whatever `/controller_epoch` says, as it changes (flaw B24).
+    /// From the current value of `/controller_epoch`, following its changes (flaw B24).
     Watched,
 }
 
-/// What a controller's write to the tree depends on.
+/// The condition on a controller's writes to the tree.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub enum TreeFence {
     /// `/controller_epoch` is still at the version of its own win.
     #[default]
     EpochVersion,
-    /// Nothing (flaw B25).
+    /// None (flaw B25).
     Absent,
 }
 
-/// How a broker that finds its node in place knows it for its own.
+/// How a broker decides that an existing znode is its own.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub enum NodeOwner {
     /// By the session that owns it.
@@ -75,27 +75,27 @@ pub enum NodeOwner {
     BrokerId,
 }
 
-/// What a broker does that finds itself elected already.
+/// What a broker does when it finds that it is already elected.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub enum Reelection {
-    /// Is the controller.
+    /// It becomes the controller.
     #[default]
     TakesOffice,
-    /// Waits for its own node to go, and tries again, for ever (flaw D12).
+    /// It waits for its own znode to be deleted and retries, forever (flaw D12).
     TriesAgain,
 }
 
 /// What a controller does when it learns that its session was replaced.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub enum OnNewSession {
-    /// Resigns, and races again.
+    /// It resigns and races again.
     #[default]
     Resigns,
-    /// Goes on (flaw D13).
+    /// It carries on as controller (flaw D13).
     GoesOn,
 }
 
-/// What the service does with the ephemeral nodes of a session that it ends.
+/// What the service does with an expired session's ephemeral znodes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub enum Expiry {
     /// Deletes them in the same step.
@@ -115,27 +115,27 @@ pub enum Win {
     CreateThenIncrement,
 }
 
-/// Whether a write of a partition's state depends on its version.
+/// Whether a write of a partition's state is conditional on its version.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub enum PartitionWrite {
-    /// Only on the version that the writer has read.
+    /// Conditional on the version that the writer read.
     #[default]
     Conditional,
-    /// On nothing (flaws E37 and E38).
+    /// Unconditional (flaws E37 and E38).
     Unconditional,
 }
 
-/// How a controller notices that a broker came back.
+/// How a controller detects that a broker restarted.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub enum Bounce {
-    /// By the creation id of its node, the broker epoch.
+    /// By its znode's creation id, which is the broker epoch.
     #[default]
     BrokerEpoch,
-    /// By its id, which looks the same before and after (flaw E39).
+    /// By its id, which a restart does not change (flaw E39).
     BrokerId,
 }
 
-/// Whom a controller elects.
+/// Which brokers a controller may elect.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub enum Electorate {
     /// A live member of the ISR.
@@ -151,7 +151,7 @@ pub enum LeaderEpoch {
     /// Increments it.
     #[default]
     Bumped,
-    /// Leaves it, except for the first (flaw B30).
+    /// Leaves it unchanged, except in the first election (flaw B30).
     Kept,
 }
 
@@ -237,7 +237,7 @@ pub(super) const RULES: &[Rule<Rules>] = &[
     },
 ];
 
-/// What makes the state space finite.
+/// The parameters that make the state space finite.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Bounds {
     /// Brokers.
@@ -248,13 +248,13 @@ pub struct Bounds {
     pub epochs: u8,
     /// Leader epochs of each partition.
     pub leader_epochs: u8,
-    /// Times that a leader drops a replica from its ISR, for each partition.
+    /// How many times a leader may drop a replica from its ISR, per partition.
     pub shrinks: u8,
     /// Requests in flight.
     pub messages: u8,
-    /// Pauses, crashes and lost connections, together.
+    /// Pauses, crashes and lost connections in total.
     pub faults: u8,
-    /// 1 adds the step after which no fault happens; liveness is claimed from there.
+    /// 1 adds the step after which faults stop. Liveness is checked from there.
     pub stabilise: u8,
 }
 

@@ -1,4 +1,4 @@
-//! What a state of the controller model is made of.
+//! The state of the controller model.
 
 use std::hash::{Hash, Hasher};
 
@@ -9,7 +9,7 @@ use crate::orders::{Order, orders};
 
 use super::{BROKERS_MAX, PARTITIONS_MAX, REQUESTS_MAX};
 
-/// Where a broker stands in the race for `/controller`. The table is in the [module's essay](super).
+/// A broker's phase in the race for `/controller`. The [module docs](super) have a table of phases.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default, Pod, Zeroable)]
 #[repr(transparent)]
 pub struct Phase(u8);
@@ -23,23 +23,23 @@ impl Phase {
     pub const BEATEN: Self = Self(2);
     /// Watches `/controller`.
     pub const WATCHING: Self = Self(3);
-    /// `/controller` has gone: the event is in flight.
+    /// `/controller` was deleted, and the watch event is in flight.
     pub const WOKEN: Self = Self(4);
     /// Has won, and will read all state from the tree.
     pub const WON: Self = Self(5);
     /// Acts as the controller.
     pub const ACTIVE: Self = Self(6);
 
-    /// Names, in the order of the values.
+    /// The names, in value order.
     pub const NAMES: [&'static str; 7] =
         ["standby", "created", "beaten", "watching", "woken", "won", "active"];
 
-    /// The name of this phase, for reading.
+    /// The display name.
     pub fn name(self) -> &'static str {
         Self::NAMES[usize::from(self.0)]
     }
 
-    /// The phase of that name.
+    /// Looks up a phase by name.
     pub fn named(name: &str) -> Option<Self> {
         Self::NAMES.iter().position(|known| *known == name).map(|at| Self(at as u8))
     }
@@ -55,27 +55,27 @@ impl Phase {
 #[repr(transparent)]
 pub struct Partition(u16);
 
-/// [`Partition`], taken apart.
+/// An unpacked [`Partition`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub struct PartitionState {
-    /// The leader, from 1; 0 of none.
+    /// The leader, from 1, or 0 for none.
     pub leader: u8,
     /// The leader epoch; 0 before the first election.
     pub epoch: u8,
-    /// The ISR, a bit a broker.
+    /// The ISR, one bit per broker.
     pub isr: u8,
-    /// The version of the node.
+    /// The znode's version.
     pub version: u8,
 }
 
 impl Partition {
-    /// Packed.
+    /// Packs the state.
     pub fn pack(state: PartitionState) -> Self {
         let PartitionState { leader, epoch, isr, version } = state;
         Self(u16::from(leader) | u16::from(epoch) << 2 | u16::from(isr) << 5 | u16::from(version) << 8)
     }
 
-    /// Taken apart.
+    /// Unpacks the state.
     pub fn unpack(self) -> PartitionState {
         PartitionState {
             leader: (self.0 & 3) as u8,
@@ -93,21 +93,21 @@ impl Partition {
     }
 }
 
-/// A request of a controller to a broker, with the state of one partition (LeaderAndIsr). 0 is an empty slot.
+/// A LeaderAndIsr request from a controller to a broker, with one partition's state. 0 is an empty slot.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default, Pod, Zeroable)]
 #[repr(transparent)]
 pub struct Request(u32);
 
-/// [`Request`], taken apart.
+/// An unpacked [`Request`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct RequestState {
-    /// The broker that it is for, from 0.
+    /// The receiving broker, from 0.
     pub to: u8,
-    /// The broker that sent it, from 0.
+    /// The sending broker, from 0.
     pub from: u8,
-    /// The controller epoch that it bears.
+    /// The controller epoch that it carries.
     pub controller_epoch: u8,
-    /// Ghost: which win of `/controller` its sender acts by.
+    /// Ghost: which win of `/controller` made its sender controller.
     pub reign: u8,
     /// The partition.
     pub partition: u8,
@@ -119,7 +119,7 @@ impl Request {
     /// An empty slot.
     pub const NONE: Self = Self(0);
 
-    /// Packed.
+    /// Packs the request.
     pub fn pack(request: RequestState) -> Self {
         let RequestState { to, from, controller_epoch, reign, partition, state } = request;
         Self(
@@ -132,7 +132,7 @@ impl Request {
         )
     }
 
-    /// Taken apart; `None` of an empty slot.
+    /// Unpacks the request. Returns `None` for an empty slot.
     pub fn unpack(self) -> Option<RequestState> {
         let to = (self.0 as u8 & 3).checked_sub(1)?;
         Some(RequestState {
@@ -162,11 +162,11 @@ impl Request {
     }
 }
 
-/// The session was replaced, and the broker's own logic has not heard yet.
+/// The session was replaced, and the broker's own logic does not know yet.
 pub const UNAWARE: u8 = 1;
 /// The broker believes that it is registered.
 pub const REGISTERED: u8 = 2;
-/// The event of the watch on `/brokers/ids` is on its way to this controller.
+/// A watch event for `/brokers/ids` is in flight to this controller.
 pub const BROKERS_CHANGED: u8 = 4;
 
 /// A broker, which is also a candidate for controller.
@@ -175,34 +175,34 @@ pub const BROKERS_CHANGED: u8 = 4;
 pub struct Broker {
     /// Its link to the service.
     pub link: Link,
-    /// Where it stands in the race.
+    /// Its phase in the race.
     pub phase: Phase,
     /// [`UNAWARE`], [`REGISTERED`], [`BROKERS_CHANGED`].
     pub flags: u8,
-    /// As controller: the epoch that it acts with.
+    /// As controller: the epoch that it uses.
     pub epoch: u8,
-    /// Ghost, as controller: which win of `/controller` it acts by.
+    /// Ghost, as controller: which win of `/controller` made it controller.
     pub reign: u8,
-    /// As controller: the brokers that it thinks alive (low half), and those of them whose nodes are still the
-    /// ones that it has read (high half): what comparing creation ids would tell it.
+    /// As controller: the brokers that it believes are alive (low half), and those whose znodes are still the
+    /// ones that it read (high half). The high half stands in for comparing creation ids.
     pub alive: u8,
     /// As controller: the requests that it has yet to send, a bit for each partition and broker.
     pub owed: u8,
     /// The largest controller epoch that it has accepted (low half). Ghost: the largest reign (high half).
     pub fence: u8,
-    /// As controller: the partitions as it has last read or written them.
+    /// As controller: the partitions as it last read or wrote them.
     pub cache: [Partition; PARTITIONS_MAX],
-    /// The partitions as it was told; it leads those whose leader it is.
+    /// The partition states that it was sent. It leads those that name it as leader.
     pub role: [Partition; PARTITIONS_MAX],
 }
 
 impl Broker {
-    /// Whether all bits of `flag` are set.
+    /// Whether `flag` is set.
     pub fn is(&self, flag: u8) -> bool {
         self.flags & flag != 0
     }
 
-    /// Back to the race, with nothing left of an office held.
+    /// Clears all controller state and rejoins the race.
     pub(super) fn resign(&mut self) {
         *self = Self {
             phase: Phase::STANDBY,
@@ -232,16 +232,16 @@ impl Broker {
     }
 }
 
-/// Bit of [`State::stain`]: a deposed controller had an effect after its successor had one at the same place.
+/// Bit of [`State::stain`]: a deposed controller changed the tree or a broker after its successor did.
 pub(super) const DEPOSED_ACTED: u8 = 1;
 /// Bit of [`State::stain`]: two brokers led a partition in one leader epoch.
 pub(super) const TWO_LEADERS: u8 = 2;
 /// Bit of [`State::stain`]: a leader was elected that was not in the ISR.
 pub(super) const NOT_IN_ISR: u8 = 4;
-/// Bit of [`State::stain`]: a partition's leader epoch went back.
+/// Bit of [`State::stain`]: a partition's leader epoch decreased.
 pub(super) const EPOCH_WENT_BACK: u8 = 8;
 
-/// All of it: 80 bytes.
+/// The whole state, in 80 bytes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Pod, Zeroable)]
 #[repr(C, align(8))]
 pub struct State {
@@ -251,7 +251,7 @@ pub struct State {
     pub requests: [Request; REQUESTS_MAX],
     /// The partitions' states in the tree.
     pub partitions: [Partition; PARTITIONS_MAX],
-    /// Ghost: who was accepted as leader of each leader epoch, two bits an epoch.
+    /// Ghost: the broker accepted as leader of each leader epoch, two bits per epoch.
     pub led: [u16; PARTITIONS_MAX],
     /// `/controller`.
     pub controller: Ephemeral,
@@ -259,11 +259,11 @@ pub struct State {
     pub ids: [Ephemeral; BROKERS_MAX],
     /// `/controller_epoch`; its version is the same number.
     pub epoch: u8,
-    /// Ghost: how often `/controller` was won.
+    /// Ghost: how many times `/controller` was won.
     pub wins: u8,
     /// Faults so far.
     pub faults: u8,
-    /// Ghost: the steps that broke a rule, as bits.
+    /// Ghost: flags for violations in earlier steps.
     pub stain: u8,
     /// 1 once faults have stopped.
     pub stabilised: u8,
@@ -280,7 +280,8 @@ impl Hash for State {
 }
 
 impl State {
-    /// Every broker registered and in the race; new partitions, every broker in their ISR, with no leader yet.
+    /// The initial state. Every broker is registered and in the race. Partitions have a full ISR and no
+    /// leader yet.
     pub(super) fn initial(brokers: u8, partitions: u8) -> Self {
         let mut state = Self::zeroed();
         for broker in 0..BROKERS_MAX {
@@ -298,23 +299,23 @@ impl State {
         state
     }
 
-    /// The brokers whose nodes exist, a bit each.
+    /// The brokers whose znodes exist, one bit each.
     pub fn registered(&self) -> u8 {
         let bit = |(broker, node): (usize, &Ephemeral)| u8::from(node.exists()) << broker;
         self.ids.iter().enumerate().map(bit).sum()
     }
 
-    /// Marks the nodes of `broker`'s present session as those of a session that is `tie` from now on.
+    /// Marks the znodes of `broker`'s current session as belonging to a `tie` session.
     pub(super) fn age(&mut self, broker: u8, tie: Tie) {
         self.controller = self.controller.aged(broker, tie);
         let node = &mut self.ids[usize::from(broker)];
         *node = node.aged(broker, tie);
     }
 
-    /// The representative of the states that differ only by the brokers' names.
+    /// The representative of the states that differ only in broker names.
     ///
-    /// Brokers are sorted by a signature that names no broker. Among brokers with equal signatures every order
-    /// is tried, and the least state wins.
+    /// Brokers are sorted by a name-independent signature. Brokers with equal signatures are tried in every
+    /// order, and the least state wins.
     pub(super) fn canonical(&self, brokers: u8) -> Self {
         let brokers = usize::from(brokers);
         let mut signature = [0; BROKERS_MAX];
@@ -338,7 +339,7 @@ impl State {
         best.map_or(*self, |(state, _)| state)
     }
 
-    /// The same state under every other naming of three brokers.
+    /// The state under every renaming of three brokers.
     #[cfg(test)]
     pub(super) fn every_renaming(&self) -> impl Iterator<Item = Self> + '_ {
         orders(BROKERS_MAX).iter().map(|order| self.renamed(&Naming::new(order)))
@@ -398,7 +399,7 @@ struct Naming {
 }
 
 impl Naming {
-    /// Of an order of the brokers: who comes to the first place, to the second, to the third.
+    /// Builds a renaming from an order that lists the broker for each position.
     fn new(order: &Order) -> Self {
         let mut place = [0; BROKERS_MAX];
         for (new, old) in order[..BROKERS_MAX].iter().enumerate() {
@@ -407,7 +408,7 @@ impl Naming {
         Self { place }
     }
 
-    /// The new number of the broker with number `number`, from 1; 0 is nobody.
+    /// Renames a broker number. Numbers count from 1, and 0 is nobody.
     fn number(&self, number: u8) -> u8 {
         if number == 0 { 0 } else { self.place[usize::from(number) - 1] + 1 }
     }

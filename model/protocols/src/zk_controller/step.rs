@@ -1,4 +1,4 @@
-//! The steps of brokers, controllers and service.
+//! The steps of brokers, controllers and the service.
 
 use crate::coordination::{Ephemeral, Link, Tie};
 
@@ -13,13 +13,13 @@ use super::state::{
 };
 use super::{BROKERS_MAX, VERSIONS_MAX, ZkController};
 
-/// What stabilised brokers may need: one more win, and four elections of each partition (two brokers that fail or come
-/// back one after the other, each noticed only after it was elected).
+/// Reserved for after stabilisation: one more win, and four elections per partition. That covers two brokers
+/// that fail or return one after the other, each noticed only after it was elected.
 const EPOCHS_RESERVED: u8 = 1;
 const LEADER_EPOCHS_RESERVED: u8 = 4;
 
 impl ZkController {
-    /// Pushes what can happen and changes the state.
+    /// Collects the enabled actions that change the state.
     pub(super) fn enabled(&self, state: &State, actions: &mut Vec<Action>) {
         let stable = state.stabilised != 0;
         let faulty = !stable && state.faults < self.bounds.faults;
@@ -54,7 +54,7 @@ impl ZkController {
             }
         }
         for (slot, request) in state.requests.iter().enumerate() {
-            // Two equal requests are one to the receiver: the second brings nothing that the first did not.
+            // Identical requests are equivalent to the receiver, so deliver only the first.
             let again = slot > 0 && *request == state.requests[slot - 1];
             if let Some(RequestState { to, .. }) = request.unpack()
                 && !again
@@ -68,7 +68,7 @@ impl ZkController {
         }
     }
 
-    /// What a broker that is connected asks of the service.
+    /// Collects a connected broker's requests to the service.
     fn asks(&self, state: &State, broker: u8, faulty: bool, actions: &mut Vec<Action>) {
         let at = usize::from(broker);
         let me = &state.brokers[at];
@@ -97,7 +97,7 @@ impl ZkController {
         }
     }
 
-    /// What a registered broker does to become the controller.
+    /// Collects a registered broker's steps towards becoming the controller.
     fn races(&self, state: &State, broker: u8, faulty: bool, actions: &mut Vec<Action>) {
         match state.brokers[usize::from(broker)].phase {
             Phase::STANDBY => {
@@ -117,13 +117,13 @@ impl ZkController {
         }
     }
 
-    /// What a broker that believes that it is the controller does with the tree.
+    /// Collects the tree operations of a broker that believes it is the controller.
     fn governs(&self, state: &State, broker: u8, actions: &mut Vec<Action>) {
         let me = &state.brokers[usize::from(broker)];
         if self.rules.epoch_source == EpochSource::Watched && me.epoch != state.epoch {
             actions.push(Action::Adopt { broker });
         }
-        // A batch is worked off in the order of the partitions.
+        // A batch is processed in partition order.
         let due = (0..self.bounds.partitions).find(|partition| self.candidates(me, *partition) != 0);
         if let Some(partition) = due.filter(|partition| self.may_elect(state, *partition)) {
             let candidates = self.candidates(me, partition);
@@ -131,13 +131,14 @@ impl ZkController {
                 actions.push(Action::Elect { broker, partition, leader });
             }
         }
-        // One event after the other: what a change demands is done before the next is looked at.
+        // Events are handled one at a time. The work for one change finishes before the next is read.
         if me.is(BROKERS_CHANGED) && due.is_none() {
             actions.push(Action::Refresh { broker });
         }
     }
 
-    /// Whom the controller would elect, a bit a broker number; bit 0 is nobody, 0 means that none is due.
+    /// The leaders that the controller could elect, one bit per broker number. Bit 0 is nobody, and an empty
+    /// mask means that no election is due.
     fn candidates(&self, me: &Broker, partition: u8) -> u8 {
         let known = me.cache[usize::from(partition)].unpack();
         let alive = me.alive & 7;
@@ -168,7 +169,7 @@ impl ZkController {
     fn may_shrink(&self, state: &State, broker: u8, partition: u8, dropped: u8) -> bool {
         let role = state.brokers[usize::from(broker)].role[usize::from(partition)].unpack();
         let tree = state.partitions[usize::from(partition)].unpack();
-        // An election and a shrink each make one version, so the difference counts the shrinks.
+        // Elections and shrinks each bump the version, so the difference counts the shrinks.
         let shrinks = tree.version.saturating_sub(tree.epoch);
         role.leader == broker + 1
             && dropped != broker
@@ -186,13 +187,13 @@ impl ZkController {
             return;
         }
         for to in (0..self.bounds.brokers).filter(|to| state.brokers[usize::from(*to)].link != Link::DOWN) {
-            // What one broker is owed, it gets in the order of the partitions, as if it were one batch.
+            // Each broker gets its pending requests in partition order, as if in one batch.
             let next = (0..self.bounds.partitions).find(|partition| me.owed & owed_bit(*partition, to) != 0);
             actions.extend(next.map(|partition| Action::Send { broker, partition, to }));
         }
     }
 
-    /// A former session of this broker still has nodes.
+    /// Whether a former session of this broker still owns znodes.
     fn has_former(&self, state: &State, broker: u8) -> bool {
         let former = Ephemeral::of(broker, Tie::Former);
         state.controller == former || state.ids[usize::from(broker)] == former
@@ -283,7 +284,7 @@ impl ZkController {
     fn register(&self, state: &mut State, broker: u8) {
         let at = usize::from(broker);
         state.brokers[at].flags |= REGISTERED;
-        // Under flaw D11 a node of the same id is good enough, whatever session owns it.
+        // Under flaw D11 any znode with the same id is accepted, whichever session owns it.
         if !state.ids[at].exists() {
             state.ids[at] = Ephemeral::of(broker, Tie::Present);
             brokers_changed(state);
@@ -309,7 +310,7 @@ impl ZkController {
         self.owe(me, alive);
     }
 
-    /// Reads `/brokers/ids` again.
+    /// Rereads `/brokers/ids`.
     fn refresh(&self, state: &mut State, broker: u8) {
         let now = state.registered();
         let me = &mut state.brokers[usize::from(broker)];
@@ -319,7 +320,7 @@ impl ZkController {
             Bounce::BrokerId => 0,
         };
         if bounced != 0 {
-            // A broker that came back has failed first. That it is there is the next event's business.
+            // Treat a restarted broker as failed first. The next event handles its return.
             me.alive &= !bounced;
             for to in (0..BROKERS_MAX as u8).filter(|to| bounced >> to & 1 != 0) {
                 me.owed &= !(owed_bit(0, to) | owed_bit(1, to));
@@ -334,7 +335,7 @@ impl ZkController {
         self.owe(me, now & !before);
     }
 
-    /// The controller owes these brokers what it knows of every partition that was ever led.
+    /// Queues a request to each of these brokers for every partition that has ever had a leader.
     fn owe(&self, me: &mut Broker, brokers: u8) {
         for partition in 0..self.bounds.partitions {
             if me.cache[usize::from(partition)].unpack().epoch == 0 {
@@ -352,7 +353,7 @@ impl ZkController {
         let (epoch, wins) = (state.epoch, state.wins);
         let me = &mut state.brokers[at];
         if self.rules.tree_fence == TreeFence::EpochVersion && me.epoch != epoch {
-            // The transaction is refused for the epoch's sake: the controller has been deposed.
+            // The epoch check rejects the transaction, so the controller has been deposed.
             me.resign();
             return;
         }
@@ -421,7 +422,7 @@ impl ZkController {
         }
     }
 
-    /// Where elections leave the epoch as it is, a broker can go by the version alone.
+    /// If elections do not bump the epoch, a broker can only order requests by version.
     fn same_epoch_again(&self, me: &Broker, request: &RequestState) -> bool {
         let known = me.role[usize::from(request.partition)].unpack();
         self.rules.leader_epoch == LeaderEpoch::Kept
@@ -429,7 +430,7 @@ impl ZkController {
             && request.state.version > known.version
     }
 
-    /// The service ends a session of `broker`: the present one, or what is left of former ones.
+    /// Expires a session of `broker`: the current one, or what remains of former ones.
     fn end_session(&self, state: &mut State, broker: u8, tie: Tie) {
         let node = Ephemeral::of(broker, tie);
         if self.rules.expiry == Expiry::LeavesNodes {
@@ -507,8 +508,8 @@ fn connect(state: &mut State, broker: u8) {
     let me = &mut state.brokers[at];
     match me.link {
         Link::LOST => {
-            // Its watches are registered again, and fire if they have something to tell. Being told once too often
-            // is legal, so a controller simply looks again.
+            // Its watches are registered again, and fire if anything changed. A spurious event is allowed, so
+            // a controller simply rereads.
             if me.phase == Phase::WATCHING && !taken {
                 me.phase = Phase::WOKEN;
             }
@@ -522,7 +523,7 @@ fn connect(state: &mut State, broker: u8) {
     me.link = Link::UP;
 }
 
-/// The connection is lost, and events in flight with it.
+/// Drops the connection and any watch events in flight.
 fn disconnect(state: &mut State, broker: u8) {
     let me = &mut state.brokers[usize::from(broker)];
     me.link = Link::LOST;
@@ -532,7 +533,7 @@ fn disconnect(state: &mut State, broker: u8) {
     }
 }
 
-/// The process ends. Its session is unattended from now on, and requests to it go nowhere.
+/// Kills the process. Its session is now unattended, and requests to it are lost.
 fn crash(state: &mut State, broker: u8) {
     state.faults += 1;
     state.age(broker, Tie::Former);
@@ -545,7 +546,7 @@ fn crash(state: &mut State, broker: u8) {
     state.requests.sort_unstable();
 }
 
-/// `/brokers/ids` changed: controllers that watch it will hear.
+/// Notifies the controllers that watch `/brokers/ids` of a change.
 fn brokers_changed(state: &mut State) {
     for broker in &mut state.brokers {
         if broker.phase == Phase::ACTIVE && broker.link.open() && !broker.is(UNAWARE) {

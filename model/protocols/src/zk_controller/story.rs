@@ -1,4 +1,4 @@
-//! The controller model as a story: a lane a broker, and the service.
+//! The controller model as a story, with one lane per broker and one for the service.
 
 use crate::check::Walk;
 use crate::coordination::{Ephemeral, Link, Tie};
@@ -91,7 +91,7 @@ impl ZkController {
     }
 }
 
-/// A set of brokers.
+/// Formats a set of brokers.
 #[inline]
 fn set(mask: u8) -> String {
     let names: Vec<String> =
@@ -342,7 +342,7 @@ impl Teller<'_> {
         }
     }
 
-    /// What went in this step, and who is told.
+    /// Narrates the znodes deleted in this step and the resulting watch events.
     #[inline]
     fn deletions(&mut self) {
         let (before, after) = (self.before, self.after);
@@ -361,7 +361,7 @@ impl Teller<'_> {
         self.told();
     }
 
-    /// Controllers to whom the news of `/brokers/ids` goes in this step.
+    /// Narrates the `/brokers/ids` watch events sent to controllers in this step.
     #[inline]
     fn told(&mut self) {
         for broker in 0..self.zk {
@@ -391,7 +391,7 @@ impl Teller<'_> {
         }
     }
 
-    /// What the step broke, said where it broke.
+    /// Narrates the violations that this step caused.
     #[inline]
     fn stains(&mut self) {
         let new = self.after.stain & !self.before.stain;

@@ -1,18 +1,18 @@
-//! The controller model's counts are pinned, its claims hold, and each of its flaws breaks what it must, in as
-//! many steps as its page says.
+//! Pins the controller model's state counts, checks its properties, and checks that each flaw violates the
+//! expected properties in the documented number of steps.
 
 use super::*;
 use crate::check::Verdict;
 use crate::coordination::Ephemeral;
 use crate::family::testing::{self, correct, exhausted, liveness, reachable, safety};
 
-/// Stateright's own search counts what ours counts.
+/// Stateright's own search gets the same counts as ours.
 #[test]
 fn counts_are_pinned_and_stateright_agrees() {
     testing::assert_counts::<ZkController>(126_602, 29);
 }
 
-/// A batch: the controller elects the leaders of two partitions, and every claim holds of both.
+/// The controller elects the leaders of two partitions in one batch, and every property holds for both.
 #[test]
 fn two_partitions_hold() {
     let bounds = Bounds {
@@ -27,7 +27,7 @@ fn two_partitions_hold() {
     assert_eq!(outcome.unique, 15_293);
 }
 
-/// Renaming brokers reduces the states and changes no verdict.
+/// Symmetry reduces the state count and changes no verdict.
 #[test]
 fn symmetry_agrees() {
     let small = Bounds { faults: 1, epochs: 1, shrinks: 0, ..ZkController::bounds_at(Scale::Test) };
@@ -62,13 +62,13 @@ fn liveness_holds() {
     assert_eq!(claims, ["controller-eventually", "partition-led-eventually"]);
 }
 
-/// Each flaw breaks what its entry says, in as many steps, and keeps what it says.
+/// Each flaw violates the listed properties in the listed number of steps, and preserves those in `keeps`.
 #[test]
 fn flaws_break_what_they_must() {
     testing::assert_flaws::<ZkController>();
 }
 
-/// The matrix, the other way round: every rule has a flaw, and every claim that must hold is broken by some flaw.
+/// The converse: every rule has a flaw, and some flaw violates every property that must hold.
 #[test]
 fn every_rule_and_claim_is_broken_by_a_flaw() {
     testing::assert_matrix::<ZkController>();
@@ -82,7 +82,7 @@ fn controls_break_nothing() {
     }
 }
 
-/// What is written for a reader can be read back without loss.
+/// States round-trip through their readable form.
 #[test]
 fn readable_is_lossless() {
     let wide = Bounds { brokers: 3, partitions: 2, messages: 2, ..ZkController::bounds_at(Scale::Test) };
@@ -107,13 +107,13 @@ fn impossible_states_are_refused() {
     assert!(refused(|state| state.stains = vec!["ink".to_owned()]).contains("deposed-acted"));
 }
 
-/// Every step of many states has something to tell, by lanes that exist.
+/// Every step from many states narrates an event on existing lanes.
 #[test]
 fn every_step_is_told() {
     testing::assert_told(&correct::<ZkController>(Scale::Test), 10_000, |_, _| true);
 }
 
-/// A node of a former session is nobody's: its broker neither registers by it nor governs by it.
+/// A broker never uses a former session's znode to register or to act as controller.
 #[test]
 fn former_nodes_are_not_taken() {
     let model: ZkController = correct(Scale::Test);

@@ -1,4 +1,4 @@
-//! What the election claims.
+//! The election model's properties.
 
 use crate::check::Claim;
 use crate::coordination::{Link, Tie};
@@ -6,7 +6,7 @@ use crate::coordination::{Link, Tie};
 use super::state::{HERD, Phase, REUSED, STALE_WRITE, State};
 use super::{Bounds, ZkElection};
 
-/// Every claim; those about the time after faults have stopped only where they do stop.
+/// All properties. Liveness is included only if faults eventually stop.
 pub(super) fn all(bounds: &Bounds) -> Vec<Claim<ZkElection>> {
     let mut claims = vec![
         Claim::always(
@@ -59,7 +59,7 @@ pub(super) fn all(bounds: &Bounds) -> Vec<Claim<ZkElection>> {
     claims
 }
 
-/// The witnesses that nothing above holds only because nothing happens. Each is claimed where the bounds allow it.
+/// Witnesses that the properties above are not vacuous. Each is included only if the bounds allow it.
 fn witnesses(bounds: &Bounds) -> Vec<Claim<ZkElection>> {
     let reserve = if bounds.stabilises() { bounds.candidates } else { 0 };
     let offers = bounds.offers.saturating_sub(reserve);
@@ -132,7 +132,7 @@ fn witnesses(bounds: &Bounds) -> Vec<Claim<ZkElection>> {
     witnesses
 }
 
-/// How many candidates believe that they lead; with `live`, only those whose session lives.
+/// How many candidates believe that they lead. With `live`, counts only those with a live session.
 fn believers(state: &State, live: bool) -> usize {
     state.clients.iter().filter(|client| client.phase.believes() && (!live || client.link.live())).count()
 }

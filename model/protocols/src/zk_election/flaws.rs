@@ -1,4 +1,4 @@
-//! Historic bugs of this recipe and its clients, each a change to the rules.
+//! Historical bugs in this recipe and its clients, each a change to the rules.
 
 use crate::family::{Break, Control, Flaw};
 
@@ -7,7 +7,7 @@ use super::rules::{
     Rules, Sequence, Watch, WatchRead,
 };
 
-/// The flaws, in the order of their ids.
+/// The flaws, ordered by id.
 pub(super) const FLAWS: &[Flaw<Bounds, Rules>] = &[
     Flaw {
         id: "D01",
@@ -196,7 +196,7 @@ pub(super) const FLAWS: &[Flaw<Bounds, Rules>] = &[
     },
 ];
 
-/// What looks like a flaw and is none.
+/// Changes that look like flaws but are harmless.
 pub(super) const CONTROLS: &[Control<Bounds, Rules>] = &[Control {
     name: "leader-alone-is-paused",
     summary: "with one candidate there is no one to fence, so a stateless resource accepts no stale write",

@@ -91,9 +91,9 @@ use stateright::{Model, Property};
 use crate::check::{self, Claim, Spec};
 use crate::family::{Bound, Control, Family, Flaw, Rule, Scale};
 
-/// The most candidates that a state has room for.
+/// The maximum number of candidates in a state.
 pub const CANDIDATES_MAX: usize = 4;
-/// The most offers that a state has room for.
+/// The maximum number of offers in a state.
 pub const OFFERS_MAX: usize = 8;
 
 /// The model: candidates, a coordination service, and a resource.
@@ -144,9 +144,9 @@ impl Spec for ZkElection {
         state.canonical(self.bounds.candidates)
     }
 
-    /// Only after faults have stopped: before that any candidate can always be disturbed. A stabilised system
-    /// is at its end when its candidates wait for a leader that has nothing left to do, or when no candidate
-    /// is alive; the offers that stabilised candidates need are held in reserve, so nobody is left stuck.
+    /// A state may be terminal only after faults have stopped, since until then any candidate can be
+    /// disturbed. A stabilised system is finished when its candidates wait behind an idle leader, or when no
+    /// candidate is alive. Offers are reserved for stabilised candidates, so none gets stuck.
     fn may_end(&self, state: &State) -> bool {
         state.stabilised != 0 && (self.led(state) || !self.alive(state))
     }

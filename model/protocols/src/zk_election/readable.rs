@@ -8,7 +8,7 @@ use crate::family::ghost_flags::{self, GhostFlag};
 use super::state::{Client, HERD, PARENT, Phase, REUSED, STALE_WRITE, State};
 use super::{OFFERS_MAX, ZkElection};
 
-/// A state, for reading and for `--from`.
+/// A state, for display and for `--from`.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case", deny_unknown_fields)]
 pub struct ReadableState {
@@ -20,11 +20,11 @@ pub struct ReadableState {
     pub outage: bool,
     /// Session storms so far.
     pub storms: u8,
-    /// The largest creation id that the resource was shown; 0 before the first.
+    /// The largest creation id that the resource has seen, or 0.
     pub token: u8,
-    /// The newest offer (from 1) whose leader the resource accepted; 0 before the first.
+    /// The newest offer (from 1) whose leader the resource accepted, or 0.
     pub accepted: u8,
-    /// Rules broken on the way: `stale-write`, `herd`, `number-reused`.
+    /// Violations in earlier steps: `stale-write`, `herd`, `number-reused`.
     pub stains: Vec<String>,
     /// Whether faults have stopped.
     pub stabilised: bool,
@@ -38,9 +38,9 @@ pub struct ReadableCandidate {
     pub link: String,
     /// `idle`, `offered`, `listed`, `waiting`, `woken`, `leading`, …
     pub phase: String,
-    /// The offer (from 1) that it takes for its own; 0 of none.
+    /// The offer (from 1) that it considers its own, or 0.
     pub own: u8,
-    /// The offer (from 1) that it watches or is about to; 0 of none, 15 of the parent.
+    /// The offer (from 1) that it watches or is about to watch. 0 is none, and 15 is the parent.
     pub target: u8,
 }
 
@@ -50,10 +50,10 @@ pub struct ReadableCandidate {
 pub struct ReadableOffer {
     /// Its sequence number.
     pub number: u8,
-    /// The candidate (from 1) that made it; absent once deleted.
+    /// The candidate (from 1) that created it. Absent once the offer is deleted.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub owner: Option<u8>,
-    /// Which of the owner's sessions: `present`, `former` or `orphan`; absent once deleted.
+    /// The owning session: `present`, `former` or `orphan`. Absent once the offer is deleted.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub session: Option<String>,
 }

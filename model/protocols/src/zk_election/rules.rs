@@ -1,4 +1,4 @@
-//! The rules of the recipe, each with the ways it has been got wrong, and the bounds of the model.
+//! The recipe's rules, each with its known faulty variants, and the model's bounds.
 
 use crate::family::{Bound, Rule, Scale};
 
@@ -9,11 +9,11 @@ use super::{CANDIDATES_MAX, OFFERS_MAX};
 pub struct Rules {
     /// What the resource checks.
     pub fence: Fence,
-    /// How a candidate knows an offer for its own.
+    /// How a candidate recognises its own offer.
     pub ownership: NodeOwnership,
-    /// What a candidate does when the answer to its create was lost.
+    /// What a candidate does when the response to its create was lost.
     pub create_retry: CreateRetry,
-    /// What a candidate concludes from the event of its watch.
+    /// What a candidate concludes from a watch event.
     pub on_event: OnEvent,
     /// What a candidate watches.
     pub watch: Watch,
@@ -23,13 +23,13 @@ pub struct Rules {
     pub predecessor: Predecessor,
     /// How the service numbers offers.
     pub sequence: Sequence,
-    /// What the service does with the nodes of a session that it ends.
+    /// What the service does with an expired session's znodes.
     pub expiry: Expiry,
-    /// What becomes of watches when a client reconnects within its session.
+    /// What happens to watches when a client reconnects within its session.
     pub rearm: Rearm,
-    /// What a candidate does when it learns that its session is over.
+    /// What a candidate does when it learns that its session expired.
     pub on_expiry: OnExpiry,
-    /// In which order a leader stops leading and deletes its offer.
+    /// The order in which a leader stops leading and deletes its offer.
     pub resignation: Resignation,
 }
 
@@ -43,17 +43,17 @@ pub enum Fence {
     Absent,
 }
 
-/// How a candidate knows an offer for its own.
+/// How a candidate recognises its own offer.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub enum NodeOwnership {
-    /// Its present session owns it (`ephemeralOwner`).
+    /// Its current session owns it (`ephemeralOwner`).
     #[default]
     Session,
-    /// It bears the candidate's name, whatever session owns it (flaw D02).
+    /// It has the candidate's name, whichever session owns it (flaw D02).
     Name,
 }
 
-/// What a candidate does when the answer to its create was lost with the connection.
+/// What a candidate does when the response to its create was lost with the connection.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub enum CreateRetry {
     /// Looks for an offer of its own first.
@@ -63,7 +63,7 @@ pub enum CreateRetry {
     Blind,
 }
 
-/// What a candidate concludes from the event of its watch.
+/// What a candidate concludes from a watch event.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub enum OnEvent {
     /// Nothing: it reads the children again.
@@ -89,7 +89,7 @@ pub enum WatchRead {
     /// One request.
     #[default]
     Atomic,
-    /// First the check, then the watch, whose own answer nobody reads (flaw D10).
+    /// The check comes first, then a watch whose response is ignored (flaw D10).
     ReadThenWatch,
 }
 
@@ -99,7 +99,7 @@ pub enum Predecessor {
     /// The largest number smaller than its own.
     #[default]
     ByOrder,
-    /// Its own number minus one; if there is no such offer, it leads (flaw E30).
+    /// Its own number minus one. If there is no such offer, it leads (flaw E30).
     ByArithmetic,
 }
 
@@ -113,7 +113,7 @@ pub enum Sequence {
     LargestPlusOne,
 }
 
-/// What the service does with the ephemeral nodes of a session that it ends.
+/// What the service does with an expired session's ephemeral znodes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub enum Expiry {
     /// Deletes them in the same step.
@@ -123,7 +123,7 @@ pub enum Expiry {
     LeavesNodes,
 }
 
-/// What becomes of a watch when its client reconnects within its session.
+/// What happens to a watch when its client reconnects within its session.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub enum Rearm {
     /// It is registered again, and fires at once if what it watched is gone.
@@ -133,17 +133,17 @@ pub enum Rearm {
     Forgotten,
 }
 
-/// What a candidate does when it learns that its session is over.
+/// What a candidate does when it learns that its session expired.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub enum OnExpiry {
-    /// Starts from nothing, and stops leading.
+    /// It stops leading and starts over.
     #[default]
     StartOver,
-    /// A leader goes on leading under its new session (flaw E34).
+    /// A leader keeps leading under its new session (flaw E34).
     KeepsLeading,
 }
 
-/// In which order a leader that resigns stops leading and deletes its offer.
+/// The order in which a resigning leader stops leading and deletes its offer.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub enum Resignation {
     /// It stops first.
@@ -229,16 +229,16 @@ pub(super) const RULES: &[Rule<Rules>] = &[
     },
 ];
 
-/// What makes the state space finite.
+/// The parameters that make the state space finite.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Bounds {
     /// Candidates.
     pub candidates: u8,
-    /// Offers that are created, by all of them together.
+    /// Total offers created by all candidates.
     pub offers: u8,
     /// Session storms.
     pub storms: u8,
-    /// 1 adds the step after which no fault happens; liveness is claimed from there.
+    /// 1 adds the step after which faults stop. Liveness is checked from there.
     pub stabilise: u8,
 }
 

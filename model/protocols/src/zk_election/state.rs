@@ -1,4 +1,4 @@
-//! What a state of the election is made of.
+//! The state of the election model.
 
 use std::hash::{Hash, Hasher};
 
@@ -8,7 +8,7 @@ use crate::coordination::{Ephemeral, Link, Tie};
 
 use super::{CANDIDATES_MAX, OFFERS_MAX};
 
-/// Where a candidate stands. The table is in the [module's essay](super).
+/// A candidate's phase. The [module docs](super) have a table of phases.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default, Pod, Zeroable)]
 #[repr(transparent)]
 pub struct Phase(u8);
@@ -22,11 +22,11 @@ impl Phase {
     pub const LISTED: Self = Self(2);
     /// Has seen that its predecessor exists, and will watch it in a second request (flaw D10 only).
     pub const CHECKED: Self = Self(3);
-    /// Watches.
+    /// Waits for its watch to fire.
     pub const WAITING: Self = Self(4);
     /// Its watch has fired: the event is in flight.
     pub const WOKEN: Self = Self(5);
-    /// Waits, but the service knows nothing of its watch (flaw D17 only).
+    /// Waits, but the service has lost its watch (flaw D17 only).
     pub const DEAF: Self = Self(6);
     /// Believes that it leads.
     pub const LEADING: Self = Self(7);
@@ -35,17 +35,17 @@ impl Phase {
     /// Has deleted its offer, and still believes that it leads (flaw E35 only).
     pub const STEPPING: Self = Self(9);
 
-    /// Names, in the order of the values.
+    /// The names, in value order.
     pub const NAMES: [&'static str; 10] = [
         "idle", "offered", "listed", "checked", "waiting", "woken", "deaf", "leading", "leaving", "stepping",
     ];
 
-    /// The name of this phase, for reading.
+    /// The display name.
     pub fn name(self) -> &'static str {
         Self::NAMES[usize::from(self.0)]
     }
 
-    /// The phase of that name.
+    /// Looks up a phase by name.
     pub fn named(name: &str) -> Option<Self> {
         Self::NAMES.iter().position(|known| *known == name).map(|at| Self(at as u8))
     }
@@ -65,23 +65,23 @@ pub(super) const PARENT: u8 = 0xf;
 pub struct Client {
     /// Its link to the service.
     pub link: Link,
-    /// Where it stands.
+    /// Its phase.
     pub phase: Phase,
-    /// The offer that it takes for its own.
+    /// The offer that it considers its own.
     pub own: u8,
-    /// The offer that it means to watch or watches; the parent (15) under flaw D09.
+    /// The offer that it watches or is about to watch. Under flaw D09, the parent (15).
     pub target: u8,
 }
 
-/// All of it: 40 bytes.
+/// The whole state, in 40 bytes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Pod, Zeroable)]
 #[repr(C, align(8))]
 pub struct State {
     /// The candidates.
     pub clients: [Client; CANDIDATES_MAX],
-    /// The offers by creation: what exists of them, and whose they are.
+    /// The offers in creation order: whether each exists, and its owner.
     pub offers: [Ephemeral; OFFERS_MAX],
-    /// Their sequence numbers, which are their creation ids too. 0 of an offer not yet created.
+    /// Their sequence numbers, which are also their creation ids. 0 for an offer not yet created.
     pub numbers: [u8; OFFERS_MAX],
     /// How many offers have been created.
     pub created: u8,
@@ -89,11 +89,11 @@ pub struct State {
     pub outage: u8,
     /// Session storms so far.
     pub storms: u8,
-    /// The largest creation id that the resource was shown.
+    /// The largest creation id that the resource has seen.
     pub token: u8,
     /// Ghost: the newest offer whose leader the resource accepted.
     pub latest: u8,
-    /// Ghost: the steps that broke a rule, as bits.
+    /// Ghost: flags for violations in earlier steps.
     pub stain: u8,
     /// 1 once faults have stopped.
     pub stabilised: u8,
@@ -105,7 +105,7 @@ pub struct State {
 pub(super) const STALE_WRITE: u8 = 1;
 /// Bit of [`State::stain`]: a deletion woke more than one candidate.
 pub(super) const HERD: u8 = 2;
-/// Bit of [`State::stain`]: a sequence number was given twice.
+/// Bit of [`State::stain`]: a sequence number was assigned twice.
 pub(super) const REUSED: u8 = 4;
 
 impl Hash for State {
@@ -117,7 +117,7 @@ impl Hash for State {
 }
 
 impl State {
-    /// Every candidate connected, with a session and no offer; the service up.
+    /// The initial state. The service is up, and every candidate is connected, with a session and no offer.
     pub(super) fn initial(candidates: u8) -> Self {
         let mut state = Self::zeroed();
         for client in &mut state.clients[usize::from(candidates)..] {
@@ -131,7 +131,7 @@ impl State {
         offer != 0 && offer <= self.created && self.offers[usize::from(offer) - 1].exists()
     }
 
-    /// The sequence number of offer `offer` (from 1); 0 of none.
+    /// The sequence number of offer `offer` (from 1), or 0 for none.
     pub fn number(&self, offer: u8) -> u8 {
         if offer == 0 { 0 } else { self.numbers[usize::from(offer) - 1] }
     }
@@ -141,10 +141,11 @@ impl State {
         (1..=self.created).filter(|offer| self.exists(*offer))
     }
 
-    /// The representative of the states that differ only by the candidates' names.
+    /// The representative of the states that differ only in candidate names.
     ///
-    /// Nobody else names a candidate but the offers. So a candidate's signature is all that is known of it,
-    /// its offers included; equal signatures mean that neither has an offer, and swapping them changes nothing.
+    /// Only offers refer to candidates, so a signature can cover everything about a candidate, including its
+    /// offers. If two signatures are equal, neither candidate has an offer, and swapping them changes
+    /// nothing.
     pub(super) fn canonical(&self, candidates: u8) -> Self {
         let candidates = usize::from(candidates);
         let mut order = [(0u64, 0u8); CANDIDATES_MAX];
@@ -174,7 +175,7 @@ impl State {
         ties << 32 | u64::from(u32::from_le_bytes(own))
     }
 
-    /// Marks every present node of `client` as one of a session that is `tie` from now on.
+    /// Marks the znodes of `client`'s current session as belonging to a `tie` session.
     pub(super) fn age(&mut self, client: u8, tie: Tie) {
         for offer in &mut self.offers {
             *offer = offer.aged(client, tie);
