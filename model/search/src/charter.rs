@@ -65,7 +65,7 @@ pub fn signature<M: Spec>(model: &M, symmetry: bool) -> u64 {
     fingerprint(&Words(&words))
 }
 
-/// Whole words, without the length that slices hash.
+/// Hashes whole words without the length prefix that a slice adds.
 struct Words<'w>(&'w [u64]);
 
 impl Hash for Words<'_> {

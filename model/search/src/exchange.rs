@@ -1,6 +1,7 @@
-//! What a search says to the processes that share it, in its own terms: states, cuts, progress, numbers to add up.
+//! A search's messages to the other processes: states, cuts, progress and numbers to sum.
 //!
-//! Without other processes every method here is a few instructions, so that there is one search and not two.
+//! With a single process, every method here takes a few instructions, so the same search code serves both
+//! cases.
 
 use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 use std::sync::{Arc, Mutex};
@@ -15,17 +16,17 @@ use super::peers::{Parcel, Peers, Share};
 /// States in a full parcel.
 pub(crate) const PARCEL_STATES: usize = 1024;
 
-/// While so much waits to be sent, nothing is expanded.
+/// Expansion pauses while this many bytes are waiting to be sent.
 const WAITING_BYTES_MAX: u64 = 64 << 20;
 
-/// How long a search that ends waits for the others to end, too. They do within a batch of successors.
+/// How long a stopping search waits for the others to stop. They do so within one batch of successors.
 const ENDING_MAX: Duration = Duration::from_secs(30);
 
-/// How states become bytes: by lying there.
+/// Converts states to and from bytes by their in-memory layout.
 pub(crate) struct Codec<S> {
-    /// States as bytes.
+    /// Views states as bytes.
     pub(crate) bytes: fn(&[S]) -> &[u8],
-    /// Appends the states that lie in these bytes, whole ones only.
+    /// Appends the complete states in these bytes.
     pub(crate) append: fn(&[u8], &mut Vec<S>),
     parcel: fn(Vec<S>) -> Parcel,
 }
@@ -48,7 +49,7 @@ impl<S: Pod + Send + Sync> Codec<S> {
     };
 }
 
-/// States that are read as bytes.
+/// States viewed as bytes.
 struct Packed<S>(Vec<S>);
 
 impl<S: Pod> AsRef<[u8]> for Packed<S> {
@@ -57,7 +58,7 @@ impl<S: Pod> AsRef<[u8]> for Packed<S> {
     }
 }
 
-/// States for another process, with the fingerprints that led to them where links are kept.
+/// States bound for another process, with their parents' fingerprints if links are kept.
 pub(crate) struct Departure<S> {
     pub(crate) to: usize,
     pub(crate) states: Vec<S>,
@@ -69,20 +70,20 @@ impl<S> Departure<S> {
         Self { to, states: Vec::new(), parents: Vec::new() }
     }
 
-    /// What is in it; it goes on empty.
+    /// Takes the contents and leaves it empty.
     pub(crate) fn take(&mut self) -> Self {
         let states = std::mem::take(&mut self.states);
         Self { to: self.to, states, parents: std::mem::take(&mut self.parents) }
     }
 }
 
-/// Where workers leave what is for other processes, and find what came from them.
+/// The workers' outbox and inbox for other processes.
 pub(crate) struct Post<S> {
     /// `None` if the search has neither other processes nor checkpoints.
     pub(crate) codec: Option<Codec<S>>,
     departures: Mutex<Vec<Departure<S>>>,
     arrivals: Mutex<Vec<Parcel>>,
-    /// Of both lists, so that nobody takes a lock to find nothing.
+    /// The lengths of both lists, so that an empty one can be checked without locking.
     departing: AtomicUsize,
     arrived: AtomicUsize,
 }
@@ -104,7 +105,7 @@ impl<S> Post<S> {
         self.departing.store(departures.len(), Relaxed);
     }
 
-    /// Parcels that came and were not taken yet.
+    /// The number of parcels that have arrived and not been taken yet.
     pub(crate) fn arrived(&self) -> usize {
         self.arrived.load(Relaxed)
     }
@@ -134,7 +135,7 @@ impl<S> Post<S> {
         std::mem::take(&mut departures)
     }
 
-    /// Forgets everything: the search is over.
+    /// Discards everything once the search is over.
     fn clear(&self) {
         self.departures();
         self.arrivals.lock().expect("no thread panics while it holds this").clear();
@@ -142,7 +143,7 @@ impl<S> Post<S> {
     }
 }
 
-/// What a process last said of how it gets on.
+/// A process's last progress report.
 #[derive(Debug, Clone, Copy, Default)]
 struct News {
     generated: u64,
@@ -156,13 +157,13 @@ struct News {
 /// The other processes, if there are any.
 pub(crate) struct Exchange<'a> {
     with: Option<&'a mut dyn Peers>,
-    /// By process.
+    /// Indexed by process.
     news: Vec<News>,
-    /// Sweeps begun: a search may make a second one after the first was cut.
+    /// The number of sweeps begun. A search may start a second one after the first was cut.
     sweep: u64,
-    /// What anybody said of why a sweep ends, and of which.
+    /// The cuts that any process has announced, each with its sweep.
     cuts: Vec<(u64, Cut)>,
-    /// Since when this one does.
+    /// When the current sweep began to stop.
     ending: Option<Instant>,
 }
 
@@ -180,7 +181,7 @@ impl<'a> Exchange<'a> {
         self.with.is_none()
     }
 
-    /// Begins anew; what ended the sweep before does not end this one.
+    /// Starts a new sweep. The previous sweep's cut does not apply to it.
     pub(crate) fn begin_sweep(&mut self) {
         self.sweep += 1;
         self.ending = None;
@@ -191,13 +192,13 @@ impl<'a> Exchange<'a> {
         self.with.as_ref().map_or(Share::WHOLE, share)
     }
 
-    /// Whether the links have more to send than they can.
+    /// Whether the links have too much waiting to be sent.
     pub(crate) fn is_congested(&self) -> bool {
         self.with.as_ref().is_some_and(|peers| peers.waiting_bytes() > WAITING_BYTES_MAX)
     }
 
-    /// Sends what workers left and takes in what came; waits so long at the most for something to come. Tells why
-    /// the search is to end, if anybody says so.
+    /// Sends the workers' outgoing states and receives incoming ones, waiting up to `patience` for them.
+    /// Returns the reason to stop, if any process has announced one.
     pub(crate) fn tend<S>(&mut self, post: &Post<S>, patience: Duration) -> Option<Cut> {
         let (peers, codec) = (self.with.as_mut()?, post.codec?);
         for Departure { to, states, parents } in post.departures() {
@@ -220,7 +221,7 @@ impl<'a> Exchange<'a> {
         cut
     }
 
-    /// Why this sweep is to end.
+    /// The reason to stop this sweep, if any.
     fn cut(&self) -> Option<Cut> {
         let broken = self.with.as_ref().is_some_and(|peers| peers.is_broken());
         let said = || self.cuts.iter().find(|(sweep, _)| *sweep == self.sweep).map(|(_, cut)| *cut);
@@ -244,7 +245,7 @@ impl<'a> Exchange<'a> {
         }
     }
 
-    /// Tells all others that the search ends.
+    /// Tells the other processes that the search is stopping.
     pub(crate) fn announce(&mut self, cut: Cut) {
         if let Some(peers) = &mut self.with
             && self.ending.is_none()
@@ -255,34 +256,34 @@ impl<'a> Exchange<'a> {
         }
     }
 
-    /// Whether there is no use in waiting for the others any more.
+    /// Whether it is pointless to keep waiting for the other processes.
     fn is_broken(&self) -> bool {
         let overdue = self.ending.is_some_and(|since| since.elapsed() > ENDING_MAX);
         overdue || self.with.as_ref().is_some_and(|peers| peers.is_broken())
     }
 
-    /// Sends something that is no successor.
+    /// Sends a parcel that does not hold successors.
     pub(crate) fn send(&mut self, to: usize, parcel: Parcel) {
         if let Some(peers) = &mut self.with {
             peers.send(to, parcel);
         }
     }
 
-    /// What came of [`Exchange::send`]; waits so long at the most for something to come.
+    /// Receives parcels sent with [`Exchange::send`], waiting up to `patience` for one.
     pub(crate) fn receive(&mut self, patience: Duration) -> Vec<Parcel> {
         let Some(peers) = &mut self.with else { return Vec::new() };
         peers.turn(patience);
         std::iter::from_fn(|| peers.receive()).map(|(_, parcel)| parcel).collect()
     }
 
-    /// Nothing more is sent from here in this step.
+    /// Declares that this process sends nothing more in this step.
     pub(crate) fn close(&mut self) {
         if let Some(peers) = &mut self.with {
             peers.close();
         }
     }
 
-    /// Whether the step is over everywhere, or will never be.
+    /// Whether the step is over in all processes, or never will be.
     pub(crate) fn is_over(&self) -> bool {
         self.is_broken() || self.with.as_ref().is_none_or(|peers| peers.closed())
     }
@@ -294,14 +295,14 @@ impl<'a> Exchange<'a> {
         }
     }
 
-    /// What each process has to say, in their order. `None` once one of them was lost.
+    /// Gathers each process's words, in process order. Returns `None` once a process is lost.
     pub(crate) fn ask(&mut self, own: &[u64]) -> Option<Vec<Vec<u64>>> {
         let bytes = bytemuck::cast_slice(own).to_vec();
         let said = self.ask_bytes(bytes)?;
         Some(said.iter().map(words_of).collect())
     }
 
-    /// [`Exchange::ask`], in bytes.
+    /// Like [`Exchange::ask`], but for bytes.
     pub(crate) fn ask_bytes(&mut self, own: Vec<u8>) -> Option<Vec<Parcel>> {
         let own: Parcel = Arc::new(own);
         let Some(peers) = &mut self.with else { return Some(vec![own]) };
@@ -329,7 +330,7 @@ impl<'a> Exchange<'a> {
         said.into_iter().collect()
     }
 
-    /// Tells the others how this process gets on, and adds up how all do.
+    /// Reports this process's progress to the others, and returns the total.
     pub(crate) fn whole(&mut self, own: Progress) -> Progress {
         let Some(peers) = &mut self.with else { return own };
         let sent_bytes = peers.sent_bytes();
@@ -357,7 +358,7 @@ fn parcel_of(words: &[u64]) -> Parcel {
     Arc::new(bytemuck::cast_slice::<_, u8>(words).to_vec())
 }
 
-/// Whole words only: what remains is not ours.
+/// Reads whole words and ignores any trailing bytes.
 fn words_of(parcel: &Parcel) -> Vec<u64> {
     let word = |bytes: &[u8]| u64::from_ne_bytes(bytes.try_into().expect("chunks of eight"));
     (**parcel).as_ref().chunks_exact(8).map(word).collect()

@@ -25,11 +25,11 @@ pub(crate) struct Sighting {
     pub(crate) level: u32,
 }
 
-/// What was found so far.
+/// The results so far.
 pub(crate) struct Findings {
     /// The model's properties, then `deadlock`.
     properties: Vec<Property>,
-    /// By property.
+    /// Indexed by property.
     sightings: Vec<Option<Sighting>>,
 }
 
@@ -62,7 +62,7 @@ impl Findings {
             if fingerprint == NONE || self.sightings[property].is_some() {
                 continue;
             }
-            // A deadlock shows when its state is expanded, one level later than the rest.
+            // A deadlock is found when its state is expanded, one level later than other results.
             let level = if property == deadlock { level - 1 } else { level };
             self.sightings[property] = Some(Sighting { property, fingerprint, level });
             violated |= !self.properties[property].is_witness;
@@ -89,7 +89,7 @@ impl Findings {
         self.sightings.iter().flatten().map(save).collect()
     }
 
-    /// Takes the sightings of a checkpoint.
+    /// Restores the sightings from a checkpoint.
     pub(crate) fn restore(&mut self, found: &[FoundBefore]) {
         for FoundBefore { claim, fingerprint, level } in found {
             if let Some(property) = self.position(claim) {

@@ -1,9 +1,9 @@
 //! The 64-bit fingerprint that identifies a state.
 //!
-//! The hasher is stable across builds and runs, which is what makes counterexamples reproducible, and made for
-//! states that hash as a few whole `u64` words. Each word goes through one 64 by 64 to 128 bit multiplication;
-//! for any fixed word the step is a bijection of the 128-bit state, so that nothing is lost before the end,
-//! where the state is folded to 64 bits by two more multiplications.
+//! The hasher is stable across builds and runs, which makes counterexamples reproducible. It is designed for
+//! states that hash as a few whole `u64` words. Each word goes through one 64 by 64 to 128 bit
+//! multiplication. For any fixed word that step is a bijection of the 128-bit state, so nothing is lost until
+//! two final multiplications fold the state to 64 bits.
 
 use std::hash::{Hash, Hasher};
 
@@ -60,7 +60,7 @@ impl Hasher for Fingerprinter {
 
     #[inline(always)]
     fn finish(&self) -> u64 {
-        // The second fold matters: the product of a factor that happens to be small is poorly mixed.
+        // The second fold matters, because a product is poorly mixed if one factor happens to be small.
         let folded = fold(self.low ^ FOLD_LOW, self.high ^ FOLD_HIGH);
         fold(folded ^ self.high.rotate_left(32), FINISH) ^ folded.rotate_left(17)
     }

@@ -1,8 +1,8 @@
-//! The states of one level that wait to be expanded, and those found for the next.
+//! The current level's unexpanded states, and those found for the next level.
 //!
-//! States lie in chunks of a fixed size. A worker takes a chunk whole, which is the only time it needs a lock,
-//! and an emptied chunk is filled again with states of the next level: the two levels together take little
-//! more memory than the larger of them, and neither ever moves to grow.
+//! States are stored in fixed-size chunks. A worker takes a whole chunk, which is the only time it needs a
+//! lock. Emptied chunks are reused for the next level, so the two levels together take little more memory
+//! than the larger one, and growth never copies them.
 
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
@@ -13,12 +13,12 @@ pub(crate) const CHUNK_STATES: usize = 1024;
 /// At most [`CHUNK_STATES`] states.
 pub(crate) type Chunk<S> = Vec<S>;
 
-/// The two levels at which a search works.
+/// The current and next levels of a search.
 pub(crate) struct Frontier<S> {
     waiting: Mutex<Vec<Chunk<S>>>,
     next: Mutex<Vec<Chunk<S>>>,
     empty: Mutex<Vec<Chunk<S>>>,
-    /// Chunks that exist, wherever they are.
+    /// The total number of allocated chunks.
     chunks: AtomicU64,
 }
 
@@ -32,14 +32,14 @@ impl<S> Frontier<S> {
         }
     }
 
-    /// A chunk of this level to expand.
+    /// Takes a chunk of this level to expand.
     pub(crate) fn take(&self) -> Option<Chunk<S>> {
         lock(&self.waiting).pop()
     }
 
-    /// Returns what was taken: what is left of it, or the emptied chunk.
+    /// Gives back a chunk that was taken, whether partly expanded or empty.
     pub(crate) fn put_back(&self, chunk: Chunk<S>) {
-        // A vector that was never a chunk has nothing to give back.
+        // An unallocated vector was never a chunk.
         if chunk.capacity() > 0 {
             let list = if chunk.is_empty() { &self.empty } else { &self.waiting };
             lock(list).push(chunk);
@@ -62,12 +62,12 @@ impl<S> Frontier<S> {
         }
     }
 
-    /// Chunks that wait to be expanded.
+    /// The number of chunks waiting to be expanded.
     pub(crate) fn waiting(&mut self) -> usize {
         exclusive(&mut self.waiting).len()
     }
 
-    /// The chunks that wait to be expanded.
+    /// The chunks waiting to be expanded.
     pub(crate) fn waiting_chunks(&mut self) -> &[Chunk<S>] {
         exclusive(&mut self.waiting)
     }
@@ -82,7 +82,7 @@ impl<S> Frontier<S> {
         exclusive(&mut self.next)
     }
 
-    /// Lets go of the next level, and with `all` of every other chunk too.
+    /// Frees the next level and, with `all`, every other chunk too.
     pub(crate) fn release(&mut self, all: bool) {
         for list in
             [&mut self.next, &mut self.empty, &mut self.waiting].into_iter().take(if all { 3 } else { 1 })
@@ -91,7 +91,7 @@ impl<S> Frontier<S> {
         }
     }
 
-    /// Turns to the next level, and lets go of all but `spare` empty chunks.
+    /// Advances to the next level, and frees all but `spare` empty chunks.
     pub(crate) fn advance(&mut self, spare: usize) {
         let next = std::mem::take(exclusive(&mut self.next));
         let waiting = std::mem::replace(exclusive(&mut self.waiting), next);

@@ -7,15 +7,15 @@ use super::options::Progress;
 use super::outcome::Cut;
 use super::spec::Spec;
 
-/// States between two looks at the limits.
+/// How many states are expanded between checks of the limits.
 const STATES_PER_CHECK: usize = 1024;
 
 /// Every reachable state and every step that changes it.
 ///
 /// - States are numbered in breadth-first order, and in the order of the model's actions within a level, so
 ///   that everything derived from the numbers is the same on every run.
-/// - States are kept and compared whole: none is taken for another, whatever its fingerprint.
-/// - A step to the same state is no edge. Two steps between the same states are two edges.
+/// - States are stored and compared in full, so fingerprint collisions cannot merge them.
+/// - A step to the same state is not an edge. Two steps between the same states are two edges.
 pub(crate) struct Graph<M: Spec> {
     pub(crate) states: Vec<M::State>,
     pub(crate) edges: Edges,
@@ -49,7 +49,7 @@ impl<M: Spec> Graph<M> {
         (graph, cut)
     }
 
-    /// Bytes in use, spare capacity included.
+    /// Bytes in use, including spare capacity.
     pub(crate) fn memory_bytes(&self) -> u64 {
         let bytes = self.states.capacity() * size_of::<M::State>()
             + self.edges.parents.capacity() * 4
@@ -73,7 +73,7 @@ impl<M: Spec> Graph<M> {
             if expanded.is_multiple_of(STATES_PER_CHECK) {
                 let bytes = self.memory_bytes();
                 self.memory_bytes_peak = self.memory_bytes_peak.max(bytes);
-                // Growth doubles one of the vectors at a time: what it takes then is told apart by the next check.
+                // The vectors double one at a time, and the next check catches that growth.
                 if let Some(cut) = limits.out_of_time().or_else(|| limits.out_of_memory(bytes)) {
                     return Some(cut);
                 }
@@ -118,7 +118,7 @@ impl<M: Spec> Graph<M> {
         self.edges.first_edge.push(self.edges.targets.len() as u64);
     }
 
-    /// The number of a state, a new one if it was not seen before.
+    /// Returns a state's number, assigning a new one if the state has not been seen.
     #[inline]
     fn number(&mut self, state: M::State, parent: u32) -> u32 {
         if (self.states.len() + 1) * 2 > self.slots.len() {

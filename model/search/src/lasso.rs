@@ -5,23 +5,23 @@
 //! in one strongly connected component of the states in which `to` is pending, so it is enough to examine the
 //! components:
 //!
-//! - A component is fair when each class is disabled in one of its states or has an edge inside it. (A larger
-//!   component is fair whenever a part of it is, so that the maximal ones suffice. That is so for weak
-//!   fairness; for strong fairness it is not.)
-//! - A single state is a component too: a behaviour may stay there for ever when no class is enabled. That is
-//!   the terminal state, and also the state that only faults can leave, since faults never have to happen.
-//! - A stuttering step does not count: it neither enables a class nor satisfies it.
+//! - A component is fair when each class is disabled in one of its states or has an edge inside it. A
+//!   component is fair whenever a part of it is, so the maximal ones suffice. This holds for weak fairness,
+//!   but not for strong fairness.
+//! - A single state is a component too, since a behaviour may stay there forever when no class is enabled.
+//!   This covers terminal states and states that only faults can leave, since faults never have to happen.
+//! - A stuttering step neither enables a class nor satisfies it.
 
 use super::edges::{Edges, NOWHERE, UNFAIR};
 
 /// A set of states, by their numbers.
 pub type States<'a> = &'a dyn Fn(u32) -> bool;
 
-/// A behaviour by the numbers of its states: `path`, then from its last state `cycle` for ever.
+/// A behaviour as state numbers: `path`, then `cycle` repeated forever from its last state.
 pub struct Lasso {
     /// From an initial state to where the cycle begins.
     pub path: Vec<u32>,
-    /// The edges of the cycle, target and class; empty where the behaviour stays for ever.
+    /// The target and class of each edge of the cycle. Empty if the behaviour stays in one state forever.
     pub cycle: Vec<(u32, u8)>,
 }
 
@@ -33,7 +33,7 @@ pub const BYTES_PER_STATE: u64 = 37;
 pub fn find(graph: &Edges, from: States<'_>, to: States<'_>) -> Option<Lasso> {
     let owing = Owing::search(graph, from, to);
     let fair = fair_components(graph, &owing);
-    // The order of `owing` is that of distance: the first hit is the nearest.
+    // `owing` is ordered by distance, so the first hit is the nearest.
     let entry = *owing.order.iter().find(|&&state| fair.contains(state))?;
     let component = fair.component[entry as usize];
     Some(Lasso { path: owing.path_to(graph, entry), cycle: cycle(graph, &fair.component, component, entry) })
@@ -48,11 +48,11 @@ pub fn components(graph: &Edges, from: States<'_>, to: States<'_>) -> (Vec<u32>,
     (owing.order, component)
 }
 
-/// The states in which a behaviour may owe: those reached from `from` without seeing `to`.
+/// The states in which `to` may be pending: those reached from `from` without passing `to`.
 struct Owing {
-    /// By the length of the shortest behaviour that owes there; ties by discovery.
+    /// Sorted by the length of the shortest behaviour with `to` pending there, then by discovery.
     order: Vec<u32>,
-    /// The state before each on that behaviour. A state that is its own parent begins to owe there.
+    /// Each state's predecessor on that behaviour. A state is its own parent if `to` becomes pending there.
     parents: Vec<u32>,
 }
 
@@ -63,7 +63,8 @@ impl Owing {
         let mut parents = vec![NOWHERE; graph.len()];
         let mut expanded = 0;
         let mut level = 0;
-        // One level of distance a turn: first what begins to owe at this depth, then what the level before led to.
+        // Each iteration adds one level: states where `to` becomes pending at this depth, then the previous
+        // level's successors.
         while level < graph.depth() || expanded < order.len() {
             let level_end = order.len();
             if let Some(states) = graph.level(level) {
@@ -110,9 +111,9 @@ impl Owing {
     }
 }
 
-/// The components of the owing states, and which of them are fair.
+/// The components of the pending states, and which of them are fair.
 struct Components {
-    /// The component of each state, [`NOWHERE`] where nothing is owed.
+    /// The component of each state, or [`NOWHERE`] if `to` is not pending there.
     component: Vec<u32>,
     fair: Vec<bool>,
 }
@@ -123,11 +124,11 @@ impl Components {
     }
 }
 
-/// Tarjan's algorithm, with the call stack as a vector.
+/// Tarjan's algorithm with an explicit stack.
 fn fair_components(graph: &Edges, owing: &Owing) -> Components {
     const UNVISITED: u32 = 0;
     let mut found = Components { component: vec![NOWHERE; graph.len()], fair: Vec::new() };
-    // The order of visit, and the least such order that is reachable within the stack.
+    // Each state's visit number and lowlink.
     let mut visited = vec![UNVISITED; graph.len()];
     let mut lowest = vec![UNVISITED; graph.len()];
     let mut visits = UNVISITED;
@@ -190,12 +191,12 @@ fn close_component(graph: &Edges, found: &mut Components, members: &[u32]) {
     found.fair.push(always_enabled & !taken == 0);
 }
 
-/// A cycle from `entry` through its fair component that owes no class anything.
+/// A cycle from `entry` through its fair component that satisfies every fairness class.
 fn cycle(graph: &Edges, components: &[u32], component: u32, entry: u32) -> Vec<(u32, u8)> {
     let mut within = Within { graph, components, component, seen: vec![0; graph.len()], search: 0 };
     let mut cycle: Vec<(u32, u8)> = Vec::new();
     let mut state = entry;
-    // Classes that are neither seen disabled nor taken so far.
+    // Classes not yet taken or seen disabled.
     let mut owed = graph.enabled[entry as usize];
     while owed != 0 {
         let leg = within.shortest(state, |next, class| {
@@ -221,17 +222,17 @@ struct Within<'a> {
     graph: &'a Edges,
     components: &'a [u32],
     component: u32,
-    /// The last search that saw each state.
+    /// The last search that visited each state.
     seen: Vec<u32>,
     search: u32,
 }
 
 impl Within<'_> {
-    /// The edges of a shortest way from `start` whose last edge is `wanted`. The component has one.
+    /// The edges of a shortest path from `start` whose last edge is `wanted`. The component must have one.
     fn shortest(&mut self, start: u32, wanted: impl Fn(u32, u8) -> bool) -> Vec<(u32, u8)> {
         self.search += 1;
         self.seen[start as usize] = self.search;
-        // Each state reached, the position of the one before it, and the class of the edge.
+        // Each state reached, with its predecessor's position and the edge's class.
         let mut reached: Vec<(u32, usize, u8)> = vec![(start, 0, UNFAIR)];
         let mut expanded = 0;
         while expanded < reached.len() {

@@ -1,4 +1,5 @@
-//! A [`Sweep`] without its model's type. Everything that happens between levels uses this trait, so it is compiled once and not for each model.
+//! A [`Sweep`] with its model's type erased. Everything between levels uses this trait, so it is compiled
+//! once rather than per model.
 
 use super::exchange::Exchange;
 use super::fingerprint::fingerprint;
@@ -18,7 +19,7 @@ pub(crate) enum Goal<'g> {
 
 /// A search that proceeds level by level.
 pub(crate) trait Levels {
-    /// Finds the next level, beginning with the initial states. `None` if the last one was empty.
+    /// Computes the next level, starting with the initial states. Returns `None` if the last level was empty.
     fn next(&mut self, goal: Goal<'_>, exchange: &mut Exchange<'_>) -> Option<Found>;
     /// See [`Sweep::level`].
     fn level(&self) -> u32;
@@ -33,7 +34,7 @@ pub(crate) trait Levels {
     fn state_bytes(&self) -> usize;
     /// Passes this process's part of the last level to `write`, as little-endian fingerprints.
     fn write_fingerprints(&mut self, write: Writer<'_>) -> Result<(), String>;
-    /// The same as states.
+    /// Like `write_fingerprints`, but passes whole states.
     fn write_states(&mut self, write: Writer<'_>) -> Result<(), String>;
     /// The fingerprints of the states in `bytes`.
     fn fingerprints(&self, bytes: &[u8]) -> Vec<u64>;

@@ -1,5 +1,6 @@
-//! Exhaustive search behind [`stateright::Model`], for models that implement [`Spec`]. The crate `highwater-stateright` checks
-//! any other Stateright model, with the same visited set, limits and search for fair cycles.
+//! Exhaustive search behind [`stateright::Model`], for models that implement [`Spec`]. The crate
+//! `highwater-stateright` checks any other Stateright model, with the same visited set, limits and search for
+//! fair cycles.
 //!
 //! There are two searches. [`search()`] visits every reachable state, level by level, and decides the
 //! `Always` and `Sometimes` properties. [`liveness()`] keeps the whole graph and decides the `LeadsTo`
@@ -16,8 +17,8 @@
 //! - States are identified by 64-bit fingerprints, and the probability of a collision is reported
 //!   (`check/collision/1`). The liveness search compares whole states.
 //! - Memory and time limits hold with any number of threads (`check/limit/1`, `check/limit/2`).
-//! - A search gives the same result when it is split over processes, resumed from a checkpoint or spilled to disk
-//!   (`check/share/1`, `check/checkpoint/1`, `check/spill/1`).
+//! - A search gives the same result when it is split over processes, resumed from a checkpoint or spilled to
+//!   disk (`check/share/1`, `check/checkpoint/1`, `check/spill/1`).
 //! - A `LeadsTo` property fails if and only if some fair behaviour meets its premise and then never reaches
 //!   its goal (`check/liveness/1` to `check/liveness/4`).
 //!
@@ -38,8 +39,8 @@
 //! Properties are tested when a state is found, not when it is expanded. The violating level is therefore
 //! never expanded, which at typical branching factors saves most of the work.
 //!
-//! When memory ends, the visited set and the frontier can *spill* to files that are only read and written in order
-//! ([`Observer::spill_directory`], `spill.rs`).
+//! When memory runs out, the visited set and the frontier can *spill* to files that are only read and written
+//! sequentially ([`Observer::spill_directory`], `spill.rs`).
 //!
 //! *Several processes* partition the states by fingerprint. Each inserts, tests and expands the states that
 //! it owns, and sends the rest to their owners ([`Peers`], `exchange.rs`). Within a process the search is
@@ -71,7 +72,8 @@
 //!
 //! - No liveness under symmetry (a cycle of representatives need not be a cycle of states), no strong
 //!   fairness, and no liveness for a graph that does not fit in memory.
-//! - No partial-order reduction beyond what each model builds in. `highwater-stateright` has one for other models.
+//! - No partial-order reduction beyond what each model builds in. `highwater-stateright` has one for other
+//!   models.
 //! - No liveness in several processes, or from a checkpoint.
 //! - The counts of a search that was cut short depend on timing.
 //! - If two states share a fingerprint, a complete search may miss states; the probability is reported. A

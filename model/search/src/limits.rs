@@ -16,7 +16,7 @@ const REPORT_INTERVAL: Duration = Duration::from_millis(200);
 pub struct Limits<'a> {
     options: &'a Options<'a>,
     began: Instant,
-    /// The part of the memory that the table and the frontier leave free.
+    /// The part of the memory limit that the table and the frontier must leave free.
     reserved: u64,
 }
 
@@ -48,12 +48,13 @@ impl<'a> Limits<'a> {
         self.options.memory_bytes_max.is_some_and(|max| bytes > max - self.reserved).then_some(Cut::Memory)
     }
 
-    /// The same limits for a search that can spill. Finding duplicates on disk takes two bits for each slot of the table.
+    /// The same limits for a search that can spill. Duplicate detection on disk needs two bits per table
+    /// slot.
     pub(crate) fn spilling(self) -> Self {
         Self { reserved: self.spill().and(self.options.memory_bytes_max).map_or(0, |max| max / 32), ..self }
     }
 
-    /// Whom to tell of spills, and where they go.
+    /// The observer to notify of spills, and the spill directory.
     pub(crate) fn spill(&self) -> Option<(&'a dyn Observer, &'a Path)> {
         let observer = self.options.observer?;
         Some((observer, observer.spill_directory()?))
@@ -64,7 +65,7 @@ impl<'a> Limits<'a> {
         self.options.memory_bytes_max.unwrap_or(0) / 16
     }
 
-    /// What the calling thread reports with.
+    /// A progress reporter for the calling thread.
     pub fn reporter(&self) -> Reporter<'a> {
         Reporter { observer: self.options.observer, began: self.began, reported: self.began }
     }
@@ -78,7 +79,7 @@ pub struct Reporter<'a> {
 }
 
 impl Reporter<'_> {
-    /// Tells nobody.
+    /// A reporter that reports nothing.
     pub(crate) fn silent() -> Self {
         Self { observer: None, began: Instant::now(), reported: Instant::now() }
     }
@@ -92,7 +93,7 @@ impl Reporter<'_> {
         }
     }
 
-    /// The same where other processes take part: they hear of it too, and the observer of all of them.
+    /// Like `report`, but also sends the progress to the other processes, and gives the observer the total.
     pub(crate) fn report_among(
         &mut self,
         exchange: &mut Exchange<'_>,

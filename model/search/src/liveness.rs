@@ -75,7 +75,7 @@ fn walk<M: Spec>(model: &M, graph: &Graph<M>, lasso: &Lasso) -> Walk<M> {
     Walk { start: graph.states[lasso.path[0] as usize], steps, loop_to: Some(loop_to) }
 }
 
-/// The first action, of the class if one is given, that leads from one state to the other.
+/// The first action that leads from one state to the other, restricted to `class` if given.
 fn step<M: Spec>(
     model: &M,
     graph: &Graph<M>,

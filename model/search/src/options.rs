@@ -56,7 +56,7 @@ pub enum Stop<'a> {
 }
 
 impl Stop<'_> {
-    /// Whether a search may end at the end of a level, once it found what `found` says of a claim's name.
+    /// Whether the search may stop after this level. `found` says whether the named property is decided.
     pub(crate) fn satisfied(self, violated: bool, found: impl Fn(&str) -> bool) -> bool {
         match self {
             Self::FirstViolation => violated,
@@ -66,7 +66,7 @@ impl Stop<'_> {
     }
 }
 
-/// Receives the progress of a search, and decides whether it may go on on disk.
+/// Receives a search's progress, and decides whether it may spill to disk.
 pub trait Observer: Sync {
     /// Called at least once per level and, on long levels, at most a few times per second.
     fn progress(&self, progress: &Progress);

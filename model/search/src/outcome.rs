@@ -65,7 +65,7 @@ pub enum Cut {
 impl Cut {
     const ALL: [Self; 4] = [Self::Memory, Self::Time, Self::Interrupted, Self::PeerLost];
 
-    /// As processes tell it each other; 0 is none.
+    /// The code sent between processes. 0 means no cut.
     pub(crate) fn code(self) -> u64 {
         Self::ALL.iter().position(|cut| *cut == self).map_or(0, |position| position as u64 + 1)
     }
@@ -128,8 +128,8 @@ impl Fired {
     }
 }
 
-/// The sum of the verdicts on the claims: one violation is enough, and a search that was cut, or that ended as
-/// soon as what it was asked for was decided, is no proof of the rest.
+/// Combines the properties' verdicts. One violation is enough to fail. A search that was cut short, or
+/// stopped once the requested properties were decided, proves nothing about the rest.
 pub(crate) fn sum<M: Model>(claims: &[ClaimOutcome<M>], cut: Option<Cut>) -> Verdict {
     if claims.iter().any(|claim| claim.verdict == ClaimVerdict::Violated) {
         Verdict::Violated

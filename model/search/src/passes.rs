@@ -13,11 +13,11 @@ use super::worker::NONE;
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Pass {
     Verdicts,
-    /// Keeps how each state was reached.
+    /// Records how each state was reached.
     Paths,
 }
 
-/// An [`Outcome`](super::Outcome) with fingerprints in the place of states.
+/// An [`Outcome`](super::Outcome) with fingerprints in place of states.
 pub(crate) struct Searched {
     pub(crate) properties: Vec<Decided>,
     pub(crate) totals: Totals,
@@ -33,7 +33,7 @@ pub(crate) struct Decided {
     pub(crate) chain: Option<Vec<u64>>,
 }
 
-/// Runs both passes on the sweeps that `start` makes. Fails only if a checkpoint is refused.
+/// Runs both passes on the sweeps that `start` creates. Fails only if a checkpoint is rejected.
 pub(crate) fn run<'m>(
     options: &Options<'_>,
     start: &dyn Fn(Pass, &mut Exchange<'_>) -> Box<dyn Levels + 'm>,
@@ -137,7 +137,7 @@ fn trace(
     sightings.iter().map(&mut chain_to).collect()
 }
 
-/// The level of a fingerprint and its parent, from whoever owns it.
+/// Gets a fingerprint's level and parent from the process that owns it.
 fn link(sweep: &dyn Levels, exchange: &mut Exchange<'_>, fingerprint: u64) -> Option<(u32, u64)> {
     let (level, parent) = sweep.link(fingerprint).unwrap_or((0, NONE));
     let said = exchange.ask(&[u64::from(level), parent])?;

@@ -29,7 +29,7 @@ pub trait Peers {
     fn send(&mut self, to: usize, parcel: Parcel);
     /// The next parcel of this step, and its sender.
     fn receive(&mut self) -> Option<(usize, Parcel)>;
-    /// This process sends nothing more in this step.
+    /// Declares that this process sends nothing more in this step.
     fn close(&mut self);
     /// Whether every process has closed this step, and all that was sent in it can be received.
     fn closed(&self) -> bool;
@@ -49,7 +49,7 @@ pub trait Peers {
     fn sent_bytes(&self) -> u64;
 }
 
-/// The part of all fingerprints that a process owns.
+/// The share of the fingerprint space that a process owns.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Share {
     pub(crate) index: usize,
@@ -57,10 +57,10 @@ pub(crate) struct Share {
 }
 
 impl Share {
-    /// Everything: there is no other process, or nothing is to be sent.
+    /// The whole space, for when there is no other process or nothing must be sent.
     pub(crate) const WHOLE: Self = Self { index: 0, count: 1 };
 
-    /// Who owns a fingerprint. The table places it by its upper bits, so its lower ones decide here.
+    /// The process that owns a fingerprint. This uses the lower bits, since the table uses the upper ones.
     #[inline(always)]
     pub(crate) fn owner(self, fingerprint: u64) -> usize {
         (((fingerprint & u64::from(u32::MAX)) * self.count as u64) >> 32) as usize

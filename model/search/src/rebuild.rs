@@ -1,20 +1,20 @@
-//! From a chain of fingerprints to the walk that they stand for.
+//! Rebuilds a path from a chain of fingerprints.
 
 use super::fingerprint::fingerprint;
 use super::outcome::Walk;
 use super::spec::Spec;
 
-/// The fingerprint by which the search knows a state: that of its representative under symmetry.
+/// The fingerprint that identifies a state in the search. Under symmetry, this is its representative's.
 #[inline(always)]
 pub(crate) fn known_as<M: Spec>(model: &M, symmetry: bool, state: &M::State) -> u64 {
     if symmetry { fingerprint(&model.canonical(state)) } else { fingerprint(state) }
 }
 
-/// The walk whose states are known by `chain`, from an initial state on.
+/// Rebuilds the path whose states have the fingerprints in `chain`, starting from an initial state.
 ///
-/// The walk is concrete also under symmetry: each state is a successor of the one before it, not of its
-/// representative. Where several actions lead on, the first in the model's order is taken. `None` where no
-/// action does, which means that two states share a fingerprint or that `canonical` breaks its promise.
+/// The path is concrete even under symmetry: each state is a successor of the previous state, not of its
+/// representative. If several actions match, the first in the model's order is taken. Returns `None` if no
+/// action matches, which means that two states share a fingerprint or that `canonical` breaks its contract.
 pub(crate) fn rebuild<M: Spec>(model: &M, symmetry: bool, chain: &[u64]) -> Option<Walk<M>> {
     let (&first, rest) = chain.split_first()?;
     let start = model

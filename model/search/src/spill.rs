@@ -1,10 +1,13 @@
 //! The part of a search that is on disk once memory has run out.
 //!
-//! Levels move to disk first. When the table fills the memory by itself, it is written to a file and emptied. So a state that is new to the table is
-//! only a *candidate*: it may have been visited before. At the end of each level, and before the table is emptied, one sequential pass over that file
-//! finds those that were (delayed duplicate detection, after Stern and Dill). The others are the next level.
+//! Levels move to disk first. When the table alone fills the memory, it is written to a file and emptied. A
+//! state that is new to the table is then only a *candidate*, since it may have been visited before. At the
+//! end of each level, and before the table is emptied, one sequential pass over that file finds the
+//! duplicates (delayed duplicate detection, after Stern and Dill). The remaining candidates are the next
+//! level.
 //!
-//! Properties are still tested when a candidate is found. That is harmless for a duplicate, which has passed the same tests before.
+//! Properties are still tested when a candidate is found. That is harmless for a duplicate, which has passed
+//! the same tests before.
 
 use std::io;
 use std::path::Path;
@@ -15,7 +18,7 @@ use super::outcome::Cut;
 use super::table::{Slots, Table};
 use super::tape::Tape;
 
-/// Bits of the filter for each candidate.
+/// Filter bits per candidate.
 const FILTER_BITS: usize = 16;
 
 /// The files of one sweep.
@@ -27,11 +30,12 @@ pub(crate) struct Spill<'a> {
     /// Whether each fingerprint is followed by its parent and its level.
     links: bool,
     visited: Tape,
-    /// Whether `visited` has all of the table but the candidates. Never with links, which change for as long as a level lasts.
+    /// Whether `visited` holds the whole table except the candidates. Never true with links, which keep
+    /// changing during a level.
     is_current: bool,
-    /// Each is a fingerprint and a state.
+    /// Records of a fingerprint and a state.
     candidates: Tape,
-    /// The states to expand, and how many bytes of them were taken.
+    /// The states to expand. `taken` counts the bytes already read.
     waiting: Tape,
     taken: u64,
     next: Tape,
@@ -47,7 +51,7 @@ fn tell(observer: &dyn Observer, directory: &Path, error: &io::Error) -> Cut {
 }
 
 impl<'a> Spill<'a> {
-    /// Every error of a spill is told to the observer, and ends the search as out of memory.
+    /// Creates the files. Any spill error is reported to the observer, and ends the search as out of memory.
     pub(crate) fn open(limits: Limits<'a>, state_bytes: usize, links: bool) -> Result<Self, Cut> {
         let (observer, directory) = limits.spill().ok_or(Cut::Memory)?;
         let tape = || Tape::create(directory).map_err(|error| tell(observer, directory, &error));
@@ -82,7 +86,7 @@ impl<'a> Spill<'a> {
         self.checked(written)
     }
 
-    /// Moves the candidates that were not visited to the next level, and returns how many were.
+    /// Moves the unvisited candidates to the next level, and returns the number of duplicates.
     pub(crate) fn settle(&mut self, table: &Table) -> Result<u64, Cut> {
         let flushed = self.candidates.flush().and_then(|()| self.visited.flush());
         self.checked(flushed)?;
@@ -92,14 +96,15 @@ impl<'a> Spill<'a> {
         self.checked(moved)
     }
 
-    /// The file is in sorted runs, as the table is, so this reads the filter and the table in order too.
+    /// Finds the unvisited candidates. The file has sorted runs in table order, so the filter and the table
+    /// are read sequentially too.
     fn unvisited(&self, table: &Table) -> Result<Slots, Cut> {
         let (mut new, record) = (Slots::of(table), 8 + self.state_bytes);
         let count = self.candidates.len() as usize / record;
         if count == 0 {
             return Ok(new);
         }
-        // Most fingerprints on disk are no candidates, and one bit says so.
+        // Most fingerprints on disk are not candidates, and one filter bit rules them out.
         let mut filter = vec![0_u64; (count * FILTER_BITS).min(table.slots()).div_ceil(64)];
         let bits = filter.len() as u128 * 64;
         let bit = |fingerprint: u64| ((u128::from(fingerprint) * bits) >> 64) as usize;
@@ -123,7 +128,7 @@ impl<'a> Spill<'a> {
         cut.map_or(Ok(new), Err)
     }
 
-    /// Returns how many candidates are not among the `new` ones.
+    /// Moves the `new` candidates to the next level, and returns how many others were dropped.
     fn keep(&mut self, table: &Table, new: &Slots) -> io::Result<u64> {
         let (record, mut dropped, mut written) = (8 + self.state_bytes, 0, Ok(()));
         self.candidates.scan(record, &mut |block| {
@@ -149,7 +154,7 @@ impl<'a> Spill<'a> {
             .sum()));
     }
 
-    /// Adds states to the next level as they are.
+    /// Adds states to the next level without checking for duplicates.
     pub(crate) fn add_next(&mut self, states: &[u8]) -> Result<(), Cut> {
         let written = self.next.append(states);
         self.checked(written)
@@ -161,7 +166,8 @@ impl<'a> Spill<'a> {
         self.checked(written)
     }
 
-    /// Saves a table without candidates, before it is emptied. With `is_restoring`, the next one gets fingerprints from a checkpoint too.
+    /// Saves a table that has no candidates, before it is emptied. With `is_restoring`, the next table also
+    /// gets fingerprints from a checkpoint.
     pub(crate) fn save(&mut self, table: &Table, is_restoring: bool) -> Result<(), Cut> {
         let mut write = || {
             for (fingerprint, parent, level) in table.entries().take_while(|_| !self.is_current) {
@@ -179,7 +185,7 @@ impl<'a> Spill<'a> {
         self.checked(written)
     }
 
-    /// Turns to the next level.
+    /// Advances to the next level.
     pub(crate) fn advance(&mut self) -> Result<(), Cut> {
         std::mem::swap(&mut self.waiting, &mut self.next);
         self.taken = 0;
@@ -187,12 +193,12 @@ impl<'a> Spill<'a> {
         self.checked(done)
     }
 
-    /// How many states wait on disk.
+    /// The number of states waiting on disk.
     pub(crate) fn waiting(&self) -> u64 {
         (self.waiting.len() - self.taken) / self.state_bytes as u64
     }
 
-    /// Takes up to so many of them.
+    /// Reads up to `states` of the waiting states.
     pub(crate) fn take(&mut self, states: usize, bytes: &mut Vec<u8>) -> Result<(), Cut> {
         self.checked(self.waiting.read(self.taken, states * self.state_bytes, bytes))?;
         self.taken += bytes.len() as u64;

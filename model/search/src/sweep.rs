@@ -1,12 +1,13 @@
-//! Breadth-first search, level by level, on any number of threads, and in any number of processes.
+//! Breadth-first search, level by level, on any number of threads and processes.
 //!
-//! A level is worked off in rounds. In a round, workers take chunks of the level's states and insert what they
-//! lead to in the table; new states go to the next level. A round ends when the level does or when the table
-//! has to grow, which only the calling thread does, between rounds. What a worker had in hand stays with it.
+//! A level is processed in rounds. In a round, workers take chunks of the level's states and insert their
+//! successors into the table. New states go to the next level. A round ends when the level is done or the
+//! table has to grow. Only the calling thread grows it, between rounds. A worker keeps its unfinished work
+//! for the next round.
 //!
-//! With other processes, each owns a share of all fingerprints: its table and its frontier hold that and nothing else. A
-//! level is over when all processes are done with it and nothing is on its way any more. Then they add up what they found,
-//! so that each knows of the whole search what a search by one process would.
+//! With several processes, each owns a share of the fingerprints, and its table and frontier hold only that
+//! share. A level is over when all processes are done with it and nothing is in flight. They then sum their
+//! results, so that each knows the same totals as a single-process search would.
 
 mod disk;
 
@@ -25,7 +26,7 @@ use super::spill::Spill;
 use super::table::{Insertion, Table};
 use super::worker::{Attendant, Counts, NONE, Quest, Round, Worker};
 
-/// How long a process without work waits for some before it looks at clocks and flags again.
+/// How long an idle process waits for work before it rechecks clocks and flags.
 const PATIENCE: Duration = Duration::from_millis(20);
 
 /// A search in progress.
@@ -39,21 +40,21 @@ pub(crate) struct Sweep<'a, M: Spec> {
     post: Post<M::State>,
     workers: Vec<Worker<M>>,
     counts: Counts,
-    /// The level that is found now: 1 for the initial states.
+    /// The level being computed. The initial states are level 1.
     level: u32,
-    /// [`Counts::unique`] when it began.
+    /// [`Counts::unique`] at the start of this level.
     unique_before: u64,
-    /// The same of all processes.
+    /// The same, summed over all processes.
     all_before: u64,
     memory_bytes_peak: u64,
     totals: Totals,
-    /// What is on disk, once memory has run out.
+    /// The on-disk part, once memory has run out.
     spill: Option<Spill<'a>>,
-    /// [`Counts::unique`] when it last held no duplicates of what is on disk.
+    /// [`Counts::unique`] when it last included no duplicates of states on disk.
     settled: u64,
 }
 
-/// Of all processes, as of the last level that they finished.
+/// Totals over all processes, as of the last completed level.
 #[derive(Debug, Clone, Default, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
 pub(crate) struct Totals {
     /// Successors generated.
@@ -62,22 +63,22 @@ pub(crate) struct Totals {
     pub(crate) unique: u64,
     /// States without successors.
     pub(crate) terminal: u64,
-    /// Bytes at the peak, of each process its own.
+    /// The sum of each process's peak memory.
     pub(crate) memory_bytes_peak: u64,
     /// How often each kind of action led to a state.
     pub(crate) fired: Vec<u64>,
 }
 
-/// What a level brought.
+/// The results of a level.
 pub(crate) struct Found {
-    /// In the order of the quest; [`NONE`] where nothing was found.
+    /// In the order of the quest, with [`NONE`] where nothing was found.
     pub(crate) fingerprints: Vec<u64>,
-    /// Why the level is not finished.
+    /// Why the level was cut short, if it was.
     pub(crate) cut: Option<Cut>,
 }
 
 impl<'a, M: Spec> Sweep<'a, M> {
-    /// With `links` it keeps how each state was reached.
+    /// Creates a sweep. With `links`, it records how each state was reached.
     pub(crate) fn new(
         model: &'a M,
         options: &Options<'a>,
@@ -123,7 +124,7 @@ impl<'a, M: Spec> Sweep<'a, M> {
         self.finish_level(quest, exchange)
     }
 
-    /// Finds what the states of the last level lead to. `None` when there were none.
+    /// Computes the successors of the last level. Returns `None` if that level was empty.
     pub(crate) fn advance(&mut self, quest: &Quest<'_, M>, exchange: &mut Exchange<'_>) -> Option<Found> {
         (self.totals.unique > self.all_before).then(|| self.finish_level(quest, exchange))
     }
@@ -133,28 +134,28 @@ impl<'a, M: Spec> Sweep<'a, M> {
         self.post.codec.expect("a search with checkpoints has plain states")
     }
 
-    /// What all processes have found.
+    /// The totals over all processes.
     pub(crate) fn totals(&self) -> &Totals {
         &self.totals
     }
 
-    /// The level that was found last.
+    /// The most recently computed level.
     pub(crate) fn level(&self) -> u32 {
         self.level
     }
 
-    /// Levels that have a state.
+    /// The number of non-empty levels.
     pub(crate) fn depth(&self) -> u32 {
         self.level.saturating_sub(u32::from(self.totals.unique == self.all_before))
     }
 
-    /// The level of a fingerprint and the least of those that led to it from the level before, as far as this process knows.
+    /// A fingerprint's level and its least parent in the previous level, if this process has it.
     pub(crate) fn link(&self, fingerprint: u64) -> Option<(u32, u64)> {
         let link = self.table.link(fingerprint);
         self.spill.as_ref().map_or(link, |spill| spill.link(fingerprint, link))
     }
 
-    /// Passes the states of this process that were found last to `write`.
+    /// Passes this process's most recently found states to `write`.
     pub(crate) fn copy_waiting(
         &mut self,
         write: &mut dyn FnMut(&[u8]) -> Result<(), String>,
@@ -164,7 +165,7 @@ impl<'a, M: Spec> Sweep<'a, M> {
         self.spill.as_ref().map_or(Ok(()), |spill| spill.copy_waiting(write))
     }
 
-    /// Takes fingerprints that were visited before this search began.
+    /// Restores visited fingerprints from a checkpoint.
     pub(crate) fn restore_visited(&mut self, fingerprints: impl Iterator<Item = u64>) -> Result<(), Cut> {
         for fingerprint in fingerprints {
             let segment = loop {
@@ -184,7 +185,7 @@ impl<'a, M: Spec> Sweep<'a, M> {
         Ok(())
     }
 
-    /// Takes states that were still to be expanded.
+    /// Restores states that were still to be expanded.
     pub(crate) fn restore_frontier(&mut self, states: &[M::State]) -> Result<(), Cut> {
         for state in states {
             let out = &mut self.workers[0].out;
@@ -198,8 +199,8 @@ impl<'a, M: Spec> Sweep<'a, M> {
         self.limits.out_of_memory(bytes).map_or(Ok(()), |_| self.spill(false))
     }
 
-    /// Goes on after `level`, with what was restored. Of the states that all processes visited, `waiting` are still to be
-    /// expanded.
+    /// Resumes after `level` with the restored data. `waiting` is the number of visited states, over all
+    /// processes, that are still to be expanded.
     pub(crate) fn restore(
         &mut self,
         level: u32,
@@ -216,7 +217,7 @@ impl<'a, M: Spec> Sweep<'a, M> {
         *self.counts.expanded.get_mut() = self.unique().saturating_sub(own_waiting);
         self.level = level;
         self.all_before = totals.unique.saturating_sub(waiting);
-        // One process answers for what was done before.
+        // One process carries the counts from before the checkpoint.
         if share.index == 0 {
             *self.counts.generated.get_mut() = totals.generated;
             self.workers[0].terminal = totals.terminal;
@@ -226,7 +227,7 @@ impl<'a, M: Spec> Sweep<'a, M> {
         Ok(())
     }
 
-    /// Adds the chunks that the workers have begun to the next level.
+    /// Adds the workers' partly filled chunks to the next level.
     fn collect_found(&mut self) {
         for worker in &mut self.workers {
             self.frontier.add(std::mem::take(&mut worker.out));
@@ -272,7 +273,7 @@ impl<'a, M: Spec> Sweep<'a, M> {
         found
     }
 
-    /// Works off what this process has to do now.
+    /// Does all the work that this process currently has.
     fn work(&mut self, quest: &Quest<'_, M>, exchange: &mut Exchange<'_>) -> Option<Cut> {
         let mut cut = None;
         while cut.is_none() {
@@ -290,7 +291,7 @@ impl<'a, M: Spec> Sweep<'a, M> {
         cut
     }
 
-    /// Goes on until all processes are done with the level, or one of them cuts it short.
+    /// Keeps working until all processes are done with the level, or one of them cuts it short.
     fn work_with_others(
         &mut self,
         quest: &Quest<'_, M>,
@@ -303,7 +304,7 @@ impl<'a, M: Spec> Sweep<'a, M> {
                 exchange.announce(cut);
             }
             if !closed && (cut.is_some() || !self.is_waiting()) {
-                // What the last round left for others goes first.
+                // First send what the last round produced for other processes.
                 exchange.tend(&self.post, Duration::ZERO);
                 exchange.close();
                 closed = true;
@@ -326,7 +327,7 @@ impl<'a, M: Spec> Sweep<'a, M> {
         }
     }
 
-    /// What all processes found in a level, from what this one did.
+    /// Combines this process's results for a level with those of the others.
     fn add_up(&mut self, own: Found, exchange: &mut Exchange<'_>) -> Found {
         let fired = |kind: usize| self.workers.iter().map(|worker| worker.fired[kind]).sum::<u64>();
         let kinds = self.totals.fired.len();
@@ -358,9 +359,9 @@ impl<'a, M: Spec> Sweep<'a, M> {
         }
     }
 
-    /// Lets the workers run until there is nothing more to do, the table is full, or a limit is met.
+    /// Runs the workers until there is nothing left to do, the table is full, or a limit is reached.
     fn round(&mut self, quest: &Quest<'_, M>, exchange: &mut Exchange<'_>, expands: bool) -> Option<Cut> {
-        // A thread is worth its while for no less than a chunk, or a parcel.
+        // A thread is only worth starting for at least one chunk or parcel.
         let waiting = self.frontier.waiting() + self.post.arrived();
         let helpers = self.workers.len().min(waiting).saturating_sub(1);
         let busy_helpers = self.workers.iter().rposition(Worker::is_busy).unwrap_or(0);

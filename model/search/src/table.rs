@@ -1,42 +1,42 @@
 //! The set of visited states, as fingerprints.
 //!
-//! Open addressing with linear probing over words that are swapped in atomically: any number of threads insert
-//! at once, without locks. Nothing is ever removed. Between rounds, when no thread inserts, the table grows.
+//! It uses open addressing with linear probing over atomic words, so any number of threads can insert at once
+//! without locks. Nothing is ever removed. The table grows between rounds, when no thread is inserting.
 //!
-//! - The table is cut into [`SEGMENTS`] independent segments by the top bits of the fingerprint. Each grows on
-//!   its own, so that growth takes one more segment for a moment and not one more table.
-//! - A segment grows by a half, and the segments start at sizes spread evenly (on a logarithmic scale) over
-//!   that half, so that their growth is spread as well: the table as a whole is always about two thirds full.
-//! - The place of a fingerprint in its segment is the fraction that it is of all fingerprints. A segment is
-//!   therefore nearly sorted, and to grow it is to read one stretch of memory and to write another.
-//! - With links, each fingerprint has that of a state that led to it, and the level at which it was found.
+//! - The top bits of the fingerprint split the table into [`SEGMENTS`] independent segments. Each grows
+//!   separately, so growth temporarily needs one extra segment rather than a second table.
+//! - A segment grows by half. The initial sizes are spread evenly (on a logarithmic scale) over that range,
+//!   which staggers the growth and keeps the whole table about two thirds full.
+//! - A fingerprint's position in its segment is proportional to its value. A segment is therefore nearly
+//!   sorted, and growing it reads and writes memory sequentially.
+//! - With links, each fingerprint also stores a parent's fingerprint and the level at which it was found.
 
 use std::sync::atomic::{AtomicU32, AtomicU64, Ordering::Relaxed};
 
-/// Segments, a power of two.
+/// The number of segments, a power of two.
 pub const SEGMENTS: usize = 1 << SEGMENT_BITS;
 
 const SEGMENT_BITS: u32 = 8;
 
-/// Slots of the smallest segment at first.
+/// The initial number of slots in the smallest segment.
 const SLOTS_MIN: usize = 64;
 
-/// The part of its slots that a segment may fill: 13 of 16. Beyond, probing gets slow.
+/// A segment's maximum load factor, 13/16. Probing gets slow beyond that.
 const LOAD_MAX: (usize, usize) = (13, 16);
 
-/// The part of that limit from which on a segment is grown when the others are: 15 of 16.
+/// When the table grows, segments at 15/16 or more of that limit grow too.
 const NEARLY_FULL: (usize, usize) = (15, 16);
 
 /// Slots in a cache line.
 const SLOTS_IN_LINE: usize = 8;
 
-/// No state led here (yet).
+/// No parent recorded (yet).
 const NO_PARENT: u64 = u64::MAX;
 
 /// The visited set.
 pub struct Table {
     keys: Vec<Box<[AtomicU64]>>,
-    /// One for each segment, or none at all.
+    /// One per segment, or empty if links are off.
     links: Vec<Links>,
     /// Slots in use, as of the last round.
     used: Vec<usize>,
@@ -46,18 +46,18 @@ pub struct Table {
 /// How states were reached, slot by slot.
 struct Links {
     parents: Box<[AtomicU64]>,
-    /// 0 while the thread that inserts the key has not yet come to write it, which it does in the same round.
+    /// 0 until the thread that inserted the key writes it, which happens in the same round.
     levels: Box<[AtomicU32]>,
 }
 
 /// The result of an insertion.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Insertion {
-    /// The fingerprint was not there before; it is in this segment.
+    /// The fingerprint is new, and went into this segment.
     New(usize),
-    /// It was there.
+    /// It was already present.
     Known,
-    /// Its segment has no free slot: let the table grow and try again.
+    /// Its segment has no free slot. Grow the table and retry.
     Full,
 }
 
@@ -102,14 +102,14 @@ impl Table {
         self.keys.iter().flatten().map(|key| key.load(Relaxed)).filter(|key| *key != 0)
     }
 
-    /// Inserts a fingerprint, which is not 0.
+    /// Inserts a fingerprint, which must not be 0.
     #[inline]
     pub fn insert(&self, fingerprint: u64) -> Insertion {
         self.insert_at(fingerprint).0
     }
 
-    /// Inserts a fingerprint that was found at `level`, from `parent`. Of all parents that lead to it from the
-    /// level before, the least stays.
+    /// Inserts a fingerprint that was reached at `level` from `parent`. The least of its parents in the
+    /// previous level is kept.
     #[inline]
     pub(crate) fn insert_linked(&self, fingerprint: u64, parent: u64, level: u32) -> Insertion {
         let (insertion, slot) = self.insert_at(fingerprint);
@@ -177,14 +177,14 @@ impl Table {
         (0..SEGMENTS).map(share).collect()
     }
 
-    /// Notes what a worker inserted in a round, by segment.
+    /// Records a worker's insertions in a round, by segment.
     pub fn note(&mut self, inserted: &[u32]) {
         for (used, inserted) in self.used.iter_mut().zip(inserted) {
             *used += *inserted as usize;
         }
     }
 
-    /// Notes one that was inserted outside of a round; true if the table must grow before there are more.
+    /// Records an insertion made outside a round. Returns true if the table must grow before the next one.
     pub(crate) fn note_one(&mut self, segment: usize) -> bool {
         self.used[segment] += 1;
         self.used[segment] >= self.limit(segment)
@@ -210,7 +210,7 @@ impl Table {
         self.slots as u64 * self.slot_bytes()
     }
 
-    /// Slots of a segment that may be in use.
+    /// How many of a segment's slots may be used.
     fn limit(&self, segment: usize) -> usize {
         part(self.keys[segment].len(), LOAD_MAX)
     }
@@ -275,7 +275,7 @@ impl Table {
     }
 }
 
-/// Some of the fingerprints of a table that does not change meanwhile, as one bit for each slot.
+/// A subset of a table's fingerprints, as one bit per slot. The table must not change while this exists.
 pub(crate) struct Slots(Vec<Vec<u64>>);
 
 impl Slots {
@@ -283,7 +283,7 @@ impl Slots {
         Self(table.keys.iter().map(|keys| vec![0; keys.len().div_ceil(64)]).collect())
     }
 
-    /// Does nothing if the table lacks the fingerprint.
+    /// Adds or removes a fingerprint. Does nothing if the table lacks it.
     pub(crate) fn set(&mut self, table: &Table, fingerprint: u64, is_in: bool) {
         if let Some((segment, slot)) = table.find(fingerprint) {
             let word = &mut self.0[segment][slot / 64];
@@ -291,7 +291,7 @@ impl Slots {
         }
     }
 
-    /// In the order of the table.
+    /// The fingerprints in the subset, in table order.
     pub(crate) fn fingerprints(&self, table: &Table) -> impl Iterator<Item = u64> {
         let words =
             self.0.iter().zip(&table.keys).flat_map(|(words, keys)| words.iter().zip(keys.chunks(64)));
@@ -330,7 +330,7 @@ fn segment_of(fingerprint: u64) -> usize {
     (fingerprint >> (u64::BITS - SEGMENT_BITS)) as usize
 }
 
-/// The slot that is to the slots as the rest of the fingerprint is to all its values.
+/// Scales the remaining bits of the fingerprint to a slot index.
 #[inline(always)]
 fn home_in(slots: usize, fingerprint: u64) -> usize {
     ((u128::from(fingerprint << SEGMENT_BITS) * slots as u128) >> u64::BITS) as usize

@@ -1,4 +1,4 @@
-//! A temporary file that is only appended to, and read in order.
+//! An append-only temporary file that is read sequentially.
 
 use std::fs::{self, File};
 use std::io::{self, Read, Seek, SeekFrom, Write};
@@ -12,12 +12,12 @@ pub(crate) struct Tape {
     file: File,
     /// Bytes in the file.
     written: u64,
-    /// Bytes that follow them, and are not written yet.
+    /// Buffered bytes that are not written yet.
     buffer: Vec<u8>,
 }
 
 impl Tape {
-    /// The file loses its name at once, so that nothing is left however the process ends.
+    /// Creates the file and unlinks it at once, so that nothing is left behind however the process ends.
     pub(crate) fn create(directory: &Path) -> io::Result<Self> {
         static COUNT: AtomicU64 = AtomicU64::new(0);
         loop {
@@ -57,14 +57,14 @@ impl Tape {
         self.file.set_len(0)
     }
 
-    /// Reads what is flushed from `position` on, at most `most` bytes of it.
+    /// Reads up to `most` flushed bytes, starting at `position`.
     pub(crate) fn read(&self, position: u64, most: usize, bytes: &mut Vec<u8>) -> io::Result<()> {
         bytes.resize(self.written.saturating_sub(position).min(most as u64) as usize, 0);
         (&self.file).seek(SeekFrom::Start(position))?;
         (&self.file).read_exact(bytes)
     }
 
-    /// Passes all that is flushed to `take`, in blocks of whole records, until that returns false.
+    /// Passes all flushed data to `take` in blocks of whole records, until it returns false.
     pub(crate) fn scan(&self, record: usize, take: &mut dyn FnMut(&[u8]) -> bool) -> io::Result<()> {
         let (mut position, mut bytes) = (0, Vec::new());
         while position < self.written {

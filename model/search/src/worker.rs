@@ -1,10 +1,10 @@
-//! One thread's part in a search, and what the threads of a round share.
+//! A search's worker threads, and the state that they share in a round.
 //!
-//! A worker gathers a batch of successors before it touches the table, and then looks at all their slots at
-//! once: nearly every look at a large table misses every cache, and the misses of a batch overlap.
+//! A worker gathers a batch of successors before it touches the table, and then prefetches all their slots at
+//! once. Nearly every lookup in a large table misses all caches, and batching overlaps the misses.
 //!
-//! Where several processes share the search, a successor that another one owns is put aside for it, and what came from
-//! others goes through the same batches. The calling thread sees to the links between two batches.
+//! With several processes, a successor owned by another process is set aside for it, and incoming states go
+//! through the same batches. The calling thread services the links between batches.
 
 use std::sync::OnceLock;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
@@ -20,38 +20,39 @@ use super::peers::{Parcel, Share};
 use super::spec::{Predicate, Spec};
 use super::table::{Insertion, SEGMENTS, Table};
 
-/// Successors that a worker gathers before it looks them up.
+/// How many successors a worker gathers before it looks them up.
 const BATCH: usize = 128;
 
-/// Batches between two looks at the links to other processes: half a millisecond.
+/// Batches between polls of the links to other processes, which is half a millisecond.
 const BATCHES_BETWEEN: u32 = 16;
 
-/// Fingerprints that a worker remembers to have sent: half a megabyte, which stays in its cache.
+/// The size of a worker's cache of sent fingerprints. Half a megabyte fits in the CPU cache.
 const REMEMBERED: usize = 1 << 16;
 
-/// No fingerprint found. No state has this one, or nobody would know: the odds are 2^-64.
+/// Means that no fingerprint was found. A state with this fingerprint would go unnoticed, but the odds are
+/// 2^-64.
 pub(crate) const NONE: u64 = u64::MAX;
 
-/// What to look for in the states that a level leads to.
+/// What to look for in a level's successors.
 pub(crate) enum Quest<'q, M: Spec> {
-    /// States that meet a test. The least fingerprint that does is found for each, and after them for the
-    /// states of the level before, the least that has no successors and should.
+    /// States that meet a test. Finds the least fingerprint for each test, followed by the least deadlocked
+    /// state of the previous level.
     Tests(&'q [Test<M>]),
-    /// Nothing, but links.
+    /// Only records links.
     Links,
-    /// The least fingerprint of a state that leads to each of these. Nothing is inserted.
+    /// The least parent of each of these fingerprints. Nothing is inserted.
     Parents(&'q [u64]),
 }
 
 /// A test on new states.
 pub(crate) struct Test<M: Spec> {
-    /// What is tested.
+    /// The predicate to evaluate.
     pub(crate) predicate: Predicate<M>,
-    /// What it says of a state that meets the test.
+    /// The result that meets the test.
     pub(crate) wanted: bool,
 }
 
-/// What the workers share and add to. With other processes: of this one alone.
+/// Counters shared by this process's workers.
 #[derive(Default)]
 pub(crate) struct Counts {
     pub(crate) generated: AtomicU64,
@@ -82,7 +83,7 @@ impl Counts {
     }
 }
 
-/// What the workers of a round share.
+/// State shared by the workers of a round.
 pub(crate) struct Round<'r, M: Spec> {
     pub(crate) model: &'r M,
     pub(crate) symmetry: bool,
@@ -92,19 +93,19 @@ pub(crate) struct Round<'r, M: Spec> {
     pub(crate) frontier: &'r Frontier<M::State>,
     pub(crate) post: &'r Post<M::State>,
     pub(crate) codec: Option<Codec<M::State>>,
-    /// The fingerprints that this process inserts; the others are for other processes.
+    /// The fingerprints that this process inserts. The rest go to other processes.
     pub(crate) share: Share,
-    /// Whether states are expanded; if not, only what came is inserted.
+    /// Whether to expand states. If not, only incoming states are inserted.
     pub(crate) expands: bool,
-    /// New fingerprints that each worker may insert in each segment.
+    /// How many new fingerprints each worker may insert in each segment.
     pub(crate) shares: Vec<u32>,
     pub(crate) counts: &'r Counts,
     pub(crate) level: u32,
     pub(crate) unique_before: u64,
     pub(crate) table_bytes: u64,
-    /// Whether the search goes on on disk when memory ends.
+    /// Whether the search spills to disk when memory runs out.
     pub(crate) spills: bool,
-    /// Set when the round is to end.
+    /// Set to end the round.
     pub(crate) stop: AtomicBool,
     pub(crate) cut: OnceLock<Cut>,
 }
@@ -122,7 +123,7 @@ impl<M: Spec> Round<'_, M> {
     }
 }
 
-/// What only the calling thread does between two batches.
+/// The extra work that the calling thread does between batches.
 pub(crate) struct Attendant<'t, 'r, 'x> {
     pub(crate) reporter: &'t mut Reporter<'r>,
     pub(crate) exchange: &'t mut Exchange<'x>,
@@ -144,25 +145,26 @@ impl Attendant<'_, '_, '_> {
     }
 }
 
-/// One thread's part in a search. Outlives the threads, which last a round.
+/// One thread's state in a search. It outlives the threads, which last one round.
 pub(crate) struct Worker<M: Spec> {
     /// Whether it records how each state was reached.
     links: bool,
-    /// States that it took to expand.
+    /// The states that it is expanding.
     chunk: Chunk<M::State>,
     /// New states that it found.
     pub(crate) out: Chunk<M::State>,
     actions: Vec<M::Action>,
-    /// The batch: successors, their fingerprints, what was seen in their slots, what led to them.
+    /// The batch: successors, their fingerprints, their prefetched slots and their parents.
     states: Vec<M::State>,
     fingerprints: Vec<u64>,
     peeked: Vec<u64>,
     parents: Vec<u64>,
-    /// What came from another process, and how many of its states were taken out.
+    /// A parcel from another process, and how many of its states were consumed.
     parcel: Option<(Parcel, usize)>,
-    /// What is for other processes, by process.
+    /// Outgoing states, by process.
     departures: Vec<Departure<M::State>>,
-    /// Fingerprints that were sent lately, each in a slot of its own: most successors are found again soon, and their owner has them.
+    /// A direct-mapped cache of recently sent fingerprints. Most successors recur soon, and their owner
+    /// already has them.
     remembered: Vec<u64>,
     /// New fingerprints in this round, by segment.
     pub(crate) taken: Vec<u32>,
@@ -193,12 +195,12 @@ impl<M: Spec> Worker<M> {
         }
     }
 
-    /// Whether successors are left that the table had no room for.
+    /// Whether it still holds successors that the table had no room for.
     pub(crate) fn is_busy(&self) -> bool {
         !self.states.is_empty() || self.parcel.is_some()
     }
 
-    /// Takes an initial state; false if it is another process's.
+    /// Adds an initial state. Returns false if another process owns it.
     pub(crate) fn begin_with(&mut self, model: &M, symmetry: bool, share: Share, state: M::State) -> bool {
         let state = if symmetry { model.canonical(&state) } else { state };
         let fingerprint = fingerprint(&state);
@@ -226,7 +228,7 @@ impl<M: Spec> Worker<M> {
         self.dispatch(round.post, 1);
     }
 
-    /// Leaves what is for other processes at the post, where it is so many states at least.
+    /// Posts each outgoing batch that has at least `states_min` states.
     fn dispatch(&mut self, post: &Post<M::State>, states_min: usize) {
         for departure in &mut self.departures {
             if departure.states.len() >= states_min {
@@ -235,7 +237,7 @@ impl<M: Spec> Worker<M> {
         }
     }
 
-    /// Takes what came, and expands states, until there is a batch of successors. False when there is nothing more.
+    /// Fills the batch from incoming states and by expanding states. Returns false if there is no more work.
     fn gather_batch(&mut self, round: &Round<'_, M>) -> bool {
         let mut expanded = 0;
         let mut generated = 0;
@@ -260,7 +262,7 @@ impl<M: Spec> Worker<M> {
         arrived || expanded > 0
     }
 
-    /// Fills the batch with states that came from other processes. False if there are none.
+    /// Fills the batch with states from other processes. Returns false if there are none.
     fn unpack(&mut self, round: &Round<'_, M>, codec: Codec<M::State>) -> bool {
         let record = size_of::<M::State>() + if self.links { size_of::<u64>() } else { 0 };
         let mut arrived = false;
@@ -327,7 +329,7 @@ impl<M: Spec> Worker<M> {
         let state = if round.symmetry { round.model.canonical(&state) } else { state };
         let fingerprint = fingerprint(&state);
         if !round.share.owns(fingerprint) {
-            // With links, the owner is to know of every state that leads there.
+            // With links, the owner must learn of every parent.
             if !self.links {
                 let remembered = &mut self.remembered[fingerprint as usize % REMEMBERED];
                 if std::mem::replace(remembered, fingerprint) == fingerprint {

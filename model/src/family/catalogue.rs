@@ -35,7 +35,7 @@ pub fn find(name: &str) -> Result<&'static dyn Entry, Usage> {
     })
 }
 
-/// The models that have a flaw of this id.
+/// The models that have a flaw with this id.
 pub(super) fn models_with_flaw(id: &str) -> Vec<&'static str> {
     let has = |entry: &&&dyn Entry| entry.card().flaws.iter().any(|flaw| flaw.id.eq_ignore_ascii_case(id));
     catalogue().iter().filter(has).map(|entry| entry.name()).collect()

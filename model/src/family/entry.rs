@@ -232,7 +232,7 @@ fn card<F: Family>() -> Card {
     }
 }
 
-/// The claims of the safety model and those that only the liveness model or a grain makes.
+/// The properties of the safety model, plus those that only the liveness model or another granularity has.
 pub(super) fn all_claims<F: Family>() -> Vec<Claim<F>> {
     let of_grains = F::grains().iter().map(|grain| {
         let mut bounds = (grain.bounds)();
@@ -265,7 +265,7 @@ impl SearchKind {
     }
 }
 
-/// The claim that a run is after: the one asked for, or the first that its flaw breaks.
+/// The property that a run targets: the requested one, or the first that its flaw violates.
 #[derive(Debug, Clone, Copy)]
 struct Goal {
     claim: &'static str,
@@ -373,7 +373,8 @@ struct Run<F> {
     grain: &'static str,
     switched: Option<String>,
     goal: Option<Goal>,
-    /// Preset bounds are chosen so that every witness is reached. Other bounds, a given start or a control may leave no room for one.
+    /// Whether every witness must be reached. Preset bounds guarantee that, but other bounds, a custom start
+    /// or a control may not.
     owes_witnesses: bool,
     command: String,
 }
@@ -435,7 +436,7 @@ impl<F: Compiled> Planned for Run<F> {
 }
 
 impl<F: Family> Run<F> {
-    /// The options, with what the plan decides: when to stop, and which witness is wanted.
+    /// The options, with the stop condition and witness that the plan sets.
     fn own_options<'o>(&self, options: &Options<'o>, goal: Option<&'o [&'static str; 1]>) -> Options<'o> {
         match goal {
             Some(goal) => Options { stop: Stop::Decided(goal), witness: Some(goal[0]), ..*options },
@@ -450,7 +451,7 @@ impl<F: Family> Run<F> {
             report(&self.model, self.kind, self.grain, self.switched.clone(), options, outcome, story);
         let is_goal = |property: &PropertyReport| self.goal.is_some_and(|goal| property.name == goal.claim);
         if !self.owes_witnesses && report.verdict == Verdict::Violated {
-            // A witness is only ever refuted by a complete search, so what remains is decided.
+            // Only a complete search can refute a witness, so the remaining properties are decided.
             let is_violated = |property: &PropertyReport| property.verdict == ClaimVerdict::Violated;
             report.properties.retain(|property| {
                 property.kind != "sometimes" || !is_violated(property) || is_goal(property)
@@ -459,7 +460,7 @@ impl<F: Family> Run<F> {
                 report.verdict = Verdict::Holds;
             }
         }
-        // One walk proves a witness; the search that stops there has decided all that was asked of it.
+        // One path proves a witness, so a search that stops there has decided everything it was asked to.
         if report.verdict == Verdict::Incomplete
             && report.cut.is_none()
             && report
@@ -498,7 +499,7 @@ fn summary_of<F: Family>(model: &F, claim: &str) -> &'static str {
         .map_or("every state has a successor or is a valid final state", |known| known.summary)
 }
 
-/// The claim that the story is about: the goal if it is decided, else the first violated.
+/// The property that the story shows: the goal if it is decided, otherwise the first one violated.
 fn told<'o, F: Family>(outcome: &'o Outcome<F>, goal: Option<&str>) -> Option<&'o ClaimOutcome<F>> {
     let with_walk = |claim: &&ClaimOutcome<F>| claim.walk.is_some();
     let at_goal =

@@ -1,4 +1,4 @@
-//! The steps of candidates, service and resource.
+//! The steps of candidates, the service and the resource.
 
 use crate::coordination::{Ephemeral, Link, Tie};
 
@@ -12,91 +12,91 @@ use super::{CANDIDATES_MAX, ZkElection};
 /// One atomic step. Candidates are counted from 0, offers from 1.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub enum Action {
-    /// A candidate looks for its own offer and creates one if it finds none. If the answer to the create is
+    /// A candidate looks for its own offer and creates one if it finds none. If the create's response is
     /// lost, so is the connection, and the candidate does not know that it has an offer.
     Offer {
-        /// Who.
+        /// The candidate.
         client: u8,
-        /// Whether the answer arrives.
+        /// Whether the response arrives.
         answered: bool,
     },
     /// A candidate reads the children.
     List {
-        /// Who.
+        /// The candidate.
         client: u8,
     },
-    /// A candidate asks whether its predecessor exists, and watches it.
+    /// A candidate checks whether its predecessor exists, and watches it.
     Watch {
-        /// Who.
+        /// The candidate.
         client: u8,
     },
-    /// The event of a watch arrives.
+    /// A watch event arrives.
     Wake {
-        /// At whom.
+        /// The receiving candidate.
         client: u8,
     },
-    /// A candidate that believes that it leads writes to the resource, which accepts.
+    /// A candidate that believes it leads writes to the resource, which accepts the write.
     Write {
-        /// Who.
+        /// The candidate.
         client: u8,
     },
     /// A leader begins to resign.
     Resign {
-        /// Who.
+        /// The leader.
         client: u8,
     },
     /// A leader finishes resigning.
     Leave {
-        /// Who.
+        /// The leader.
         client: u8,
     },
-    /// A candidate connects: within its session if that lives, else with a new one.
+    /// A candidate connects, resuming its session if that is live and otherwise starting a new one.
     Connect {
-        /// Who.
+        /// The candidate.
         client: u8,
     },
-    /// A connection is lost, and with it what was in flight.
+    /// A connection is lost, along with everything in flight on it.
     Disconnect {
-        /// Whose.
+        /// The candidate.
         client: u8,
     },
-    /// A candidate stops.
+    /// A candidate pauses.
     Pause {
-        /// Who.
+        /// The candidate.
         client: u8,
     },
-    /// A candidate goes on where it stopped.
+    /// A paused candidate resumes.
     Resume {
-        /// Who.
+        /// The candidate.
         client: u8,
     },
-    /// A candidate's process ends and forgets; its session is unattended from now on.
+    /// A candidate's process dies and loses its state. Its session is now unattended.
     Crash {
-        /// Who.
+        /// The candidate.
         client: u8,
     },
-    /// The service ends a session that nobody attends.
+    /// The service expires an unattended session.
     Expire {
-        /// Whose.
+        /// The session's candidate.
         client: u8,
     },
-    /// The service ends the session of a former life of a candidate, and with it this offer.
+    /// The service expires the session of a candidate's previous incarnation, which deletes this offer.
     ExpireFormer {
         /// The offer.
         offer: u8,
     },
-    /// The service stops: every connection is lost.
+    /// The service stops, and every connection is lost.
     Outage,
-    /// The service is back.
+    /// The service comes back.
     Return {
-        /// Every session is over.
+        /// Whether every session has expired.
         storm: bool,
     },
-    /// From now on no fault happens.
+    /// No more faults happen after this step.
     Stabilise,
 }
 
-/// The kinds of action.
+/// The names of the action kinds.
 pub(super) const KINDS: &[&str] = &[
     "offer",
     "list",
@@ -140,8 +140,9 @@ impl Action {
         }
     }
 
-    /// What is owed: a candidate's own steps, deliveries, reconnection, the end of a pause, the return of the
-    /// service, and the end of unattended sessions. Faults, writes and resignations are owed by nobody.
+    /// The weak-fairness class. A candidate's own steps, deliveries, reconnection, the end of a pause, the
+    /// service's return and the expiry of unattended sessions must eventually happen. Faults, writes and
+    /// resignations need not.
     pub(super) fn fairness(&self) -> Option<u8> {
         let class = |kind: u8, client: u8| Some(kind * CANDIDATES_MAX as u8 + client);
         match *self {
@@ -160,17 +161,17 @@ impl Action {
 }
 
 impl ZkElection {
-    /// Some candidate leads, with a session that lives, and can be reached.
+    /// Whether some candidate leads, has a live session and is reachable.
     pub(super) fn led(&self, state: &State) -> bool {
         state.clients.iter().any(|client| client.phase == Phase::LEADING && client.link == Link::UP)
     }
 
-    /// Some candidate's process is alive.
+    /// Whether any candidate's process is alive.
     pub(super) fn alive(&self, state: &State) -> bool {
         state.clients.iter().any(|client| client.link != Link::DOWN)
     }
 
-    /// Pushes what can happen and changes the state.
+    /// Collects the enabled actions that change the state.
     pub(super) fn enabled(&self, state: &State, actions: &mut Vec<Action>) {
         let up = state.outage == 0;
         let stable = state.stabilised != 0;
@@ -224,7 +225,7 @@ impl ZkElection {
         }
     }
 
-    /// What a connected, running candidate can do of its own accord.
+    /// Collects the steps that a connected, running candidate can initiate.
     fn own_steps(&self, state: &State, client: u8, actions: &mut Vec<Action>) {
         match state.clients[usize::from(client)].phase {
             Phase::IDLE => {
@@ -244,14 +245,14 @@ impl ZkElection {
         }
     }
 
-    /// Offers are bounded; while faults go on, one for each candidate is held in reserve.
+    /// Whether the bound allows another offer. Until faults stop, one offer per candidate is reserved.
     fn may_create(&self, state: &State) -> bool {
         let reserve =
             if self.bounds.stabilises() && state.stabilised == 0 { self.bounds.candidates } else { 0 };
         state.created + reserve < self.bounds.offers
     }
 
-    /// What the candidate finds when it looks for an offer of its own.
+    /// The offer that the candidate finds when it looks for its own.
     fn own_offer(&self, state: &State, client: u8) -> Option<u8> {
         if self.rules.create_retry == CreateRetry::Blind {
             return None;
@@ -265,7 +266,7 @@ impl ZkElection {
         })
     }
 
-    /// Whether a write of this candidate would be accepted and leave a trace.
+    /// Whether a write by this candidate would be accepted and change the state.
     fn would_write(&self, state: &State, client: u8) -> bool {
         let Client { link, phase, own, .. } = state.clients[usize::from(client)];
         let token = state.number(own);
@@ -289,7 +290,7 @@ impl ZkElection {
             Action::Pause { client } => state.clients[usize::from(client)].link = Link::PAUSED,
             Action::Resume { client } => state.clients[usize::from(client)].link = Link::UP,
             Action::Crash { client } => {
-                // The service has not noticed: what the process left behind belongs to a former session now.
+                // The service has not noticed yet. The process's znodes now belong to a former session.
                 state.age(client, Tie::Former);
                 state.clients[usize::from(client)] = Client { link: Link::DOWN, ..Client::default() };
             }
@@ -327,7 +328,7 @@ impl ZkElection {
         state.offers[usize::from(state.created)] = Ephemeral::of(client, Tie::Present);
         state.numbers[usize::from(state.created)] = number;
         state.created += 1;
-        // A new child is a change of the parent as well.
+        // A new child also counts as a change to the parent.
         fire(state, PARENT);
         state.clients[at] = if answered {
             Client { link: Link::UP, phase: Phase::OFFERED, own: state.created, target: 0 }
@@ -348,7 +349,7 @@ impl ZkElection {
             })
             .max_by_key(|offer| state.number(*offer));
         let (phase, own, target) = match (state.exists(own), below) {
-            // Its own offer is not among the children: it has to make a new one.
+            // Its own offer is not among the children, so it has to create a new one.
             (false, _) => (Phase::IDLE, 0, 0),
             (true, None) => (Phase::LEADING, own, 0),
             (true, Some(_)) if self.rules.watch == Watch::Parent => (Phase::WAITING, own, PARENT),
@@ -363,7 +364,7 @@ impl ZkElection {
         let exists = state.exists(target);
         let client = &mut state.clients[at];
         match self.rules.watch_read {
-            // The second request of two: whatever it finds, nobody looks.
+            // This is the second of two requests, and its result is ignored.
             _ if phase == Phase::CHECKED => client.phase = Phase::WAITING,
             _ if !exists => {
                 client.phase = Phase::OFFERED;
@@ -418,7 +419,7 @@ impl ZkElection {
             if phase == Phase::WAITING {
                 state.clients[at].phase = match self.rules.rearm {
                     Rearm::Forgotten => Phase::DEAF,
-                    // Whether the parent changed meanwhile is not remembered; being told once too often is legal.
+                    // The model does not track whether the parent changed. A spurious event is allowed.
                     Rearm::SetWatches if target == PARENT => Phase::WOKEN,
                     Rearm::SetWatches if !state.exists(target) => Phase::WOKEN,
                     Rearm::SetWatches => Phase::WAITING,
@@ -426,7 +427,7 @@ impl ZkElection {
             }
             return;
         }
-        // A new session. Nodes of the old one, had the service left any, are nobody's now.
+        // This is a new session. Any znodes that the service left from the old one are now orphans.
         state.age(client, Tie::Orphan);
         let keeps = self.rules.on_expiry == OnExpiry::KeepsLeading && phase.believes();
         if !keeps {
@@ -444,7 +445,7 @@ impl ZkElection {
         }
     }
 
-    /// Deletes an offer whose session ends, as far as the service does that.
+    /// Deletes the offer of an expiring session, if the service's rules say so.
     fn delete_expired(&self, state: &mut State, offer: u8) {
         if self.rules.expiry == Expiry::DeletesNodes {
             delete(state, offer);
@@ -456,7 +457,7 @@ impl ZkElection {
         }
     }
 
-    /// The service is back. A storm takes every session, those of former lives included.
+    /// Brings the service back. A storm expires every session, including those of previous incarnations.
     fn come_back(&self, state: &mut State, storm: bool) {
         state.outage = 0;
         if !storm {
@@ -476,7 +477,7 @@ impl ZkElection {
     }
 }
 
-/// The connection is lost. An event in flight is lost with it; the client still knows what it watched.
+/// Drops the connection and any event in flight. The client still knows what it was watching.
 fn disconnect(state: &mut State, client: u8) {
     let client = &mut state.clients[usize::from(client)];
     client.link = Link::LOST;
@@ -485,7 +486,7 @@ fn disconnect(state: &mut State, client: u8) {
     }
 }
 
-/// Deletes an offer and sends the events that are due.
+/// Deletes an offer and fires the affected watches.
 fn delete(state: &mut State, offer: u8) {
     if !state.exists(offer) {
         return;
@@ -496,7 +497,7 @@ fn delete(state: &mut State, offer: u8) {
     }
 }
 
-/// Fires the watches on `target`: how many candidates will wake.
+/// Fires the watches on `target` and returns how many candidates will wake.
 fn fire(state: &mut State, target: u8) -> u8 {
     let mut woken = 0;
     for client in &mut state.clients {

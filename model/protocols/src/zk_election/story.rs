@@ -1,4 +1,4 @@
-//! The election as a story: a lane a candidate, the service, the resource.
+//! The election as a story, with a lane for each candidate, the service and the resource.
 
 use crate::check::Walk;
 use crate::coordination::{Link, Tie};
@@ -257,7 +257,7 @@ impl Teller<'_> {
         self.deletions();
     }
 
-    /// What went in this step, and who is told.
+    /// Narrates the offers deleted in this step and the resulting watch events.
     #[inline]
     fn deletions(&mut self) {
         for offer in self.before.children().filter(|offer| !self.after.exists(*offer)) {
@@ -299,7 +299,7 @@ impl Teller<'_> {
     }
 }
 
-/// The event of a watch, as text.
+/// The label of a watch event.
 #[inline]
 fn changed(state: &State, target: u8) -> String {
     match target {

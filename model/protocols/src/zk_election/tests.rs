@@ -1,17 +1,17 @@
-//! The election's counts are pinned, its claims hold, and each of its flaws breaks what it must, in as many steps
-//! as its page says.
+//! Pins the election model's state counts, checks its properties, and checks that each flaw violates the
+//! expected properties in the documented number of steps.
 
 use super::*;
 use crate::check::{ClaimVerdict, Verdict};
 use crate::family::testing::{self, correct, liveness, reachable, safety, verdicts};
 
-/// Stateright's own search counts what ours counts.
+/// Stateright's own search gets the same counts as ours.
 #[test]
 fn counts_are_pinned_and_stateright_agrees() {
     testing::assert_counts::<ZkElection>(48_000, 21);
 }
 
-/// Renaming candidates reduces the states and changes no verdict.
+/// Symmetry reduces the state count and changes no verdict.
 #[test]
 fn symmetry_agrees() {
     let bounds = Bounds { candidates: 3, offers: 2, storms: 1, stabilise: 0 };
@@ -43,13 +43,13 @@ fn liveness_holds() {
     assert_eq!(verdicts(&outcome), [("leader-eventually", ClaimVerdict::Holds)]);
 }
 
-/// Each flaw breaks what its entry says, in as many steps, and keeps what it says.
+/// Each flaw violates the listed properties in the listed number of steps, and preserves those in `keeps`.
 #[test]
 fn flaws_break_what_they_must() {
     testing::assert_flaws::<ZkElection>();
 }
 
-/// The matrix, the other way round: every rule has a flaw, and every claim that must hold is broken by some flaw.
+/// The converse: every rule has a flaw, and some flaw violates every property that must hold.
 #[test]
 fn every_rule_and_claim_is_broken_by_a_flaw() {
     testing::assert_matrix::<ZkElection>();
@@ -64,7 +64,7 @@ fn controls_break_nothing() {
     }
 }
 
-/// What is written for a reader can be read back without loss.
+/// States round-trip through their readable form.
 #[test]
 fn readable_is_lossless() {
     for scale in [Scale::Test, Scale::Liveness] {
@@ -88,7 +88,7 @@ fn impossible_states_are_refused() {
     assert!(refused(|state| state.stains = vec!["ink".to_owned()]).contains("herd"));
 }
 
-/// Every step of many states has something to tell, by lanes that exist; nobody sends to itself.
+/// Every step from many states narrates an event on existing lanes, and no lane sends to itself.
 #[test]
 fn every_step_is_told() {
     testing::assert_told(&correct::<ZkElection>(Scale::Test), 4_000, |from, to| from != to);

@@ -1,4 +1,4 @@
-//! Going on from a checkpoint.
+//! Resuming from a checkpoint.
 
 use std::fs::{self, File};
 use std::io::{BufReader, Read};
@@ -13,18 +13,19 @@ use super::super::peers::Share;
 use super::manifest::{self, FoundBefore, Holds, Manifest};
 use super::save::{Saver, first_complaint};
 
-/// Records that are read at once.
+/// Records per read.
 const RECORDS: usize = 1 << 14;
 
-/// What a process has of a file.
+/// Status codes for a process's copy of a file.
 const MISSING: u64 = 0;
 const WHOLE: u64 = 1;
 
-/// Why a search does not go on from a checkpoint.
+/// Why a search could not resume from a checkpoint.
 pub(crate) enum Unloaded {
-    /// There is no sound one, or one in the way. Says the same in every process.
+    /// There is no valid checkpoint, or an existing one is in the way. The message is the same in every
+    /// process.
     Refused(String),
-    /// Memory or a process was lost while it was read. It is as good as before.
+    /// Memory ran out or a process was lost during loading. The checkpoint is intact.
     Cut(Cut),
 }
 
@@ -34,8 +35,8 @@ impl From<String> for Unloaded {
     }
 }
 
-/// Fills a sweep with the newest checkpoint, in all processes, and returns which claims were decided by then. `None` if there is
-/// none and none is wanted.
+/// Loads the newest checkpoint into a sweep in all processes, and returns the properties that it had already
+/// decided. Returns `None` if there is no checkpoint and none was requested.
 pub(crate) fn load(
     saver: &mut Saver<'_>,
     sweep: &mut dyn Levels,
@@ -111,7 +112,7 @@ pub(crate) fn load(
 
 const LOST: Unloaded = Unloaded::Cut(Cut::PeerLost);
 
-/// Refuses in all processes what one has to complain of.
+/// Fails in all processes if any of them has an error.
 fn agree(exchange: &mut Exchange<'_>, own: Option<String>) -> Result<(), Unloaded> {
     match first_complaint(exchange, own.unwrap_or_default()) {
         None => Err(LOST),
@@ -120,13 +121,13 @@ fn agree(exchange: &mut Exchange<'_>, own: Option<String>) -> Result<(), Unloade
     }
 }
 
-/// Who reads each file: of those that have it, in turns.
+/// Assigns a reader to each file, round-robin among the processes that have it.
 fn readers(
     directory: &Path,
     manifest: &Manifest,
     exchange: &mut Exchange<'_>,
 ) -> Result<Vec<usize>, Unloaded> {
-    // What a process has of a file: nothing, all, or so many bytes and 2.
+    // A process's status for a file: missing, whole, or its actual size plus 2.
     let has = |file: &manifest::File| match fs::metadata(directory.join(&file.name)) {
         Err(_) => MISSING,
         Ok(metadata) if metadata.len() == file.bytes => WHOLE,
@@ -160,14 +161,14 @@ fn agree_on_cut(exchange: &mut Exchange<'_>, own: Option<Cut>) -> Result<(), Unl
     cuts.iter().find_map(|said| Cut::from_code(said[0])).map_or(Ok(()), |cut| Err(Unloaded::Cut(cut)))
 }
 
-/// Reads files, and gives each process what it owns.
+/// Reads files and sends each record to the process that owns it.
 struct Dealer<'d, 's, 'x> {
     directory: &'d Path,
     sweep: &'s mut dyn Levels,
     exchange: &'s mut Exchange<'x>,
-    /// States that this process took.
+    /// The number of states that this process received.
     waiting: u64,
-    /// Set when there is no memory for more.
+    /// Set when memory runs out.
     cut: Option<Cut>,
 }
 
@@ -217,7 +218,7 @@ impl Dealer<'_, '_, '_> {
             if to == share.index {
                 self.take(holds, &part);
             } else {
-                // What it is comes first, so that nothing is taken for something else.
+                // Prefix the kind, so that the receiver cannot confuse fingerprints with states.
                 let kind = u64::from(holds == Holds::Waiting).to_le_bytes();
                 self.exchange.send(to, Arc::new([kind.as_slice(), &part].concat()));
             }
@@ -228,7 +229,7 @@ impl Dealer<'_, '_, '_> {
         }
     }
 
-    /// Sends nothing more, and takes what others send until they do not either.
+    /// Stops sending, and keeps receiving until all other processes have stopped too.
     fn finish(&mut self) {
         self.exchange.close();
         while !self.exchange.is_over() {

@@ -1,4 +1,4 @@
-//! The page of a checkpoint that says what else belongs to it.
+//! A checkpoint's manifest, which lists the files that belong to it.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -6,26 +6,26 @@ use std::path::{Path, PathBuf};
 use super::super::charter::Charter;
 use super::super::sweep::Totals;
 
-/// Of the files described in the module's essay.
+/// The version of the file format described in the module docs.
 const FORMAT: u32 = 1;
 
-/// Before the sum of a manifest.
+/// The prefix of a manifest's checksum line.
 const SUM: &str = "crc32c ";
 
-/// All that a search is told before it reads the files.
+/// Everything that a search needs before it reads the files.
 #[derive(Debug, Clone, PartialEq, serde::Serialize, serde::Deserialize)]
 pub(super) struct Manifest {
     pub(super) format: u32,
     pub(super) charter: Charter,
-    /// The level that was finished last.
+    /// The last completed level.
     pub(super) level: u32,
     pub(super) totals: Totals,
-    /// Claims that are decided.
+    /// The properties already decided.
     pub(super) found: Vec<FoundBefore>,
     pub(super) files: Vec<File>,
 }
 
-/// A state that decided a claim.
+/// A state that decided a property.
 #[derive(Debug, Clone, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
 pub(crate) struct FoundBefore {
     pub(crate) claim: String,
@@ -73,7 +73,7 @@ impl Manifest {
         format!("{json}\n{SUM}{sum:08x}\n")
     }
 
-    /// Reads one; the message says what is wrong with it.
+    /// Parses a manifest. The error says what is wrong with it.
     pub(super) fn parse(text: &str) -> Result<Self, String> {
         let (json, sum) = text
             .trim_end()
@@ -93,7 +93,7 @@ impl Manifest {
     }
 }
 
-/// The newest manifest in a directory: its level and where it is.
+/// The level and path of the newest manifest in a directory.
 pub(super) fn newest(directory: &Path) -> Result<Option<(u32, PathBuf)>, String> {
     let refuse = |error: std::io::Error| format!("{}: cannot be read: {error}", directory.display());
     let mut newest = None;
@@ -105,7 +105,7 @@ pub(super) fn newest(directory: &Path) -> Result<Option<(u32, PathBuf)>, String>
     Ok(newest)
 }
 
-/// The level in the name of a file of ours.
+/// The level in a checkpoint file's name.
 pub(super) fn level_of(path: &Path) -> Option<u32> {
     path.file_name()?.to_str()?.strip_prefix("level-")?.split('.').next()?.parse().ok()
 }

@@ -13,23 +13,23 @@ use super::manifest::{self, FoundBefore, Holds, Manifest};
 use super::{Checkpoints, Saved};
 use crate::Parcel;
 
-/// Bytes that are gathered before they are written.
+/// The size of the write buffer.
 const BUFFER_BYTES: usize = 1 << 20;
 
-/// Writes the checkpoints of a search, for one of its processes.
+/// Writes one process's part of a search's checkpoints.
 pub(crate) struct Saver<'a> {
     checkpoints: Checkpoints<'a>,
     charter: &'a Charter,
     observer: Option<&'a dyn Observer>,
     process: usize,
     saved: Instant,
-    /// The fingerprints since the last checkpoint; none yet right after it.
+    /// The file of fingerprints added since the last checkpoint. `None` right after one.
     visited: Option<Writing>,
-    /// All files with fingerprints, of all processes.
+    /// The fingerprint files of all processes.
     files: Vec<manifest::File>,
     /// The level of the last checkpoint.
     level: Option<u32>,
-    /// Whether something could not be written. The last checkpoint stays, and there are no others.
+    /// Whether a write failed. The last checkpoint is kept, and no more are written.
     failed: bool,
 }
 
@@ -53,23 +53,24 @@ impl<'a> Saver<'a> {
         }
     }
 
-    /// What was agreed for this search.
+    /// The checkpoint settings and the charter.
     pub(super) fn terms(&self) -> (Checkpoints<'a>, &'a Charter) {
         (self.checkpoints, self.charter)
     }
 
-    /// Goes on from a checkpoint: its fingerprints need not be written again.
+    /// Resumes from a checkpoint, whose fingerprints need not be written again.
     pub(super) fn resume(&mut self, manifest: &Manifest) {
         self.level = Some(manifest.level);
         self.files = manifest.files.iter().filter(|file| file.holds == Holds::Visited).cloned().collect();
     }
 
-    /// The level after which a search can go on.
+    /// The level after which the search can resume.
     pub(crate) fn level(&self) -> Option<u32> {
         self.level
     }
 
-    /// Called between two levels, by all processes: notes what the last one added, and writes a checkpoint if it is time.
+    /// Records the last level's new fingerprints, and writes a checkpoint if one is due. All processes call
+    /// this between levels.
     pub(crate) fn between_levels(
         &mut self,
         sweep: &mut dyn Levels,
@@ -100,13 +101,13 @@ impl<'a> Saver<'a> {
                 }
             }
             Some(Err(complaint)) => self.fail(&complaint),
-            // A process was lost, as the next level will find.
+            // A process was lost. The next level will detect that.
             None => {}
         }
         self.saved = Instant::now();
     }
 
-    /// The search ended by itself: there is nothing to go on from.
+    /// Removes the checkpoints of a finished search, since there is nothing to resume.
     pub(crate) fn finish(self) {
         remove_outdated(self.checkpoints.directory, u32::MAX, &[]);
     }
@@ -119,7 +120,7 @@ impl<'a> Saver<'a> {
         }
     }
 
-    /// Notes the fingerprints of the states that were found last.
+    /// Appends the fingerprints of the most recently found states.
     fn note(&mut self, sweep: &mut dyn Levels) -> Result<(), String> {
         let mut visited = match self.visited.take() {
             Some(visited) => visited,
@@ -130,7 +131,8 @@ impl<'a> Saver<'a> {
         Ok(())
     }
 
-    /// `None` if a process was lost; else the bytes that this one wrote, or what went wrong anywhere.
+    /// Writes a checkpoint. Returns the bytes that this process wrote or an error from any process, and
+    /// `None` if a process was lost.
     fn save(
         &mut self,
         sweep: &mut dyn Levels,
@@ -177,7 +179,7 @@ impl<'a> Saver<'a> {
     }
 }
 
-/// The files that the processes say they wrote.
+/// The files that the processes report having written.
 fn files_of(said: &[Parcel]) -> Vec<manifest::File> {
     let files =
         |said: &Parcel| serde_json::from_slice::<Vec<manifest::File>>((**said).as_ref()).unwrap_or_default();
@@ -197,7 +199,8 @@ fn write_manifest(directory: &Path, process: usize, manifest: &Manifest) -> Resu
     sync(directory)
 }
 
-/// Removes files of earlier levels that the checkpoint of `level` does not name. Others may do so at the same time.
+/// Removes files of earlier levels that the checkpoint of `level` does not list. Other processes may do so
+/// concurrently.
 fn remove_outdated(directory: &Path, level: u32, keep: &[manifest::File]) {
     let Ok(entries) = fs::read_dir(directory) else { return };
     for path in entries.flatten().map(|entry| entry.path()) {
@@ -211,14 +214,14 @@ fn remove_outdated(directory: &Path, level: u32, keep: &[manifest::File]) {
     }
 }
 
-/// What went wrong in any process, or nothing. `None` if one was lost.
+/// The first error from any process, or an empty string. `None` if a process was lost.
 pub(super) fn first_complaint(exchange: &mut Exchange<'_>, own: String) -> Option<String> {
     let said = exchange.ask_bytes(own.into_bytes())?;
     let complaints = said.iter().map(|said| String::from_utf8_lossy((**said).as_ref()).into_owned());
     Some(complaints.into_iter().find(|complaint| !complaint.is_empty()).unwrap_or_default())
 }
 
-/// A file that has no name yet.
+/// A file being written under a temporary name.
 struct Writing {
     path: PathBuf,
     process: usize,
@@ -240,7 +243,7 @@ impl Writing {
         self.file.write_all(bytes).map_err(|error| refuse(&self.path, &error))
     }
 
-    /// Brings it to the disk, and gives it its name.
+    /// Syncs the file and renames it into place.
     fn finish(mut self, level: u32, holds: Holds) -> Result<manifest::File, String> {
         let kind = if holds == Holds::Visited { "visited" } else { "waiting" };
         let name = format!("level-{level}.process-{}.{kind}", self.process);
@@ -255,13 +258,13 @@ impl Writing {
 }
 
 impl Drop for Writing {
-    /// What has its name by now is not at this path any more.
+    /// Removes the temporary file. A finished one has already been renamed.
     fn drop(&mut self) {
         let _ = fs::remove_file(&self.path);
     }
 }
 
-/// Brings the names in a directory to the disk.
+/// Syncs a directory.
 fn sync(directory: &Path) -> Result<(), String> {
     File::open(directory)
         .and_then(|directory| directory.sync_all())

@@ -1,4 +1,5 @@
-//! Moves a sweep's states to its [`Spill`] and back. The work is done there, where it is not compiled for each model.
+//! Moves a sweep's states to its [`Spill`] and back. Most of the work is in `Spill`, which is not compiled
+//! per model.
 
 use super::Sweep;
 use crate::fingerprint::fingerprint;
@@ -20,7 +21,8 @@ impl<M: Spec> Sweep<'_, M> {
         self.frontier.waiting() > 0 || self.spill.as_ref().is_some_and(|spill| spill.waiting() > 0)
     }
 
-    /// Frees memory. Without `are_candidates`, the states of the next level come from a checkpoint, and stay although they are visited.
+    /// Frees memory by moving states to disk. If `are_candidates` is false, the next level's states come from
+    /// a checkpoint, and are kept although they are already visited.
     #[cold]
     pub(super) fn spill(&mut self, are_candidates: bool) -> Result<(), Cut> {
         let empty = Table::new(self.table.is_linked());
@@ -39,7 +41,7 @@ impl<M: Spec> Sweep<'_, M> {
             self.spill.iter_mut().try_for_each(|spill| spill.add_waiting(bytes(chunk)))?;
         }
         self.frontier.release(true);
-        // Emptying the table takes a pass over the disk, so it stays while it leaves the levels some room.
+        // Emptying the table costs a pass over the disk, so keep it while it leaves room for the levels.
         let has_room = self.limits.out_of_memory(self.table.bytes() * 5 / 4 + least).is_none();
         if are_candidates && has_room && self.grow_table().is_ok() {
             return Ok(());
@@ -75,7 +77,7 @@ impl<M: Spec> Sweep<'_, M> {
         Ok(())
     }
 
-    /// Ends a level. One that is cut short counts only the states that are known to be distinct.
+    /// Ends a level. If it was cut short, only states known to be distinct are counted.
     #[cold]
     pub(super) fn finish_on_disk(&mut self, cut: Option<Cut>) -> Option<Cut> {
         let cut = cut.or_else(|| {
@@ -88,7 +90,7 @@ impl<M: Spec> Sweep<'_, M> {
         cut
     }
 
-    /// Reads the next part of this level, if all that is left of it is on disk.
+    /// Reads the next part of this level, if the rest of it is all on disk.
     pub(super) fn refill(&mut self) -> Result<(), Cut> {
         let Some((spill, codec)) =
             self.spill.as_mut().zip(self.post.codec).filter(|_| self.frontier.waiting() == 0)

@@ -1,4 +1,4 @@
-//! Fingerprints spread as if they were drawn at random, also for states that hardly differ.
+//! Checks that fingerprints are distributed like random numbers, even for nearly identical states.
 
 use std::collections::HashSet;
 use std::hash::{Hash, Hasher};
@@ -16,7 +16,7 @@ impl Hash for Words {
 
 const STATES: usize = 24usize.pow(4);
 
-/// States of 64 bytes that count in four of their bytes, 24 values each.
+/// Fingerprints of 64-byte states that vary in four bytes, with 24 values each.
 fn counting_states(at: [usize; 4]) -> impl Iterator<Item = u64> {
     (0..STATES).map(move |mut number| {
         let mut bytes = [0u8; 64];
@@ -38,12 +38,12 @@ fn states_that_count_in_a_few_bytes_collide_no_more_than_random_numbers() {
             let part = |fingerprint: &u64| fingerprint >> shift & (u64::MAX >> (64 - bits));
             let parts: HashSet<u64> = fingerprints.iter().map(part).collect();
             let collisions = STATES - parts.len();
-            // Of so many random numbers of 32 bits, 12.8 pairs are equal, give or take 3.6.
+            // This many random 32-bit numbers have 12.8 ± 3.6 equal pairs.
             assert!(collisions <= if bits == 64 { 0 } else { 35 }, "{at:?} {shift} {collisions}");
         }
         let mut segments = [0u32; 256];
         fingerprints.iter().for_each(|fingerprint| segments[(fingerprint >> 56) as usize] += 1);
-        // 1,296 each, give or take 36.
+        // Expect 1,296 ± 36 in each.
         assert!(segments.iter().all(|states| states.abs_diff(1_296) < 6 * 36), "{at:?} {segments:?}");
     }
 }
@@ -60,7 +60,7 @@ fn one_bit_of_the_state_changes_half_the_fingerprint() {
                 (fingerprint(&Words(words)) ^ fingerprint(&Words(other))).count_ones()
             })
             .sum();
-        // 32 of 64 each, give or take 4: over 256 pairs, 8,192 give or take 64.
+        // Each pair differs in 32 ± 4 of 64 bits, so 256 pairs give 8,192 ± 64.
         assert!(changed.abs_diff(8_192) < 6 * 64, "bit {bit}: {changed}");
     }
 }

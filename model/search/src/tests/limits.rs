@@ -1,4 +1,4 @@
-//! Memory, time and interruption end a search as incomplete, whatever else is true.
+//! A memory limit, a time limit or an interrupt always ends a search as incomplete.
 
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
 use std::time::{Duration, Instant};
@@ -28,7 +28,7 @@ fn memory_limit_ends_as_incomplete_at_any_number_of_threads() {
             assert_eq!(verdict(&outcome, "not-farthest"), ClaimVerdict::Unknown);
             assert_eq!(verdict(&outcome, "odd"), ClaimVerdict::Unknown);
             assert_eq!(verdict(&outcome, "deadlock"), ClaimVerdict::Unknown);
-            // What it takes before it knows is a chunk for each thread at most.
+            // Each thread allocates at most one more chunk before it notices the limit.
             let slack = threads as u64 * 1024 * 9 + 200_000;
             assert!(outcome.memory_bytes_peak <= memory_bytes_max + slack, "{}", outcome.memory_bytes_peak);
         }
@@ -60,7 +60,7 @@ fn violation_found_before_the_cut_is_reported_as_such() {
 
 #[test]
 fn walk_beyond_the_memory_limit_is_missing_and_the_violation_is_not() {
-    // The first search ends at the limit; with links, the same limit is met well before level 20.
+    // The first pass just fits. With links, the second hits the limit well before level 20.
     let model = Counters { counters: 5, top: 8, forbidden_sum: Some(25) };
     let options = Options { symmetry: false, ..Options::default() };
     let free = search(&model, &options);
@@ -92,7 +92,7 @@ fn time_limit_is_honoured_at_any_number_of_threads() {
     assert_eq!((outcome.verdict, outcome.cut), (Verdict::Incomplete, Some(Cut::Time)));
 }
 
-/// Interrupts the search at a number of states.
+/// Interrupts the search once it has found a given number of states.
 struct Interrupter {
     at: u64,
     cancel: AtomicBool,
@@ -137,7 +137,7 @@ fn cancelled_before_the_start_visits_next_to_nothing() {
     assert!(outcome.unique <= 1);
 }
 
-/// Checks what it hears for sense.
+/// Sanity-checks the progress reports.
 #[derive(Default)]
 struct Listener {
     calls: AtomicU64,

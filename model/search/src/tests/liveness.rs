@@ -1,4 +1,4 @@
-//! Fair cycles, on graphs whose answer is plain to see.
+//! Tests the search for fair cycles on graphs with obvious answers.
 
 use stateright::{Checker, Model};
 
@@ -6,7 +6,8 @@ use super::models::Drawing;
 use super::{verdict, walk_of};
 use crate::{ClaimVerdict, Options, Outcome, Verdict, liveness};
 
-/// A graph that starts and owes in node 0 and pays in node 9. All edges are of class 0 unless told.
+/// A graph whose initial state and premise are node 0, and whose goal is node 9. Edges have class 0 by
+/// default.
 fn drawing(edges: &[(u32, u32)]) -> Drawing {
     Drawing {
         initial: vec![0],
@@ -59,21 +60,21 @@ fn cycle_with_exit_that_nobody_owes_violates() {
 
 #[test]
 fn exit_that_is_now_and_then_disabled_violates() {
-    // Weak fairness owes only what is enabled for ever.
+    // Weak fairness forces only actions that stay enabled forever.
     let drawing = drawing_of_classes(&[(0, 1, Some(0)), (1, 0, Some(0)), (1, 9, Some(1))]);
     assert_eq!(refutation(&drawing), (vec![0, 1, 0], 0));
 }
 
 #[test]
 fn two_classes_each_disabled_somewhere_violate() {
-    // The exit of class 1 is open in node 0, that of class 2 in node 1: neither is open for ever.
+    // The class 1 exit is enabled in node 0 and the class 2 exit in node 1, so neither stays enabled.
     let edges = [(0, 1, Some(0)), (1, 0, Some(0)), (0, 9, Some(1)), (1, 9, Some(2))];
     assert_eq!(refutation(&drawing_of_classes(&edges)), (vec![0, 1, 0], 0));
 }
 
 #[test]
 fn cycle_goes_out_of_its_way_to_where_a_class_is_disabled() {
-    // 0 and 1 alone owe class 1; only node 3, two steps off, has it disabled.
+    // A cycle of just 0 and 1 is unfair to class 1, which is disabled only in node 3, two steps away.
     let edges = [
         (0, 1, Some(0)),
         (1, 0, Some(0)),
@@ -110,7 +111,7 @@ fn terminal_state_without_goal_violates() {
 
 #[test]
 fn state_that_only_faults_leave_violates() {
-    // Nobody owes a fault, so that the behaviour may stay in node 1 for ever.
+    // Faults never have to happen, so the behaviour may stay in node 1 forever.
     let drawing = drawing_of_classes(&[(0, 1, Some(0)), (1, 9, None)]);
     assert_eq!(refutation(&drawing), (vec![0, 1], 1));
 }
@@ -129,7 +130,7 @@ fn terminal_goal_holds() {
 
 #[test]
 fn debt_before_a_payment_is_the_only_one_that_counts() {
-    // The cycle of 2 and 3 owes nothing: node 0 was paid before.
+    // Nothing is pending in the cycle of 2 and 3, because the goal was reached after node 0.
     assert_holds(&drawing(&[(0, 9), (9, 2), (2, 3), (3, 2)]));
 }
 
@@ -153,7 +154,7 @@ fn unreachable_debt_holds() {
 
 #[test]
 fn component_inside_an_unfair_one_does_not_violate() {
-    // Two cycles joined in node 1; class 1 leads out of every state, so that no part may go on for ever.
+    // Two cycles join at node 1. Class 1 exits from every state, so no part of them can repeat forever.
     let mut edges = vec![(0, 1, Some(0)), (1, 0, Some(0)), (1, 2, Some(0)), (2, 1, Some(0))];
     edges.extend((0..3).map(|node| (node, 9, Some(1))));
     assert_holds(&drawing_of_classes(&edges));
@@ -167,7 +168,8 @@ fn nearest_of_several_components_is_shown() {
 
 #[test]
 fn debt_incurred_late_may_be_nearer() {
-    // From 0 to the cycle of 3 through the debt of node 2; the debt of node 1 has a longer way.
+    // The shortest path goes from 0 to the cycle at 3 through premise node 2. The path through premise node 1
+    // is longer.
     let drawing =
         Drawing { owes: vec![1, 2], ..drawing(&[(0, 1), (1, 4), (4, 5), (5, 9), (0, 2), (2, 3), (5, 3)]) };
     assert_eq!(refutation(&drawing), (vec![0, 2, 3], 2));
@@ -175,8 +177,8 @@ fn debt_incurred_late_may_be_nearer() {
 
 #[test]
 fn joined_paths_stateright_is_wrong_and_we_are_right() {
-    // Both ways meet in node 3. The one by 9 pays before; Stateright visits the meeting point once, and if that
-    // is on the paying way, it forgets that the other did not.
+    // Both paths meet at node 3, and only the one through 9 reaches the goal first. Stateright visits node 3
+    // once. If it gets there through 9, it misses that the other path never reached the goal.
     let drawing = Drawing { owes: vec![0], ..drawing(&[(0, 9), (0, 1), (9, 3), (1, 3)]) };
     let theirs = drawing.clone().checker().spawn_bfs().join();
     assert!(theirs.discovery("stateright-eventually").is_none(), "Stateright has learned better");
@@ -193,7 +195,7 @@ fn cycle_stateright_is_wrong_and_we_are_right() {
 
 #[test]
 fn step_beyond_the_boundary_is_owed_all_the_same() {
-    // The exit leads out of the boundary: the behaviour may not stay, and nobody knows what it does outside.
+    // The exit crosses the boundary. The behaviour cannot stay, and what it does outside is unknown.
     let inside = Drawing { boundary: Some(2), ..drawing(&[(0, 1), (1, 5)]) };
     assert_holds(&inside);
 }

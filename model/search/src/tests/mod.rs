@@ -1,4 +1,4 @@
-//! The checker against answers that are known: by arithmetic, from the literature, from Stateright.
+//! Tests the checker against known answers from arithmetic, the literature and Stateright.
 
 mod fingerprint;
 mod limits;
@@ -16,7 +16,7 @@ use stateright::Checker;
 
 use super::{ClaimVerdict, Options, Outcome, Spec, Stop, Walk, search};
 
-/// Everything of an outcome that must not depend on how the search was run.
+/// The parts of an outcome that must not depend on how the search was run.
 fn transcript<M: Spec>(outcome: &Outcome<M>) -> String {
     let mut text = format!(
         "{:?} {:?} generated={} unique={} depth={} terminal={} {:?}\n",
@@ -37,7 +37,7 @@ fn transcript<M: Spec>(outcome: &Outcome<M>) -> String {
     text
 }
 
-/// The claim of a name.
+/// The verdict on the named property.
 fn verdict<M: Spec>(outcome: &Outcome<M>, name: &str) -> ClaimVerdict {
     claim(outcome, name).verdict
 }
@@ -46,7 +46,7 @@ fn claim<'a, M: Spec>(outcome: &'a Outcome<M>, name: &str) -> &'a super::ClaimOu
     outcome.claims.iter().find(|claim| claim.name == name).expect("a claim of that name")
 }
 
-/// The walk of a claim, checked step by step against the model.
+/// A property's path, checked step by step against the model.
 fn walk_of<'a, M: Spec>(model: &M, outcome: &'a Outcome<M>, name: &str) -> &'a Walk<M> {
     let walk = claim(outcome, name).walk.as_ref().expect("a walk");
     assert!(model.init_states().contains(&walk.start));
@@ -65,12 +65,13 @@ fn walk_of<'a, M: Spec>(model: &M, outcome: &'a Outcome<M>, name: &str) -> &'a W
     walk
 }
 
-/// Exhausts a model without symmetry and holds the result against both of Stateright's searches.
+/// Searches a model exhaustively without symmetry, and compares the result with both of Stateright's
+/// searches.
 fn assert_agrees_with_stateright<M: Spec>(make: impl Fn() -> M) -> Outcome<M> {
     let model = make();
     let options = Options { symmetry: false, stop: Stop::Exhausted, ..Options::default() };
     let ours = search(&model, &options);
-    // Stateright stops once every property is decided; one that never is keeps it going.
+    // Stateright stops once every property is decided, so wait for one that never is.
     let breadth_first =
         make().checker().finish_when(stateright::HasDiscoveries::AllOf(NEVER.into())).spawn_bfs().join();
     let depth_first =

@@ -7,7 +7,7 @@ use stateright::{Model, Property};
 
 use crate::{Claim, Spec, stateright_properties};
 
-/// Counters from 0 to `top`, of which any may go up: `(top + 1)^counters` states.
+/// Independent counters from 0 to `top`, giving `(top + 1)^counters` states.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Counters {
     pub(super) counters: usize,
@@ -93,7 +93,7 @@ impl Spec for Counters {
     }
 }
 
-/// Two-phase commit after Lamport's specification: 288 states of 3 managers, 8,832 of 5.
+/// Two-phase commit, following Lamport's specification. It has 288 states with 3 managers and 8,832 with 5.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Commit {
     pub(super) managers: u8,
@@ -239,7 +239,7 @@ impl Spec for Commit {
     }
 
     fn canonical(&self, state: &Transaction) -> Transaction {
-        // Everything that is known of a manager, sorted.
+        // Sort the managers by their full state.
         let mut known: [(Manager, u8, u8); 8] =
             std::array::from_fn(|i| (state.managers[i], state.heard >> i & 1, state.messages >> i & 1));
         known[..usize::from(self.managers)].sort_unstable();
@@ -313,18 +313,18 @@ impl Spec for Puzzle {
     }
 }
 
-/// A graph as drawn: nodes by number, edges with their fairness class, labels on nodes.
+/// An explicit graph with numbered, labelled nodes and a fairness class on each edge.
 #[derive(Debug, Clone, Default)]
 pub(super) struct Drawing {
     pub(super) initial: Vec<u32>,
     pub(super) edges: Vec<(u32, u32, Option<u8>)>,
-    /// Nodes that owe.
+    /// Nodes that satisfy the premise.
     pub(super) owes: Vec<u32>,
-    /// Nodes that pay.
+    /// Nodes that satisfy the goal.
     pub(super) pays: Vec<u32>,
     pub(super) bad: Vec<u32>,
     pub(super) seen: Vec<u32>,
-    /// Nodes that may end.
+    /// Nodes that are valid final states.
     pub(super) ends: Vec<u32>,
     /// The first node outside the boundary.
     pub(super) boundary: Option<u32>,
@@ -332,7 +332,7 @@ pub(super) struct Drawing {
 
 impl Model for Drawing {
     type State = u32;
-    /// The position of the edge.
+    /// The edge's index.
     type Action = usize;
 
     fn init_states(&self) -> Vec<u32> {

@@ -1,4 +1,4 @@
-//! Random small graphs, and the same answers found another way.
+//! Compares the searches with independent algorithms on small random graphs.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -6,7 +6,7 @@ use super::models::Drawing;
 use super::{claim, verdict, walk_of};
 use crate::{ClaimVerdict, Options, Stop, Verdict, liveness, search};
 
-/// Numbers that look random and are the same on every run (SplitMix64).
+/// A deterministic RNG (SplitMix64).
 pub(super) struct Random(pub(super) u64);
 
 impl Random {
@@ -46,7 +46,7 @@ impl Random {
     }
 }
 
-/// The steps to each reachable node, by relaxation until nothing changes.
+/// The distance to each reachable node, computed by relaxation to a fixed point.
 fn distances(drawing: &Drawing) -> BTreeMap<u32, usize> {
     let inside = |node: &u32| drawing.boundary.is_none_or(|boundary| *node < boundary);
     let mut distances: BTreeMap<u32, usize> =
@@ -72,7 +72,7 @@ fn classes(drawing: &Drawing, from: u32) -> BTreeSet<u8> {
     leaves.filter_map(|edge| edge.2).collect()
 }
 
-/// Whether a behaviour may visit all of `nodes`, and nothing else, again and again, fairly.
+/// Whether a fair behaviour can visit exactly `nodes` infinitely often.
 fn may_go_on_in(drawing: &Drawing, nodes: &BTreeSet<u32>) -> bool {
     let inner: Vec<_> = drawing
         .edges
@@ -95,7 +95,7 @@ fn may_go_on_in(drawing: &Drawing, nodes: &BTreeSet<u32>) -> bool {
     nodes.iter().all(|node| reach_all(*node)) && [0, 1, 63].iter().all(|c| !owed(c) || taken.contains(c))
 }
 
-/// Whether the claim is refuted, by trying every set of nodes in which a behaviour might end up.
+/// Whether the property is violated, found by trying every set of nodes in which a behaviour might end up.
 fn is_refuted(drawing: &Drawing, reachable: &BTreeMap<u32, usize>) -> bool {
     let avoids = |node: &u32| !drawing.pays.contains(node);
     let mut owing: BTreeSet<u32> =
@@ -138,7 +138,7 @@ fn liveness_agrees_with_trying_every_set_of_nodes() {
         assert!(owes_from.is_some(), "{round} {drawing:?} {nodes:?}");
         let loop_to = walk.loop_to.unwrap();
         assert!(owes_from.unwrap() <= loop_to, "{round} {drawing:?} {nodes:?}");
-        // The loop itself owes nothing: each class is disabled in a state of it or taken by a step of it.
+        // The loop is fair: each class is disabled in one of its states or taken by one of its steps.
         let cycle: Vec<u32> = nodes[loop_to..].to_vec();
         let taken: BTreeSet<u8> =
             walk.steps[loop_to..].iter().filter_map(|(edge, _)| drawing.edges[*edge].2).collect();

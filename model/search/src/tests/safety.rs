@@ -1,4 +1,4 @@
-//! Counts, verdicts and walks of the safety search.
+//! Counts, verdicts and paths of the safety search.
 
 use std::collections::HashSet;
 
@@ -38,7 +38,7 @@ fn two_phase_commit_agrees_with_the_literature_and_stateright() {
 
 #[test]
 fn puzzle_agrees_with_the_literature_and_stateright() {
-    // Not Stateright's depth-first search: its jobs carry their paths, here of up to 100,000 moves.
+    // Skip Stateright's depth-first search. Its jobs carry their paths, which here reach 100,000 moves.
     let outcome = search(&Puzzle, &FULL);
     assert_eq!((outcome.unique, outcome.depth), (181_440, 32));
     let theirs = Puzzle.checker().spawn_bfs().join();
@@ -69,7 +69,7 @@ fn outcome_is_the_same_at_any_number_of_threads() {
 fn each_violated_claim_has_its_own_shortest_walk() {
     let outcome = search(&Puzzle, &Options { threads: 2, ..FULL });
     assert_eq!(walk_of(&Puzzle, &outcome, "not-farthest").steps.len(), 31);
-    // An independent answer: Stateright on one thread, which is breadth-first in earnest.
+    // Compare with Stateright on one thread, where it is truly breadth-first.
     let theirs = Puzzle.checker().spawn_bfs().join();
     let path = theirs.discovery("not-reversed").map(|path| path.into_states().len() - 1);
     let ours = claim(&outcome, "not-reversed").walk.as_ref().map(|walk| walk.steps.len());
@@ -79,7 +79,7 @@ fn each_violated_claim_has_its_own_shortest_walk() {
 
 #[test]
 fn shortest_walk_is_found_where_early_branches_are_longer() {
-    // The first edge of node 0 leads to a long way round, by which a search that runs ahead meets node 50 first.
+    // Node 0's first edge starts a long detour, by which a search that runs ahead would reach node 50 first.
     let mut edges: Vec<_> = (0..50).map(|node| (node, node + 1, None)).collect();
     edges.extend([(0, 60, None), (60, 61, None), (61, 50, None)]);
     edges.extend((100..5_000).map(|node| (0, node, None)));
@@ -97,7 +97,7 @@ fn early_stop_finishes_the_level_and_leaves_the_rest_open() {
     let model = Counters { counters: 4, top: 9, forbidden_sum: Some(3) };
     let outcome = search(&model, &Options { stop: Stop::FirstViolation, ..FULL });
     assert_eq!((outcome.verdict, outcome.cut, outcome.depth), (Verdict::Violated, None, 4));
-    // All with a sum of at most 3: (3 + 4 choose 4).
+    // All states with a sum of at most 3: (3 + 4 choose 4).
     assert_eq!(outcome.unique, 35);
     assert_eq!(verdict(&outcome, "sum"), ClaimVerdict::Violated);
     assert_eq!(walk_of(&model, &outcome, "sum").steps.len(), 3);
@@ -187,7 +187,7 @@ fn step_over_the_boundary_is_neither_counted_nor_missed() {
         ..Drawing::default()
     };
     let outcome = search(&drawing, &FULL);
-    // Node 1 is no deadlock: it has a way on, if not within the boundary.
+    // Node 1 is not a deadlock. It has a successor, although outside the boundary.
     assert_eq!(outcome.verdict, Verdict::Holds);
     assert_eq!((outcome.generated, outcome.unique, outcome.depth, outcome.terminal), (2, 2, 2, 0));
     assert_eq!(outcome.actions[1].fired, 1);
@@ -209,7 +209,7 @@ fn more_initial_states_than_the_table_holds_at_first() {
         ends: (0..=200_000).collect(),
         ..Drawing::default()
     };
-    // Nodes are looked up among all the ends: few of them are tested.
+    // Looking a node up in `ends` is a linear scan, so clear it.
     let quick = Drawing { ends: Vec::new(), ..drawing };
     let outcome = search(&quick, &Options { witness: Some("seen"), ..FULL });
     assert_eq!((outcome.generated, outcome.unique, outcome.depth), (200_101, 200_001, 2));
@@ -227,7 +227,7 @@ fn symmetry_visits_one_state_an_orbit_and_agrees_on_every_claim() {
             let steps = |claim: &crate::ClaimOutcome<M>| claim.walk.as_ref().map(|walk| walk.steps.len());
             assert_eq!(steps(full), steps(reduced));
         }
-        // The orbits of the full space, counted one by one.
+        // Count the orbits of the full space directly.
         let mut states: HashSet<M::State> = model.init_states().into_iter().collect();
         let mut open: Vec<M::State> = states.iter().copied().collect();
         while let Some(state) = open.pop() {
@@ -239,7 +239,7 @@ fn symmetry_visits_one_state_an_orbit_and_agrees_on_every_claim() {
         reduced.unique
     }
     assert_agrees(&Commit { managers: 4 }, 4);
-    // Sorted sequences of 4 of 7 values: (4 + 6 choose 6).
+    // Sorted sequences of length 4 over 7 values: (4 + 6 choose 6).
     assert_eq!(assert_agrees(&Counters { counters: 4, top: 6, forbidden_sum: Some(11) }, 4), 210);
 }
 

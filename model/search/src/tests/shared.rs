@@ -1,6 +1,6 @@
-//! A search shared out among processes, and one that goes on from a checkpoint, find what a search by one does.
+//! A search split over processes, or resumed from a checkpoint, gets the same result as a plain one.
 //!
-//! The processes are threads here, and send each other parcels through queues in memory.
+//! The processes are threads here, and exchange parcels through in-memory queues.
 
 use std::collections::VecDeque;
 use std::fs;
@@ -18,10 +18,10 @@ use crate::{
     Setting, Spec, Stop, Verdict, search, search_in,
 };
 
-/// What all processes see.
+/// State shared by all processes.
 #[derive(Default)]
 struct Room {
-    /// By process: step, sender, parcel.
+    /// Each process's queue of (step, sender, parcel).
     mail: Vec<Mutex<VecDeque<(u64, usize, Parcel)>>>,
     notices: Vec<Mutex<VecDeque<(usize, Parcel)>>>,
     /// Steps that each process has closed.
@@ -29,7 +29,7 @@ struct Room {
     broken: AtomicBool,
 }
 
-/// One process's view of it.
+/// One process's view of the shared state.
 struct Seat {
     room: Arc<Room>,
     index: usize,
@@ -107,7 +107,7 @@ impl Peers for Seat {
     }
 }
 
-/// Runs the search in so many processes, and returns what each says of it.
+/// Runs the search in `count` processes, and returns each one's result.
 pub(super) fn shared<M: Spec<State: Pod>>(
     model: &M,
     count: usize,
@@ -130,7 +130,7 @@ where
     })
 }
 
-/// A directory of a test's own.
+/// Creates a scratch directory for a test.
 pub(super) fn scratch(name: &str) -> PathBuf {
     let directory = std::env::temp_dir().join(format!("highwater-{}-{name}", std::process::id()));
     let _ = fs::remove_dir_all(&directory);
@@ -185,7 +185,7 @@ fn memory_limit_of_one_process_ends_all() {
     }
 }
 
-/// Interrupts a search at a number of states, and notes its checkpoints.
+/// Interrupts a search once it has found a given number of states, and records its checkpoints.
 #[derive(Default)]
 struct Interrupter {
     at: u64,
@@ -209,7 +209,7 @@ impl Observer for Interrupter {
     }
 }
 
-/// Searches the puzzle half through, in so many processes, and leaves a checkpoint.
+/// Searches half of the puzzle in `count` processes, and leaves a checkpoint.
 fn interrupted(directory: &Path, count: usize) -> u32 {
     let interrupter = Interrupter { at: 90_000, ..Interrupter::default() };
     let options = Options { cancel: Some(&interrupter.cancel), observer: Some(&interrupter), ..EXHAUSTED };
@@ -231,7 +231,7 @@ fn search_goes_on_from_a_checkpoint_in_another_number_of_processes() {
         for outcome in shared(&Puzzle, after, &EXHAUSTED, Some(checkpoints)) {
             assert_eq!(transcript(&outcome.expect("a sound checkpoint")), whole, "{before} then {after}");
         }
-        // A search that ended by itself leaves nothing to go on from.
+        // A search that ran to completion leaves no checkpoint.
         assert_eq!(fs::read_dir(&directory).expect("the directory").count(), 0);
         fs::remove_dir_all(&directory).expect("the directory");
     }
@@ -323,7 +323,7 @@ fn checkpoint_of_another_search_is_refused_and_one_in_the_way_too() {
 #[test]
 fn checkpoint_that_cannot_be_written_leaves_the_search_alone() {
     let directory = scratch("unwritable");
-    // What stands where a file should be is a directory.
+    // Put a directory where a file should go.
     fs::create_dir(directory.join("waiting.partial-1")).expect("a directory");
     let observer = Interrupter { at: u64::MAX, ..Interrupter::default() };
     let options = Options { observer: Some(&observer), ..EXHAUSTED };
@@ -336,13 +336,13 @@ fn checkpoint_that_cannot_be_written_leaves_the_search_alone() {
     fs::remove_dir_all(&directory).expect("the directory");
 }
 
-/// A file system that loses what was written after any of the steps of a checkpoint.
+/// Simulates a file system that loses writes after any step of a checkpoint.
 #[test]
 fn crash_at_any_moment_leaves_a_checkpoint_to_go_on_from() {
     let directory = scratch("crashed");
     let whole = transcript(&search(&Puzzle, &EXHAUSTED));
     let level = interrupted(&directory, 2);
-    // What a crash leaves of the next one: some of its files, and things without a name.
+    // A crash leaves some of the next checkpoint's files, and temporary files.
     for leftover in ["visited.partial-0", "waiting.partial-1"] {
         fs::write(directory.join(leftover), b"torn").expect("a file");
     }

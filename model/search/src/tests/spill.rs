@@ -1,4 +1,4 @@
-//! A search that spills to disk finds what one in memory does (`check/spill/1`).
+//! A search that spills to disk gets the same result as one in memory (`check/spill/1`).
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -10,7 +10,7 @@ use super::shared::{EXHAUSTED, every_level, scratch, shared};
 use super::transcript;
 use crate::{Checkpoints, Cut, Observer, Options, Progress, Stop, Verdict, search};
 
-/// Counts spills, and interrupts the search at a number of states.
+/// Counts spills, and interrupts the search once it has found a given number of states.
 #[derive(Default)]
 struct Disk {
     directory: PathBuf,
@@ -22,7 +22,7 @@ struct Disk {
 
 impl Observer for Disk {
     fn progress(&self, progress: &Progress) {
-        // No model here is so large. A search that forgets its states would otherwise never end.
+        // No model here is this large. Without a cap, a search that forgot its states would never end.
         self.cancel.fetch_or(progress.unique >= self.interrupt_at.unwrap_or(20_000_000), SeqCst);
     }
 
@@ -47,7 +47,7 @@ impl Disk {
         Options { memory_bytes_max: Some(bytes), observer: Some(self), cancel: Some(&self.cancel), ..options }
     }
 
-    /// Fails unless the search has spilled, and has left no file.
+    /// Fails unless the search spilled and left no files behind.
     fn finish(self) {
         assert!(self.spills.load(SeqCst) > 0);
         fs::remove_dir(&self.directory).unwrap();
@@ -56,7 +56,7 @@ impl Disk {
 
 const MEMORY: u64 = 1 << 20;
 
-/// Every move of the puzzle can be taken back, so half of each level's successors are on disk already.
+/// Every move of the puzzle is reversible, so half of each level's successors are already on disk.
 #[test]
 fn counts_and_paths_are_those_of_a_search_in_memory() {
     let options = Options { witness: None, ..EXHAUSTED };
@@ -74,7 +74,7 @@ fn counts_and_paths_are_those_of_a_search_in_memory() {
     }
 }
 
-/// These levels are larger than the memory, and each state has many parents in them.
+/// These levels exceed the memory limit, and each state has many parents.
 #[test]
 fn counterexample_is_the_same_after_spills_within_a_level() {
     let counters = Counters { counters: 7, top: 5, forbidden_sum: Some(17) };

@@ -1,4 +1,4 @@
-//! The table against a set of the standard library.
+//! Compares the table with a standard `HashSet`.
 
 use std::collections::HashSet;
 
@@ -26,7 +26,7 @@ fn holds_what_was_inserted_through_growth() {
     for limit in [10, 1_000, 100_000] {
         let (mut table, mut set) = (Table::new(false), HashSet::new());
         for _ in 0..50_000 {
-            // Few values in the high or the low bits: crowded segments, long probes.
+            // Vary only the high or the low bits, to get crowded segments and long probes.
             let value = random.below(limit) + 1;
             let value = if random.below(2) == 0 { value } else { value << 44 };
             assert_eq!(insert(&mut table, value), set.insert(value), "{value:x}");
@@ -134,7 +134,7 @@ fn threads_that_insert_the_same_values_agree_on_who_was_first() {
         counts.iter().for_each(|taken| table.note(taken));
         table.make_room(|_| Ok::<(), ()>(())).unwrap();
     }
-    // Every thread led to every value in its level: the least parent won, also through growth.
+    // Every thread inserted every value of its level. The least parent must win and survive growth.
     for level in 1..=20 {
         let mut random = Random(level);
         for _ in 0..2_000 {
