@@ -16,7 +16,7 @@ pub struct FlawReport {
     pub id: String,
     /// The model's name.
     pub model: String,
-    /// The results match the flaw's declaration.
+    /// Whether the results match the flaw's declaration.
     pub killed: bool,
     /// Each property that it should violate.
     pub breaks: Vec<Broken>,
@@ -24,7 +24,7 @@ pub struct FlawReport {
     pub keeps: Vec<Kept>,
     /// Distinct states that the searches visited.
     pub unique: u64,
-    /// A search was cut short, so nothing is proven.
+    /// Whether a search was cut short, in which case nothing is proven.
     pub incomplete: bool,
 }
 
@@ -57,13 +57,13 @@ pub struct ControlReport {
     pub name: String,
     /// The model's name.
     pub model: String,
-    /// Nothing was violated, and the search was complete.
+    /// Whether the search was complete and nothing was violated.
     pub green: bool,
     /// The violated properties.
     pub violated: Vec<String>,
     /// Distinct states.
     pub unique: u64,
-    /// The search was cut short.
+    /// Whether the search was cut short.
     pub incomplete: bool,
 }
 
@@ -90,7 +90,7 @@ pub(super) fn check_flaw<F: Compiled>(id: &str, options: &Options<'_>) -> Result
         let bounds = if kind == SearchKind::Safety { resolved.safety } else { resolved.liveness };
         let goals: Vec<&'static str> = breaks.iter().map(|broken| broken.claim).collect();
         let mut options = *options;
-        // What must hold is only proven by a whole search; what must break, by reaching it.
+        // Proving that a property holds takes a full search. Reaching a violation is enough for the others.
         options.stop = if keeps.is_empty() { Stop::Decided(&goals) } else { Stop::Exhausted };
         let outcome = run_search(&F::new(bounds, resolved.rules), kind, &options);
         report.unique += outcome.unique;
@@ -130,7 +130,8 @@ pub(super) fn check_control<F: Compiled>(name: &str, options: &Options<'_>) -> R
     let mut options = *options;
     options.stop = Stop::Exhausted;
     let outcome = run_search(&F::new(resolved.safety, resolved.rules), SearchKind::Safety, &options);
-    // A control shrinks what can be reached; a witness that it no longer meets is no violation of safety.
+    // A control shrinks the reachable states, and a witness that it makes unreachable is not a safety
+    // violation.
     let violated: Vec<String> = outcome
         .claims
         .iter()

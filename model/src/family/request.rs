@@ -2,7 +2,7 @@
 
 use super::{Bound, Control, Family, Flaw, Grain, Rule, Scale};
 
-/// What to run of one model.
+/// A request to run one model.
 #[derive(Debug, Clone, Default)]
 pub struct Request {
     /// The bounds to start from.
@@ -17,7 +17,7 @@ pub struct Request {
     pub from: Option<String>,
     /// The property whose counterexample or witness is wanted.
     pub claim: Option<String>,
-    /// Which searches.
+    /// Which searches to run.
     pub searches: Searches,
 }
 
@@ -26,7 +26,7 @@ pub struct Request {
 pub enum RunScale {
     /// Small, for tests.
     Test,
-    /// Without arguments.
+    /// The default size.
     #[default]
     Default,
     /// `--deep`.
@@ -53,7 +53,7 @@ pub enum Switch {
     Nothing,
     /// A flaw by id.
     Flaw(String),
-    /// Rules by name, each off.
+    /// Rules to turn off, by name.
     Without(Vec<String>),
     /// A control by name.
     Control(String),
@@ -85,7 +85,7 @@ pub(super) struct Resolved<F: Family> {
     pub(super) has_own_bounds: bool,
 }
 
-/// The name of the grain that has no name of its own.
+/// The name of the default granularity.
 pub(super) const FINE: &str = "fine";
 
 pub(super) fn resolve<F: Family>(request: &Request) -> Result<Resolved<F>, Usage> {
@@ -143,7 +143,7 @@ pub(super) fn resolve<F: Family>(request: &Request) -> Result<Resolved<F>, Usage
         bounds
     };
     let (mut safety, mut liveness) = (at(base), at(Scale::Liveness));
-    // Bounds by name belong to the search that was asked for; to safety if both were.
+    // Named bounds apply to the requested search, or to safety if both were requested.
     let named = if request.searches == Searches::Liveness { &mut liveness } else { &mut safety };
     apply_bounds::<F>(named, &request.bounds)?;
     F::admit(named, &rules).map_err(Usage)?;
@@ -229,7 +229,7 @@ fn find_grain<F: Family>(name: &str) -> Result<Option<&'static Grain<F::Bounds>>
     })
 }
 
-/// `complaint`, the nearest of `known` to `found`, and all of them.
+/// Formats `complaint`, followed by the name in `known` nearest to `found` and the full list.
 pub(super) fn unknown(complaint: &str, found: &str, known: &[&str]) -> String {
     let closeness =
         |name: &&&str| (strsim::jaro_winkler(&found.to_lowercase(), &name.to_lowercase()) * 1e6) as u64;

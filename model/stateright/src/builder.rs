@@ -122,12 +122,12 @@ impl<M: Checkable> Builder<M> {
         Self(AnyModel(RefCell::new(Some(plan))))
     }
 
-    /// The model's name in reports. By default, that of its type.
+    /// The model's name in reports. Defaults to its type name.
     pub fn name(self, name: impl Into<String>) -> Self {
         self.with(|plan| plan.settings.name = name.into())
     }
 
-    /// The number of threads, 1 by default. It changes no result.
+    /// The number of threads, 1 by default. It does not affect the results.
     pub fn threads(self, thread_count: usize) -> Self {
         self.with(|plan| plan.settings.threads = thread_count.max(1))
     }
@@ -150,14 +150,16 @@ impl<M: Checkable> Builder<M> {
         self.with(|plan| plan.symmetry = Some(Box::new(representative)))
     }
 
-    /// Partial-order reduction: where a state has a group of local actions, only those are taken.
+    /// Enables partial-order reduction: if a state has a group of local actions, only those are taken.
     ///
-    /// `group` gives a number for an action that is local in this state, such as that of its process, and `None` for any other. The actions
-    /// with one number must change the value of no property. They must also stay possible after any sequence of other actions, and commute with each of those.
-    /// Audits test this on a sample, and fail the search if it is not so.
+    /// `group` returns a number, such as a process id, for an action that is local in this state, and `None`
+    /// for any other. Actions with the same number must not change the value of any property. They must also
+    /// stay enabled after any sequence of other actions, and commute with each of those. Audits test this on
+    /// a sample, and fail the search if it does not hold.
     ///
-    /// A violation is searched for again without the reduction, so its path is a shortest one unless a limit ends that search. The path to a
-    /// witness of `sometimes` may be longer. `eventually` properties get a search of their own, without the reduction.
+    /// After a violation the search is repeated without the reduction, so the path is a shortest one unless a
+    /// limit ends that search. The path to a `sometimes` witness may be longer. `eventually` properties get a
+    /// separate search without the reduction.
     pub fn partial_order(self, group: fn(&M, &M::State, &M::Action) -> Option<usize>) -> Self {
         self.with(|plan| plan.settings.grouping = Some(group))
     }
@@ -183,10 +185,10 @@ impl<M: Checkable> Builder<M> {
         self.with(|plan| plan.settings.time_max = Some(duration))
     }
 
-    /// Stops, incomplete, once the search takes this many bytes.
+    /// Stops, incomplete, once the search uses this many bytes.
     ///
-    /// On Linux this is the growth of the process's resident set, so other threads count too. Elsewhere it leaves out what states hold
-    /// on the heap.
+    /// On Linux this is the growth of the process's resident set, so other threads count too. Elsewhere it
+    /// excludes heap memory owned by states.
     pub fn memory_limit(self, bytes: u64) -> Self {
         self.with(|plan| plan.settings.memory_bytes_max = Some(bytes))
     }
@@ -196,25 +198,27 @@ impl<M: Checkable> Builder<M> {
         self.with(|plan| plan.settings.audit_every = interval.max(1))
     }
 
-    /// Lets only paths that end refute an `eventually` property, as Stateright does. By default a weakly fair cycle does too.
+    /// Lets only terminating paths refute an `eventually` property, as Stateright does. By default a weakly
+    /// fair cycle does too.
     pub fn ignore_cycles(self) -> Self {
         self.with(|plan| plan.settings.ignore_cycles = true)
     }
 
-    /// Saves the search in `directory` from time to time, and when a limit stops it. A checkpoint that is already there is an error.
+    /// Saves the search in `directory` periodically, and when a limit stops it. An existing checkpoint is an
+    /// error.
     pub fn checkpoint(self, directory: impl Into<PathBuf>) -> Self {
         self.with(|plan| plan.settings.checkpoints = Some(directory.into()))
     }
 
-    /// The least time between two checkpoints, a minute by default. They are written at the end of a level.
+    /// The minimum time between checkpoints, one minute by default. They are written at the end of a level.
     pub fn checkpoint_every(self, interval: Duration) -> Self {
         self.with(|plan| plan.settings.checkpoint_every = interval)
     }
 
     /// Like [`Builder::checkpoint`], but continues from the checkpoint in `directory` if there is one.
     ///
-    /// The model and its properties must be unchanged. Other names, initial states or steps towards the waiting states are detected;
-    /// other changes may not be.
+    /// The model and its properties must be unchanged. Changes to names, initial states or the steps that
+    /// lead to the frontier are detected, but other changes may not be.
     pub fn resume(self, directory: impl Into<PathBuf>) -> Self {
         self.checkpoint(directory).with(|plan| plan.settings.resume = true)
     }

@@ -2,13 +2,15 @@
 //!
 //! # Design
 //!
-//! The visited set, the limits and the search for fair cycles are those of `highwater-search`; the reports and renderers those of
-//! `highwater-story`. The loop over a level (`search/`) is this crate's own. That of `highwater-search` lets any thread keep any of two
-//! states with the same fingerprint, and finds paths in a second pass. Neither works for other people's models: a `Hash` may omit
-//! fields, a `Representative` is seldom canonical, and every `sometimes` property needs its path. So threads expand states in any order
-//! here, but new states are admitted in the order of a sequential breadth-first search.
+//! The visited set, the limits and the search for fair cycles come from `highwater-search`, and the reports
+//! and renderers from `highwater-story`. The loop over a level (`search/`) is this crate's own. The one in
+//! `highwater-search` lets any thread keep either of two states with the same fingerprint, and finds paths in
+//! a second pass. Neither works for third-party models: a `Hash` may omit fields, a `Representative` is
+//! seldom canonical, and every `sometimes` property needs its path. So here threads expand states in any
+//! order, but new states are admitted in the order of a sequential breadth-first search.
 //!
-//! An `ActorModel` is searched in a packed form (`actors/`). Every path is replayed on the model itself before it is reported.
+//! An `ActorModel` is searched in a packed form (`actors/`). Every path is replayed on the model itself
+//! before it is reported.
 
 use std::fmt::Debug;
 use std::hash::Hash;
@@ -54,7 +56,7 @@ where
 
 /// Gives every model the method `highwater`.
 pub trait Highwater: Checkable {
-    /// Use it in the place of [`Model::checker`].
+    /// A replacement for [`Model::checker`].
     fn highwater(self) -> Builder<Self> {
         checker(self)
     }
@@ -62,7 +64,7 @@ pub trait Highwater: Checkable {
 
 impl<M: Checkable> Highwater for M {}
 
-/// Use it in the place of [`Model::checker`].
+/// A replacement for [`Model::checker`].
 pub fn checker<M: Checkable>(model: M) -> Builder<M> {
     Builder::new(model)
 }

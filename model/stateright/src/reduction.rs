@@ -1,7 +1,9 @@
-//! Partial-order reduction by ample sets. The user names groups of local actions; the search expands only one group of a state.
+//! Partial-order reduction by ample sets. The user names groups of local actions, and the search expands only
+//! one group per state.
 //!
-//! Two conditions make that sound for `always` and `sometimes`. The group must be local, which [`audit`] samples. And no action may be
-//! postponed for ever, so a group is used only if it leads to a state of the next level: every chain of reduced states then ends in a full one.
+//! Two conditions make that sound for `always` and `sometimes`. First, the group must be local, which
+//! [`audit`] samples. Second, no action may be postponed forever, so a group is used only if it leads to a
+//! state in the next level. Every chain of reduced states then ends in a fully expanded one.
 
 use std::collections::BTreeMap;
 
@@ -15,10 +17,10 @@ use crate::subject::{FAULT, Subject};
 /// The group of a local action, or `None` for any other action.
 pub(crate) type Grouping<M> = fn(&M, &<M as Model>::State, &<M as Model>::Action) -> Option<usize>;
 
-/// How many other actions an audit takes in a row.
+/// How many consecutive non-group actions an audit takes.
 const AUDIT_DEPTH: u64 = 6;
 
-/// The groups among `actions`, the smallest first.
+/// The groups among `actions`, smallest first.
 fn groups<M: Checkable>(
     model: &M,
     grouping: Grouping<M>,
@@ -36,7 +38,8 @@ fn groups<M: Checkable>(
     groups
 }
 
-/// Gives `sink` the successors of one group. False if no group will do, and all of `actions` have to be taken.
+/// Gives `sink` the successors of one group. Returns false if no group qualifies and all of `actions` must be
+/// taken.
 pub(crate) fn expand<M: Checkable>(
     subject: &Subject<'_, M>,
     grouping: Grouping<M>,
@@ -54,7 +57,8 @@ pub(crate) fn expand<M: Checkable>(
     false
 }
 
-/// Tests that the groups of a state are local: there, and along one path of other actions. `seed` chooses the path.
+/// Checks that a state's groups are local, both in that state and along one path of other actions. `seed`
+/// chooses the path.
 pub(crate) fn audit<M: Checkable>(
     subject: &Subject<'_, M>,
     grouping: Grouping<M>,

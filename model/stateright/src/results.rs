@@ -14,7 +14,7 @@ use highwater_story::{Story, html, junit, svg};
 use quick_junit::{NonSuccessKind, TestCase, TestCaseStatus, TestSuite};
 use serde::Serialize;
 
-/// What stopped a search before its end.
+/// The limit that stopped a search early.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "kebab-case")]
 #[non_exhaustive]
@@ -91,7 +91,7 @@ impl Results {
         self.sum_up();
     }
 
-    /// Notes an error. Messages add up; the first path is kept.
+    /// Records an error. Messages accumulate, and the first path is kept.
     pub(crate) fn fail(&mut self, message: String, story: Option<Story>) {
         match &mut self.error {
             Some(earlier) if earlier.contains(&message) => {}
@@ -142,7 +142,8 @@ impl Results {
         self.error_story.as_ref().or_else(|| violations.min_by_key(|story| story.steps.len()))
     }
 
-    /// As for the `highwater` command: 0 if all holds, 1 if a property is violated, 2 after an error, 3 if the search is incomplete.
+    /// The exit code, as for the `highwater` command: 0 if all properties hold, 1 if one is violated, 2 after
+    /// an error, 3 if the search is incomplete.
     pub fn exit_code(&self) -> ExitCode {
         ExitCode::from(match self.verdict {
             _ if self.error.is_some() => 2,
@@ -152,7 +153,8 @@ impl Results {
         })
     }
 
-    /// The report of `highwater check --json`, with the further keys `model`, `verdict`, `limit`, `error`, `error_story` and `stories`.
+    /// The report of `highwater check --json`, with the additional keys `model`, `verdict`, `limit`, `error`,
+    /// `error_story` and `stories`.
     pub fn json(&self) -> String {
         serde_json::to_string_pretty(self).expect("results are JSON") + "\n"
     }
@@ -230,7 +232,7 @@ impl Display for Results {
     }
 }
 
-/// What a file is to hold.
+/// The format of an output file.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Format {
     Svg,
@@ -250,7 +252,7 @@ pub(crate) fn prepare_files(files: &[(Format, PathBuf)]) -> Result<(), String> {
     prepared.into_iter().collect()
 }
 
-/// Writes the files. Reports come last, so that they include the failure to write a picture.
+/// Writes the files. Reports come last, so that they include any failure to write a picture.
 pub(crate) fn write_files(files: &[(Format, PathBuf)], results: &mut Results) {
     let mut files = files.to_vec();
     files.sort();
@@ -276,7 +278,7 @@ fn refusal(path: &std::path::Path, error: &io::Error) -> String {
     format!("{}: cannot be written: {error}", path.display())
 }
 
-/// `1,234,567`.
+/// Formats a number like `1,234,567`.
 pub(crate) fn grouped(number: u64) -> String {
     match number / 1000 {
         0 => number.to_string(),

@@ -1,4 +1,4 @@
-//! From a plan to its results: the searches, the replay of what they found, and the files.
+//! Executes a plan: runs the searches, replays their discoveries and writes the files.
 
 use std::collections::BTreeMap;
 use std::sync::Mutex;
@@ -18,17 +18,17 @@ use crate::space::Space;
 use crate::subject::{Route, Subject, guarded, last_state, not_deterministic};
 use crate::{Checkable, Limit};
 
-/// The time between two lines of progress.
+/// The interval between progress lines.
 const LINE_INTERVAL: Duration = Duration::from_secs(5);
 
-/// What a [`Running`](crate::Running) keeps of a search that has ended.
+/// What a [`Running`](crate::Running) keeps from a finished search.
 pub(crate) struct Finished {
     pub(crate) results: Results,
-    /// The way to each discovery.
+    /// The route to each discovery.
     pub(crate) routes: Vec<(&'static str, Route)>,
 }
 
-/// Checks a model. Whatever goes wrong is in the results.
+/// Checks a model. Any errors are recorded in the results.
 pub(crate) fn run<M: Checkable, S: Space<M>>(
     shared: &Shared<M>,
     settings: &Settings<M>,
@@ -66,7 +66,8 @@ fn check<M: Checkable, S: Space<M>>(
         ..Options::default()
     };
     let limits = Limits::start(&options);
-    // A cycle of representatives need not be a cycle of states, and ample sets lose cycles. So `eventually` gets a search without either.
+    // A cycle of representatives need not be a cycle of states, and ample sets lose cycles. So `eventually`
+    // gets a separate search without either reduction.
     let is_reduced = shared.symmetry.is_some() || settings.grouping.is_some();
     let is_apart = |property: &Property<M>| is_reduced && property.expectation == Expectation::Eventually;
     let (apart, together): (Vec<_>, Vec<_>) = shared.model.properties().into_iter().partition(is_apart);
@@ -104,7 +105,8 @@ fn route<M: Checkable>(task: &Task<'_, M>, searched: &Searched, found: &Found) -
     searched.tree.route(found, task.subject.symmetry.is_some())
 }
 
-/// After partial-order reduction, searches for the violated properties again without it. Returns the shortest routes, by property.
+/// Repeats the search for the violated properties without partial-order reduction. Returns the shortest
+/// routes, by property.
 fn shorten<M: Checkable, S: Space<M>>(
     task: &Task<'_, M>,
     searched: &Searched,
@@ -306,7 +308,7 @@ fn summary<M: Checkable>(Property { expectation, name, .. }: &Property<M>) -> St
     }
 }
 
-/// Passes progress on to the checker's counters, and to the listener or standard error.
+/// Forwards progress to the checker's counters, and to the listener or standard error.
 struct Watcher<'a, M: Checkable> {
     shared: &'a Shared<M>,
     settings: &'a Settings<M>,

@@ -1,4 +1,4 @@
-//! A search in the background, behind Stateright's `Checker` trait.
+//! A background search that implements Stateright's `Checker` trait.
 
 use std::collections::{BTreeMap, HashMap};
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
@@ -17,7 +17,7 @@ use crate::{Checkable, Results};
 
 const POISONED: &str = "nothing panics while it is held";
 
-/// What the search and its owner share.
+/// State shared between the search and its owner.
 pub(crate) struct Shared<M: Checkable> {
     pub(crate) model: M,
     pub(crate) symmetry: Option<Symmetry<M>>,
@@ -45,10 +45,12 @@ impl<M: Checkable> Shared<M> {
     }
 }
 
-/// A search that runs or has ended. Its main methods are those of [`stateright::Checker`]. Dropping it stops the search.
+/// A running or finished search. Its main methods are those of [`stateright::Checker`]. Dropping it stops the
+/// search.
 ///
-/// The counters can be read at any time; all else waits for the end. If [`Results::error`] has a message, `join`, `report`, the
-/// discoveries and the assertions panic with it. The assertions also panic if the search did not decide what they ask.
+/// The counters can be read at any time. Everything else waits for the search to finish. If
+/// [`Results::error`] has a message, `join`, `report`, the discoveries and the assertions panic with it. The
+/// assertions also panic if the search did not decide their property.
 pub struct Running<M: Checkable> {
     shared: Arc<Shared<M>>,
     handle: Option<JoinHandle<()>>,
@@ -83,17 +85,17 @@ impl<M: Checkable> Running<M> {
         Self { shared, handle: Some(handle) }
     }
 
-    /// Waits for the end of the search. Unlike `join`, it never panics.
+    /// Waits for the search to finish. Unlike `join`, it never panics.
     pub fn results(&self) -> &Results {
         &self.shared.finished.wait().results
     }
 
-    /// Ends the search soon, as incomplete.
+    /// Asks the search to stop. It ends as incomplete.
     pub fn stop(&self) {
         self.shared.stop.store(true, Relaxed);
     }
 
-    /// Waits for the end of the search, which must be free of errors.
+    /// Waits for the search to finish, and panics if it had an error.
     #[track_caller]
     fn sound(&self) -> &Finished {
         let finished = self.shared.finished.wait();
@@ -106,7 +108,7 @@ impl<M: Checkable> Running<M> {
         self.shared.subject(true).path(route).unwrap_or_else(|message| panic!("{message}"))
     }
 
-    /// Panics unless the search decided a property.
+    /// Panics unless the search decided the property.
     #[track_caller]
     fn assert_decided(&self, name: &'static str) {
         let name = self.shared.model.property(name).name;
@@ -209,7 +211,8 @@ impl<M: Checkable> Checker<M> for Running<M> {
     fn assert_properties(&self) {
         let Finished { results, routes } = self.sound();
         let properties = self.shared.model.properties();
-        // A counterexample says more than a property that was left undecided because of it.
+        // Check discoveries first. A counterexample is more useful than a property left undecided because of
+        // it.
         let (found, others): (Vec<_>, Vec<_>) =
             properties.iter().partition(|property| routes.iter().any(|(name, _)| *name == property.name));
         for property in found.into_iter().chain(others) {

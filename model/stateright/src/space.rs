@@ -6,9 +6,9 @@ use crate::{Checkable, reduction};
 
 /// A representation of a model's states.
 pub(crate) trait Space<M: Checkable>: Sync {
-    /// A state that waits to be expanded.
+    /// A state waiting to be expanded.
     type Node: Send;
-    /// What one thread keeps between states.
+    /// A thread's scratch space, kept between states.
     type Scratch: Send;
 
     fn scratch(&self, model: &M) -> Self::Scratch;

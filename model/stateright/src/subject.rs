@@ -1,4 +1,4 @@
-//! Questions to the model itself: its steps, whether it answers the same twice, where a route leads, why it panics.
+//! Direct calls to the model: listing steps, auditing determinism, replaying routes and locating panics.
 
 use std::any::Any;
 use std::collections::{HashSet, VecDeque};
@@ -14,7 +14,7 @@ use crate::reduction::Grouping;
 /// Maps a state to its representative.
 pub(crate) type Symmetry<M> = Box<dyn Fn(&M, &<M as Model>::State) -> <M as Model>::State + Send + Sync>;
 
-/// States that [`Subject::has_stable_order`] expands.
+/// How many states [`Subject::has_stable_order`] expands.
 const PROBED_STATES: usize = 128;
 
 /// The label of an action that never has to happen.
@@ -34,14 +34,14 @@ pub(crate) struct Subject<'a, M: Checkable> {
 /// A path without its states, so that it can be kept and sent to other threads.
 #[derive(Debug, Clone)]
 pub(crate) struct Route {
-    /// The [`tag`] of each state, and the [`label`] of the action that leads to it where that matters.
+    /// The [`tag`] of each state, and the [`label`] of the action that leads to it if that matters.
     pub(crate) stops: Vec<(u32, Option<u32>)>,
     pub(crate) loop_to: Option<usize>,
     /// Whether the tags are those of representatives.
     pub(crate) symmetric: bool,
 }
 
-/// As much of a fingerprint as is needed to tell the successors of one state apart.
+/// Truncates a fingerprint to enough bits to tell one state's successors apart.
 pub(crate) fn tag(key: u64) -> u32 {
     key as u32
 }
@@ -59,7 +59,7 @@ pub(crate) fn is_of_actors<A>() -> bool {
     std::any::type_name::<A>().starts_with("stateright::actor::model::ActorModelAction<")
 }
 
-/// Runs the model's code; the error is the message of its panic.
+/// Runs the model's code, and returns the message of any panic as the error.
 pub(crate) fn guarded<T>(run: impl FnOnce() -> T) -> Result<T, String> {
     catch_unwind(AssertUnwindSafe(run)).map_err(|payload| panic_message(&*payload))
 }
@@ -69,13 +69,13 @@ fn panic_message(payload: &(dyn Any + Send)) -> String {
     text.unwrap_or("(no message)").to_owned()
 }
 
-/// The message for a model that gave two answers to one question.
+/// The error message for a non-deterministic model.
 pub(crate) fn not_deterministic(what: &str) -> String {
     format!("the model is not deterministic: {what}. {ADVICE}")
 }
 
 impl<M: Checkable> Subject<'_, M> {
-    /// The fingerprint under which the search knows a state.
+    /// The fingerprint that identifies a state in the search.
     #[inline]
     pub(crate) fn key(&self, state: &M::State) -> u64 {
         match self.symmetry {
@@ -123,7 +123,7 @@ impl<M: Checkable> Subject<'_, M> {
             }
             keys
         };
-        // The search meets the same panic, and reports it with its path.
+        // The search will hit the same panic, and report it with its path.
         let Ok(first) = guarded(probe) else { return false };
         (0..3).all(|_| guarded(probe).is_ok_and(|again| again == first))
     }
@@ -159,7 +159,7 @@ impl<M: Checkable> Subject<'_, M> {
         Err(not_deterministic(difference.as_deref().unwrap_or("two calls of actions() give different steps")))
     }
 
-    /// Names the part of the model that panics in a state, if it does so again.
+    /// Names the part of the model that panics in a state, if the panic is reproducible.
     pub(crate) fn culprit(&self, state: &M::State) -> Option<String> {
         let properties = self.model.properties();
         let panics = |condition: fn(&M, &M::State) -> bool| guarded(|| condition(self.model, state)).is_err();
@@ -172,7 +172,7 @@ impl<M: Checkable> Subject<'_, M> {
         Some(format!("action {action:?}"))
     }
 
-    /// Replays a route. If the model leaves it, the error has the path so far, if there is one, and the message.
+    /// Replays a route. If the model diverges from it, the error has the path so far, if any, and a message.
     pub(crate) fn follow(&self, route: &Route) -> Result<Walk<M>, (Option<Walk<M>>, String)> {
         let subject = Subject { symmetry: self.symmetry.filter(|_| route.symmetric), ..*self };
         let start = subject.starts().into_iter().find(|(key, _)| tag(*key) == route.stops[0].0);
@@ -202,7 +202,7 @@ impl<M: Checkable> Subject<'_, M> {
         Ok(Walk { loop_to: route.loop_to, ..walk })
     }
 
-    /// A route as Stateright's path.
+    /// Converts a route to a Stateright path.
     pub(crate) fn path(&self, route: &Route) -> Result<Path<M::State, M::Action>, String> {
         let Walk { start, steps, .. } = self.follow(route).map_err(|(_, message)| message)?;
         Path::from_actions(self.model, start, steps.iter().map(|(action, _)| action))
@@ -210,7 +210,7 @@ impl<M: Checkable> Subject<'_, M> {
     }
 }
 
-/// Where a walk ends.
+/// The last state of a path.
 pub(crate) fn last_state<M: Model>(walk: &Walk<M>) -> &M::State {
     walk.steps.last().map_or(&walk.start, |(_, state)| state)
 }

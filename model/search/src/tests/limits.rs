@@ -60,7 +60,7 @@ fn violation_found_before_the_cut_is_reported_as_such() {
 
 #[test]
 fn walk_beyond_the_memory_limit_is_missing_and_the_violation_is_not() {
-    // The first pass just fits. With links, the second hits the limit well before level 20.
+    // The first pass finishes within the limit. With links, the second hits it well before level 20.
     let model = Counters { counters: 5, top: 8, forbidden_sum: Some(25) };
     let options = Options { symmetry: false, ..Options::default() };
     let free = search(&model, &options);

@@ -1,4 +1,4 @@
-//! All that belongs to one actor, and its reaction to one input. This follows `ActorModel::next_state`.
+//! One actor's local state and its reaction to an input. This mirrors `ActorModel::next_state`.
 
 use std::borrow::Cow;
 use std::hash::{Hash, Hasher};
@@ -19,12 +19,12 @@ pub(super) struct Local<A: Actor> {
     pub(super) crashed: bool,
     timers: Timers<A::Timer>,
     choices: RandomChoices<A::Random>,
-    /// The fingerprint of the state, the storage and whether it is crashed.
+    /// The fingerprint of the state, the storage and the crashed flag.
     pub(super) own: u64,
-    /// What Stateright hashes of the timers and of the choices: a word for each, and no length.
+    /// What Stateright hashes for the timers and for the choices: one word each, with no length.
     pub(super) timer_words: Vec<u64>,
     pub(super) choice_words: Vec<u64>,
-    /// The number of values among which it can choose.
+    /// The number of values that it can choose from.
     pub(super) options: usize,
 }
 
@@ -56,7 +56,7 @@ impl Hasher for Words {
     }
 }
 
-/// What an actor becomes, and what it sends.
+/// An actor's new local state and the messages that it sends.
 pub(super) type Reaction<A> = (Local<A>, Vec<Envelope<<A as Actor>::Msg>>);
 
 impl<A: Actor> Local<A> {
@@ -90,7 +90,7 @@ impl<A: Actor> Local<A> {
         )
     }
 
-    /// Puts this part into a state.
+    /// Writes this part into a full state.
     pub(super) fn write<H>(&self, state: &mut ActorModelState<A, H>, actor: usize) {
         state.actor_states[actor] = Arc::clone(&self.state);
         state.actor_storages[actor].clone_from(&self.storage);
@@ -127,7 +127,8 @@ impl<A: Actor> Local<A> {
         ActorModelAction::SelectRandom { actor: id, key: key.clone(), random: random.clone() }
     }
 
-    /// `None` if the action is no step. A message that changes nothing is a step only in an ordered network.
+    /// Returns `None` if the action is not a step. A message that changes nothing is a step only in an
+    /// ordered network.
     pub(super) fn react(
         &self,
         actor: &A,

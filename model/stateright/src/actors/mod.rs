@@ -1,10 +1,11 @@
 //! An `ActorModel` in packed form.
 //!
-//! Stateright clones and hashes the whole system for every step. But there are far fewer actor states, messages and histories than
-//! combinations of them. So each is stored once (`pool.rs`), a state is a short list of their numbers, and an actor's reaction to an input
-//! is computed once (`local.rs`). A real state is assembled only for properties and the boundary, by changing the one assembled last.
+//! Stateright clones and hashes the whole system for every step. But there are far fewer actor states,
+//! messages and histories than combinations of them. So each is stored once (`pool.rs`), a state is a short
+//! list of their numbers, and an actor's reaction to an input is computed once (`local.rs`). A real state is
+//! assembled only for properties and the boundary, by patching the previously assembled one.
 //!
-//! Steps come in the model's order, so the results are those of the plain search. The tests compare the two.
+//! Steps come in the model's order, so the results match the plain search. The tests compare the two.
 
 mod local;
 mod network;
@@ -32,7 +33,7 @@ const HISTORY: usize = 0;
 const LAST_DELIVERED: usize = 1;
 const ACTORS: usize = 2;
 
-/// Entries after which a thread forgets what it has computed.
+/// The number of entries at which a thread clears a cache.
 const REMEMBERED_MAX: usize = 1 << 18;
 
 /// An actor that threads can share.
@@ -68,10 +69,10 @@ pub trait History: Clone + Debug + Hash + PartialEq + Send + Sync + 'static {}
 impl<H: Clone + Debug + Hash + PartialEq + Send + Sync + 'static> History for H {}
 
 impl<A: SharedActor, C: Send + Sync + 'static, H: History> Builder<ActorModel<A, C, H>> {
-    /// Tells states apart that differ only in which actor has a timer or a pending random choice.
+    /// Distinguishes states that differ only in which actor has a timer or a pending random choice.
     ///
-    /// Stateright's hash of such states is often the same, so it visits only one of them. By default this search does too, and has the
-    /// same counts.
+    /// Stateright often hashes such states to the same value, and so visits only one of them. By default this
+    /// search does too, and gets the same counts.
     pub fn exact_timers(self) -> Self {
         self.with(|plan| plan.settings.exact_timers = true)
     }
@@ -109,7 +110,7 @@ impl<A: SharedActor, C: Send + Sync + 'static, H: History> Builder<ActorModel<A,
     }
 }
 
-/// What the fingerprint of a state is made of.
+/// The inputs to a state's fingerprint.
 struct Parts<I> {
     exact_timers: bool,
     history: u64,
@@ -156,7 +157,7 @@ struct Packed<A: Actor, H> {
     histories: Arc<Pool<H>>,
 }
 
-/// What happens to an actor.
+/// An input to an actor.
 #[derive(Clone, Copy)]
 enum Input {
     /// The number of the envelope.
@@ -181,7 +182,7 @@ impl Input {
     }
 }
 
-/// An actor's reaction, in numbers.
+/// An actor's reaction, as pool numbers.
 #[derive(Clone, Copy)]
 struct Effect {
     local: u32,
@@ -197,14 +198,14 @@ struct Scratch<A: Actor, H> {
     locals: View<Local<A>>,
     envelopes: View<Envelope<A::Msg>>,
     histories: View<H>,
-    /// By actor and its part of the state, and input.
+    /// Cached reactions, keyed by actor, local state and input.
     effects: FastMap<(u64, u64), Option<Effect>>,
     sent: Vec<u32>,
-    /// The history after an envelope is received, or sent; by history and envelope.
+    /// The history after an envelope is received (first map) or sent (second), keyed by history and envelope.
     recorded: [FastMap<(u32, u32), u32>; 2],
     /// The successor under construction.
     next: Vec<u32>,
-    /// The state assembled last, and its packed form.
+    /// The most recently assembled state, and its packed form.
     assembled: Option<(ActorModelState<A, H>, Vec<u32>)>,
 }
 
@@ -312,7 +313,7 @@ impl<A: SharedActor, H: History> Scratch<A, H> {
         self.envelopes.intern(fingerprint(&envelope), envelope)
     }
 
-    /// Catches up with the thread that made a state.
+    /// Loads the pool entries that another thread may have added for this state.
     #[inline]
     fn learn(&mut self, words: &[u32]) {
         let (locals, list) = words[ACTORS..].split_at(self.actors);
@@ -355,7 +356,7 @@ impl<A: SharedActor, H: History> Scratch<A, H> {
         &mut self.next
     }
 
-    /// Lets one actor take an input.
+    /// Applies an input to one actor.
     #[inline]
     fn step<C: Send + Sync + 'static>(
         &mut self,
@@ -395,7 +396,7 @@ impl<A: SharedActor, H: History> Scratch<A, H> {
         Ok(())
     }
 
-    /// Runs an actor's handler. It runs twice, since the answer is reused.
+    /// Runs an actor's handler. The result is cached, so it runs twice to check for determinism.
     #[cold]
     fn react(&mut self, actor: &A, id: Id, local: u32, input: Input) -> Result<Option<Effect>, String> {
         let local = self.locals.get(local);
@@ -429,7 +430,7 @@ impl<A: SharedActor, H: History> Scratch<A, H> {
         }))
     }
 
-    /// Adds an envelope to the history of the successor.
+    /// Adds an envelope to the successor's history.
     #[inline]
     fn record<C>(&mut self, model: &ActorModel<A, C, H>, envelope: u32, is_sent: bool) {
         let history = self.next[HISTORY];

@@ -1,7 +1,7 @@
-//! A network as a list of the numbers of its envelopes.
+//! A network as a list of envelope numbers.
 //!
-//! The list is in the order in which `ActorModel` offers deliveries: by sender and receiver, then by message or, in an ordered network,
-//! by age. A message that is in flight twice is listed twice.
+//! The list is in the order in which `ActorModel` offers deliveries: by sender and receiver, then by message
+//! or, in an ordered network, by age. A message that is in flight twice is listed twice.
 
 use std::cmp::Ordering;
 use std::hash::Hash;
@@ -77,7 +77,7 @@ impl Kind {
         }
     }
 
-    /// One word for the fingerprints of the envelopes. Their order matters only in an ordered network.
+    /// Combines the envelopes' fingerprints into one word. Their order matters only in an ordered network.
     #[inline]
     pub(super) fn digest(self, fingerprints: impl Iterator<Item = u64>) -> u64 {
         match self {
@@ -114,7 +114,8 @@ pub(super) fn contents<Msg: Eq + Hash>(
     }
 }
 
-/// Changes a network that holds the list `old` so that it holds `new`. Each comes with its last delivered envelope.
+/// Updates a network from the list `old` to the list `new`. Each list is paired with its last delivered
+/// envelope.
 pub(super) fn update<Msg: Clone + Eq + Hash>(
     network: &mut Network<Msg>,
     envelopes: &View<Envelope<Msg>>,

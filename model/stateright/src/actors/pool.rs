@@ -4,7 +4,7 @@ use std::collections::HashMap;
 use std::hash::{BuildHasherDefault, Hasher};
 use std::sync::{Arc, Mutex};
 
-/// A map with keys of a few integers, which nobody chooses to collide.
+/// A fast map for keys of a few integers. It is not safe against adversarial keys.
 pub(crate) type FastMap<K, V> = HashMap<K, V, BuildHasherDefault<Multiplier>>;
 
 #[derive(Default)]
@@ -32,13 +32,13 @@ impl Hasher for Multiplier {
     }
 }
 
-/// The values of all threads. Numbers depend on timing, so nothing but a [`View`] may interpret them.
+/// The values interned by all threads. Numbers depend on timing, so only a [`View`] may interpret them.
 pub(super) struct Pool<T>(Mutex<Items<T>>);
 
 struct Items<T> {
     /// Each value with its fingerprint.
     values: Vec<(u64, Arc<T>)>,
-    /// By fingerprint. Unequal values with one fingerprint take the following keys.
+    /// Keyed by fingerprint. Colliding values take the following keys.
     numbers: FastMap<u64, u32>,
 }
 
@@ -59,7 +59,7 @@ impl<T: PartialEq> View<T> {
         Self { pool: Arc::clone(pool), values: Vec::new() }
     }
 
-    /// The number of a value, which is added if it is new.
+    /// Returns a value's number, adding the value if it is new.
     pub(super) fn intern(&mut self, fingerprint: u64, value: T) -> u32 {
         let mut items = self.pool.0.lock().unwrap_or_else(std::sync::PoisonError::into_inner);
         let mut key = fingerprint;
@@ -80,7 +80,7 @@ impl<T: PartialEq> View<T> {
         number
     }
 
-    /// Makes sure that these numbers, which another thread may have given, can be read.
+    /// Ensures that these numbers, which another thread may have assigned, can be read.
     #[inline]
     pub(super) fn learn(&mut self, numbers: &[u32]) {
         if numbers.iter().any(|number| *number as usize >= self.values.len()) {

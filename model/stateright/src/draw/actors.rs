@@ -76,7 +76,7 @@ impl<'a> System<'a> {
     }
 }
 
-/// What an action did. A message counts as sent if it is in flight afterwards and was not before.
+/// The events of an action. A message counts as sent if it is in flight afterwards and was not before.
 pub(super) fn events(before: &System<'_>, action: &str, after: &System<'_>) -> Vec<Event> {
     let mut earlier = before.in_flight.clone();
     let mut remove = |message: &Message<'_>| {
@@ -113,13 +113,13 @@ fn send(&(from, to, text): &Message<'_>) -> Event {
     Event::Send { from, to, text: text.to_owned() }
 }
 
-/// Of anything with the fields `src`, `dst` and `msg`.
+/// Parses a message from any value with the fields `src`, `dst` and `msg`.
 fn message(text: &str) -> Option<Message<'_>> {
     let envelope = Compound::parse(text)?;
     Some((lane(envelope.field("src")?)?, lane(envelope.field("dst")?)?, envelope.field("msg")?))
 }
 
-/// Of `Id(3)`.
+/// Parses a lane from an id such as `Id(3)`.
 fn lane(id: &str) -> Option<usize> {
     id.strip_prefix("Id(")?.strip_suffix(')')?.parse().ok()
 }

@@ -1,8 +1,8 @@
-//! Takes apart what `{:?}` prints. That is all that every model tells about its states.
+//! Parses `{:?}` output, the only description of its states that every model provides.
 //!
 //! Text that is not in the derived format is left whole.
 
-/// Levels of nesting that [`stable`] looks into.
+/// The maximum nesting depth that [`stable`] descends to.
 const DEPTH_MAX: usize = 32;
 
 /// `Name { a: 1 }`, `Name(1)`, `[1]`, `{1}` or `{1: 2}`.
@@ -33,7 +33,7 @@ impl<'a> Compound<'a> {
     }
 }
 
-/// The items of a compound value; none of any other.
+/// The items of a compound value. Empty for other values.
 pub(super) fn items(text: &str) -> Vec<&str> {
     Compound::parse(text).map_or_else(Vec::new, |compound| compound.items)
 }
@@ -51,7 +51,7 @@ pub(super) fn name(text: &str) -> &str {
     if text.starts_with(char::is_alphabetic) { &text[..end] } else { "" }
 }
 
-/// A value as `{:?}` prints it, but with sets and maps sorted: the order of a hash table differs from run to run.
+/// Formats a value like `{:?}`, but with sets and maps sorted, because hash order differs from run to run.
 pub(super) fn stable(value: &impl std::fmt::Debug) -> String {
     sorted(&format!("{value:?}"), DEPTH_MAX)
 }
@@ -80,7 +80,7 @@ fn sorted(text: &str, depth: usize) -> String {
     }
 }
 
-/// The brackets, commas and colons outside all brackets and quotes. `None` if these do not pair up.
+/// The top-level brackets, commas and colons. Returns `None` if brackets or quotes are unbalanced.
 fn outer_marks(text: &str) -> Option<Vec<(usize, char)>> {
     let mut marks = Vec::new();
     let mut depth = 0usize;

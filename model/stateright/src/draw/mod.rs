@@ -1,4 +1,4 @@
-//! A path of any model as a story, made from what `Debug` prints of its states and actions.
+//! Turns a path of any model into a story, using the `Debug` output of its states and actions.
 
 mod actors;
 mod debug;
@@ -13,7 +13,8 @@ use crate::subject::is_of_actors;
 /// The field that holds the name of a variant.
 const VARIANT: &str = "is";
 
-/// An actor model has a lane for each actor. Any other has one lane, with the fields of the state.
+/// Builds the story. An actor model gets one lane per actor, and any other model one lane with the state's
+/// fields.
 pub(crate) fn tell<M: Checkable>(model: &M, walk: &Walk<M>, heading: Heading) -> Story {
     let states = std::iter::once(&walk.start).chain(walk.steps.iter().map(|(_, state)| state));
     let states: Vec<String> = states.map(stable).collect();
@@ -30,7 +31,7 @@ pub(crate) fn tell<M: Checkable>(model: &M, walk: &Walk<M>, heading: Heading) ->
         let text = stable(action);
         let events = match &systems {
             Some(systems) => {
-                // What is in flight at the start was sent on starting.
+                // Messages in flight in the initial state were sent on startup.
                 let mut events = if index == 0 { systems[0].sent_on_start() } else { Vec::new() };
                 events.extend(actors::events(&systems[index], &text, &systems[index + 1]));
                 events
@@ -56,7 +57,7 @@ pub(crate) fn tell<M: Checkable>(model: &M, walk: &Walk<M>, heading: Heading) ->
     story
 }
 
-/// The name of a struct says nothing. `Debug` prints it like that of a variant, but it never changes.
+/// Drops a struct's name. `Debug` prints it like a variant's name, but it never changes.
 fn omit_constant_name(story: &mut Story, lane: usize) {
     let first = story.start.lanes[lane].fields.first().filter(|(name, _)| name == VARIANT).cloned();
     let scenes = std::iter::once(&mut story.start).chain(story.steps.iter_mut().map(|step| &mut step.scene));
@@ -66,7 +67,7 @@ fn omit_constant_name(story: &mut Story, lane: usize) {
     }
 }
 
-/// A value as fields. A variant that wraps a struct, as in `Server(State { .. })`, gives the role.
+/// Splits a value into fields. A variant that wraps a struct, as in `Server(State { .. })`, becomes the role.
 fn view(text: &str) -> LaneView {
     let mut view = LaneView { up: true, role: String::new(), fields: Vec::new(), log: None };
     let mut value = text;
@@ -86,7 +87,7 @@ fn view(text: &str) -> LaneView {
         Some(Compound { name, bracket, items })
             if name.is_empty() == (bracket == '(') && bracket != '[' && !items.is_empty() =>
         {
-            // The name of a variant can be all that a step changes.
+            // A step may change nothing but the variant.
             let kind = (!name.is_empty()).then(|| (VARIANT.to_owned(), name.to_owned()));
             kind.into_iter().chain(items.iter().enumerate().map(named)).collect()
         }

@@ -1,4 +1,5 @@
-//! One thread's part: it checks and expands a chunk of states, and changes nothing that other threads read.
+//! A worker thread's job. It checks and expands a chunk of states, and changes nothing that other threads
+//! read.
 
 use std::collections::HashSet;
 use std::sync::Mutex;
@@ -11,17 +12,18 @@ use crate::space::Space;
 use crate::subject::{guarded, not_deterministic};
 use crate::{Checkable, reduction};
 
-/// Fingerprints that a thread remembers. Most duplicates are recent, and 128 KiB stay in the cache.
+/// The size of a thread's cache of recent fingerprints. Most duplicates are recent, and 128 KiB fits in the
+/// CPU cache.
 const RECENT: usize = 1 << 14;
 
-/// States between two looks at the clock.
+/// States between checks of the clock.
 const CLOCK_EVERY: u32 = 32;
 
-/// So many of the first states are audited, and so many of those eight times.
+/// The first `AUDITED_FIRST` states are audited, and the first `AUDITED_OFTEN` of them eight times.
 const AUDITED_FIRST: u32 = 1024;
 const AUDITED_OFTEN: u32 = 32;
 
-/// What a chunk led to, state by state.
+/// The results of a chunk, state by state.
 pub(super) struct Batch<N> {
     pub(super) visits: Vec<Visit>,
     /// Successors that were not in the visited set, with their fingerprints.
@@ -30,14 +32,15 @@ pub(super) struct Batch<N> {
     pub(super) edges: Vec<(u64, u32)>,
     /// For each state, whether it satisfies each `eventually` property.
     pub(super) met: Vec<bool>,
-    /// The number of a state, and the property of which it is a discovery.
+    /// Discoveries, as (state number, property).
     pub(super) hits: Vec<(u32, usize)>,
     /// Why the rest of the chunk was not expanded.
     pub(super) end: Option<End>,
 }
 
 impl<N> Batch<N> {
-    /// Removes the candidates that are in the visited set. Each look misses the cache, so all are started first.
+    /// Removes the candidates that are in the visited set. Each lookup misses the cache, so all are
+    /// prefetched first.
     fn sift(&mut self, table: &Table) {
         std::hint::black_box(self.candidates.iter().fold(0, |all, (key, _)| all ^ table.peek(*key)));
         let mut visits = self.visits.iter_mut();
@@ -45,7 +48,7 @@ impl<N> Batch<N> {
         self.candidates.retain(|(key, _)| {
             while left == 0 {
                 visit = visits.next();
-                // What has no visit is from an expansion that failed.
+                // Candidates without a visit come from a failed expansion.
                 left = visit.as_ref().map_or(usize::MAX, |visit| visit.candidates);
             }
             left -= 1;
@@ -67,14 +70,14 @@ pub(super) struct Visit {
     pub(super) decides_all: bool,
 }
 
-/// Takes the successors of one state.
+/// Collects the successors of one state.
 pub(crate) struct Sink<'a, N> {
     table: &'a Table,
     next_level: &'a Mutex<HashSet<u64>>,
     recent: &'a mut [u64; RECENT],
     batch: &'a mut Batch<N>,
     generated: u32,
-    /// Whether labels are wanted.
+    /// Whether edges and their labels are recorded.
     pub(crate) records_edges: bool,
 }
 
@@ -85,18 +88,19 @@ impl<N> Sink<'_, N> {
         self.remembers(key) || self.table.contains(key)
     }
 
-    /// Only under partial-order reduction. The answer does not depend on how far other threads have got.
+    /// Valid only under partial-order reduction. The result does not depend on the progress of other threads.
     pub(crate) fn is_in_this_level_or_before(&self, key: u64) -> bool {
         self.table.contains(key) && !self.next_level.lock().expect(POISONED).contains(&key)
     }
 
-    /// Like [`Sink::knows`], but without waiting for memory. The duplicates that this misses are removed later, many at a time.
+    /// Like [`Sink::knows`], but checks only the cache of recent fingerprints. Duplicates that it misses are
+    /// removed later in bulk.
     #[inline]
     pub(crate) fn remembers(&self, key: u64) -> bool {
         self.recent[key as usize % RECENT] == key
     }
 
-    /// Counts a step. `node` is its target, unless that is known.
+    /// Counts a step. `node` is its target, or `None` if that is already known.
     #[inline]
     pub(crate) fn add(&mut self, key: u64, label: u32, node: Option<N>) {
         self.generated += 1;
@@ -110,7 +114,7 @@ impl<N> Sink<'_, N> {
     }
 }
 
-/// What the workers of a level share.
+/// State shared by the workers of a level.
 pub(super) struct Level<'a, M: Checkable, S> {
     pub(super) task: &'a Task<'a, M>,
     pub(super) space: &'a S,
@@ -118,7 +122,7 @@ pub(super) struct Level<'a, M: Checkable, S> {
     pub(super) next_level: &'a Mutex<HashSet<u64>>,
     /// The `always` and `sometimes` properties that had no discovery when the level began.
     pub(super) tests: &'a [usize],
-    /// Those that had one.
+    /// Those that already had a discovery.
     pub(super) settled: &'a [usize],
     /// The `eventually` properties.
     pub(super) goals: &'a [usize],
@@ -126,7 +130,7 @@ pub(super) struct Level<'a, M: Checkable, S> {
     pub(super) sorts: bool,
 }
 
-/// What a thread keeps from level to level.
+/// A thread's state, kept from level to level.
 pub(super) struct Worker<T> {
     pub(super) scratch: T,
     recent: Box<[u64; RECENT]>,
@@ -137,7 +141,7 @@ impl<T> Worker<T> {
         Self { scratch, recent: vec![0; RECENT].try_into().expect("the same length") }
     }
 
-    /// Works off a chunk whose first state has the number `first`.
+    /// Processes a chunk whose first state has the number `first`.
     pub(super) fn work<M: Checkable, S: Space<M, Scratch = T>>(
         &mut self,
         level: &Level<'_, M, S>,

@@ -1,10 +1,12 @@
 //! Checkpoints of a search whose states cannot be serialised.
 //!
-//! A checkpoint holds the visited set and the trail. To resume, the waiting states are computed again along the trail.
+//! A checkpoint holds the visited set and the trail. On resume, the waiting states are recomputed along the
+//! trail.
 //!
-//! The file is a line of JSON ([`Head`]), then arrays, then the CRC-32C of all that. An array is its length in 8 bytes and its items,
-//! little-endian: the trail's tags and children, the fingerprints and, with `eventually` properties, the graph. It is written under
-//! another name and renamed, so a crash or a full disk leaves the last one whole.
+//! The file is a line of JSON ([`Head`]), then arrays, then the CRC-32C of all that. Each array is an 8-byte
+//! length followed by its items, little-endian. The arrays are the trail's tags and children, the
+//! fingerprints and, with `eventually` properties, the graph. The file is written under a temporary name and
+//! renamed, so a crash or a full disk leaves the previous checkpoint intact.
 
 use std::collections::VecDeque;
 use std::fs::{self, File};
@@ -43,7 +45,7 @@ pub(super) struct Store {
 }
 
 impl Store {
-    /// `None` if no checkpoints are wanted. `starts` are the sorted fingerprints of the initial states.
+    /// Returns `None` if checkpoints are off. `starts` are the sorted fingerprints of the initial states.
     pub(super) fn open<M: Checkable>(task: &Task<'_, M>, starts: &[u64]) -> Result<Option<Self>, String> {
         let settings = task.settings;
         let Some(directory) = settings.checkpoints.as_ref().filter(|_| !task.shortens) else {
@@ -64,7 +66,7 @@ impl Store {
         Ok(Some(Self { path, charter, resume, every, saved: Instant::now() }))
     }
 
-    /// A failure here does not stop the search, which may well finish.
+    /// Saves if the interval has passed. A failure does not stop the search, which may still finish.
     pub(super) fn save_if_due<M: Checkable, N>(&mut self, ledger: &Ledger<'_, M, N>) {
         if self.saved.elapsed() >= self.every {
             if let Err(message) = self.save(ledger) {
@@ -86,7 +88,7 @@ impl Store {
             fs::rename(&partial, &self.path)
         };
         save().map_err(|error| {
-            // It may not exist; if it does, the next save replaces it.
+            // The file may not exist. If it stays behind, the next save replaces it.
             let _ = fs::remove_file(&partial);
             format!(
                 "{}: cannot be written: {error}; an earlier checkpoint is still usable",
@@ -95,7 +97,7 @@ impl Store {
         })
     }
 
-    /// The search has ended, so there is nothing to resume.
+    /// Removes the checkpoint of a finished search, since there is nothing to resume.
     pub(super) fn remove(&self) -> Result<(), String> {
         match fs::remove_file(&self.path) {
             Err(error) if error.kind() != io::ErrorKind::NotFound => {
@@ -135,7 +137,7 @@ impl Store {
         write_array(out, graph.met.len(), graph.met.iter().map(|met| [u8::from(*met)]))
     }
 
-    /// Fills an empty ledger, except for its waiting states. False if there is no checkpoint.
+    /// Fills an empty ledger, except for its waiting states. Returns false if there is no checkpoint.
     pub(super) fn load<M: Checkable, N>(&self, ledger: &mut Ledger<'_, M, N>) -> Result<bool, String> {
         let path = self.path.display();
         let bytes = match fs::read(&self.path) {
@@ -218,7 +220,7 @@ fn write_array<const BYTES: usize>(
     items.try_for_each(|item| out.write_all(&item))
 }
 
-/// The head and the arrays of a file whose checksum and format are right.
+/// Splits a file into its head and arrays, if its checksum and format are valid.
 fn read_head(bytes: &[u8]) -> Option<(Head, &[u8])> {
     let (body, sum) = bytes.split_last_chunk()?;
     if crc32c::crc32c(body) != u32::from_le_bytes(*sum) {

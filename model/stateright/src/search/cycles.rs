@@ -1,7 +1,8 @@
 //! `eventually` properties: the graph of a search, and weak fairness for each action.
 //!
-//! The search for fair cycles knows 64 fairness classes, and a model may have any number of actions. But a strongly connected component
-//! is unfair only through an action that is enabled in all of its states. So each component makes classes of the actions of one state.
+//! The search for fair cycles supports 64 fairness classes, but a model may have any number of actions. Only
+//! an action that is enabled in all of a strongly connected component's states can make it unfair. So each
+//! component takes its classes from the actions of one of its states.
 
 use std::collections::HashMap;
 
@@ -34,7 +35,7 @@ impl Graph {
         }
     }
 
-    /// Adds the next expanded state. A step that changes nothing is no edge.
+    /// Adds the next expanded state. A step that changes nothing is not an edge.
     pub(super) fn close(&mut self, met: &[bool], steps: &[(u64, u32)]) {
         let from = self.expanded();
         for (key, label) in steps {
@@ -48,7 +49,7 @@ impl Graph {
         self.met.extend(met);
     }
 
-    /// Bytes in use, and those that [`Graph::refute`] will take.
+    /// Bytes in use, plus what [`Graph::refute`] will allocate.
     pub(super) fn bytes(&self) -> u64 {
         let own =
             self.numbers.capacity() * 17 + self.numbers.len() * 20 + self.labels.len() * 9 + self.met.len();
@@ -72,7 +73,8 @@ impl Graph {
         edges.parents.resize(states, NOWHERE);
         edges.classes.clear();
         edges.classes.resize(labels.len(), UNFAIR);
-        // A state with an action that must happen cannot be the end. No edge is of that class, so no cycle is fair yet.
+        // A behaviour cannot end in a state with an action that must happen. No edge has that class, so no
+        // cycle is fair yet.
         let is_owed = |label: &u32| ignore_cycles || *label != FAULT;
         let owes = |state: u32| state < expanded && labels[edges.edge_range(state)].iter().any(is_owed);
         edges.enabled = (0..states as u32).map(|state| u64::from(owes(state))).collect();
@@ -111,7 +113,8 @@ fn cyclic_components(edges: &Edges, to: &dyn Fn(u32) -> bool) -> Vec<Vec<u32>> {
     cyclic.into_values().collect()
 }
 
-/// Makes a class of each action of a component's first state. Of more than 64, one that makes the component unfair is kept.
+/// Assigns a class to each action of a component's first state. If there are more than 64, actions that make
+/// the component unfair take priority.
 fn classify(edges: &mut Edges, labels: &[u32], members: &[u32]) {
     let mut actions: Vec<u32> = labels[edges.edge_range(members[0])].to_vec();
     actions.retain(|label| *label != FAULT);

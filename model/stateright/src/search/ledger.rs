@@ -18,7 +18,8 @@ use crate::{Checkable, Limit};
 /// States in a chunk.
 const CHUNK_STATES: usize = 256;
 
-/// Stateright tests `finish_when` after so many states, or at one that decides every property. Stopping there gives its counts.
+/// Stateright tests `finish_when` after this many states, or at a state that decides every property. Stopping
+/// at the same points reproduces its counts.
 const BLOCK_STATES: u32 = 1500;
 
 /// What a search has counted and found. States are numbered in the order in which they were admitted.
@@ -29,13 +30,13 @@ pub(crate) struct Tally {
     /// States below this number are checked and expanded.
     pub(crate) expanded: u32,
     pub(crate) terminal: u64,
-    /// The level that is being expanded, from 1, and the number of the first state after it.
+    /// The level being expanded, from 1. `level_end` is the number of the first state after it.
     pub(crate) depth: u32,
     pub(crate) level_end: u32,
-    /// The number of states at which `eventually` properties were last examined.
+    /// The state count when `eventually` properties were last examined.
     pub(crate) examined: u32,
     pub(crate) memory_bytes_peak: u64,
-    /// By property.
+    /// Indexed by property.
     pub(crate) found: Vec<Option<Found>>,
 }
 
@@ -46,14 +47,15 @@ pub(super) struct Ledger<'a, M: Checkable, N> {
     reporter: Reporter<'a>,
     memory: Memory,
     pub(super) table: &'a RwLock<Table>,
-    /// The fingerprints of the next level, under partial-order reduction. Each is here before it is in the table.
+    /// The next level's fingerprints, under partial-order reduction. Each is added here before it enters the
+    /// table.
     pub(super) next_level: &'a Mutex<HashSet<u64>>,
-    /// Insertions by segment since the table last grew, and how many each has room for.
+    /// Insertions per segment since the table last grew. `room` has each segment's limit.
     taken: Vec<u32>,
     room: Vec<u32>,
     pub(super) tally: Tally,
     pub(super) trail: Trail,
-    /// Only if there are `eventually` properties.
+    /// Present only if there are `eventually` properties.
     pub(super) graph: Option<Graph>,
     /// The rest of this level, and the next one.
     pub(super) waiting: VecDeque<Vec<N>>,
@@ -124,14 +126,14 @@ impl<'a, M: Checkable, N> Ledger<'a, M, N> {
         }
     }
 
-    /// Turns to the next level if this one is done, or says why there is none.
+    /// Advances to the next level if this one is done. Returns the reason if the search should end.
     pub(super) fn next_level(&mut self) -> Option<End> {
         let tally = &self.tally;
         if tally.expanded == tally.unique {
             return Some(End::Complete);
         }
         if tally.expanded == tally.level_end {
-            // The model may be infinite, so look for counterexamples each time that it has doubled.
+            // The model may be infinite, so look for counterexamples each time the state count doubles.
             if tally.expanded / 2 >= tally.examined.max(1) && self.refute(tally.depth as usize) {
                 return Some(End::Discovered);
             }
@@ -146,7 +148,7 @@ impl<'a, M: Checkable, N> Ledger<'a, M, N> {
         self.watch(true).err()
     }
 
-    /// Takes the batch of the next chunk.
+    /// Merges the next chunk's batch.
     pub(super) fn merge(&mut self, batch: Batch<N>) -> Result<(), End> {
         let mut table = self.table.read().expect(POISONED);
         let mut candidates = batch.candidates.into_iter();
@@ -186,7 +188,7 @@ impl<'a, M: Checkable, N> Ledger<'a, M, N> {
             }
         }
         drop(table);
-        // What a state showed before its expansion failed still stands.
+        // Discoveries in a state still count if its expansion failed.
         for (state, property) in hits {
             self.tally.found[property].get_or_insert(Found::State(state));
         }
@@ -197,7 +199,8 @@ impl<'a, M: Checkable, N> Ledger<'a, M, N> {
         }
     }
 
-    /// Decides the `eventually` properties as far as the states seen allow, and reports for the last time.
+    /// Decides the `eventually` properties as far as the visited states allow, and sends a final progress
+    /// report.
     pub(super) fn finish(&mut self, end: &End) {
         self.waiting.clear();
         self.next.clear();
@@ -220,7 +223,8 @@ impl<'a, M: Checkable, N> Ledger<'a, M, N> {
         !names.is_empty() && self.task.finish_when().matches(&names, properties)
     }
 
-    /// Looks for counterexamples to `eventually` properties with at most so many states before their cycle. True if the search may stop.
+    /// Looks for counterexamples to `eventually` properties with at most `length_max` states before their
+    /// cycle. Returns true if the search may stop.
     fn refute(&mut self, length_max: usize) -> bool {
         self.tally.examined = self.tally.expanded;
         let Some(graph) = &mut self.graph else { return false };
@@ -235,7 +239,7 @@ impl<'a, M: Checkable, N> Ledger<'a, M, N> {
         is_news && self.is_satisfied()
     }
 
-    /// Reports progress, and tests the memory limit.
+    /// Reports progress and checks the memory limit.
     fn watch(&mut self, is_due: bool) -> Result<(), End> {
         let Tally { generated, unique, expanded, depth, level_end, .. } = self.tally;
         let own = self.table.read().expect(POISONED).bytes()
@@ -274,7 +278,8 @@ impl<'a, M: Checkable, N> Ledger<'a, M, N> {
         table
     }
 
-    /// Whether the fingerprint is new. The table grows when a segment is full, for which the lock is given up and taken again.
+    /// Inserts a fingerprint and returns whether it is new. If a segment is full, the lock is released and
+    /// retaken to grow the table.
     #[inline]
     fn insert(&mut self, table: RwLockReadGuard<'a, Table>, key: u64) -> (RwLockReadGuard<'a, Table>, bool) {
         let segment = match table.insert(key) {

@@ -1,12 +1,12 @@
-//! The memory that a search takes. What a state holds on the heap shows only in the size of the process.
+//! Measures a search's memory use. Heap memory owned by states shows only in the size of the process.
 
 use std::time::{Duration, Instant};
 
-/// The time between two readings.
+/// The interval between readings.
 const INTERVAL: Duration = Duration::from_millis(5);
 
 pub(super) struct Memory {
-    /// The least size seen: another thread may free memory while the search runs.
+    /// The smallest size seen, since another thread may free memory while the search runs.
     least: u64,
     now: u64,
     read: Instant,
@@ -18,7 +18,7 @@ impl Memory {
         Self { least: now, now, read: Instant::now() }
     }
 
-    /// How much the resident set has grown; 0 where the system does not tell.
+    /// How much the resident set has grown, or 0 if the system does not report it.
     pub(super) fn growth(&mut self) -> u64 {
         if self.read.elapsed() >= INTERVAL {
             self.now = resident_bytes().unwrap_or(self.now);

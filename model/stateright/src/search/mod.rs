@@ -1,8 +1,8 @@
-//! Breadth-first search whose result is that of one thread, on any number of threads.
+//! Breadth-first search that gives the single-threaded result on any number of threads.
 //!
-//! A level is a queue of chunks. Threads take chunks in order and turn each into a batch (`batch.rs`); they only read the visited set.
-//! Batches are merged in the order of their chunks (`ledger.rs`), by whichever thread finds the next one ready. Only the merge inserts,
-//! counts, numbers states and decides to stop.
+//! A level is a queue of chunks. Threads take chunks in order and turn each into a batch (`batch.rs`), only
+//! reading the visited set. Batches are merged in chunk order (`ledger.rs`) by whichever thread finds the
+//! next one ready. Only the merge inserts, counts, numbers states and decides to stop.
 
 mod batch;
 mod checkpoint;
@@ -28,7 +28,8 @@ use crate::space::Space;
 use crate::subject::{Subject, not_deterministic};
 use crate::{Checkable, Limit};
 
-/// Batches per thread that may wait for an earlier one. They hold states that may turn out to be duplicates.
+/// How many batches per thread may wait for an earlier one. They hold states that may turn out to be
+/// duplicates.
 const AHEAD: usize = 4;
 
 const POISONED: &str = "another thread of the search panicked";
@@ -40,7 +41,8 @@ pub(crate) struct Task<'a, M: Checkable> {
     pub(crate) subject: Subject<'a, M>,
     pub(crate) properties: Vec<Property<M>>,
     pub(crate) settings: &'a Settings<M>,
-    /// Whether it only looks for shorter paths to violations that are known. It then has no checkpoints, and ends once it has them all.
+    /// Whether it only looks for shorter paths to known violations. It then has no checkpoints, and ends once
+    /// it has found them all.
     pub(crate) shortens: bool,
 }
 
@@ -61,7 +63,7 @@ pub(crate) enum End {
     Failed(Failure),
 }
 
-/// Why a search could not go on, and the number of the state at which that showed.
+/// Why a search failed, and the number of the state where it did.
 #[derive(Debug)]
 pub(crate) enum Failure {
     Panic { state: Option<u32>, message: String },
@@ -74,16 +76,16 @@ impl From<String> for End {
     }
 }
 
-/// What a search leaves.
+/// The results of a search.
 pub(crate) struct Searched {
     pub(crate) end: End,
     pub(crate) tally: Tally,
     pub(crate) tree: Tree,
-    /// Whether there is a checkpoint of the end, or why it could not be written.
+    /// Whether a final checkpoint was written, or why it could not be.
     pub(crate) saved: Result<bool, String>,
 }
 
-/// Runs a task. A panic of the model outside the expansion of a state is not caught here.
+/// Runs a task. Model panics outside the expansion of a state are not caught here.
 pub(crate) fn search<M: Checkable, S: Space<M>>(
     task: &Task<'_, M>,
     space: &S,
@@ -164,7 +166,7 @@ fn begin<M: Checkable, S: Space<M>>(
     Ok(())
 }
 
-/// The chunks and batches of a level, between its threads.
+/// A level's chunks and batches, shared between its threads.
 struct Queue<'q, 'a, M: Checkable, N> {
     ledger: &'q mut Ledger<'a, M, N>,
     /// The number of the first state of the next chunk.
@@ -175,7 +177,7 @@ struct Queue<'q, 'a, M: Checkable, N> {
     end: Option<End>,
 }
 
-/// Wakes the other threads, also when this one panics.
+/// Wakes the other threads when dropped, even if this one panics.
 struct Waker<'a>(&'a Condvar);
 
 impl Drop for Waker<'_> {

@@ -1,4 +1,4 @@
-//! How each state was first reached, in five bytes a state.
+//! Records how each state was first reached, in five bytes per state.
 
 use serde::{Deserialize, Serialize};
 
@@ -6,28 +6,28 @@ use highwater_search::parts::NOWHERE;
 
 use crate::subject::Route;
 
-/// A discovery, by the numbers of its states.
+/// A discovery, as state numbers.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub(crate) enum Found {
     /// The path by which this state was first reached.
     State(u32),
-    /// Each state, with the label of the action that leads to it where that matters.
+    /// Each state, with the label of the action that leads to it if that matters.
     Lasso { states: Vec<(u32, Option<u32>)>, loop_to: usize },
 }
 
-/// The breadth-first tree. States are numbered in order, so the number of children of each says whose child a state is.
+/// The breadth-first tree. States are numbered in order, so the child counts determine each state's parent.
 #[derive(Default)]
 pub(super) struct Trail {
     /// The number of initial states.
     pub(super) starts: u32,
     /// The [`tag`](crate::subject::tag) of each state.
     pub(super) tags: Vec<u32>,
-    /// The number of children of each expanded state. 255 is added to the next byte.
+    /// The number of children of each expanded state. A byte of 255 continues into the next byte.
     pub(super) children: Vec<u8>,
 }
 
 impl Trail {
-    /// Notes how many new states the next state led to.
+    /// Records how many new states the next expanded state led to.
     #[inline]
     pub(super) fn close(&mut self, mut children: u32) {
         while children >= u32::from(u8::MAX) {
@@ -41,7 +41,7 @@ impl Trail {
         (self.tags.len() * 4 + self.children.len()) as u64
     }
 
-    /// The parent of each state; [`NOWHERE`] for an initial one.
+    /// The parent of each state, or [`NOWHERE`] for an initial state.
     pub(super) fn parents(&self) -> Vec<u32> {
         let mut parents = Vec::with_capacity(self.tags.len());
         parents.resize(self.starts as usize, NOWHERE);
@@ -58,7 +58,7 @@ impl Trail {
     }
 }
 
-/// The trail of a search that has ended.
+/// The trail of a finished search.
 #[derive(Default)]
 pub(crate) struct Tree {
     parents: Vec<u32>,

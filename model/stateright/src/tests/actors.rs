@@ -1,4 +1,4 @@
-//! Packed actor models against the plain search and Stateright's.
+//! Compares packed actor models with the plain search and with Stateright's.
 
 use std::borrow::Cow;
 use std::collections::HashSet;
@@ -12,7 +12,7 @@ use stateright::{Checker, Expectation, Model};
 use super::{counts, transcript};
 use crate::{AnyModel, Highwater, Verdict};
 
-/// Reacts to every input with commands drawn from a hash of it, so that each seed is another protocol.
+/// Reacts to every input with commands derived from its hash, so that each seed gives a different protocol.
 #[derive(Clone)]
 struct Drawn {
     seed: u64,
@@ -101,7 +101,7 @@ fn agree(seeds: std::ops::Range<u64>, depth: usize) {
     assert!(states > 300 && merged > 0, "{states} {merged}");
 }
 
-/// Compares states whole.
+/// Counts distinct states by comparing them in full.
 fn distinct_states<M: Model<State: Clone + Eq + Hash>>(model: &M, depth: usize) -> usize {
     let mut level = model.init_states();
     let mut seen: HashSet<_> = level.iter().cloned().collect();
@@ -123,7 +123,7 @@ fn slow_packed_actors_agree_on_more_protocols() {
     agree(12..48, 7);
 }
 
-/// The first actor sends `Ping(0)`, and each answers with the next number, up to 3.
+/// The first actor sends `Ping(0)`, and each replies with the next number, up to 3.
 #[derive(Clone)]
 struct Player(fn(u8) -> u8);
 

@@ -1,4 +1,4 @@
-//! Limits, models that misbehave, and checkpoints. None of them may pass.
+//! Limits, misbehaving models and checkpoints. None of these searches may pass.
 
 use std::fs;
 use std::path::Path;
@@ -14,7 +14,7 @@ fn endless() -> Builder<Counters> {
     Counters::new(5, u32::MAX).highwater().threads(2)
 }
 
-/// The error of a search, which every way of asking must refuse.
+/// Returns a search's error, after checking that every accessor reports it.
 fn error(checker: Running<Counters>) -> String {
     let message = checker.results().error().expect("an error").to_owned();
     assert_ne!(checker.results().verdict(), Verdict::Holds);
@@ -59,7 +59,7 @@ fn limits_on_states_and_depth_are_exact() {
     assert_eq!(transcript(&limited(1)), transcript(&limited(3)));
     let theirs = Counters::new(5, u32::MAX).checker().target_max_depth(5).spawn_bfs().join();
     assert_eq!(counts(&endless().target_max_depth(5).spawn_bfs().join()), counts(&theirs));
-    // A limit that is not reached is no obstacle.
+    // A limit that is not reached has no effect.
     Counters::new(2, 2)
         .highwater()
         .target_max_depth(6)

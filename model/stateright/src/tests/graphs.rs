@@ -52,7 +52,7 @@ impl Graph {
         (0..6).fold(1 << from & within, step)
     }
 
-    /// Whether a behaviour that visits these states, and takes these actions, for ever is weakly fair.
+    /// Whether a behaviour that forever visits these states and takes these actions is weakly fair.
     fn is_fair(&self, set: u32, taken: &[u8]) -> bool {
         let enabled = |state, action| self.moves().any(|edge| (edge.0, edge.1) == (state, action));
         (0..3).all(|action| {
@@ -60,7 +60,7 @@ impl Graph {
         })
     }
 
-    /// Tries every set of states as the one that is visited for ever.
+    /// Tries every set of states as the one that is visited forever.
     fn avoids_goal(&self) -> bool {
         let reachable = self.reach(0, !self.goal);
         (1..64).filter(|set| set & !reachable == 0).any(|set| {
@@ -208,7 +208,7 @@ fn ignore_cycles_leaves_only_paths_that_end() {
             .verdict()
     };
     assert_eq!(verdict(&[(0, 0, 1), (1, 0, 0)]), Verdict::Holds);
-    // Stateright misses this one: it reaches state 1 first through the goal.
+    // Stateright misses this one, because it first reaches state 1 through the goal.
     assert_eq!(verdict(&[(0, 0, 3), (3, 0, 1), (0, 1, 2), (2, 0, 1)]), Verdict::Violated);
 }
 
@@ -219,11 +219,11 @@ fn an_infinite_model_ends_at_its_counterexample_to_eventually() {
     model.meddle = |state| state[0] %= 2;
     model.counters = 1;
     assert_eq!(model.clone().highwater().spawn_bfs().results().verdict(), Verdict::Violated);
-    // With a second counter that must go on, the cycle is unfair and the search never ends.
+    // With a second counter that must advance, the cycle is unfair and the search never ends.
     model.counters = 2;
     let checker = model.clone().highwater().target_max_depth(20).spawn_bfs();
     assert_eq!(checker.results().verdict(), Verdict::Incomplete);
-    // Here it need not: it cannot move while the first counter is 1.
+    // Here it need not advance, because it is disabled while the first counter is 1.
     model.meddle = |state| {
         *state = if state[0] == 1 && state[1] > 0 { vec![1, 0] } else { vec![state[0] % 2, state[1]] }
     };
