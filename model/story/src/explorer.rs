@@ -1,4 +1,4 @@
-//! Our text and diagrams for steps and paths in Stateright's Explorer.
+//! Renders steps as text and paths as diagrams for Stateright's Explorer.
 
 use stateright::Path;
 
@@ -24,7 +24,7 @@ macro_rules! explorer_views {
     };
 }
 
-/// One step: its events in sentences, then the lanes as they are after it.
+/// Describes one step: its events as sentences, then the resulting state of each lane.
 pub fn step<M: Storyboard>(model: &M, before: &M::State, action: M::Action, after: &M::State) -> String {
     let story = story(model, &Walk { start: *before, steps: vec![(action, *after)], loop_to: None });
     let mut lines: Vec<String> = Vec::new();
@@ -44,7 +44,7 @@ pub fn step<M: Storyboard>(model: &M, before: &M::State, action: M::Action, afte
     lines.join("\n")
 }
 
-/// A path as a space-time diagram; `None` if the path has no state.
+/// Renders a path as a space-time diagram. Returns `None` if the path is empty.
 pub fn diagram<M: Storyboard>(model: &M, path: Path<M::State, M::Action>) -> Option<String> {
     let visited = path.into_vec();
     let (start, _) = *visited.first()?;

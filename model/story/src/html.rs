@@ -1,8 +1,8 @@
-//! A story as one page to step through: the diagram, and each state in full.
+//! Renders a story as a single page to step through, with the diagram and every state in full.
 //!
-//! The page holds everything it needs, style and script included. Without the script all states are listed one
-//! below the other; with it, one is shown at a time (←, →, Home, End, buttons, a click into the diagram, or
-//! `#step-5` in the address).
+//! The page is self-contained, including its style and script. Without the script, all states are listed in
+//! order. With it, one is shown at a time, selected by ←, →, Home, End, the buttons, a click on the diagram,
+//! or `#step-5` in the URL.
 
 mod markup;
 
@@ -11,7 +11,7 @@ use super::messages::{End, Fate, Message, Moment, Post};
 use super::words::{self, Ending, Repeat};
 use super::{Event, LaneKind, LaneView, LogView, Mark, Scene, Story, svg};
 
-/// The page of `story`.
+/// Renders `story` as an HTML page.
 pub fn render(story: &Story) -> String {
     markup::page(&Page::of(story)).into_string()
 }
@@ -36,7 +36,7 @@ struct Page {
     loop_step: Option<usize>,
 }
 
-/// One state: its step, and every lane after it.
+/// One state: the step that led to it, and every lane after that step.
 struct State {
     index: usize,
     name: String,
@@ -50,7 +50,7 @@ struct State {
     json: String,
 }
 
-/// An event in words.
+/// The text of an event.
 struct EventText {
     class: &'static str,
     sign: char,
@@ -59,7 +59,7 @@ struct EventText {
     aside: String,
 }
 
-/// A lane in full.
+/// The full state of a lane.
 struct Card {
     name: String,
     kind: &'static str,
@@ -231,7 +231,7 @@ impl EventText {
     }
 }
 
-/// What becomes of a message.
+/// Describes what happens to a message after it is sent.
 fn future(message: &Message<'_>) -> String {
     if message.ends.is_empty() {
         return "never delivered".to_string();
@@ -256,7 +256,7 @@ impl Card {
             changes.iter().map(|change| (change.name.as_str(), change.before.as_str())).collect();
         let was = |name: &str| was.get(name).map(|was| clean(was));
         let log_changed = before.is_some_and(|before| before.log != view.log);
-        // A field may be called `role`, too; a role that did not change is told by the role itself.
+        // A field may also be named `role`, so compare the roles directly to detect a change.
         let role_was = before.map(words::role).filter(|was| *was != words::role(view));
         let fields = view.fields.iter().map(|(name, value)| Field {
             name: clean(name),

@@ -1,4 +1,4 @@
-//! A search as a JUnit test suite, with one test case per property.
+//! Renders a search as a JUnit test suite, with one test case per property.
 
 use std::time::Duration;
 
@@ -9,8 +9,8 @@ use crate::Story;
 use crate::report::{PropertyReport, RunReport};
 use crate::text::{self, TextStyle};
 
-/// The suite of one search. A property that it left undecided is an error, with `reason` as its message. A violated one is a
-/// failure, with the transcript of its story if that is among `stories`.
+/// Builds the suite for one search. An undecided property is an error, with `reason` as its message. A
+/// violated property is a failure, and includes the transcript of its story if that is in `stories`.
 pub fn suite(run: &RunReport, reason: &str, stories: &[Story]) -> TestSuite {
     let mut suite = TestSuite::new(format!("{} {}", run.model, run.search));
     suite.set_time(Duration::try_from_secs_f64(run.seconds).unwrap_or_default());

@@ -44,50 +44,51 @@ pub mod words;
 
 pub use story::{Event, Lane, LaneKind, LaneView, LogView, Mark, RecordView, Scene, Step, Story};
 
-/// What a model owes the renderers.
+/// What a model must provide to the renderers.
 pub trait Storyboard: Spec {
     /// The lanes of the diagram, in order.
     fn lanes(&self) -> Vec<Lane>;
-    /// Each lane as it is in a state, in the order of [`Storyboard::lanes`].
+    /// The view of each lane in `state`, in the order of [`Storyboard::lanes`].
     fn view(&self, state: &Self::State) -> Vec<LaneView>;
-    /// What happened in one step, causes first.
+    /// The events of one step, in causal order.
     fn narrate(&self, before: &Self::State, action: &Self::Action, after: &Self::State) -> Vec<Event>;
-    /// Names of famous states (`Figure 8 (a)`) among the walk's states; index 0 is the start.
+    /// Names the well-known states on the path, such as `Figure 8 (a)`. Index 0 is the start.
     fn landmarks(&self, _walk: &Walk<Self>) -> Vec<(usize, String)> {
         Vec::new()
     }
 }
 
-/// What a story is about: all that the walk itself does not say.
+/// The parts of a story that do not come from its path.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Heading {
     /// The model's name.
     pub model: String,
-    /// The flaw or rule that was switched, where one was.
+    /// The flaw or rule that was switched, if any.
     pub switched: Option<String>,
-    /// The claim's name.
+    /// The property's name.
     pub claim: String,
     /// `always`, `sometimes`, `leads-to` or `deadlock`.
     pub kind: String,
-    /// The clause that demands it.
+    /// The clause that requires it.
     pub clause: String,
-    /// The claim in a sentence.
+    /// The property in one sentence.
     pub summary: String,
-    /// The command that shows it again.
+    /// The command that reproduces the story.
     pub command: String,
 }
 
 impl Heading {
-    /// The story of these steps under this heading.
+    /// Builds a story from this heading and the given steps.
     pub fn over(self, lanes: Vec<Lane>, start: Scene, steps: Vec<Step>, loop_to: Option<usize>) -> Story {
         let Self { model, switched, claim, kind, clause, summary, command } = self;
         Story { model, switched, claim, kind, clause, summary, command, lanes, start, steps, loop_to }
     }
 }
 
-/// The story of a walk; `state` writes a state in the model's readable form, which `--from` takes.
+/// Builds the story of a path. `state` serializes a state in the model's readable form, which `--from`
+/// accepts.
 ///
-/// Two landmarks of one state are joined; one beyond the walk's end is ignored.
+/// Landmarks for the same state are joined. A landmark past the end of the path is ignored.
 pub fn tell<M: Storyboard>(
     model: &M,
     walk: &Walk<M>,

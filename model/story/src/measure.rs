@@ -1,38 +1,38 @@
-//! How wide text is, as far as one can tell without its font.
+//! Estimates the width of text without access to its font.
 //!
-//! Estimates lean to the wide side (they are those of DejaVu Sans, the widest of the usual fonts), since a
-//! text that is narrower than its box does no harm.
+//! Estimates err on the wide side, since text that is narrower than its box does no harm. They are based on
+//! DejaVu Sans, the widest of the common fonts.
 
-/// Columns of a terminal that `text` takes.
+/// The number of terminal columns that `text` occupies.
 pub(super) fn columns(text: &str) -> usize {
     text.chars().map(|character| if is_wide(character) { 2 } else { usize::from(!is_mark(character)) }).sum()
 }
 
-/// A font as the layout needs it.
+/// The font attributes that affect layout.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Font {
-    /// Pixels.
+    /// Size in pixels.
     pub size: i32,
-    /// All characters of one width.
+    /// Whether it is monospaced.
     pub mono: bool,
-    /// Heavier and wider.
+    /// Whether it is bold, and therefore wider.
     pub bold: bool,
 }
 
 impl Font {
-    /// Pixels from one line to the next.
+    /// The line height in pixels.
     pub(super) const fn line(self) -> i32 {
         self.size + 4
     }
 
-    /// Pixels that `text` takes, rounded up.
+    /// The width of `text` in pixels, rounded up.
     pub(super) fn width(self, text: &str) -> i32 {
         let thousandths: i64 = text.chars().map(|character| i64::from(self.advance(character))).sum();
         let pixels = (thousandths * i64::from(self.size) + 999) / 1000;
         i32::try_from(pixels).unwrap_or(i32::MAX / 4)
     }
 
-    /// The advance of a character, in thousandths of the size.
+    /// The advance width of a character, in thousandths of the font size.
     fn advance(self, character: char) -> i32 {
         if is_mark(character) {
             return 0;
@@ -53,7 +53,7 @@ impl Font {
         if self.bold { plain * 114 / 100 } else { plain }
     }
 
-    /// Breaks `text` into at most `lines_max` lines of at most `width` pixels; what is left over ends in `…`.
+    /// Wraps `text` into at most `lines_max` lines of at most `width` pixels. Overflow is replaced with `…`.
     pub(super) fn wrap(self, text: &str, width: i32, lines_max: usize) -> Vec<String> {
         let mut lines: Vec<String> = Vec::new();
         let mut line = String::new();
@@ -73,7 +73,7 @@ impl Font {
                     break;
                 }
                 if line.is_empty() {
-                    // A word wider than the line is cut where it must be.
+                    // Split a word that is wider than the line.
                     let cut = self.fitting(word, width).max(word.chars().next().map_or(0, char::len_utf8));
                     lines.push(word[..cut].to_string());
                     word = &word[cut..];
@@ -108,7 +108,7 @@ impl Font {
         lines
     }
 
-    /// Bytes of the longest beginning of `text` that is at most `width` wide.
+    /// The length in bytes of the longest prefix of `text` that fits in `width`.
     fn fitting(self, text: &str, width: i32) -> usize {
         let room = i64::from(width) * 1000 / i64::from(self.size.max(1));
         let mut used = 0;
@@ -122,7 +122,7 @@ impl Font {
     }
 }
 
-/// Advances of the printable ASCII characters, from the blank on, in thousandths of the size.
+/// Advance widths of the printable ASCII characters, starting at space, in thousandths of the font size.
 #[rustfmt::skip]
 const ADVANCES: [i32; 95] = [
     318, 401, 460, 838, 636, 950, 780, 275, 390, 390, 500, 838, 318, 361, 318, 337, 636, 636, 636,
@@ -132,14 +132,14 @@ const ADVANCES: [i32; 95] = [
     278, 974, 634, 612, 635, 635, 411, 521, 392, 634, 592, 818, 592, 592, 525, 636, 337, 636, 838,
 ];
 
-/// East Asian wide characters and emoji, by block.
+/// Whether this is an East Asian wide character or an emoji, judged by Unicode block.
 fn is_wide(character: char) -> bool {
     matches!(character,
         '\u{1100}'..='\u{115f}' | '\u{2e80}'..='\u{a4cf}' | '\u{ac00}'..='\u{d7a3}' | '\u{f900}'..='\u{faff}'
         | '\u{fe30}'..='\u{fe6f}' | '\u{ff00}'..='\u{ff60}' | '\u{1f000}'..='\u{1faff}' | '\u{20000}'..='\u{3fffd}')
 }
 
-/// Characters that stand on the one before.
+/// Whether this is a combining or zero-width character.
 fn is_mark(character: char) -> bool {
     matches!(character, '\u{300}'..='\u{36f}' | '\u{200b}'..='\u{200d}' | '\u{fe00}'..='\u{fe0f}')
 }

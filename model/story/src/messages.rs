@@ -11,11 +11,11 @@ use super::{Event, Story};
 /// One message: its send, and each delivery or loss.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Message<'a> {
-    /// From this lane.
+    /// The sending lane.
     pub from: usize,
-    /// To this lane.
+    /// The receiving lane.
     pub to: usize,
-    /// What it says.
+    /// The message's text.
     pub text: &'a str,
     /// When it was sent; `None` if it was in flight at the start.
     pub sent: Option<Moment>,
@@ -23,10 +23,10 @@ pub struct Message<'a> {
     pub ends: Vec<End>,
 }
 
-/// An event of a story.
+/// The position of an event in a story.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub struct Moment {
-    /// The step, from 1.
+    /// The step, numbered from 1.
     pub step: usize,
     /// The index of the event in the step.
     pub event: usize,
@@ -35,9 +35,9 @@ pub struct Moment {
 /// A delivery or loss of a message.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct End {
-    /// When.
+    /// When it happened.
     pub at: Moment,
-    /// How.
+    /// What happened.
     pub fate: Fate,
 }
 
@@ -46,22 +46,22 @@ pub struct End {
 pub enum Fate {
     /// It arrived.
     Received,
-    /// It had arrived before: a duplicate.
+    /// It arrived again, as a duplicate.
     Again,
     /// It was lost.
     Lost,
 }
 
-/// The messages of a story, and which event belongs to which.
+/// The messages of a story, and the mapping from events to messages.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Post<'a> {
-    /// In the order in which they first appear.
+    /// The messages, in order of first appearance.
     pub messages: Vec<Message<'a>>,
     by_moment: HashMap<Moment, (usize, Option<usize>)>,
 }
 
 impl<'a> Post<'a> {
-    /// Pairs what was sent with what arrived.
+    /// Matches the story's deliveries and losses to its sends.
     pub fn of(story: &'a Story) -> Self {
         let mut post = Self { messages: Vec::new(), by_moment: HashMap::new() };
         let mut routes: HashMap<(usize, usize, &str), Route> = HashMap::new();
@@ -107,14 +107,15 @@ impl<'a> Post<'a> {
         post
     }
 
-    /// The message that an event is about, and which of its ends the event is (`None` for the send).
+    /// Returns an event's message, and the delivery or loss that the event represents (`None` for the send).
     pub fn at(&self, moment: Moment) -> Option<(&Message<'a>, Option<End>)> {
         let (message, end) = self.by_moment.get(&moment)?;
         let message = &self.messages[*message];
         Some((message, end.map(|end| message.ends[end])))
     }
 
-    /// The index into [`Post::messages`] of the message that an event is about, and the index of the end that it is.
+    /// Returns the index of an event's message in [`Post::messages`], and the event's index in that message's
+    /// `ends`.
     pub fn index(&self, moment: Moment) -> Option<(usize, Option<usize>)> {
         self.by_moment.get(&moment).copied()
     }
@@ -141,11 +142,11 @@ impl<'a> Post<'a> {
     }
 }
 
-/// The messages of one pair of ends and one text.
+/// The messages with a given sender, receiver and text.
 #[derive(Default)]
 struct Route {
-    /// Sent, not ended yet, oldest first.
+    /// Messages in flight, oldest first.
     under_way: VecDeque<usize>,
-    /// The one that a duplicate would be of.
+    /// The message that a duplicate delivery would repeat.
     arrived: Option<usize>,
 }

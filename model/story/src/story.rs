@@ -1,4 +1,4 @@
-//! What a story is made of.
+//! The data types of a story.
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};

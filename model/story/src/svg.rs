@@ -12,7 +12,7 @@ use super::layout::{
 use super::messages::Fate;
 use super::{LaneKind, Mark, Story, words};
 
-/// The diagram of `story`, as a standalone file.
+/// Renders the diagram of `story` as a standalone file.
 pub fn render(story: &Story, frame: &Frame) -> String {
     draw(story, &layout(story, frame))
 }
@@ -68,7 +68,7 @@ pub(super) fn draw(story: &Story, layout: &Layout) -> String {
     out
 }
 
-/// The story in a few sentences, for those who do not see the picture.
+/// Summarizes the story in a few sentences, for readers who cannot see the image.
 fn description(story: &Story) -> String {
     let lanes: Vec<&str> = story.lanes.iter().map(|lane| lane.name.as_str()).collect();
     let mut text = format!("Space–time diagram, time downwards. Lanes: {}.", lanes.join(", "));
@@ -221,7 +221,7 @@ fn draw_label(out: &mut String, label: &LabelBox) {
     }
 }
 
-/// The sign of a note, in a square of 12 pixels around `at`.
+/// Draws a note's icon in a 12-pixel square centred on `at`.
 fn draw_sign(out: &mut String, mark: Mark, at: Point, tone: &str) {
     let Point { x, y } = at;
     let (class, path) = match mark {
@@ -299,7 +299,7 @@ fn place(area: Area) -> String {
     format!("x=\"{x}\" y=\"{y}\" width=\"{width}\" height=\"{height}\"")
 }
 
-/// Text as XML: no markup, and no character that XML forbids.
+/// Escapes markup and keeps out characters that XML forbids.
 pub(super) fn escape(text: &str) -> String {
     let text = words::clean(text);
     let mut out = String::with_capacity(text.len());

@@ -1,14 +1,14 @@
-//! A story as a transcript in the arrow language.
+//! Renders a story as a transcript in arrow notation.
 //!
 //! ```text
 //!  3  deliver
-//!     n1 ⇥ n2@1 Vote epoch=1 end=0@0          arrived; the lane that acts carries its epoch
-//!     · n2 grants its vote to n1              a note, its sign first
+//!     n1 ⇥ n2@1 Vote epoch=1 end=0@0          delivered; the acting lane shows its epoch
+//!     · n2 grants its vote to n1              a note, with its symbol first
 //!     n2@1 → n1 Voted epoch=1                 sent
-//!     c1 ⇒ zk create /election/n_             sent and arrived in one step
-//!     n1 → n3 Vote epoch=1 end=0@0 ✗ lost     lost; struck through where there is colour
-//!         n2  epoch 0 → 1, voted - → n1       what changed, lane by lane
-//!         n3  log [x@1 | y@1] → [x@1 |]       the bar is the high watermark, a tilde is not on disk
+//!     c1 ⇒ zk create /election/n_             sent and delivered in one step
+//!     n1 → n3 Vote epoch=1 end=0@0 ✗ lost     lost; struck through in colour output
+//!         n2  epoch 0 → 1, voted - → n1       changes, lane by lane
+//!         n3  log [x@1 | y@1] → [x@1 |]       the bar is the high watermark, a tilde means not on disk
 //! ```
 
 use std::fmt::Write as _;
@@ -77,7 +77,7 @@ pub fn render(story: &Story, style: &TextStyle) -> String {
     page.out
 }
 
-/// The end: what was expected, what was found, and how to see it again.
+/// Writes the ending: what was expected, what was found, and the command that reproduces it.
 fn end(page: &mut Page, story: &Story, tone: Style) {
     match words::repeats(story) {
         Some(Repeat::Steps { first, last }) => {
@@ -107,7 +107,7 @@ fn end(page: &mut Page, story: &Story, tone: Style) {
     }
 }
 
-/// Each lane in full.
+/// Writes the full state of each lane.
 fn standing(page: &mut Page, story: &Story, indent: usize, lanes: &[LaneView]) {
     for (lane, view) in lanes.iter().enumerate() {
         let mut parts = vec![(BOLD, words::lane_name(story, lane).into_owned())];
@@ -126,7 +126,7 @@ fn standing(page: &mut Page, story: &Story, indent: usize, lanes: &[LaneView]) {
     }
 }
 
-/// What changed in one lane, on one line.
+/// Writes one lane's changes on one line.
 fn changed(page: &mut Page, story: &Story, lane: usize, was: &LaneView, is: &LaneView) {
     let mut changes = words::changes(was, is);
     let (log_was, log_is) = (words::log_of(was), words::log_of(is));
@@ -165,7 +165,7 @@ fn tell_event(
         None => name(lane),
     };
     match event {
-        // Told by its end.
+        // The send and its immediate outcome share one line.
         Event::Send { .. } if post.ends_at_once(moment) == Some(Fate::Lost) => {}
         Event::Receive { .. } if post.ended_at_once(moment) => {}
         Event::Send { from, to, text } => {
@@ -222,7 +222,7 @@ const BLUE: Style = AnsiColor::Blue.on_default();
 const MAGENTA: Style = AnsiColor::Magenta.on_default().bold();
 const CYAN: Style = AnsiColor::Cyan.on_default();
 
-/// A transcript under way.
+/// A transcript being written.
 struct Page {
     out: String,
     style: TextStyle,
@@ -233,11 +233,11 @@ impl Page {
         self.out.push('\n');
     }
 
-    /// Sets styled parts on one line, or breaks it between words, with a deeper indent after the first break.
+    /// Writes styled parts as one line, wrapping between words. Continuation lines are indented by `hanging`.
     fn line(&mut self, indent: usize, hanging: usize, parts: &[(Style, String)]) {
         let mut at = indent;
         self.out.extend(std::iter::repeat_n(' ', indent));
-        // Blanks wait until the next word shows that they do not stand at the end of a line.
+        // Spaces are held back until the next word, so that no line ends in one.
         let mut blanks = 0;
         let mut fresh = true;
         for (style, text) in parts {

@@ -79,9 +79,9 @@ pub fn found(story: &Story) -> String {
 pub enum Repeat {
     /// These steps, numbered from 1.
     Steps {
-        /// The first of the loop.
+        /// The first step of the loop.
         first: usize,
-        /// The last of the story.
+        /// The last step of the story.
         last: usize,
     },
     /// No step: the last state never changes.
@@ -111,13 +111,13 @@ pub fn scene(story: &Story, index: usize) -> &super::Scene {
     }
 }
 
-/// The epoch (or term) that a lane says it is in.
+/// A lane's epoch (or term), taken from its fields.
 pub fn epoch(view: &LaneView) -> Option<&str> {
     let is_epoch = |(name, _): &&(String, String)| name == "epoch" || name == "term";
     view.fields.iter().find(is_epoch).map(|(_, value)| value.as_str())
 }
 
-/// Whether a lane believes that it leads.
+/// Whether a lane believes that it is the leader.
 pub fn leads(view: &LaneView) -> bool {
     view.role.starts_with("lead") || matches!(view.role.as_str(), "controller" | "active")
 }
@@ -132,7 +132,7 @@ pub fn role(view: &LaneView) -> String {
     }
 }
 
-/// What changed in one lane: a name, the value before, the value after; a missing value is `-`.
+/// One changed value in a lane. A missing value is `-`.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Change {
     /// `role`, `log`, or a field's name.
@@ -143,7 +143,7 @@ pub struct Change {
     pub after: String,
 }
 
-/// What changed in the fields of one lane, its role first and without its log.
+/// The changes to one lane's role and fields, role first. The log is not included.
 pub fn changes(before: &LaneView, after: &LaneView) -> Vec<Change> {
     let mut changes = Vec::new();
     let mut note = |name: &str, before: Option<&str>, after: Option<&str>| {
@@ -157,7 +157,8 @@ pub fn changes(before: &LaneView, after: &LaneView) -> Vec<Change> {
     };
     let (was, is) = (role(before), role(after));
     note("role", Some(&was), Some(&is));
-    // Models give the same fields in the same order in every state; what breaks that is told as gone and new.
+    // Models list the same fields in the same order in every state. If not, report fields as removed and
+    // added.
     let same_names = before.fields.iter().map(|field| &field.0).eq(after.fields.iter().map(|field| &field.0));
     if same_names {
         for ((name, was), (_, is)) in before.fields.iter().zip(&after.fields) {
@@ -178,7 +179,8 @@ pub fn changes(before: &LaneView, after: &LaneView) -> Vec<Change> {
     changes
 }
 
-/// A log on one line: `[x@1 LC@2 | ~y@2]`, the bar at the high watermark, a tilde before what is not on disk.
+/// Formats a log on one line, as in `[x@1 LC@2 | ~y@2]`. The bar is the high watermark, and a tilde marks a
+/// record that is not on disk.
 pub fn log(log: &LogView) -> String {
     let mut parts: Vec<String> = Vec::with_capacity(log.records.len() + 1);
     let mut bar = log.high_watermark;
@@ -192,7 +194,7 @@ pub fn log(log: &LogView) -> String {
     }
     match bar {
         Some(at) if at == log.records.len() as u64 => parts.push("|".to_string()),
-        // Beyond the end, which only a broken protocol has.
+        // Only a broken protocol puts the high watermark past the end of the log.
         Some(at) => parts.push(format!("… |{at}")),
         None => {}
     }

@@ -9,7 +9,7 @@ use stateright::{Model, Property};
 
 /// KRaft without the candidate's flush, and with a condition on each action.
 pub struct Proposal {
-    /// The model that is changed.
+    /// The model being modified.
     pub kraft: Kraft,
     allows: fn(&State, &Action) -> bool,
 }

@@ -1,7 +1,8 @@
-//! Which member of a group reads which partitions: the assignors by their names.
+//! The named assignors, which decide which group member reads which partitions.
 //!
-//! The leader of a group decides, with an assignor that all members know; members that run Kafka's Java client know the same three by the same
-//! names. What they compute, and what members tell each other, is [`highwater_core::group::assign`]; here it is put into a client's terms.
+//! The group leader assigns partitions with an assignor that all members support. Kafka's Java client has the
+//! same three under the same names. The algorithms and the messages between members are in
+//! [`highwater_core::group::assign`]. This module adapts them to the client's types.
 //!
 //! # Not implemented
 //! Racks (KIP-881) and the cooperative protocol (KIP-429).
@@ -14,19 +15,19 @@ use highwater_core::group::assign::{range, round_robin, sticky};
 use crate::admin::by_topic;
 use crate::cluster::TopicPartition;
 
-/// A way of assigning.
+/// A partition assignment strategy.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Assignor {
-    /// Each member a run of neighbours of each topic: [`range`].
+    /// Gives each member a contiguous range of each topic's partitions: [`range`].
     Range,
-    /// All partitions in turn: [`round_robin`].
+    /// Deals out all partitions in turn: [`round_robin`].
     RoundRobin,
-    /// As even as can be, and of that what members had before: [`sticky`].
+    /// Balances as evenly as possible, then preserves previous assignments: [`sticky`].
     Sticky,
 }
 
 impl Assignor {
-    /// All there are.
+    /// All assignors.
     pub const ALL: [Assignor; 3] = [Self::Range, Self::RoundRobin, Self::Sticky];
 
     /// Its name in the group protocol.
@@ -38,7 +39,7 @@ impl Assignor {
         }
     }
 
-    /// The one with this name, or with this Java class.
+    /// Looks up an assignor by its name or its Java class name.
     pub fn named(name: &str) -> Option<Self> {
         let name = name.strip_prefix("org.apache.kafka.clients.consumer.").unwrap_or(name);
         match name {
@@ -49,7 +50,8 @@ impl Assignor {
         }
     }
 
-    /// Assigns the partitions of these topics (how many each has) to these members. Topics that are not there have none.
+    /// Assigns partitions to `members`. `partitions` gives each topic's partition count, and a missing topic
+    /// has none.
     pub fn assign(self, members: &[StickyMember], partitions: &BTreeMap<String, i32>) -> Assigned {
         let plain = || members.iter().map(|member| member.member.clone()).collect::<Vec<Member>>();
         match self {
@@ -60,13 +62,13 @@ impl Assignor {
     }
 }
 
-/// Partitions as members tell each other of them.
+/// Converts partitions to the form that members exchange.
 pub(crate) fn told(partitions: &[TopicPartition]) -> Vec<TopicPartitions> {
     let topics = by_topic(partitions).into_iter();
     topics.map(|(topic, partitions)| TopicPartitions { topic: topic.to_string(), partitions }).collect()
 }
 
-/// Partitions of which a member was told.
+/// Converts partitions from the form that members exchange.
 pub(crate) fn heard(topics: Vec<TopicPartitions>) -> impl Iterator<Item = (String, i32)> {
     topics.into_iter().flat_map(|TopicPartitions { topic, partitions }| {
         partitions.into_iter().map(move |partition| (topic.clone(), partition))

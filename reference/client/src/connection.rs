@@ -1,13 +1,16 @@
-//! One connection to a broker or controller: requests go out one after the other, answers come back in their order.
+//! A connection to a broker or controller. Requests are sent one after another, and responses arrive in the
+//! same order.
 //!
-//! [`Connection::open`] asks with ApiVersions what the other speaks (KIP-35, KIP-511); each request goes out in the newest version that
-//! both know. Requests are pipelined: nobody waits for an answer but who asked.
+//! [`Connection::open`] negotiates versions with ApiVersions (KIP-35, KIP-511), and each request uses the
+//! newest version that both sides support. Requests are pipelined, so only the caller waits for a response.
 //!
 //! # Invariants
-//! - A request whose error is [`ClientError::Unsent`] did not leave, not a byte of it. One that may have is [`ClientError::InDoubt`].
-//! - A request that got no answer in time takes the connection with it, as in Kafka's clients: answers come in order, and none is
-//!   known to come any more.
-//! - An answer that is longer than [`ConnectionConfig::frame_bytes_max`] is not read; memory grows by what arrives, not by what is said.
+//! - If a request fails with [`ClientError::Unsent`], not a byte of it was sent. If it may have been sent,
+//!   the error is [`ClientError::InDoubt`].
+//! - A request that times out closes the connection, as in Kafka's clients. Responses arrive in order, so no
+//!   later one can be relied on to arrive.
+//! - A response longer than [`ConnectionConfig::frame_bytes_max`] is not read. Memory grows with the bytes
+//!   received, not with the declared length.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::fmt;
@@ -30,19 +33,19 @@ use tokio::time::timeout;
 
 use crate::error::ClientError;
 
-/// So many requests wait to be written at most; who asks beyond waits.
+/// The maximum number of requests waiting to be written. Further callers wait.
 const QUEUE_MAX: usize = 64;
 
-/// How a connection behaves.
+/// Connection settings.
 #[derive(Debug, Clone)]
 pub struct ConnectionConfig {
-    /// `client.id`: what brokers call this client in their logs.
+    /// `client.id`: the name that brokers log for this client.
     pub client_id: Str,
-    /// How long it may take to connect and to agree on versions.
+    /// The timeout for connecting and negotiating versions.
     pub connect_timeout: Duration,
-    /// `request.timeout.ms`: how long an answer may take.
+    /// `request.timeout.ms`: how long to wait for a response.
     pub request_timeout: Duration,
-    /// The longest answer that is read, in bytes.
+    /// The maximum response size, in bytes.
     pub frame_bytes_max: usize,
 }
 
@@ -57,14 +60,14 @@ impl Default for ConnectionConfig {
     }
 }
 
-/// A connection. Clones are the same one; it ends with the last.
+/// A connection. Clones share it, and it closes when the last one is dropped.
 #[derive(Debug, Clone)]
 pub struct Connection {
     line: Arc<Line>,
     versions: Arc<BTreeMap<i16, (i16, i16)>>,
 }
 
-/// What is known of a request on its way.
+/// The states of an outgoing request.
 mod state {
     pub(super) const QUEUED: u8 = 0;
     pub(super) const LEFT: u8 = 1;
@@ -75,7 +78,7 @@ struct Outgoing {
     frame: Frame,
     correlation: i32,
     state: Arc<AtomicU8>,
-    /// None if no answer comes.
+    /// `None` if no response is expected.
     reply: Option<oneshot::Sender<Bytes>>,
     written: Option<oneshot::Sender<()>>,
 }
@@ -101,10 +104,10 @@ impl fmt::Debug for Outgoing {
     }
 }
 
-/// What the writer, the reader and those who ask share.
+/// State shared by the writer, the reader and callers.
 #[derive(Debug, Default)]
 struct Shared {
-    /// Who waits for answers, in the order of requests. Once `ended` is set, nobody.
+    /// Callers waiting for responses, in request order. Empty once `ended` is set.
     waiting: Mutex<VecDeque<(i32, oneshot::Sender<Bytes>)>>,
     why: Mutex<Option<String>>,
     ended: AtomicBool,
@@ -136,7 +139,7 @@ impl Shared {
     }
 }
 
-/// The answer to a request that is under way.
+/// The pending response to a request.
 #[derive(Debug)]
 pub struct Answer<R> {
     api: &'static str,
@@ -148,10 +151,10 @@ pub struct Answer<R> {
 }
 
 impl Connection {
-    /// Connects to `place` (`host:port`), and asks what it speaks.
+    /// Connects to `place` (`host:port`) and negotiates API versions.
     ///
     /// # Errors
-    /// [`ClientError::Unreachable`] if that did not work in time.
+    /// [`ClientError::Unreachable`] if that fails or times out.
     pub async fn open(place: &str, config: &ConnectionConfig) -> Result<Self, ClientError> {
         let unreachable = |because: String| ClientError::Unreachable { place: place.to_owned(), because };
         let opened = timeout(config.connect_timeout, Self::connect(place, config)).await;
@@ -164,7 +167,8 @@ impl Connection {
         }
     }
 
-    /// Some brokers hang up on an ApiVersions that is too new for them, or answer it in a form of their own. All have version 0.
+    /// Connects, falling back to ApiVersions v0, which all brokers support. Given a version that is too new,
+    /// some brokers hang up or respond in a nonstandard format.
     async fn connect(place: &str, config: &ConnectionConfig) -> Result<Self, String> {
         let stream = async || TcpStream::connect(place).await.map_err(|error| error.to_string());
         match Self::negotiate(place, config, stream().await?, *ApiVersionsRequest::VERSIONS.end()).await {
@@ -193,7 +197,7 @@ impl Connection {
         let frame = ask(newest).await?;
         let unsupported = ErrorCode::UNSUPPORTED_VERSION.0.to_be_bytes();
         let understood = if newest > 0 && frame.get(4..6) == Some(&unsupported) {
-            // Said in version 0, whatever was asked for, and with the versions that the other has (KIP-511).
+            // This response is always in version 0, and lists the versions that the peer supports (KIP-511).
             let offered = response(0, frame)?;
             let known = offered.api_keys.iter().find(|api| api.api_key == ApiVersionsRequest::KEY);
             let version = known.map_or(0, |api| api.max_version).clamp(0, newest - 1);
@@ -209,27 +213,27 @@ impl Connection {
         Ok(Self { line, versions: Arc::new(versions.collect()) })
     }
 
-    /// Where it goes to, as `host:port`.
+    /// The peer's address, as `host:port`.
     pub fn place(&self) -> &str {
         &self.line.place
     }
 
-    /// Whether it ended: what is asked now is not sent.
+    /// Whether the connection is closed. If so, new requests are not sent.
     pub fn is_closed(&self) -> bool {
         self.line.shared.ended.load(Ordering::SeqCst)
     }
 
-    /// Ends it, for all clones. Requests without an answer are in doubt.
+    /// Closes the connection for all clones. Requests in flight are left in doubt.
     pub fn close(&self) {
         self.line.shared.end("the connection was closed locally");
     }
 
-    /// The APIs that the other side speaks: number, lowest and highest version.
+    /// The APIs that the peer supports, as (key, lowest version, highest version).
     pub fn versions(&self) -> impl Iterator<Item = (i16, i16, i16)> {
         self.versions.iter().map(|(key, (lowest, highest))| (*key, *lowest, *highest))
     }
 
-    /// The newest version of `R` that both sides know, not above `highest`.
+    /// The newest version of `R` that both sides support, up to `highest`.
     ///
     /// # Errors
     /// [`ClientError::Unsupported`] if there is none.
@@ -241,18 +245,18 @@ impl Connection {
         common.then_some(version).ok_or_else(unsupported)
     }
 
-    /// Asks, in the newest version that both sides know, and waits for the answer.
+    /// Sends a request in the newest version that both sides support, and waits for the response.
     ///
     /// # Errors
-    /// If there is no answer.
+    /// If there is no response.
     pub async fn ask<R: Request>(&self, request: &R) -> Result<R::Response, ClientError> {
         self.ask_for(request, i16::MAX, self.line.config.request_timeout).await
     }
 
-    /// As [`Connection::ask`], in a version not above `highest`, and waits as long as said.
+    /// Like [`Connection::ask`], but with `highest` as the maximum version and `wait` as the timeout.
     ///
     /// # Errors
-    /// If there is no answer.
+    /// If there is no response.
     pub async fn ask_for<R: Request>(
         &self,
         request: &R,
@@ -262,7 +266,7 @@ impl Connection {
         self.submit(request, self.version::<R>(highest)?).await?.within(wait).await
     }
 
-    /// Puts a request in line, in this version. Requests are written in the order in which this returns.
+    /// Queues a request in the given version. Requests are written in the order in which these calls return.
     ///
     /// # Errors
     /// [`ClientError::Unsent`].
@@ -270,7 +274,8 @@ impl Connection {
         self.line.submit(request, version).await
     }
 
-    /// Sends a request that has no answer (a Produce with acks=0), and returns once it was handed to the operating system.
+    /// Sends a request that has no response (Produce with acks=0). Returns once it has been handed to the
+    /// operating system.
     ///
     /// # Errors
     /// [`ClientError::Unsent`] or [`ClientError::InDoubt`].
@@ -284,10 +289,10 @@ impl Connection {
         }
     }
 
-    /// As [`Connection::ask`], in version 0 of an API outside [`highwater_wire::Api`].
+    /// Like [`Connection::ask`], for version 0 of an API that is not in [`highwater_wire::Api`].
     ///
     /// # Errors
-    /// If the other side does not serve it, or does not answer in time.
+    /// If the peer does not support the API, or does not respond in time.
     pub async fn ask_extension<R: Extension>(&self, request: &R) -> Result<R::Response, ClientError> {
         let (line, api) = (&self.line, R::NAME.trim_end_matches("Request"));
         if self.versions.get(&R::KEY).is_none_or(|(lowest, _)| *lowest > 0) {
@@ -317,7 +322,7 @@ impl Connection {
 }
 
 fn response(version: i16, frame: Bytes) -> Result<ApiVersionsResponse, String> {
-    // Its header is the correlation alone, in every version (KIP-511).
+    // In every version, the header contains only the correlation id (KIP-511).
     ApiVersionsResponse::decode_lenient(version, frame.slice(4..))
         .map_err(|error| format!("cannot decode the ApiVersions response: it {error}"))
 }
@@ -368,7 +373,7 @@ impl Line {
         Ok(())
     }
 
-    /// What it means that no answer came.
+    /// Returns the error for a request that got no response, depending on whether it may have been sent.
     fn failure(&self, api: &'static str, state: &AtomicU8, because: &str) -> ClientError {
         let withdrawn =
             state.compare_exchange(state::QUEUED, state::WITHDRAWN, Ordering::SeqCst, Ordering::SeqCst);
@@ -381,19 +386,19 @@ impl Line {
 }
 
 impl<R: Request> Answer<R> {
-    /// Waits for it, as long as the connection's configuration says.
+    /// Waits for the response, up to the connection's request timeout.
     ///
     /// # Errors
-    /// If it does not come, or cannot be read.
+    /// If the response does not arrive or cannot be decoded.
     pub async fn wait(self) -> Result<R::Response, ClientError> {
         let wait = self.line.config.request_timeout;
         self.within(wait).await
     }
 
-    /// Waits for it, so long.
+    /// Waits for the response, up to `wait`.
     ///
     /// # Errors
-    /// If it does not come, or cannot be read.
+    /// If the response does not arrive or cannot be decoded.
     pub async fn within(mut self, wait: Duration) -> Result<R::Response, ClientError> {
         match timeout(wait, &mut self.receiver).await {
             Ok(Ok(frame)) => decode_response::<R>(self.version, frame).map_err(|error| {
@@ -416,7 +421,7 @@ impl<R: Request> Answer<R> {
     }
 }
 
-/// Starts the two tasks that write and read.
+/// Starts the writer and reader tasks.
 fn start(place: &str, config: &ConnectionConfig, stream: TcpStream) -> Arc<Line> {
     let (queue, outgoing) = mpsc::channel(QUEUE_MAX);
     let shared = Arc::new(Shared::default());
@@ -438,12 +443,12 @@ fn start(place: &str, config: &ConnectionConfig, stream: TcpStream) -> Arc<Line>
     Arc::new(Line { place: place.to_owned(), config: config.clone(), queue, next: AtomicI32::new(0), shared })
 }
 
-/// Waits for the end, which may have come already.
+/// Waits until the connection closes. Returns at once if it already has.
 async fn ended(shared: &Shared) {
     loop {
         let notified = shared.end.notified();
         if shared.ended.load(Ordering::SeqCst) {
-            // The other task waits for the same.
+            // Wake the other task, which waits for the same event.
             shared.end.notify_one();
             return;
         }
@@ -467,7 +472,7 @@ async fn send(mut outgoing: mpsc::Receiver<Outgoing>, mut write: OwnedWriteHalf,
             }
         }
         if let Some(written) = request.written {
-            // Who asked may have gone.
+            // The caller may be gone.
             let _ = written.send(());
         }
     }
@@ -484,7 +489,7 @@ async fn receive(mut read: OwnedReadHalf, shared: &Shared, frame_bytes_max: usiz
                 return format!("a response of {length} bytes, expected at most {frame_bytes_max}");
             };
             if buffer.len() - 4 < length {
-                // What is to come is reserved for in steps, as it comes.
+                // Grow the buffer in steps as the data arrives.
                 buffer.reserve((length + 4 - buffer.len()).min(1 << 20));
                 break;
             }
@@ -495,7 +500,7 @@ async fn receive(mut read: OwnedReadHalf, shared: &Shared, frame_bytes_max: usiz
             let next = lock(&shared.waiting).pop_front();
             match next {
                 Some((expected, reply)) if expected == correlation => {
-                    // Who asked may not wait any more.
+                    // The caller may have stopped waiting.
                     let _ = reply.send(frame);
                 }
                 Some((expected, _)) => {

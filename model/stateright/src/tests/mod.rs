@@ -1,4 +1,4 @@
-//! The checker against Stateright's own, against brute force, and on bad input.
+//! Tests the checker against Stateright's own checker, against brute force, and on bad input.
 
 mod actors;
 mod bad_input;
@@ -10,7 +10,8 @@ use stateright::{Checker, Model, Property};
 
 use crate::{Checkable, Running};
 
-/// Counters in a vector, each up to `top`. The state is on the heap, and the levels span many chunks.
+/// A vector of counters that each count up to `top`. The state is heap-allocated, and the levels span many
+/// chunks.
 #[derive(Clone)]
 struct Counters {
     counters: usize,
@@ -73,7 +74,7 @@ fn transcript<M: Checkable>(checker: &Running<M>) -> String {
     json.lines().filter(|line| !varies(line)).collect::<Vec<_>>().join("\n")
 }
 
-/// The message with which something panics.
+/// Returns the message that `run` panics with.
 fn refusal<T>(run: impl FnOnce() -> T) -> String {
     crate::subject::guarded(run).err().expect("a panic")
 }

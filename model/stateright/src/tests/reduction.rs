@@ -1,4 +1,5 @@
-//! Partial-order reduction against the full search, on random programs, and with groups that are not local.
+//! Compares partial-order reduction with the full search on random programs, and tests groups that are not
+//! local.
 
 use highwater_search::fingerprint;
 use stateright::{Checker, Model, Property};
@@ -6,11 +7,12 @@ use stateright::{Checker, Model, Property};
 use super::{Counters, Increment, transcript};
 use crate::{Builder, Highwater, Running, Verdict};
 
-/// Processes that all run one program over a shared variable. A state is the variable, then each process's place.
+/// Processes that all run the same program on a shared variable. A state is the variable followed by each
+/// process's program counter.
 #[derive(Debug, Clone)]
 struct Program {
     processes: usize,
-    /// The branches at each place.
+    /// The branches at each program location.
     code: Vec<Vec<Branch>>,
     bad: u8,
 }
@@ -18,7 +20,7 @@ struct Program {
 #[derive(Debug, Clone, Copy)]
 struct Branch {
     to: u8,
-    /// The value that the variable must have, and its new one.
+    /// A compare-and-swap on the variable: the expected value and the new value.
     swap: Option<(u8, u8)>,
 }
 
@@ -123,7 +125,7 @@ fn process_that_loops_locally_does_not_hide_the_others() {
     }
 }
 
-/// Six private steps, and then the variable is counted up.
+/// Each process takes six local steps and then increments the variable.
 fn workers(processes: usize) -> Program {
     let mut code: Vec<Vec<Branch>> = (1..=6).map(|to| vec![Branch { to, swap: None }]).collect();
     code.push((0..processes as u8).map(|old| Branch { to: 7, swap: Some((old, old + 1)) }).collect());
@@ -189,7 +191,7 @@ fn action_that_is_not_local_is_an_error_that_names_it() {
         checker.results().error().unwrap_or_default().to_owned()
     };
     assert_eq!(error(Counters::new(3, 3)), "");
-    // Without the audit this would hold: the reduced search moves the first counter first.
+    // Without the audit this would hold, because the reduced search advances the first counter first.
     let visible = Counters::new(3, 3)
         .with(Property::<Counters>::always("ahead", |_, state| state[0] > 0 || state[1] < 2));
     assert!(error(visible).contains("Increment(0) local, but after"));

@@ -1,4 +1,4 @@
-//! Files, Stateright's reporters, and the reading of `Debug` text.
+//! Tests report files, Stateright's reporters, and the parsing of `Debug` output.
 
 use std::fs;
 

@@ -175,12 +175,12 @@ fn verdict(page: &Page) -> Markup {
     }
 }
 
-/// A space and the text as code, unless it is empty.
+/// A space followed by `text` as code, or nothing if `text` is empty.
 fn code(text: &str) -> Markup {
     html! { @if !text.is_empty() { " " code { (text) } } }
 }
 
-/// A space and the value before this step, struck through.
+/// A space followed by the previous value, struck through.
 fn former(value: Option<&str>) -> Markup {
     html! { @if let Some(value) = value { " " del { (value) } } }
 }

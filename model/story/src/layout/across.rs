@@ -1,11 +1,11 @@
-//! What runs across the rows, once they stand: lanes and arrows.
+//! Lays out the lanes and arrows that span the rows, once the rows are placed.
 
 use super::super::words;
 use super::rows::Builder;
 use super::{Arrow, Point, Rail, hue};
 
 impl Builder<'_> {
-    /// The lines of the lanes, broken where their state turns.
+    /// Adds each lane's line, split into segments where the lane's state changes.
     pub(super) fn rails(&mut self, top: i32, bottom: i32) {
         for (lane, column) in self.columns.iter().enumerate() {
             let look = |state: usize| {

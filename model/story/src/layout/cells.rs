@@ -1,4 +1,5 @@
-//! What stands in a lane's column: notes, values, logs. Each returns the y below it.
+//! Lays out the contents of a lane's column: notes, values and logs. Each method returns the y below what it
+//! added.
 
 use super::super::words;
 use super::super::{LaneView, LogView, Mark};
@@ -9,19 +10,19 @@ pub(super) const SMALL: Font = Font { size: 10, mono: false, bold: false };
 pub(super) const STRONG: Font = Font { size: 12, mono: false, bold: true };
 pub(super) const MONO: Font = Font { size: 11, mono: true, bold: false };
 
-/// Room between what stands in two neighbouring columns.
+/// Space between the contents of neighbouring columns.
 const MARGIN: i32 = 8;
 const RECORD_HEIGHT: i32 = 21;
 const RECORD_GAP: i32 = 2;
-/// From one row of a log that is too long for its column to the next.
+/// Distance between the rows of a log that wraps in its column.
 const RECORD_PITCH: i32 = RECORD_HEIGHT + 10;
 
 /// A lane's column.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Column {
-    /// The x of the lane's line.
+    /// The x coordinate of the lane's line.
     pub(super) centre: i32,
-    /// Of the column.
+    /// The column's width.
     pub(super) width: i32,
 }
 
@@ -32,7 +33,7 @@ impl Column {
 }
 
 impl Layout {
-    /// Centred lines of text in a column, from `y`.
+    /// Adds centred lines of text to a column, starting at `y`.
     pub(super) fn lines(
         &mut self,
         column: Column,
@@ -44,7 +45,7 @@ impl Layout {
     ) -> i32 {
         let mut y = y;
         for line in font.wrap(&words::clean(text), column.room(), lines_max) {
-            // What separates items does not end a line.
+            // Drop an item separator at the end of a line.
             let line = line.trim_end_matches("\u{a0}·").to_string();
             let width = font.width(&line).min(column.room());
             let area = Area { x: column.centre - width / 2, y, width, height: font.line() };
@@ -54,7 +55,7 @@ impl Layout {
         y
     }
 
-    /// Small items, a dot between them; one is broken only where it is wider than its column.
+    /// Adds small items separated by dots. An item wraps only if it is wider than the column.
     fn items(&mut self, column: Column, y: i32, items: &[String], lines_max: usize) -> i32 {
         let fits = |item: &&String| SMALL.width(item) + SMALL.width(" ·") <= column.room();
         let whole: Vec<String> = items
@@ -64,7 +65,7 @@ impl Layout {
         self.lines(column, y, &whole.join("\u{a0}· "), SMALL, Tone::Muted, lines_max)
     }
 
-    /// A note in its frame, with room for its sign at the left.
+    /// Adds a framed note, with room for its icon on the left.
     pub(super) fn note(&mut self, column: Column, y: i32, mark: Mark, text: &str, epoch: Option<u64>) -> i32 {
         const SIGN: i32 = 22;
         const END: i32 = 8;
@@ -93,7 +94,7 @@ impl Layout {
         y + height + 4
     }
 
-    /// A lane as it is, on a ground of its own.
+    /// Adds a card with a lane's current state, on its own background.
     pub(super) fn card(&mut self, column: Column, y: i32, view: &LaneView) -> i32 {
         self.on_ground(column, y, view.up, |layout| {
             let below = layout.values(column, y + 3, view);
@@ -104,7 +105,7 @@ impl Layout {
         })
     }
 
-    /// What changed in a lane, on a ground of its own.
+    /// Adds a lane's changes, on their own background.
     pub(super) fn changes(&mut self, column: Column, y: i32, changes: &[words::Change]) -> i32 {
         let tell = |change: &words::Change| match change.name.as_str() {
             "role" => format!("{} → {}", change.before, change.after),
@@ -114,7 +115,7 @@ impl Layout {
         self.on_ground(column, y, true, |layout| layout.items(column, y + 2, &items, 3) + 2)
     }
 
-    /// Puts an opaque ground behind what `draw` adds from `y` to the y that it returns.
+    /// Puts an opaque background behind whatever `draw` adds, from `y` to the y that it returns.
     fn on_ground(&mut self, column: Column, y: i32, up: bool, draw: impl FnOnce(&mut Self) -> i32) -> i32 {
         let frame = self.boxes.len();
         let (first_text, first_record) = (self.texts.len(), self.records.len());
@@ -129,7 +130,7 @@ impl Layout {
         below + 5
     }
 
-    /// The values of a lane: its role and epoch, then the rest.
+    /// Adds a lane's values: its role and epoch, then the rest.
     fn values(&mut self, column: Column, y: i32, view: &LaneView) -> i32 {
         let role = words::role(view);
         let head = match (role.as_str(), words::epoch(view)) {
@@ -148,7 +149,8 @@ impl Layout {
         self.items(column, y, &rest, 4) + 3
     }
 
-    /// A log, as boxes; against `before`, what is new stands out and what was cut is still shown.
+    /// Adds a log as a row of boxes. Given `before`, it highlights new records and still shows truncated
+    /// ones.
     pub(super) fn log(&mut self, column: Column, y: i32, log: &LogView, before: Option<&LogView>) -> i32 {
         let kept = match before {
             Some(before) => before.records.iter().zip(&log.records).take_while(|(was, is)| was == is).count(),
@@ -184,7 +186,7 @@ impl Layout {
         let mut y = y;
         let mut offset = 0u64;
         while at < widths.len() {
-            // As many as the column holds.
+            // Take as many records as fit in the column.
             let mut row = 0;
             let mut end = at;
             while end < widths.len() && (end == at || row + RECORD_GAP + widths[end] <= room) {
@@ -221,7 +223,8 @@ impl Layout {
                 let mark = log.high_watermark.unwrap_or(0);
                 if !is_cut && offset <= mark {
                     committed = Some(x - RECORD_GAP);
-                    // The line stands behind the last record of the log; before a record, that one draws it.
+                    // Draw the line after the log's last record. If another record follows, that record draws
+                    // it.
                     if index + 1 == log.records.len() {
                         line = Some(x - RECORD_GAP / 2);
                     }
@@ -242,7 +245,7 @@ impl Layout {
         y
     }
 
-    /// The widest that a log wants to be.
+    /// The width that a log needs to fit in one row.
     pub(super) fn log_width(log: &LogView) -> i32 {
         let widths = log.records.iter().map(|record| {
             let text = format!("{}@{}", record.value, record.epoch);

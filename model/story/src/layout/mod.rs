@@ -1,18 +1,20 @@
-//! Where everything stands in a space–time diagram: lanes side by side, time downwards.
+//! Lays out a space–time diagram, with lanes side by side and time running downwards.
 //!
-//! A [`Layout`] is flat lists of things with their places, in pixels; whoever draws it decides nothing.
+//! A [`Layout`] is a set of flat lists of elements with pixel positions, so the renderer makes no decisions.
 //!
-//! Texts never overlap, by construction rather than by search. Every step is a row, and a row is three bands,
-//! one below the other, in the order of causes:
-//! 1. **arrivals**: the tips of messages, labelled where they come from afar, in the gap next to the lane;
-//! 2. **cells**: one a lane, as wide as the lane's column: notes, changed values, the log if it changed;
-//! 3. **sendings**: labels in the gap next to the lane, above the point where their arrows begin.
+//! Text never overlaps, by construction rather than by search. Each step is a row, and each row has three
+//! bands, stacked in causal order:
+//! 1. **arrivals**: arrowheads of messages, labelled in the gap next to the lane if they were sent long
+//!    before;
+//! 2. **cells**: one per lane, as wide as its column, with notes, changed values, and the log if it changed;
+//! 3. **sendings**: labels in the gap next to the lane, above the point where their arrows start.
 //!
-//! A step in which something is sent *and* arrives has several such triples, so that time still runs downwards.
+//! A step in which a message is both sent *and* delivered repeats these bands, so that time still runs
+//! downwards.
 //!
-//! Within a band, what shares a column or a gap is stacked. Arrows go from band 3 of one row to band 1 of a later
-//! one, behind the boxes of the cells, whose ground is opaque; texts over arrows have a halo. Between
-//! rows stand snapshots of all lanes: the start, each landmark, the end.
+//! Within a band, elements that share a column or a gap are stacked. Arrows run from band 3 of one row to
+//! band 1 of a later row, behind the cells' opaque boxes. Text over arrows has a halo. Snapshots of all lanes
+//! appear between rows at the start, at each landmark and at the end.
 
 mod across;
 mod cells;
@@ -23,12 +25,12 @@ pub use super::measure::Font;
 use super::messages::Fate;
 use super::{LaneKind, Mark, Story};
 
-/// What a diagram is asked to hold.
+/// Options for a diagram.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Frame {
-    /// Pixels; more are taken where lanes would be too narrow for their logs.
+    /// Width in pixels. The diagram grows if the lanes would be too narrow for their logs.
     pub width: i32,
-    /// A title above, a legend and the command below. A page has its own.
+    /// Whether to add a title above, and a legend and the command below. An HTML page has its own.
     pub standalone: bool,
 }
 
@@ -38,41 +40,41 @@ impl Default for Frame {
     }
 }
 
-/// A diagram with everything in its place.
+/// A diagram with every element positioned.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Layout {
-    /// Pixels.
+    /// Width in pixels.
     pub width: i32,
-    /// Pixels.
+    /// Height in pixels.
     pub height: i32,
-    /// The x of each lane's line.
+    /// The x coordinate of each lane's line.
     pub lanes: Vec<i32>,
-    /// Rows' grounds, from top to bottom.
+    /// Row backgrounds, from top to bottom.
     pub bands: Vec<Band>,
-    /// The lines of lanes, by piece.
+    /// The segments of the lanes' lines.
     pub rails: Vec<Rail>,
-    /// Opaque grounds of texts across the lanes, over lanes and arrows.
+    /// Opaque backgrounds for text that spans the lanes, drawn over lanes and arrows.
     pub plates: Vec<Band>,
     /// Messages.
     pub arrows: Vec<Arrow>,
-    /// Frames of lane names and of notes.
+    /// Frames around lane names and notes.
     pub boxes: Vec<LabelBox>,
-    /// Records of logs.
+    /// Log records.
     pub records: Vec<RecordBox>,
-    /// What is committed, and where the high watermark stands.
+    /// Markers for committed records and high watermarks.
     pub watermarks: Vec<Watermark>,
-    /// All texts.
+    /// All text.
     pub texts: Vec<TextBox>,
-    /// The bracket of a lasso: from the end of the last step up to this y.
+    /// The bracket for a lasso, from the end of the last step up to the start of the loop.
     pub lasso: Option<Lasso>,
 }
 
-/// A place.
+/// A position.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Point {
-    /// From the left.
+    /// Pixels from the left.
     pub x: i32,
-    /// From the top.
+    /// Pixels from the top.
     pub y: i32,
 }
 
@@ -81,11 +83,11 @@ pub struct Point {
 pub struct Area {
     /// The left edge.
     pub x: i32,
-    /// The upper edge.
+    /// The top edge.
     pub y: i32,
-    /// Pixels.
+    /// Width in pixels.
     pub width: i32,
-    /// Pixels.
+    /// Height in pixels.
     pub height: i32,
 }
 
@@ -99,18 +101,18 @@ impl Area {
     }
 }
 
-/// The ground of a row.
+/// The background of a row.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Band {
-    /// Where.
+    /// Position and size.
     pub area: Area,
-    /// What.
+    /// The kind of row.
     pub kind: BandKind,
-    /// The state that it leads to or shows; 0 is the start.
+    /// The state that the row leads to or shows. 0 is the start.
     pub state: usize,
 }
 
-/// What a row is.
+/// The kind of a row.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum BandKind {
     /// The snapshot at the start.
@@ -119,167 +121,167 @@ pub enum BandKind {
     Step,
     /// The step that ends in a violation.
     BadStep,
-    /// The snapshot of a famous state.
+    /// The snapshot of a well-known state.
     Landmark,
-    /// Where a lasso's loop begins or closes.
+    /// The start or end of a lasso's loop.
     Loop,
-    /// The snapshot at the end, of a violation.
+    /// The final snapshot of a violation.
     Violation,
-    /// The snapshot at the end, of a witness.
+    /// The final snapshot of a witness.
     Witness,
 }
 
-/// A piece of a lane's line.
+/// A segment of a lane's line.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Rail {
     /// The lane.
     pub lane: usize,
-    /// Its x.
+    /// The x coordinate.
     pub x: i32,
-    /// The upper end.
+    /// The top end.
     pub top: i32,
-    /// The lower end.
+    /// The bottom end.
     pub bottom: i32,
-    /// Dashed where not.
+    /// Whether the lane is up. If not, the line is dashed.
     pub up: bool,
-    /// The hue of the epoch that it leads, where it does.
+    /// If the lane is a leader, the hue of its epoch.
     pub leads: Option<u8>,
 }
 
-/// One delivery (or loss, or neither) of a message.
+/// One delivery or loss of a message, or a message that was never delivered.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Arrow {
-    /// The point where it leaves.
+    /// The start point.
     pub from: Point,
-    /// The point where it ends; of one that was never delivered, where the stub fades.
+    /// The end point. For an undelivered message, this is where the stub fades out.
     pub to: Point,
-    /// How it ends; `None`: never delivered.
+    /// How the message ended, or `None` if it was never delivered.
     pub fate: Option<Fate>,
-    /// The state after the step in which it was sent; 0: in flight at the start.
+    /// The state after the step that sent it, or 0 if it was in flight at the start.
     pub sent: usize,
     /// The state after the step in which it ended.
     pub ended: Option<usize>,
-    /// What it says, with its ends.
+    /// The message's text, with its sender and receiver.
     pub title: String,
 }
 
 /// A frame with text in it (the text is in [`Layout::texts`]).
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct LabelBox {
-    /// Where.
+    /// Position and size.
     pub area: Area,
-    /// What it frames.
+    /// What the frame contains.
     pub kind: LabelKind,
-    /// The hue of the epoch it speaks of, where it does.
+    /// The hue of the epoch that it refers to, if any.
     pub hue: Option<u8>,
 }
 
-/// What a frame holds.
+/// What a frame contains.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum LabelKind {
     /// A lane's name.
     Lane(LaneKind),
-    /// A note, its sign at the left.
+    /// A note, with its icon on the left.
     Note(Mark),
-    /// A lane as it is: values and log.
+    /// A lane's current values and log.
     Card {
         /// Whether the lane is up.
         up: bool,
     },
 }
 
-/// A record of a log.
+/// A log record.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct RecordBox {
-    /// Where.
+    /// Position and size.
     pub area: Area,
-    /// The hue of its epoch; `None` is the frame of an empty log.
+    /// The hue of its epoch, or `None` for the placeholder of an empty log.
     pub hue: Option<u8>,
-    /// Not there before this step.
+    /// Whether it was added in this step.
     pub fresh: bool,
-    /// Cut off in this step.
+    /// Whether it was truncated in this step.
     pub cut: bool,
-    /// On disk.
+    /// Whether it is on disk.
     pub flushed: bool,
 }
 
 /// A log's high watermark.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Watermark {
-    /// The line between committed and not.
+    /// The line between committed and uncommitted records.
     pub line: Option<Area>,
-    /// The bar below what is committed.
+    /// The bar under the committed records.
     pub bar: Option<Area>,
 }
 
 /// A line of text.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct TextBox {
-    /// The room it takes at most.
+    /// The bounding box.
     pub area: Area,
-    /// What it says.
+    /// The text.
     pub text: String,
-    /// In which font.
+    /// The font.
     pub font: Font,
-    /// Where in its room.
+    /// The alignment within `area`.
     pub align: Align,
-    /// In which tone.
+    /// The colour style.
     pub tone: Tone,
 }
 
-/// Where a text stands in its room.
+/// The alignment of text within its box.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Align {
-    /// At the left.
+    /// Left-aligned.
     Left,
-    /// In the middle.
+    /// Centred.
     Middle,
-    /// At the right.
+    /// Right-aligned.
     Right,
 }
 
-/// The tone of a text.
+/// The colour style of text.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Tone {
-    /// As any, over lanes.
+    /// Normal text over lanes.
     Ink,
-    /// Less, over lanes.
+    /// Muted text over lanes.
     Muted,
-    /// As any, where nothing is behind it.
+    /// Normal text with nothing behind it.
     Plain,
-    /// Less, where nothing is behind it.
+    /// Muted text with nothing behind it.
     Quiet,
-    /// A message, over arrows.
+    /// A message label, over arrows.
     Message,
-    /// Over arrows, of something lost.
+    /// The label of a lost message, over arrows.
     Lost,
-    /// A famous state.
+    /// A well-known state.
     Landmark,
     /// A violation.
     Bad,
     /// A witness.
     Good,
-    /// On a record, or in a box of a dark hue.
+    /// Text on a record or in a dark box.
     Record,
-    /// Of a record that was cut off.
+    /// A truncated record.
     Cut,
 }
 
-/// The bracket of a lasso, at the right.
+/// The bracket to the right of a lasso's loop.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Lasso {
-    /// Its x.
+    /// The x coordinate.
     pub x: i32,
-    /// Where the loop begins.
+    /// The y at which the loop starts.
     pub top: i32,
-    /// Where it closes.
+    /// The y at which the loop ends.
     pub bottom: i32,
 }
 
-/// How many hues tell epochs apart.
+/// The number of hues used to distinguish epochs.
 pub const HUES: u64 = 8;
 
-/// Lays a story out. Linear in the story.
+/// Lays out a story, in time linear in its size.
 pub fn layout(story: &Story, frame: &Frame) -> Layout {
     rows::Builder::new(story, frame).build()
 }
@@ -290,7 +292,7 @@ pub fn hue(epoch: u64) -> u8 {
 }
 
 impl TextBox {
-    /// Whether the text fits its room, as far as one can tell.
+    /// Whether the text's estimated size fits its box.
     pub fn font_fits(&self) -> bool {
         self.font.width(&self.text) <= self.area.width && self.font.line() <= self.area.height
     }

@@ -1,4 +1,4 @@
-//! The rows of a diagram, from top to bottom, and then the arrows and lanes across them.
+//! Lays out a diagram's rows from top to bottom, then the arrows and lanes that span them.
 
 use std::collections::HashMap;
 use std::ops::Range;
@@ -17,20 +17,20 @@ const MESSAGE: Font = Font { size: 11, mono: false, bold: false };
 const NUMBER: Font = Font { size: 13, mono: false, bold: true };
 const COMMAND: Font = Font { size: 12, mono: true, bold: false };
 
-/// Left of the lanes: the number and kind of each step.
+/// Width of the area left of the lanes, which shows each step's number and kind.
 const GUTTER: i32 = 92;
 const EDGE: i32 = 12;
-/// Right of the lanes, for a lasso's bracket.
+/// Width of the area right of the lanes, for a lasso's bracket.
 const BRACKET: i32 = 24;
 const LANE_WIDTH_MIN: i32 = 150;
 const LANE_WIDTH_MAX: i32 = 460;
 const ROW_HEIGHT_MIN: i32 = 34;
-/// The names of lanes are repeated once so much was drawn since they stood there last.
+/// Lane names are repeated after this many pixels.
 const NAMES_EVERY: i32 = 1100;
-/// A message that was under way for at least so many steps has a label where it arrives, too.
+/// A message in flight for at least this many steps is also labelled where it arrives.
 const FAR: usize = 3;
 
-/// Lays a story out, row by row.
+/// Lays out a story row by row.
 pub(super) struct Builder<'a> {
     pub(super) story: &'a Story,
     pub(super) post: Post<'a>,
@@ -40,11 +40,11 @@ pub(super) struct Builder<'a> {
     pitch: i32,
     y: i32,
     names_at: i32,
-    /// Where each message leaves.
+    /// The start point of each message.
     pub(super) origins: Vec<Option<Point>>,
-    /// Where each message ends, in the order of its ends.
+    /// The end points of each message, in the order of its `ends`.
     pub(super) tips: Vec<Vec<Point>>,
-    /// From which y each lane is as it is after each step; the start first.
+    /// For the start and then each step, the y at which each lane takes on its new state.
     pub(super) turns: Vec<Vec<i32>>,
 }
 
@@ -112,7 +112,7 @@ impl<'a> Builder<'a> {
             }
             self.step(number, step, &words::scene(story, index).lanes);
             match &step.scene.landmark {
-                // The end shows all lanes anyway.
+                // The final snapshot shows all lanes anyway.
                 Some(name) if number == story.steps.len() && repeat.is_none() => {
                     self.banner(BandKind::Landmark, number, name, Tone::Landmark);
                 }
@@ -148,7 +148,7 @@ impl<'a> Builder<'a> {
         self.out
     }
 
-    /// Who and what, above all.
+    /// Adds the subject and outcome at the top.
     fn title(&mut self) {
         let story = self.story;
         let tone = match words::ending(story) {
@@ -160,7 +160,7 @@ impl<'a> Builder<'a> {
         self.y += 8;
     }
 
-    /// Lines across the whole width.
+    /// Adds lines of text that span the full width.
     fn wide(&mut self, text: &str, font: Font, tone: Tone, lines_max: usize) {
         let room = self.out.width - 2 * EDGE;
         for line in font.wrap(&words::clean(text), room, lines_max) {
@@ -170,7 +170,7 @@ impl<'a> Builder<'a> {
         }
     }
 
-    /// The lanes' names.
+    /// Adds the lane names.
     fn names(&mut self) {
         self.names_at = self.y;
         for (lane, column) in self.story.lanes.iter().zip(&self.columns) {
@@ -198,7 +198,7 @@ impl<'a> Builder<'a> {
         self.turns.push(vec![top; self.columns.len()]);
         self.gutter(top + 6, "start", NUMBER, "");
         self.y = self.snapshot(top + 6, &story.start);
-        // What was in flight at the start leaves from here.
+        // Messages in flight at the start originate here.
         let flying = self.post.messages.iter().enumerate().filter(|(_, message)| message.sent.is_none());
         let flying: Vec<_> = flying
             .filter(|(_, message)| self.connects(message.from, message.to))
@@ -240,7 +240,7 @@ impl<'a> Builder<'a> {
         self.band(if bad { BandKind::BadStep } else { BandKind::Step }, number, top);
     }
 
-    /// The events of a step, cut so that what is sent in one part can arrive in a later one.
+    /// Splits a step's events into phases, so that a message sent in one phase arrives in a later one.
     fn phases(&self, number: usize, step: &Step) -> Vec<Range<usize>> {
         let mut phases = Vec::new();
         let mut begin = 0;
@@ -257,7 +257,8 @@ impl<'a> Builder<'a> {
         phases
     }
 
-    /// The phase in which each lane's new values and log are shown: that of the last event that touches it.
+    /// For each lane, the phase that shows its new values and log: that of the last event that touches the
+    /// lane.
     fn homes(&self, step: &Step, phases: &[Range<usize>]) -> Vec<usize> {
         let mut homes = vec![0; self.columns.len()];
         for (phase, events) in phases.iter().enumerate() {
@@ -276,7 +277,7 @@ impl<'a> Builder<'a> {
         homes
     }
 
-    /// The tips of what was sent before.
+    /// Adds the arrowheads of messages sent earlier.
     fn arrivals(&mut self, number: usize, events: Range<usize>) {
         const LABELLED: i32 = 15;
         const BARE: i32 = 9;
@@ -314,7 +315,8 @@ impl<'a> Builder<'a> {
                 (Point { x: lane + inward * 4, y }, lane + inward * 12, Tone::Message)
             };
             self.tips[index][place] = tip;
-            // Of something lost, between the cross and the lane; else from the lane outwards.
+            // A lost message's label goes between the cross and the lane. Other labels run outwards from the
+            // lane.
             let outward = if fate == Fate::Lost { -inward } else { inward };
             let room = self.pitch * 45 / 100 - 16;
             if let Some(text) = SMALL.wrap(&words::clean(&label), room, 1).pop() {
@@ -327,8 +329,8 @@ impl<'a> Builder<'a> {
         self.y += stack.values().copied().max().unwrap_or(0);
     }
 
-    /// The lanes' cells, of the notes among `events` and of the state of the lanes that are `home`; returns the
-    /// y below the deepest.
+    /// Adds the cells for the notes in `events` and for the state of the `home` lanes. Returns the y below
+    /// the tallest cell.
     fn cells(
         &mut self,
         step: &Step,
@@ -363,7 +365,7 @@ impl<'a> Builder<'a> {
                 continue;
             }
             let changes = words::changes(was, is);
-            // Where a note says what happened, values would only say it again.
+            // If a note already describes the change, listing the values would repeat it.
             if !changes.is_empty() && floors[lane] == self.y {
                 floors[lane] = self.out.changes(*column, floors[lane], &changes);
             }
@@ -376,7 +378,7 @@ impl<'a> Builder<'a> {
         floors.into_iter().max().unwrap_or(self.y)
     }
 
-    /// Labels of what leaves, and the points where it leaves.
+    /// Adds the labels and start points of sent messages.
     fn sendings(&mut self, sendings: &Sendings<'_>) {
         if sendings.groups.is_empty() {
             return;
@@ -411,7 +413,7 @@ impl<'a> Builder<'a> {
                     });
                     y += MESSAGE.line();
                 }
-                // Nothing to say still leaves from somewhere.
+                // A message with an empty label still needs a start point.
                 y = y.max(top + 4);
             }
             for group in fan {
@@ -425,7 +427,7 @@ impl<'a> Builder<'a> {
         self.y = deepest + 14;
     }
 
-    /// A famous state: its name, and all lanes as they are.
+    /// Adds a well-known state: its name and a snapshot of all lanes.
     fn landmark(&mut self, name: &str, state: usize, scene: &Scene) {
         let top = self.y;
         self.banner_text(name, Tone::Landmark, BandKind::Landmark, state);
@@ -433,7 +435,7 @@ impl<'a> Builder<'a> {
         self.band(BandKind::Landmark, state, top);
     }
 
-    /// A row of nothing but a text.
+    /// Adds a row that contains only text.
     fn banner(&mut self, kind: BandKind, state: usize, text: &str, tone: Tone) {
         let top = self.y;
         self.banner_text(text, tone, kind, state);
@@ -448,13 +450,13 @@ impl<'a> Builder<'a> {
         self.plate(kind, state, top);
     }
 
-    /// An opaque ground for texts across the lanes.
+    /// Adds an opaque background for text that spans the lanes.
     fn plate(&mut self, kind: BandKind, state: usize, top: i32) {
         let area = Area { x: 0, y: top, width: self.out.width, height: self.y - top };
         self.out.plates.push(Band { area, kind, state });
     }
 
-    /// What was claimed, and all lanes as they are.
+    /// Adds the property's outcome and a final snapshot of all lanes.
     fn end(&mut self) {
         let story = self.story;
         let top = self.y;
@@ -474,7 +476,7 @@ impl<'a> Builder<'a> {
         self.band(kind, last, top);
     }
 
-    /// All lanes as they are, from `y`; returns the y below.
+    /// Adds a snapshot of all lanes at `y`. Returns the y below it.
     fn snapshot(&mut self, y: i32, scene: &Scene) -> i32 {
         let mut floor = y;
         for (column, view) in self.columns.iter().zip(&scene.lanes) {
@@ -483,7 +485,7 @@ impl<'a> Builder<'a> {
         floor
     }
 
-    /// The number and kind of a step; returns the y below.
+    /// Adds a step's number and kind. Returns the y below them.
     fn gutter(&mut self, y: i32, number: &str, font: Font, action: &str) -> i32 {
         let area = Area { x: EDGE, y, width: GUTTER - EDGE - 4, height: font.line() };
         self.out.texts.push(TextBox {
@@ -494,7 +496,7 @@ impl<'a> Builder<'a> {
             tone: Tone::Plain,
         });
         let mut y = y + font.line();
-        // Kinds of action are hyphenated words, and may break behind a hyphen.
+        // Action kinds are hyphenated, and may wrap after a hyphen.
         let broken = words::clean(action).replace('-', "- ");
         for line in SMALL.wrap(&broken, GUTTER - EDGE - 4, 3) {
             let area = Area { x: EDGE, y, width: GUTTER - EDGE - 4, height: SMALL.line() };
@@ -510,7 +512,7 @@ impl<'a> Builder<'a> {
         self.out.bands.push(Band { area, kind, state });
     }
 
-    /// How to read it, and how to see it again.
+    /// Adds the legend and the command that reproduces the story.
     fn legend(&mut self) {
         self.y += 8;
         let out = &self.out;
@@ -543,13 +545,13 @@ impl<'a> Builder<'a> {
         }
     }
 
-    /// Whether both are lanes of the diagram, and not the same.
+    /// Whether `from` and `to` are distinct lanes of the diagram.
     fn connects(&self, from: usize, to: usize) -> bool {
         from != to && from < self.columns.len() && to < self.columns.len()
     }
 }
 
-/// The gap between lanes in which something that comes from `from` stands next to the lane `at`.
+/// The gap next to lane `at` on the side that faces lane `from`.
 fn gap(at: usize, from: usize) -> usize {
     if from < at { at - 1 } else { at }
 }

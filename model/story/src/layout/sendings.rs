@@ -1,13 +1,13 @@
-//! What leaves in one step, grouped so that messages of one text share a label.
+//! Groups the messages sent in one step so that those with the same text share a label.
 
 use std::collections::HashMap;
 
-/// What leaves in one step: by sender and direction, then by text.
+/// The messages sent in one step, grouped by sender and direction, then by text.
 pub(super) struct Sendings<'a> {
     pub(super) groups: Vec<Sending<'a>>,
 }
 
-/// Messages of one text from one lane in one direction: they share a label.
+/// Messages with the same text, sender and direction, which share a label.
 pub(super) struct Sending<'a> {
     pub(super) from: usize,
     pub(super) right: bool,
@@ -17,7 +17,7 @@ pub(super) struct Sending<'a> {
 }
 
 impl<'a> Sendings<'a> {
-    /// Sorts messages (sender, receiver, text, index) into groups, by sender and direction.
+    /// Groups messages, given as (sender, receiver, text, index), by sender and direction.
     pub(super) fn of(messages: impl Iterator<Item = (usize, usize, &'a str, usize)>) -> Self {
         let mut groups: Vec<Sending<'a>> = Vec::new();
         let mut known: HashMap<(usize, bool, &str), usize> = HashMap::new();
@@ -33,7 +33,7 @@ impl<'a> Sendings<'a> {
         Self { groups }
     }
 
-    /// The groups that share a sender and a direction, and so a point of departure.
+    /// The groups that share a sender and a direction, and therefore a start point.
     pub(super) fn fans(&self) -> impl Iterator<Item = &[Sending<'a>]> {
         self.groups.chunk_by(|one, other| one.from == other.from && one.right == other.right)
     }

@@ -1,9 +1,9 @@
-//! Pages to step through.
+//! Tests for the HTML page.
 
 use super::{assert_self_contained, samples};
 use crate::html::render;
 
-/// story/html/1: nothing from outside, and nothing in the story is markup.
+/// story/html/1: the page loads nothing external, and story text never becomes markup.
 #[test]
 fn pages_are_self_contained_and_hostile_text_stays_text() {
     for (name, story) in samples::all() {
@@ -16,7 +16,7 @@ fn pages_are_self_contained_and_hostile_text_stays_text() {
     }
 }
 
-/// story/html/2: every state is in the page, so that it can be read without the script.
+/// story/html/2: the page contains every state, so it is readable without the script.
 #[test]
 fn every_state_has_its_section_and_its_link() {
     for (name, story) in samples::all() {
@@ -30,7 +30,8 @@ fn every_state_has_its_section_and_its_link() {
     }
 }
 
-/// story/html/3: the title names model, flaw and claim; the end names claim, clause and summary.
+/// story/html/3: the title names the model, flaw and property. The verdict gives the property, clause and
+/// summary.
 #[test]
 fn page_names_model_flaw_claim_clause_and_command() {
     let page = render(&samples::figure_8());
@@ -42,7 +43,7 @@ fn page_names_model_flaw_claim_clause_and_command() {
     assert!(page.contains("<code id=\"command\">highwater check kraft --flaw A01</code>"));
 }
 
-/// story/html/4: landmarks are links; a lasso's loop is marked.
+/// story/html/4: landmarks are links, and a lasso's loop is marked.
 #[test]
 fn landmarks_and_loops_are_marked() {
     let page = render(&samples::figure_8());
@@ -54,7 +55,7 @@ fn landmarks_and_loops_are_marked() {
     assert!(page.contains("<a href=\"#step-2\">Repeats from step 2 for ever.</a>"));
 }
 
-/// What changed in a step stands out, with what it was.
+/// Values that changed in a step are highlighted and shown with their previous value.
 #[test]
 fn changed_values_are_shown_with_what_they_were() {
     let page = render(&samples::figure_8());

@@ -1,4 +1,4 @@
-//! What was sent is paired with what arrived.
+//! Tests that deliveries are matched to sends.
 
 use super::samples;
 use crate::Event;

@@ -1,4 +1,4 @@
-//! The renderers on stories written by hand, and on stories as odd as they come.
+//! Tests the renderers on sample stories and on arbitrary malformed ones.
 
 mod html;
 mod messages;
@@ -8,7 +8,7 @@ mod svg;
 mod telling;
 mod text;
 
-/// That nothing in a rendering leads outside: only the names of namespaces look like addresses.
+/// Asserts that a rendering has no external references. Only namespace names may look like URLs.
 fn assert_self_contained(rendering: &str) {
     let rendering = rendering.replace("xmlns=\"http://www.w3.org/2000/svg\"", "");
     for needle in ["http:", "https:", "//cdn", "@import", "url(", "src=", "<link", "xlink"] {

@@ -1,4 +1,4 @@
-//! Stories that no model tells: lanes that do not exist, views that are missing, loops into nowhere.
+//! Stories that no model would produce, with nonexistent lanes, missing views and out-of-range loops.
 
 use proptest::collection::vec;
 use proptest::option;
@@ -103,7 +103,7 @@ fn story() -> impl Strategy<Value = Story> {
 proptest! {
     #![proptest_config(ProptestConfig { cases: 300, failure_persistence: None, ..ProptestConfig::default() })]
 
-    /// story/general/1 and 2: no panic, and what comes out is what it says it is.
+    /// story/general/1 and 2: no renderer panics, and each output is valid in its format.
     #[test]
     fn odd_stories_are_rendered_all_the_same(story in story()) {
         let plain = text::render(&story, &text::TextStyle { width: 60, colour: false });

@@ -1,4 +1,4 @@
-//! Stories written by hand, each odd in its own way.
+//! Sample stories, each of which exercises a different edge case.
 
 use serde_json::json;
 
@@ -18,7 +18,7 @@ pub(super) fn all() -> Vec<(&'static str, Story)> {
     ]
 }
 
-/// A teller of stories: holds the lanes as they are, and keeps a scene of them after every step.
+/// A story builder. It tracks the current lanes and records a scene after every step.
 struct Teller {
     story: Story,
     now: Vec<LaneView>,
@@ -78,7 +78,7 @@ fn scene(lanes: &[LaneView]) -> Scene {
     Scene { landmark: None, lanes: lanes.to_vec(), state: json!({ "lanes": lanes.len() }) }
 }
 
-/// `x@1 LC@2` as a log.
+/// Parses a log such as `x@1 LC@2`.
 pub(super) fn log(records: &str, high_watermark: Option<u64>) -> LogView {
     let record = |text: &str| {
         let (value, epoch) = text.split_once('@').unwrap();
@@ -373,7 +373,7 @@ pub(super) fn services_and_clients() -> Story {
     t.story
 }
 
-/// Violated by the first step.
+/// A violation in the first step.
 pub(super) fn one_step() -> Story {
     let mut t = Teller::new(
         "isr",
@@ -386,12 +386,12 @@ pub(super) fn one_step() -> Story {
     t.story
 }
 
-/// Violated at the start.
+/// A violation in the initial state.
 pub(super) fn no_step() -> Story {
     Teller::new("isr", ["never", "isr/safety/2", "This never holds."], &NODES[..1], &voter()).story
 }
 
-/// Forty steps, seven lanes, long labels, logs that outgrow their columns.
+/// Forty steps and seven lanes, with long labels and logs that overflow their columns.
 pub(super) fn long() -> Story {
     let names: Vec<String> = (1..=7).map(|n| format!("broker-{n}.rack-{n}.example")).collect();
     let lanes: Vec<(&str, LaneKind)> = names.iter().map(|name| (name.as_str(), LaneKind::Node)).collect();
@@ -430,7 +430,7 @@ pub(super) fn long() -> Story {
     t.story
 }
 
-/// Text that would like to be markup, escapes, another direction of writing, or another line.
+/// Text that tries to inject markup, terminal escapes, bidirectional overrides and line breaks.
 pub(super) fn hostile() -> Story {
     const EVIL: &str =
         "</script><script>alert(\"1\")</script> & ' ]]> \u{1b}[31m\0 \u{202e}abc\n🐙🐙 日本語 -->";
@@ -465,7 +465,7 @@ pub(super) fn hostile() -> Story {
     t.story
 }
 
-/// The way to a witness; what was in flight at its start arrives.
+/// A path to a witness, which delivers a message that was in flight at the start.
 pub(super) fn witness() -> Story {
     const CLAIM: [&str; 3] = ["some-leader", "kraft/witness/1", "Some node leads at some time."];
     let mut t = Teller::new("kraft", CLAIM, &NODES, &voter());

@@ -1,4 +1,4 @@
-//! Diagrams: well-formed, self-contained, and nothing on top of anything else.
+//! Tests that diagrams are well-formed, self-contained and free of overlaps.
 
 use super::{assert_self_contained, samples};
 use crate::Story;
@@ -21,7 +21,7 @@ fn diagrams_are_well_formed_and_self_contained() {
     }
 }
 
-/// story/svg/2: the frame of a text is its own.
+/// story/svg/2: text boxes never overlap.
 #[test]
 fn texts_do_not_overlap() {
     for (name, story) in samples::all() {
@@ -54,7 +54,7 @@ pub(super) fn assert_no_overlap(name: &str, layout: &Layout) {
     }
 }
 
-/// story/svg/3: every step has its row, from top to bottom.
+/// story/svg/3: every step has its own row, in order from top to bottom.
 #[test]
 fn rows_follow_one_another_without_gap_or_overlap() {
     for (name, story) in samples::all() {
@@ -69,7 +69,7 @@ fn rows_follow_one_another_without_gap_or_overlap() {
     }
 }
 
-/// story/svg/4: an arrow for each delivery, and time runs downwards along each.
+/// story/svg/4: each delivery has an arrow, and every arrow points downwards.
 #[test]
 fn arrows_run_downwards_one_for_each_end() {
     for (name, story) in samples::all() {
@@ -86,7 +86,7 @@ fn arrows_run_downwards_one_for_each_end() {
     assert_eq!(fates(None), 4, "four messages are never delivered");
 }
 
-/// story/svg/5: the last step is red and the claim stands below it, unless the story is of a witness.
+/// story/svg/5: the last step is red, with the property below it, unless the story shows a witness.
 #[test]
 fn violation_is_drawn_at_the_end_with_the_claims_name() {
     let drawn = |story: &Story| layout(story, &Frame::default());
@@ -112,7 +112,7 @@ fn loop_of_a_lasso_is_bracketed() {
     assert!(lasso.bottom > row(5).y + row(5).height, "closes after step 5");
 }
 
-/// A lane that is down is dashed, a lane that leads is thick in the hue of its epoch.
+/// A lane that is down is dashed. A leader's lane is thick, in the hue of its epoch.
 #[test]
 fn lanes_show_who_leads_and_who_is_down() {
     let layout = layout(&samples::figure_8(), &Frame::default());
@@ -124,7 +124,7 @@ fn lanes_show_who_leads_and_who_is_down() {
     assert_eq!(pieces(2), [(true, None)]);
 }
 
-/// story/general/3: twice as long a story is twice as much work, not four times.
+/// story/general/3: the work is linear in the story's length, not quadratic.
 #[test]
 fn layout_grows_with_the_story_and_no_faster() {
     let mut story = samples::figure_8();

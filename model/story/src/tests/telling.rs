@@ -1,4 +1,4 @@
-//! A walk becomes a story.
+//! Tests the conversion of a path into a story.
 
 use serde_json::json;
 use stateright::{Model, Property};

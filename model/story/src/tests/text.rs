@@ -1,11 +1,11 @@
-//! Transcripts, against golden files.
+//! Compares transcripts with golden files.
 
 use std::path::PathBuf;
 
 use super::samples;
 use crate::text::{TextStyle, render};
 
-/// story/text/1: one block a step, in the arrow language, only what changed.
+/// story/text/1: one block per step, in arrow notation, showing only what changed.
 #[test]
 fn transcripts_are_as_the_golden_files_say() {
     for (name, story) in samples::all() {
@@ -25,7 +25,7 @@ fn transcripts_are_as_the_golden_files_say() {
     }
 }
 
-/// story/text/2: without colour there is no escape sequence, whatever the story says.
+/// story/text/2: without colour there are no escape sequences, whatever the story contains.
 #[test]
 fn transcript_without_colour_has_no_escapes() {
     for (name, story) in samples::all() {
@@ -34,7 +34,7 @@ fn transcript_without_colour_has_no_escapes() {
     }
 }
 
-/// story/text/2: with colour the only escapes are those of styles, and a lost message is struck through.
+/// story/text/2: with colour the only escapes are style codes, and a lost message is struck through.
 #[test]
 fn transcript_with_colour_strikes_what_was_lost() {
     let story = samples::figure_8();
@@ -63,7 +63,7 @@ fn transcript_of_width_0_breaks_no_line() {
     assert!(text.lines().any(|line| line.chars().count() > 300));
 }
 
-/// Without the escapes that set styles; any other escape stays.
+/// Removes the escape sequences that set styles. Any other escape is kept.
 fn strip(text: &str) -> String {
     let mut out = String::new();
     let mut rest = text;

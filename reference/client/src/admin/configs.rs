@@ -10,45 +10,45 @@ use highwater_wire::{Request, Str};
 use super::Admin;
 use crate::error::ClientError;
 
-/// What has configuration.
+/// The kinds of resource that can be configured.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 #[repr(i8)]
 pub enum ResourceKind {
     /// A topic.
     Topic = 2,
-    /// A broker, or all of them if it has no name.
+    /// A broker, or all brokers if the name is empty.
     Broker = 4,
     /// A consumer group.
     Group = 32,
 }
 
-/// One of them, by name.
+/// A configurable resource.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct ConfigResource {
-    /// Of what kind.
+    /// The resource's kind.
     pub kind: ResourceKind,
-    /// Its name; of a broker, its id or nothing.
+    /// The resource's name. For a broker, this is its id or empty.
     pub name: Str,
 }
 
 impl ConfigResource {
-    /// A topic.
+    /// The resource for a topic.
     pub fn topic(name: impl Into<Str>) -> Self {
         Self { kind: ResourceKind::Topic, name: name.into() }
     }
 
-    /// The broker that only it can answer for.
+    /// The id of the broker that must be asked directly about this resource, if any.
     fn owner(&self) -> Option<i32> {
         (self.kind == ResourceKind::Broker).then(|| self.name.parse().ok()).flatten()
     }
 }
 
 impl Admin {
-    /// The configuration of these, with sources and synonyms. What is a broker's own is asked of that broker. Errors of single ones are in the
-    /// answer.
+    /// Describes the configuration of these resources, with sources and synonyms. A broker's own
+    /// configuration is requested from that broker. Per-resource errors are in the results.
     ///
     /// # Errors
-    /// If there is no answer.
+    /// If there is no response.
     pub async fn describe_configs(
         &self,
         of: &[ConfigResource],
@@ -69,10 +69,10 @@ impl Admin {
         Ok(results)
     }
 
-    /// Changes configuration key by key (KIP-339). Errors of single ones are in the answer.
+    /// Alters individual configuration keys (KIP-339). Per-resource errors are in the results.
     ///
     /// # Errors
-    /// If there is no answer.
+    /// If there is no response.
     pub async fn alter_configs(
         &self,
         changes: Vec<(ConfigResource, Vec<AlterableConfig>)>,

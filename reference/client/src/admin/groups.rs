@@ -1,4 +1,4 @@
-//! Groups, and how far they have come.
+//! Groups and their committed offsets.
 
 use std::collections::BTreeMap;
 
@@ -25,26 +25,26 @@ use super::{Admin, by_topic};
 use crate::cluster::{Lane, TopicPartition};
 use crate::error::{ClientError, check};
 
-/// How far a group has come in a partition.
+/// A group's committed position in a partition.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct CommittedOffset {
-    /// The next offset it wants.
+    /// The next offset to read.
     pub offset: i64,
-    /// The leader epoch of the record before; -1 if that is not known.
+    /// The leader epoch of the preceding record, or -1 if unknown.
     pub leader_epoch: i32,
-    /// What the member wrote beside it.
+    /// The metadata that the member committed with the offset.
     pub metadata: Option<Str>,
 }
 
-/// What came of each partition.
+/// The result for each partition.
 pub type GroupAnswer = BTreeMap<TopicPartition, ErrorCode>;
 
-/// The newest versions that name topics by name.
+/// The newest versions that identify topics by name.
 pub(crate) const OFFSET_COMMIT_BY_NAME: i16 = 9;
 pub(crate) const OFFSET_FETCH_BY_NAME: i16 = 9;
 
 impl Admin {
-    /// Asks a group's coordinator; looks for it anew where it moved.
+    /// Sends a request to a group's coordinator, and looks the coordinator up again if it has moved.
     async fn coordinator<R: Request>(
         &self,
         group: &Str,
@@ -70,10 +70,10 @@ impl Admin {
             .await
     }
 
-    /// All groups, of all brokers.
+    /// Lists the groups on all brokers.
     ///
     /// # Errors
-    /// If a broker does not answer, or answers with an error.
+    /// If a broker does not respond, or responds with an error.
     pub async fn list_groups(&self, states: &[Str], types: &[Str]) -> Result<Vec<ListedGroup>, ClientError> {
         self.cluster().retry("Metadata", true, || self.cluster().refresh(Some(&[]))).await?;
         let request = ListGroupsRequest { states_filter: states.to_vec(), types_filter: types.to_vec() };
@@ -90,10 +90,11 @@ impl Admin {
         Ok(groups.into_values().collect())
     }
 
-    /// State and members of a group. A group that is not there has the state `Dead`, or is answered with GROUP_ID_NOT_FOUND.
+    /// Describes a group's state and members. A missing group is reported as `Dead` or with
+    /// GROUP_ID_NOT_FOUND.
     ///
     /// # Errors
-    /// If there is no answer, or it is an error.
+    /// If there is no response, or the response is an error.
     pub async fn describe_group(&self, group: &Str) -> Result<DescribedGroup, ClientError> {
         let request =
             DescribeGroupsRequest { groups: vec![group.clone()], include_authorized_operations: false };
@@ -109,10 +110,10 @@ impl Admin {
         Ok(described)
     }
 
-    /// Deletes a group without members, and its offsets.
+    /// Deletes an empty group and its offsets.
     ///
     /// # Errors
-    /// If there is no answer, or it is an error.
+    /// If there is no response, or the response is an error.
     pub async fn delete_group(&self, group: &Str) -> Result<(), ClientError> {
         let request = DeleteGroupsRequest { groups_names: vec![group.clone()] };
         let first = |answer: &<DeleteGroupsRequest as Request>::Response| {
@@ -122,10 +123,10 @@ impl Admin {
         check("DeleteGroups", || format!("group {group}"), first(&answer), None)
     }
 
-    /// How far a group has come: in these partitions, or in all that it committed something for.
+    /// Fetches a group's committed offsets for the given partitions, or for all partitions that have one.
     ///
     /// # Errors
-    /// If there is no answer, or it is an error, of a partition too.
+    /// If there is no response, or it contains any error, including for a single partition.
     pub async fn group_offsets(
         &self,
         group: &Str,
@@ -139,10 +140,10 @@ impl Admin {
         offsets_of(group, answer)
     }
 
-    /// Sets how far a group has come, as nobody's member: the group must have none.
+    /// Sets a group's committed offsets from outside the group, which must be empty.
     ///
     /// # Errors
-    /// If there is no answer. Errors of single partitions are in the answer.
+    /// If there is no response. Per-partition errors are in the result.
     pub async fn alter_group_offsets(
         &self,
         group: &Str,
@@ -161,10 +162,10 @@ impl Admin {
         Ok(results)
     }
 
-    /// Forgets how far a group has come in these partitions.
+    /// Deletes a group's committed offsets for these partitions.
     ///
     /// # Errors
-    /// If there is no answer, or it is an error as a whole. Errors of single partitions are in the answer.
+    /// If there is no response, or it has a top-level error. Per-partition errors are in the result.
     pub async fn delete_group_offsets(
         &self,
         group: &Str,
@@ -193,10 +194,10 @@ impl Admin {
         Ok(results)
     }
 
-    /// Removes members from a group, static ones too.
+    /// Removes members from a group, including static members.
     ///
     /// # Errors
-    /// If there is no answer, or it is an error as a whole. Errors of single members are in the answer.
+    /// If there is no response, or it has a top-level error. Per-member errors are in the result.
     pub async fn remove_members(
         &self,
         group: &Str,
@@ -214,7 +215,7 @@ fn commit_code(answer: &<OffsetCommitRequest as Request>::Response) -> i16 {
     first.map_or(0, |partition| partition.error_code)
 }
 
-/// The topics of an OffsetCommit.
+/// Builds the topic list of an OffsetCommit request.
 pub(crate) fn committed(
     offsets: &BTreeMap<TopicPartition, CommittedOffset>,
 ) -> Vec<OffsetCommitRequestTopic> {
@@ -231,7 +232,7 @@ pub(crate) fn committed(
     topics.into_iter().map(topic).collect()
 }
 
-/// An OffsetFetch that reads the same in versions with one group and with many.
+/// Builds an OffsetFetch request that means the same in single-group and multi-group versions.
 pub(crate) fn offset_fetch(
     group: &Str,
     partitions: Option<&[TopicPartition]>,
@@ -262,7 +263,7 @@ pub(crate) fn offset_fetch(
     }
 }
 
-/// What an OffsetFetch was answered with. Partitions without a committed offset are left out.
+/// Extracts the offsets from an OffsetFetch response, omitting partitions without a committed offset.
 pub(crate) fn offsets_of(
     group: &Str,
     answer: OffsetFetchResponse,

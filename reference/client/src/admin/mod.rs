@@ -1,16 +1,17 @@
-//! Administration: one call a request of the protocol, its answer in the protocol's types, errors an item.
+//! The admin client. Each call maps to a protocol request and returns the protocol's types, with per-item
+//! errors.
 //!
-//! A call repeats what failed for now and was definitely not done, for as long as [`ClusterConfig::api_timeout`] allows. What may have been
-//! done is repeated only where that is harmless (descriptions, lists); else the error is [`ClientError::InDoubt`], and the
-//! caller looks.
+//! A call retries transient failures that definitely had no effect, until [`ClusterConfig::api_timeout`]
+//! expires. A request that may have taken effect is retried only if that is harmless (describe and list
+//! calls). Otherwise the call fails with [`ClientError::InDoubt`], and the caller must check the outcome.
 //!
 //! | file | calls |
 //! |---|---|
 //! | here | topics, partitions, elections, the cluster |
 //! | `configs` | configuration |
 //! | `groups` | groups and their offsets |
-//! | `offsets` | ends and starts of logs, deletion of records |
-//! | `quorum` | the metadata quorum, its voters and the features, also asked of controllers |
+//! | `offsets` | log start and end offsets, record deletion |
+//! | `quorum` | the metadata quorum, its voters and features; these can also go directly to controllers |
 //!
 //! [`ClusterConfig::api_timeout`]: crate::ClusterConfig::api_timeout
 
@@ -50,16 +51,16 @@ use crate::cluster::{Cluster, Lane, TopicPartition};
 use crate::connection::Connection;
 use crate::error::{ClientError, check};
 
-/// Which leader an election is to bring.
+/// The kind of leader election to run.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum ElectionType {
-    /// The first of the replicas, if it is in sync.
+    /// Elect the first replica, if it is in sync.
     Preferred,
-    /// Any replica that lives, where no eligible one does: what others acknowledged may be lost.
+    /// Elect any live replica if no eligible one is alive. Acknowledged records may be lost.
     Unclean,
 }
 
-/// Asks for changes and descriptions.
+/// A client for changing and describing a cluster.
 #[derive(Debug, Clone)]
 pub struct Admin {
     cluster: Cluster,
@@ -68,23 +69,23 @@ pub struct Admin {
 }
 
 impl Admin {
-    /// Of this cluster.
+    /// Creates an admin client for `cluster`.
     pub fn new(cluster: Cluster) -> Self {
         Self { cluster, by_controllers: false }
     }
 
-    /// Whose it is.
+    /// The underlying cluster.
     pub fn cluster(&self) -> &Cluster {
         &self.cluster
     }
 
-    /// How long brokers may take over a change.
+    /// How long brokers may take to apply a change.
     fn timeout_ms(&self) -> i32 {
         let timeout = self.cluster.config().connection.request_timeout;
         i32::try_from(timeout.as_millis()).unwrap_or(i32::MAX)
     }
 
-    /// Asks a broker that hands on to the controller.
+    /// Sends a change to a broker, which forwards it to the controller.
     async fn change<R: Request>(
         &self,
         request: &R,
@@ -93,7 +94,7 @@ impl Admin {
         self.ask(request, false, passing).await
     }
 
-    /// Asks any broker.
+    /// Sends a read-only request to any broker.
     async fn describe<R: Request>(
         &self,
         request: &R,
@@ -102,7 +103,8 @@ impl Admin {
         self.ask(request, true, passing).await
     }
 
-    /// `passing`: the answer's error, where it may be one that passes and stands for all of the answer.
+    /// Sends a request with retries. `passing` extracts an error code that applies to the whole response and
+    /// may be retriable.
     async fn ask<R: Request>(
         &self,
         request: &R,
@@ -123,10 +125,10 @@ impl Admin {
             .await
     }
 
-    /// Creates topics; with `validate_only`, says what would come of it.
+    /// Creates topics. With `validate_only`, only reports what would happen.
     ///
     /// # Errors
-    /// If there is no answer. Errors of single topics are in the answer.
+    /// If there is no response. Per-topic errors are in the results.
     pub async fn create_topics(
         &self,
         topics: Vec<CreatableTopic>,
@@ -142,7 +144,7 @@ impl Admin {
     /// Deletes topics by name.
     ///
     /// # Errors
-    /// If there is no answer. Errors of single topics are in the answer.
+    /// If there is no response. Per-topic errors are in the results.
     pub async fn delete_topics(&self, names: &[Str]) -> Result<Vec<DeletableTopicResult>, ClientError> {
         let state = |name: &Str| DeleteTopicState { name: Some(name.clone()), ..Default::default() };
         let request = DeleteTopicsRequest {
@@ -156,10 +158,10 @@ impl Admin {
         Ok(self.change(&request, refused).await?.responses)
     }
 
-    /// Gives topics more partitions.
+    /// Adds partitions to topics.
     ///
     /// # Errors
-    /// If there is no answer. Errors of single topics are in the answer.
+    /// If there is no response. Per-topic errors are in the results.
     pub async fn create_partitions(
         &self,
         topics: Vec<CreatePartitionsTopic>,
@@ -172,18 +174,20 @@ impl Admin {
         Ok(self.change(&request, refused).await?.results)
     }
 
-    /// All topics, or those named: brokers, leaders, replicas, ISR. Errors of single topics are in the answer.
+    /// Returns brokers, leaders, replicas and ISRs for the named topics, or for all. Per-topic errors are in
+    /// the response.
     ///
     /// # Errors
-    /// If there is no answer.
+    /// If there is no response.
     pub async fn topics(&self, names: Option<&[Str]>) -> Result<MetadataResponse, ClientError> {
         self.cluster.retry("Metadata", true, || self.cluster.refresh(names)).await
     }
 
-    /// Topics with their eligible leader replicas (KIP-966), page by page until the last. None where brokers are older than that.
+    /// Describes topics with their eligible leader replicas (KIP-966), fetching every page. Returns `None` if
+    /// the brokers are too old for this.
     ///
     /// # Errors
-    /// If there is no answer. Errors of single topics are in the answer.
+    /// If there is no response. Per-topic errors are in the results.
     pub async fn topic_partitions(
         &self,
         names: &[Str],
@@ -223,10 +227,11 @@ impl Admin {
         }
     }
 
-    /// Elects leaders of these partitions; of all if none are named. Errors of single partitions are in the answer.
+    /// Elects leaders for the given partitions, or for all if none are given. Per-partition errors are in the
+    /// results.
     ///
     /// # Errors
-    /// If there is no answer, or it is an error as a whole.
+    /// If there is no response, or it has a top-level error.
     pub async fn elect_leaders(
         &self,
         kind: ElectionType,
@@ -250,10 +255,10 @@ impl Admin {
         Ok(answer.replica_election_results)
     }
 
-    /// Replicas on their way.
+    /// Lists the reassignments in progress.
     ///
     /// # Errors
-    /// If there is no answer, or it is an error as a whole.
+    /// If there is no response, or it has a top-level error.
     pub async fn reassignments(&self) -> Result<Vec<OngoingTopicReassignment>, ClientError> {
         let request = ListPartitionReassignmentsRequest { timeout_ms: self.timeout_ms(), topics: None };
         let answer = self.describe(&request, |answer| Some(answer.error_code)).await?;
@@ -262,10 +267,10 @@ impl Admin {
         Ok(answer.topics)
     }
 
-    /// The cluster's id and brokers.
+    /// Returns the cluster's id and brokers.
     ///
     /// # Errors
-    /// If there is no answer, or it is an error as a whole.
+    /// If there is no response, or it has a top-level error.
     pub async fn describe_cluster(&self) -> Result<DescribeClusterResponse, ClientError> {
         let answer =
             self.describe(&DescribeClusterRequest::default(), |answer| Some(answer.error_code)).await?;
@@ -274,18 +279,18 @@ impl Admin {
         Ok(answer)
     }
 
-    /// The connection to a broker for single questions.
+    /// The connection to a broker for one-off requests.
     async fn broker(&self, id: i32) -> Result<Connection, ClientError> {
         self.cluster.broker(id, Lane::Ask).await
     }
 
-    /// How long a request may wait.
+    /// How long to wait for a response.
     fn request_timeout(&self) -> Duration {
         self.cluster.config().connection.request_timeout
     }
 }
 
-/// The error of the only item.
+/// The item's error code, if there is exactly one item.
 fn sole<T>(items: &[T], code: impl Fn(&T) -> i16) -> Option<i16> {
     match items {
         [item] => Some(code(item)),
@@ -293,7 +298,7 @@ fn sole<T>(items: &[T], code: impl Fn(&T) -> i16) -> Option<i16> {
     }
 }
 
-/// Partitions by topic, in the order of names.
+/// Groups partitions by topic, sorted by topic name.
 pub(crate) fn by_topic(partitions: &[TopicPartition]) -> Vec<(Str, Vec<i32>)> {
     let mut topics: std::collections::BTreeMap<Str, Vec<i32>> = std::collections::BTreeMap::new();
     for partition in partitions {

@@ -1,4 +1,4 @@
-//! Where logs begin and end, where times are in them; deletion of records.
+//! Offset lookups (log start, log end, by timestamp) and record deletion.
 
 use std::collections::BTreeMap;
 
@@ -11,16 +11,16 @@ use super::Admin;
 use crate::cluster::{Cluster, Lane, TopicPartition};
 use crate::error::{ClientError, check};
 
-/// Which offset is asked for.
+/// The offset to look up.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum OffsetSpec {
-    /// The first that there is.
+    /// The first available offset.
     Earliest,
-    /// The next that consumers may not read yet: the high watermark.
+    /// The high watermark: the first offset that consumers cannot read yet.
     Latest,
-    /// That of the record with the largest timestamp.
+    /// The offset of the record with the largest timestamp.
     MaxTimestamp,
-    /// The first whose record's timestamp is at least this, in milliseconds since 1970.
+    /// The first offset whose timestamp is at least this, in milliseconds since 1970.
     Timestamp(i64),
 }
 
@@ -34,24 +34,24 @@ impl OffsetSpec {
         }
     }
 
-    /// The first version of ListOffsets that has it.
+    /// The first ListOffsets version that supports this lookup.
     fn since(self) -> i16 {
         if self == Self::MaxTimestamp { 7 } else { 1 }
     }
 }
 
-/// An offset that was asked for.
+/// The result of an offset lookup.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct ListedOffset {
-    /// The offset; -1 if no record is that young.
+    /// The offset, or -1 if no record is that recent.
     pub offset: i64,
-    /// The timestamp of its record; -1 where ends were asked for.
+    /// The record's timestamp, or -1 for a start or end lookup.
     pub timestamp: i64,
-    /// The leader epoch of its record; -1 if that is not known.
+    /// The record's leader epoch, or -1 if unknown.
     pub leader_epoch: i32,
 }
 
-/// One offset a partition, each asked of the partition's leader, all leaders at the same time.
+/// Looks up one offset per partition, with one request to each leader.
 pub(crate) async fn list_offsets(
     cluster: &Cluster,
     of: &BTreeMap<TopicPartition, OffsetSpec>,
@@ -93,7 +93,7 @@ pub(crate) async fn list_offsets(
                 }
             }
         }
-        // What a broker left out of its answer is asked again, too.
+        // Partitions that a broker omitted from its response are retried too.
         if left.is_empty() {
             return Ok(found);
         }
@@ -116,7 +116,7 @@ pub(crate) async fn list_offsets(
         }
         tokio::time::sleep(pause).await;
         let topics: Vec<Str> = left.keys().map(|partition| partition.topic.clone()).collect();
-        // Whoever is asked next may be another; if nobody answers, the next attempt says so.
+        // The leaders may have moved. If the refresh fails, the next attempt reports the error.
         let _ = cluster.refresh(Some(&topics)).await;
     }
 }
@@ -168,10 +168,10 @@ async fn ask_leader(
 }
 
 impl Admin {
-    /// One offset a partition.
+    /// Looks up one offset per partition.
     ///
     /// # Errors
-    /// If nothing can be asked. Errors of single partitions are in the answer.
+    /// If no request can be sent. Per-partition errors are in the result.
     pub async fn list_offsets(
         &self,
         of: &BTreeMap<TopicPartition, OffsetSpec>,
@@ -179,10 +179,11 @@ impl Admin {
         list_offsets(self.cluster(), of).await
     }
 
-    /// Deletes records before these offsets; -1 is the high watermark. Gives where each log begins then.
+    /// Deletes the records before these offsets, where -1 means the high watermark. Returns each log's new
+    /// start offset.
     ///
     /// # Errors
-    /// If a leader is not known. Errors of single partitions are in the answer.
+    /// If a leader is unknown. Per-partition errors are in the result.
     pub async fn delete_records(
         &self,
         before: &BTreeMap<TopicPartition, i64>,
@@ -207,7 +208,7 @@ impl Admin {
                 };
                 let result = asked.await;
                 if result.is_err() {
-                    // The next attempt goes to whoever leads by then, if anybody says so.
+                    // Refresh the metadata, if possible, so that the next attempt goes to the current leader.
                     let _ = self.cluster().refresh(Some(std::slice::from_ref(&of.topic))).await;
                 }
                 result

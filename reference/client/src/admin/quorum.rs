@@ -1,4 +1,4 @@
-//! The metadata quorum, its voters, and the features: what may be asked of brokers or of controllers.
+//! Calls about the metadata quorum, its voters and features. They can be sent to brokers or to controllers.
 
 use highwater_wire::messages::add_raft_voter::request::Listener;
 use highwater_wire::messages::describe_quorum::request::{PartitionData, TopicData};
@@ -15,28 +15,29 @@ use crate::cluster::{Cluster, Lane};
 use crate::connection::Connection;
 use crate::error::{ClientError, check};
 
-/// The log that the quorum keeps.
+/// The topic of the quorum's log.
 const METADATA_TOPIC: Str = Str::from_static("__cluster_metadata");
 
-/// The quorum.
+/// A description of the quorum.
 #[derive(Debug, Clone, PartialEq)]
 pub struct QuorumAnswer {
-    /// Leader, epoch, high watermark, voters, observers.
+    /// The leader, epoch, high watermark, voters and observers.
     pub quorum: response::PartitionData,
-    /// Where the voters listen.
+    /// The voters' listeners.
     pub nodes: Vec<response::Node>,
 }
 
 impl Admin {
-    /// Of the cluster whose controllers are at the bootstrap addresses (KIP-919). Only for calls about the quorum and the features.
+    /// Creates an admin client whose bootstrap addresses are controllers (KIP-919). It supports only the
+    /// quorum and feature calls.
     pub fn by_controllers(cluster: Cluster) -> Self {
         Self { cluster, by_controllers: true }
     }
 
-    /// The quorum, as its leader sees it.
+    /// Describes the quorum as its leader sees it.
     ///
     /// # Errors
-    /// If there is no answer, or it is an error.
+    /// If there is no response, or the response is an error.
     pub async fn describe_quorum(&self) -> Result<QuorumAnswer, ClientError> {
         if !self.by_controllers {
             return said(self.describe(&asking(), |answer| Some(answer.error_code)).await?);
@@ -49,18 +50,18 @@ impl Admin {
         .await
     }
 
-    /// The quorum, asked of controllers themselves (KIP-919).
+    /// Describes the quorum by asking the controllers directly (KIP-919).
     ///
     /// # Errors
-    /// If none of them is the leader, knows it, or answers.
+    /// If no controller that responds is the leader or knows the leader.
     pub async fn describe_quorum_by_controllers(cluster: &Cluster) -> Result<QuorumAnswer, ClientError> {
         Self::by_controllers(cluster.clone()).describe_quorum().await
     }
 
-    /// Makes an observer a voter, and waits until that is committed (KIP-853).
+    /// Promotes an observer to a voter, and waits until the change is committed (KIP-853).
     ///
     /// # Errors
-    /// If the leader refuses, or there is no answer.
+    /// If the leader refuses, or there is no response.
     pub async fn add_voter(
         &self,
         cluster_id: Option<Str>,
@@ -70,7 +71,7 @@ impl Admin {
     ) -> Result<(), ClientError> {
         let request = &AddRaftVoterRequest {
             cluster_id,
-            // The leader's refusal should arrive before this side gives up.
+            // The leader's error should arrive before the client times out.
             timeout_ms: self.timeout_ms() / 2,
             voter_id: id,
             voter_directory_id: directory,
@@ -84,10 +85,10 @@ impl Admin {
         self.ask_leader("AddRaftVoter", false, add).await
     }
 
-    /// Makes a voter an observer, and waits until that is committed (KIP-853).
+    /// Demotes a voter to an observer, and waits until the change is committed (KIP-853).
     ///
     /// # Errors
-    /// If the leader refuses, or there is no answer.
+    /// If the leader refuses, or there is no response.
     pub async fn remove_voter(&self, id: i32, directory: Uuid) -> Result<(), ClientError> {
         let request =
             &RemoveRaftVoterRequest { cluster_id: None, voter_id: id, voter_directory_id: directory };
@@ -98,10 +99,10 @@ impl Admin {
         self.ask_leader("RemoveRaftVoter", false, remove).await
     }
 
-    /// The features that one node supports, and their levels in the cluster (KIP-584).
+    /// Returns the features that one node supports, and their levels in the cluster (KIP-584).
     ///
     /// # Errors
-    /// If there is no answer.
+    /// If there is no response.
     pub async fn describe_features(&self) -> Result<ApiVersionsResponse, ClientError> {
         let request = &ApiVersionsRequest {
             client_software_name: Str::from_static("highwater"),
@@ -110,10 +111,10 @@ impl Admin {
         self.ask_leader("ApiVersions", true, |connection| async move { connection.ask(request).await }).await
     }
 
-    /// Sets the levels of features; with `validate_only`, says whether it could.
+    /// Sets feature levels. With `validate_only`, only checks that the update would succeed.
     ///
     /// # Errors
-    /// If the controller refuses any, or there is no answer.
+    /// If the controller rejects any update, or there is no response.
     pub async fn update_features(
         &self,
         feature_updates: Vec<FeatureUpdateKey>,
@@ -136,7 +137,8 @@ impl Admin {
         self.ask_leader("UpdateFeatures", false, update).await
     }
 
-    /// Asks a broker, which passes it on; or each bootstrap controller, and the leader that it names.
+    /// Sends a request to the quorum leader, either through a broker or by trying each bootstrap controller
+    /// and the leader that it names.
     async fn ask_leader<T, F: Future<Output = Result<T, ClientError>>>(
         &self,
         api: &'static str,
@@ -172,7 +174,7 @@ impl Admin {
     }
 }
 
-/// Where a controller says that the active controller is, as `HOST:PORT`.
+/// Asks a controller for the active controller's address, as `HOST:PORT`.
 async fn leader_named_by(controller: &Connection) -> Option<String> {
     let request = DescribeClusterRequest { endpoint_type: 2, ..Default::default() };
     let answer = controller.ask(&request).await.ok()?;

@@ -1,12 +1,13 @@
-//! The cluster as a client sees it: which brokers there are, who leads what, and connections to them.
+//! A client's view of the cluster: its brokers, its partition leaders, and connections to them.
 //!
-//! The view is as old as the last Metadata answer; requests that it misled are answered with errors such as NOT_LEADER_OR_FOLLOWER, after
-//! which the view is asked for again ([`Cluster::refresh`]).
+//! The view is only as fresh as the last Metadata response. Requests based on a stale view fail with errors
+//! such as NOT_LEADER_OR_FOLLOWER, and the view is then refreshed ([`Cluster::refresh`]).
 //!
 //! # Invariants
-//! - A leader never goes back to an older leader epoch, as long as the topic is the same.
-//! - At most one connection is opened to a broker for a [`Lane`] at a time; who wants it meanwhile waits for that one.
-//! - An unreachable broker is not tried again before the backoff has passed.
+//! - A partition's leader epoch never decreases, as long as the topic is the same.
+//! - At most one connection per broker and [`Lane`] is being opened at a time. Other callers wait for that
+//!   one.
+//! - An unreachable broker is not retried until the backoff has passed.
 
 mod view;
 
@@ -24,12 +25,12 @@ use crate::connection::{Connection, ConnectionConfig};
 use crate::error::{ClientError, check};
 pub use view::{Broker, Partition, Topic, View};
 
-/// A partition by name.
+/// A partition, identified by topic name and index.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct TopicPartition {
-    /// Its topic.
+    /// The topic's name.
     pub topic: Str,
-    /// Its number in the topic.
+    /// The partition's index in the topic.
     pub partition: i32,
 }
 
@@ -46,28 +47,29 @@ impl std::fmt::Display for TopicPartition {
     }
 }
 
-/// How a client meets its cluster.
+/// Settings for connecting to a cluster.
 #[derive(Debug, Clone)]
 pub struct ClusterConfig {
-    /// `bootstrap.servers`: places to ask first, as `host:port`.
+    /// `bootstrap.servers`: the addresses to contact first, as `host:port`.
     pub bootstrap: Vec<String>,
-    /// Of each connection.
+    /// Settings for each connection.
     pub connection: ConnectionConfig,
-    /// `retry.backoff.ms`: what is waited before the first repetition.
+    /// `retry.backoff.ms`: the delay before the first retry.
     pub retry_backoff: Duration,
-    /// `retry.backoff.max.ms`: what is waited at most; it doubles up to there.
+    /// `retry.backoff.max.ms`: the delay doubles up to this limit.
     pub retry_backoff_max: Duration,
-    /// `metadata.max.age.ms`: after that the view is asked for again.
+    /// `metadata.max.age.ms`: the age at which the view is refreshed.
     pub metadata_max_age: Duration,
-    /// `default.api.timeout.ms`: how long a call repeats what fails for now.
+    /// `default.api.timeout.ms`: how long a call retries transient failures.
     pub api_timeout: Duration,
 }
 
 impl ClusterConfig {
-    /// Kafka's defaults, with these places (`host:port,host:port`). Each may start with a listener's name, as in `PLAINTEXT://host:port`.
+    /// Kafka's defaults, with these bootstrap addresses (`host:port,host:port`). Each may start with a
+    /// listener name, as in `PLAINTEXT://host:port`.
     ///
     /// # Errors
-    /// [`ClientError::Invalid`] if they are no places.
+    /// [`ClientError::Invalid`] if `bootstrap` is not a valid address list.
     pub fn new(bootstrap: &str) -> Result<Self, ClientError> {
         let places: Vec<String> = bootstrap
             .split(',')
@@ -96,7 +98,7 @@ impl ClusterConfig {
     }
 }
 
-/// Drops the listener's name from an address, as Kafka's clients do. One that asks for TLS or SASL is refused.
+/// Strips the listener name from an address, as Kafka's clients do. Rejects names that imply TLS or SASL.
 fn without_scheme(place: &str) -> Result<&str, ClientError> {
     let Some((scheme, address)) = place.split_once("://") else { return Ok(place) };
     if ["SSL", "SASL_SSL", "SASL_PLAINTEXT"].iter().any(|secure| scheme.eq_ignore_ascii_case(secure)) {
@@ -107,29 +109,29 @@ fn without_scheme(place: &str) -> Result<&str, ClientError> {
     Ok(address)
 }
 
-/// What a connection is for. Answers come in order, so that a request that waits holds up what is behind it.
+/// The purpose of a connection. Responses arrive in order, so a slow request blocks those behind it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub enum Lane {
-    /// Requests that are answered soon.
+    /// Requests that complete quickly.
     Ask,
     /// Produce.
     Produce,
     /// Fetch, which waits for records.
     Fetch,
-    /// Requests to a group's coordinator, of which some wait for other members.
+    /// Requests to a group's coordinator, some of which wait for other members.
     Group,
 }
 
-/// Who leads a partition.
+/// A partition's leader.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Leader {
     /// The broker.
     pub broker: i32,
-    /// Its leader epoch; -1 if the broker that said so does not say.
+    /// The leader epoch, or -1 if the metadata did not include it.
     pub epoch: i32,
 }
 
-/// A cluster. Clones share view and connections.
+/// A handle to a cluster. Clones share the view and the connections.
 #[derive(Debug, Clone)]
 pub struct Cluster {
     inner: Arc<Inner>,
@@ -137,7 +139,7 @@ pub struct Cluster {
 
 type Slot = Arc<tokio::sync::Mutex<Line>>;
 
-/// A place's connection, if it has one.
+/// The connection to one address, if there is one.
 #[derive(Debug, Default)]
 struct Line {
     connection: Option<Connection>,
@@ -154,7 +156,7 @@ struct Inner {
 }
 
 impl Cluster {
-    /// Asks the bootstrap servers, one after the other, until one answers.
+    /// Tries the bootstrap servers in turn until one responds.
     ///
     /// # Errors
     /// If none does.
@@ -164,7 +166,7 @@ impl Cluster {
         Ok(cluster)
     }
 
-    /// A cluster of which nothing is known yet. The first request asks.
+    /// Creates a handle without connecting. The first request fetches the metadata.
     pub fn unconnected(config: ClusterConfig) -> Self {
         let inner = Inner {
             config,
@@ -176,30 +178,31 @@ impl Cluster {
         Self { inner: Arc::new(inner) }
     }
 
-    /// How it was set up.
+    /// The configuration.
     pub fn config(&self) -> &ClusterConfig {
         &self.inner.config
     }
 
-    /// What is known at the moment.
+    /// The current view of the cluster.
     pub fn view(&self) -> Arc<View> {
         Arc::clone(&self.inner.view.lock().unwrap_or_else(PoisonError::into_inner))
     }
 
-    /// Asks for the view again: of these topics, of all if there are none named, of brokers only if the list is empty.
+    /// Refreshes the view for the given topics. `None` means all topics, and an empty list means brokers
+    /// only.
     ///
-    /// Topics that do not exist are not created. Their errors are in the answer, not here.
+    /// Missing topics are not created. Their errors are in the response and do not fail the call.
     ///
     /// # Errors
-    /// If no broker answers.
+    /// If no broker responds.
     pub async fn refresh(&self, topics: Option<&[Str]>) -> Result<MetadataResponse, ClientError> {
         self.metadata(topics, false).await
     }
 
-    /// As [`Cluster::refresh`]; where `create` says so, and the brokers let it, topics that do not exist are created.
+    /// Like [`Cluster::refresh`], but creates missing topics if `create` is set and the brokers allow it.
     ///
     /// # Errors
-    /// If no broker answers.
+    /// If no broker responds.
     pub async fn metadata(
         &self,
         topics: Option<&[Str]>,
@@ -218,16 +221,16 @@ impl Cluster {
         Ok(answer)
     }
 
-    /// A topic, asked for if it is not known, or has not been asked for in a long time.
+    /// Returns a topic's metadata, fetching it if it is unknown or stale.
     ///
     /// # Errors
-    /// If it does not exist, or no broker answers.
+    /// If the topic does not exist, or no broker responds.
     pub async fn topic(&self, name: &Str) -> Result<Topic, ClientError> {
         let max_age = self.inner.config.metadata_max_age;
         if let Some(topic) = self.view().topics.get(name).filter(|topic| topic.asked.elapsed() < max_age) {
             return Ok(topic.clone());
         }
-        // One asks, the others find what it found.
+        // One caller refreshes, and the others reuse its result.
         let _turn = self.inner.refreshing.lock().await;
         if let Some(topic) = self.view().topics.get(name).filter(|topic| topic.asked.elapsed() < max_age) {
             return Ok(topic.clone());
@@ -244,10 +247,10 @@ impl Cluster {
             .ok_or_else(|| ClientError::broker("Metadata", format!("topic {name}"), unknown, None))
     }
 
-    /// Who leads a partition, asked for if it is not known.
+    /// Returns a partition's leader, fetching metadata if it is unknown.
     ///
     /// # Errors
-    /// LEADER_NOT_AVAILABLE if nobody does; as [`Cluster::topic`].
+    /// LEADER_NOT_AVAILABLE if there is no leader. Otherwise as for [`Cluster::topic`].
     pub async fn leader(&self, of: &TopicPartition) -> Result<Leader, ClientError> {
         if let Some(leader) = self.view().leader(of) {
             return Ok(leader);
@@ -262,10 +265,10 @@ impl Cluster {
         self.view().leader(of).ok_or_else(|| ClientError::broker("Metadata", about(), leaderless, None))
     }
 
-    /// The connection to a broker.
+    /// Returns the connection to a broker.
     ///
     /// # Errors
-    /// If it is not known, or cannot be reached.
+    /// If the broker is unknown or unreachable.
     pub async fn broker(&self, id: i32, lane: Lane) -> Result<Connection, ClientError> {
         let place = self.view().brokers.get(&id).map(Broker::place);
         let place = match place {
@@ -281,10 +284,10 @@ impl Cluster {
         self.place(&place, lane).await
     }
 
-    /// The connection to a place, opened if there is none.
+    /// Returns the connection to an address, opening one if needed.
     ///
     /// # Errors
-    /// If it cannot be reached, or could not a moment ago.
+    /// If the address is unreachable, or was a moment ago.
     pub async fn place(&self, place: &str, lane: Lane) -> Result<Connection, ClientError> {
         let slot = {
             let mut lines = self.inner.lines.lock().unwrap_or_else(PoisonError::into_inner);
@@ -312,10 +315,11 @@ impl Cluster {
         }
     }
 
-    /// Asks one place after the other, known brokers first, until one answers. What is asked must be harmless to ask twice.
+    /// Tries each address in turn, known brokers first, until one responds. The request must be safe to send
+    /// twice.
     ///
     /// # Errors
-    /// If none does: how the last one ended.
+    /// The last error, if no address responds.
     pub async fn ask<R: Request>(&self, request: &R) -> Result<R::Response, ClientError> {
         let mut failed = None;
         for place in self.places() {
@@ -331,10 +335,10 @@ impl Cluster {
         Err(failed.unwrap_or_else(|| self.nowhere()))
     }
 
-    /// The connection to some broker, for what any can answer or hand on.
+    /// Returns a connection to any broker, for requests that every broker can serve or forward.
     ///
     /// # Errors
-    /// If none can be reached.
+    /// If no broker is reachable.
     pub async fn some(&self) -> Result<Connection, ClientError> {
         let mut failed = None;
         for place in self.places() {
@@ -351,7 +355,8 @@ impl Cluster {
         ClientError::Unreachable { place, because: "no broker address is known".to_owned() }
     }
 
-    /// Where there may be a broker, each place once: those that are known, from another one on each time, then the bootstrap servers.
+    /// The addresses to try, without duplicates: known brokers, rotated on each call, then the bootstrap
+    /// servers.
     fn places(&self) -> Vec<String> {
         let view = self.view();
         let mut places: Vec<String> = view.brokers.values().map(Broker::place).collect();
@@ -367,10 +372,10 @@ impl Cluster {
         places
     }
 
-    /// Who coordinates a group.
+    /// Finds a group's coordinator.
     ///
     /// # Errors
-    /// COORDINATOR_NOT_AVAILABLE and others; if no broker answers.
+    /// If no broker responds, or with an error code such as COORDINATOR_NOT_AVAILABLE.
     pub async fn coordinator(&self, group: &Str) -> Result<i32, ClientError> {
         let request = FindCoordinatorRequest {
             key: group.clone(),
@@ -399,12 +404,13 @@ impl Cluster {
         Ok(id)
     }
 
-    /// Repeats `attempt` while its error is one that passes and was definite, for as long as a call may take.
+    /// Retries `attempt` after retriable, definite errors until the API timeout expires.
     ///
-    /// Before each repetition it waits, and asks for the brokers again. `again` says of an error that is in doubt whether to repeat it.
+    /// Before each retry it backs off and refreshes the broker list. If `again` is set, in-doubt errors are
+    /// retried too.
     ///
     /// # Errors
-    /// The first error that does not pass; [`ClientError::TimedOut`].
+    /// The first error that cannot be retried, or [`ClientError::TimedOut`].
     pub async fn retry<T, F: Future<Output = Result<T, ClientError>>>(
         &self,
         what: &str,
@@ -428,13 +434,13 @@ impl Cluster {
                 return Err(ClientError::TimedOut { what: what.to_owned(), after: began.elapsed(), last });
             }
             sleep(pause).await;
-            // Whoever is asked next may be another; if nobody answers, the next attempt says so.
+            // The next attempt may need another broker. If the refresh fails, that attempt reports the error.
             let _ = self.refresh(Some(&[])).await;
         }
     }
 }
 
-/// How long to wait before something is tried again: doubles, with a fifth of chance either way (KIP-580).
+/// A retry delay that doubles each time, with ±20% jitter (KIP-580).
 #[derive(Debug, Clone)]
 pub struct Backoff {
     first: Duration,
@@ -443,12 +449,12 @@ pub struct Backoff {
 }
 
 impl Backoff {
-    /// As the configuration says.
+    /// Creates a backoff with the configured delays.
     pub fn new(config: &ClusterConfig) -> Self {
         Self { first: config.retry_backoff, max: config.retry_backoff_max, attempt: 0 }
     }
 
-    /// The next wait.
+    /// Returns the next delay.
     #[allow(clippy::should_implement_trait, reason = "it never ends")]
     pub fn next(&mut self) -> Duration {
         let pause = self.first.saturating_mul(1 << self.attempt.min(16)).min(self.max);
@@ -456,7 +462,7 @@ impl Backoff {
         pause.mul_f64(0.8 + fastrand::f64() * 0.4)
     }
 
-    /// It worked: begin anew.
+    /// Resets the delay after a success.
     pub fn reset(&mut self) {
         self.attempt = 0;
     }

@@ -1,4 +1,4 @@
-//! What Metadata answers said.
+//! Cluster state cached from Metadata responses.
 
 use std::collections::BTreeMap;
 use std::time::Instant;
@@ -8,16 +8,16 @@ use highwater_wire::{ErrorCode, Str, Uuid};
 
 use super::{Leader, TopicPartition};
 
-/// The cluster as it was said to be.
+/// The cluster as last reported by the brokers.
 #[derive(Debug, Clone, Default)]
 pub struct View {
-    /// Its id.
+    /// The cluster id.
     pub cluster_id: Option<Str>,
-    /// The broker that clients send administration to; -1 for none. Not the leader of the metadata quorum.
+    /// The broker that receives admin requests, or -1 if none. This is not the leader of the metadata quorum.
     pub controller: i32,
-    /// The brokers that live.
+    /// The live brokers.
     pub brokers: BTreeMap<i32, Broker>,
-    /// Those topics that were asked for.
+    /// The topics that have been requested.
     pub topics: BTreeMap<Str, Topic>,
 }
 
@@ -26,9 +26,9 @@ pub struct View {
 pub struct Broker {
     /// Its id.
     pub id: i32,
-    /// Where clients reach it.
+    /// The host that clients connect to.
     pub host: Str,
-    /// At which port.
+    /// The port that clients connect to.
     pub port: i32,
     /// Its rack.
     pub rack: Option<Str>,
@@ -39,7 +39,7 @@ impl Broker {
         Self { id, host, port, rack: None }
     }
 
-    /// As `host:port`.
+    /// The address, as `host:port`.
     pub fn place(&self) -> String {
         format!("{}:{}", self.host, self.port)
     }
@@ -48,37 +48,37 @@ impl Broker {
 /// A topic.
 #[derive(Debug, Clone)]
 pub struct Topic {
-    /// Its id; zero where brokers are too old to say.
+    /// The topic id, or zero if the brokers are too old to report it.
     pub id: Uuid,
-    /// Whether it is one of the broker's own.
+    /// Whether it is an internal topic.
     pub is_internal: bool,
-    /// Its partitions by number.
+    /// The partitions, by index.
     pub partitions: BTreeMap<i32, Partition>,
-    /// When this was asked for.
+    /// When this metadata was fetched.
     pub asked: Instant,
 }
 
 /// A partition.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Partition {
-    /// Who leads it; -1 for nobody.
+    /// The leader, or -1 if there is none.
     pub leader: i32,
-    /// In which epoch; -1 if that is not known.
+    /// The leader epoch, or -1 if unknown.
     pub leader_epoch: i32,
-    /// Who keeps it, the preferred leader first.
+    /// The replicas, with the preferred leader first.
     pub replicas: Vec<i32>,
-    /// Who is in sync.
+    /// The in-sync replicas.
     pub isr: Vec<i32>,
 }
 
 impl View {
-    /// Who leads a partition, as far as that is known.
+    /// Returns a partition's leader, if known.
     pub fn leader(&self, of: &TopicPartition) -> Option<Leader> {
         let partition = self.topics.get(&of.topic)?.partitions.get(&of.partition)?;
         (partition.leader >= 0).then_some(Leader { broker: partition.leader, epoch: partition.leader_epoch })
     }
 
-    /// The view after this answer. `all` if all topics were asked for.
+    /// Returns the view updated with this response. `all` means that all topics were requested.
     pub(super) fn with(&self, answer: &MetadataResponse, all: bool) -> Self {
         let brokers = answer.brokers.iter().map(|broker| {
             let place = Broker::new(broker.node_id, broker.host.clone(), broker.port);

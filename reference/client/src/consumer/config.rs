@@ -1,4 +1,4 @@
-//! How a consumer behaves.
+//! Consumer settings.
 
 use std::time::Duration;
 
@@ -8,37 +8,39 @@ use crate::assign::Assignor;
 use crate::codec::DECOMPRESSED_MAX;
 use crate::error::ClientError;
 
-/// `auto.offset.reset`: where to begin where nothing is committed, or what is committed is not there any more.
+/// `auto.offset.reset`: where to start if there is no committed offset, or it is out of range.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum OffsetReset {
-    /// With the first record that there is.
+    /// Start at the first available record.
     Earliest,
-    /// With what comes from now on.
+    /// Start at the end of the log.
     Latest,
-    /// Nowhere: an error.
+    /// Fail with an error.
     None,
 }
 
-/// How a consumer behaves. The defaults are Kafka's.
+/// Consumer settings. The defaults are Kafka's.
 #[derive(Debug, Clone)]
 pub struct ConsumerConfig {
     /// `group.id`: needed to subscribe and to commit.
     pub group_id: Option<Str>,
-    /// `group.instance.id`: makes it a static member, which keeps its partitions over a restart (KIP-345).
+    /// `group.instance.id`: makes this a static member, which keeps its partitions across a restart
+    /// (KIP-345).
     pub group_instance_id: Option<Str>,
-    /// `partition.assignment.strategy`, the preferred first.
+    /// `partition.assignment.strategy`, in order of preference.
     pub assignors: Vec<Assignor>,
-    /// `session.timeout.ms`: a member that was not heard of for so long is out.
+    /// `session.timeout.ms`: a member that is silent for this long is removed.
     pub session_timeout: Duration,
     /// `heartbeat.interval.ms`.
     pub heartbeat_interval: Duration,
-    /// `max.poll.interval.ms`: a member that does not poll for so long leaves. Also how long a rebalance waits for members.
+    /// `max.poll.interval.ms`: a member that does not poll for this long leaves. Also how long a rebalance
+    /// waits for members.
     pub max_poll_interval: Duration,
     /// `auto.offset.reset`.
     pub auto_offset_reset: OffsetReset,
-    /// `auto.commit.interval.ms`; none is `enable.auto.commit=false`.
+    /// `auto.commit.interval.ms`. `None` means `enable.auto.commit=false`.
     pub auto_commit: Option<Duration>,
-    /// `max.poll.records`: what a poll gives at most.
+    /// `max.poll.records`: the maximum number of records per poll.
     pub max_poll_records: usize,
     /// `fetch.min.bytes`.
     pub fetch_bytes_min: i32,
@@ -48,7 +50,7 @@ pub struct ConsumerConfig {
     pub fetch_wait: Duration,
     /// `max.partition.fetch.bytes`.
     pub partition_bytes_max: i32,
-    /// What a compressed batch may take without compression, in bytes.
+    /// The maximum size of a batch after decompression, in bytes.
     pub decompressed_bytes_max: usize,
     /// `client.rack`.
     pub rack: Option<Str>,
@@ -80,7 +82,7 @@ impl Default for ConsumerConfig {
 }
 
 impl ConsumerConfig {
-    /// Kafka's defaults, in this group.
+    /// Kafka's defaults, with this group id.
     pub fn group(id: impl Into<Str>) -> Self {
         Self { group_id: Some(id.into()), ..Self::default() }
     }

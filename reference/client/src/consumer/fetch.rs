@@ -1,4 +1,4 @@
-//! Fetches under way, and records that came and were not handed out yet.
+//! Fetches in flight, and fetched records that have not been returned to the caller yet.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
@@ -16,46 +16,46 @@ use crate::cluster::{Cluster, Lane, Leader, TopicPartition};
 use crate::codec;
 use crate::error::{ClientError, Unreadable};
 
-/// The newest version that names topics by name, for topics whose id is not known.
+/// The newest version that identifies topics by name. Used if a topic's id is unknown.
 const BY_NAME: i16 = 12;
 
-/// A record as it was read.
+/// A consumed record.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ConsumedRecord {
-    /// From which partition.
+    /// The partition that it came from.
     pub partition: TopicPartition,
     /// Its offset.
     pub offset: i64,
     /// The leader epoch in which it was written.
     pub leader_epoch: i32,
-    /// In milliseconds since 1970; -1 for unknown.
+    /// Milliseconds since 1970, or -1 if unknown.
     pub timestamp: i64,
     /// What the timestamp means.
     pub timestamp_type: TimestampType,
     /// Its key.
     pub key: Option<Bytes>,
-    /// Its value; none marks a deletion.
+    /// Its value, or `None` for a tombstone.
     pub value: Option<Bytes>,
     /// Its headers.
     pub headers: Vec<(Str, Option<Bytes>)>,
 }
 
-/// What came of a fetch for one partition.
+/// The result of a fetch for one partition.
 pub(super) struct Fetched {
     pub(super) partition: TopicPartition,
-    /// From which offset it was fetched.
+    /// The offset that the fetch started at.
     pub(super) from: i64,
     pub(super) result: Result<Records, ClientError>,
 }
 
-/// Records in order, and what is next after them.
+/// Records in offset order, and the next offset to fetch.
 #[derive(Debug, Default)]
 pub(super) struct Records {
     pub(super) records: VecDeque<ConsumedRecord>,
     pub(super) next: i64,
 }
 
-/// Where to read on.
+/// A partition and the offset to fetch it from.
 #[derive(Debug, Clone)]
 pub(super) struct Want {
     pub(super) partition: TopicPartition,
@@ -68,13 +68,13 @@ struct Landed {
     fetched: Vec<Fetched>,
 }
 
-/// At most one fetch a broker is under way.
+/// Runs fetches, with at most one in flight per broker.
 pub(super) struct Fetcher {
     cluster: Cluster,
     config: ConsumerConfig,
     requests: JoinSet<Landed>,
     busy: BTreeSet<i32>,
-    /// Partitions that a fetch is under way for.
+    /// The partitions with a fetch in flight, by broker.
     asked: BTreeMap<i32, BTreeSet<TopicPartition>>,
 }
 
@@ -83,7 +83,7 @@ impl Fetcher {
         Self { cluster, config, requests: JoinSet::new(), busy: BTreeSet::new(), asked: BTreeMap::new() }
     }
 
-    /// Asks the leaders that are not being asked.
+    /// Sends fetches to the leaders that have none in flight.
     pub(super) fn ask(&mut self, wants: Vec<Want>) {
         let mut by_leader: BTreeMap<i32, Vec<Want>> = BTreeMap::new();
         for want in wants {
@@ -107,7 +107,7 @@ impl Fetcher {
         }
     }
 
-    /// The next that comes. Pends while nothing is under way.
+    /// Waits for the next fetch to complete. Stays pending if none is in flight.
     pub(super) async fn next(&mut self) -> Vec<Fetched> {
         match self.requests.join_next().await {
             Some(landed) => self.landed(landed.ok()),
@@ -115,7 +115,7 @@ impl Fetcher {
         }
     }
 
-    /// What came already.
+    /// Returns the fetches that have already completed.
     pub(super) fn come(&mut self) -> Vec<Fetched> {
         let mut fetched = Vec::new();
         while let Some(landed) = self.requests.try_join_next() {
@@ -126,7 +126,7 @@ impl Fetcher {
 
     fn landed(&mut self, landed: Option<Landed>) -> Vec<Fetched> {
         let Some(Landed { broker, fetched }) = landed else {
-            // A task that ended badly: nobody knows of which broker.
+            // A task failed and its broker is unknown, so reset them all.
             self.requests.abort_all();
             self.busy.clear();
             self.asked.clear();
@@ -187,7 +187,7 @@ async fn fetch(
     Ok(taken(answer, &names, wants, config.decompressed_bytes_max))
 }
 
-/// What the answer has of each partition that was asked for.
+/// Extracts the result for each requested partition from the response.
 fn taken(
     answer: FetchResponse,
     names: &BTreeMap<Uuid, Str>,
@@ -208,7 +208,7 @@ fn taken(
     for want in wants {
         let of = &want.partition;
         let result = match answers.remove(of) {
-            // Brokers leave out what they have nothing for.
+            // Brokers omit partitions with nothing to return.
             None => Ok(Records { next: want.offset, ..Records::default() }),
             Some(data) if data.error_code != 0 => {
                 Err(ClientError::broker("Fetch", format!("partition {of}"), data.error_code, None))
@@ -221,7 +221,8 @@ fn taken(
     fetched
 }
 
-/// The records from `offset` on. A batch may begin before it, and the last may be cut off.
+/// Decodes the records from `offset` on. A batch may start before `offset`, and the last one may be
+/// truncated.
 fn read(of: &TopicPartition, offset: i64, bytes: &Bytes, limit: usize) -> Result<Records, Unreadable> {
     let mut found = Records { records: VecDeque::new(), next: offset };
     for (number, batch) in batches(bytes).enumerate() {
@@ -280,13 +281,13 @@ fn take(
     Ok(())
 }
 
-/// What to do about an error of a fetch.
+/// How to handle a fetch error.
 pub(super) enum Cure {
-    /// Ask who leads, and try again.
+    /// Refresh the metadata and retry.
     Refresh,
-    /// Find a new position.
+    /// Reset the position.
     Reset,
-    /// Tell the caller.
+    /// Report the error to the caller.
     Tell,
 }
 
@@ -298,7 +299,7 @@ pub(super) fn cure(error: &ClientError) -> Cure {
     }
 }
 
-/// What is waited before a partition whose fetch failed is asked for again.
+/// The delay before refetching a partition whose fetch failed.
 pub(super) const PAUSE: Duration = Duration::from_millis(100);
 
 #[cfg(test)]

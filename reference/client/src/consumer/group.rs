@@ -5,8 +5,9 @@
 //!              ▲                                                          │
 //!              └────────── REBALANCE_IN_PROGRESS, generation lost ◄───────┘
 //! ```
-//! A task of its own sends heartbeats, so that a member lives while its caller works on records; the rounds of a rebalance take place in
-//! another, which [`super::Consumer::poll`] waits for. Rebalances are eager: what a member had is given back before it asks anew.
+//! A background task sends heartbeats, which keeps the member alive while the caller processes records.
+//! Rebalances run in a second task, which [`super::Consumer::poll`] waits for. They are eager: a member gives
+//! up all its partitions before it rejoins.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -37,49 +38,49 @@ use crate::cluster::{Backoff, Cluster, Lane, TopicPartition};
 use crate::connection::Connection;
 use crate::error::{ClientError, check};
 
-/// How long an answer to JoinGroup may come after its rebalance has timed out.
+/// Extra time allowed for a JoinGroup response after the rebalance timeout.
 const JOIN_GRACE: Duration = Duration::from_secs(5);
 
-/// What the tasks of a member share.
+/// State shared by a member's tasks.
 #[derive(Debug)]
 pub(super) struct Group {
     cluster: Cluster,
     config: ConsumerConfig,
     id: Str,
     state: Mutex<State>,
-    /// Something happened that a poll should see.
+    /// Signals an event that a poll should handle.
     pub(super) event: Notify,
 }
 
 #[derive(Debug)]
 struct State {
     member_id: Str,
-    /// -1 while it is not a member.
+    /// -1 while not a member.
     generation: i32,
     coordinator: Option<i32>,
-    /// It must join (again).
+    /// Whether the member must join or rejoin.
     rejoin: bool,
-    /// Its partitions are others' already.
+    /// Whether its partitions already belong to other members.
     lost: bool,
     fatal: Option<ClientError>,
     polled: Instant,
 }
 
-/// What a rebalance brought.
+/// The result of a rebalance.
 #[derive(Debug)]
 pub(super) struct Joined {
     pub(super) assigned: Vec<TopicPartition>,
-    /// Of the leader: how many partitions each topic had.
+    /// Each topic's partition count, if this member is the leader.
     pub(super) counts: Option<BTreeMap<Str, i32>>,
 }
 
-/// A member's side of its group.
+/// A consumer's membership in its group.
 #[derive(Debug)]
 pub(super) struct Membership {
     pub(super) group: Arc<Group>,
     joining: Option<JoinHandle<Result<Joined, ClientError>>>,
     heartbeats: Option<JoinHandle<()>>,
-    /// What it had in which generation, for `sticky`.
+    /// The previous assignment and its generation, for `sticky`.
     previous: (Vec<TopicPartition>, i32),
 }
 
@@ -129,7 +130,7 @@ impl Group {
         connection
     }
 
-    /// Asks the coordinator. One that is not it any more is forgotten.
+    /// Sends a request to the coordinator. Forgets the cached coordinator if it has moved.
     async fn ask<R: Request>(
         &self,
         request: &R,
@@ -168,7 +169,7 @@ impl Group {
         result
     }
 
-    /// It is no member any more.
+    /// Resets the state after the membership has ended.
     fn forget(&self) {
         let mut state = self.lock();
         state.member_id = Str::new();
@@ -187,12 +188,12 @@ impl Group {
         self.lock().rejoin
     }
 
-    /// Asks for a rebalance, since partitions or subscriptions changed.
+    /// Requests a rebalance because partitions or subscriptions changed.
     pub(super) fn rejoin(&self) {
         self.lock().rejoin = true;
     }
 
-    /// Whether partitions were lost rather than to be given back; asked once.
+    /// Returns whether the partitions were lost rather than revoked, and clears the flag.
     pub(super) fn take_lost(&self) -> bool {
         std::mem::take(&mut self.lock().lost)
     }
@@ -205,13 +206,13 @@ impl Group {
         self.lock().generation >= 0
     }
 
-    /// Its id and generation.
+    /// The member id and generation.
     pub(super) fn identity(&self) -> (Str, i32) {
         let state = self.lock();
         (state.member_id.clone(), state.generation)
     }
 
-    /// Commits offsets, as a member if it is one.
+    /// Commits offsets, as a group member if currently joined.
     pub(super) async fn commit(
         &self,
         offsets: &BTreeMap<TopicPartition, CommittedOffset>,
@@ -233,11 +234,11 @@ impl Group {
             partitions.find(|partition| partition.error_code != 0).map_or(0, |partition| partition.error_code)
         };
         let ask = || self.ask(&request, OFFSET_COMMIT_BY_NAME, self.request_timeout(), first);
-        // Offsets that are committed twice are the same.
+        // Committing the same offsets twice is harmless.
         self.cluster.retry("OffsetCommit", true, ask).await.map(|_| ())
     }
 
-    /// What the group committed for these partitions.
+    /// Fetches the group's committed offsets for these partitions.
     pub(super) async fn committed(
         &self,
         partitions: &[TopicPartition],
@@ -251,7 +252,7 @@ impl Group {
         offsets_of(&self.id, answer)
     }
 
-    /// Leaves the group; a static member stays, and keeps its partitions until its session ends.
+    /// Leaves the group. A static member stays and keeps its partitions until its session expires.
     pub(super) async fn leave(&self, reason: &'static str) -> Result<(), ClientError> {
         let (member_id, _) = self.identity();
         if member_id.is_empty() || self.config.group_instance_id.is_some() {
@@ -279,7 +280,7 @@ impl Membership {
         self.joining.is_some()
     }
 
-    /// Starts the rounds of a rebalance.
+    /// Starts a rebalance.
     pub(super) fn join(&mut self, topics: Vec<Str>) {
         {
             let mut state = self.group.lock();
@@ -290,7 +291,7 @@ impl Membership {
         self.joining = Some(tokio::spawn(async move { group.join(&topics, &previous).await }));
     }
 
-    /// Waits for them. Pends while there are none.
+    /// Waits for the rebalance to finish. Stays pending if none is running.
     pub(super) async fn joined(&mut self) -> Result<Joined, ClientError> {
         let Some(task) = self.joining.as_mut() else { return std::future::pending().await };
         let result = task.await;
@@ -315,7 +316,7 @@ async fn heartbeats(group: Arc<Group>) {
             continue;
         }
         if polled.elapsed() > group.config.max_poll_interval {
-            // Whether the coordinator hears of it or not: the session ends.
+            // The session ends even if the request does not reach the coordinator.
             let _ = group.leave("the member did not poll within max.poll.interval.ms").await;
             continue;
         }
@@ -326,11 +327,11 @@ async fn heartbeats(group: Arc<Group>) {
             group_instance_id: group.config.group_instance_id.clone(),
         };
         let wait = group.config.session_timeout.min(group.request_timeout());
-        // What an error means for the member is noted where it is heard.
+        // `ask` updates the member's state on errors.
         let heard = group.ask(&request, i16::MAX, wait, |answer| answer.error_code).await;
         if heard.is_err_and(|error| error.code() == Some(ErrorCode::REBALANCE_IN_PROGRESS)) {
             let mut state = group.lock();
-            // One that was answered before the rebalance it speaks of ended says nothing of the next generation.
+            // Ignore a late response about a rebalance that has already finished.
             if state.generation == generation {
                 state.rejoin = true;
             }
@@ -341,7 +342,7 @@ async fn heartbeats(group: Arc<Group>) {
 }
 
 impl Group {
-    /// Joins, until it has an assignment or an error that does not pass.
+    /// Retries joining until it gets an assignment or a non-retriable error.
     async fn join(
         &self,
         topics: &[Str],
@@ -419,7 +420,7 @@ impl Group {
             let user_data = is_sticky.then(|| encode_sticky(&assign::told(&previous.0), previous.1).into());
             let mut topics: Vec<String> = topics.iter().map(|topic| topic.to_string()).collect();
             topics.sort();
-            // A member whose rebalances are eager owns nothing when it joins.
+            // With eager rebalancing, a member owns no partitions when it joins.
             let rack_id = self.config.rack.as_ref().map(|rack| rack.to_string());
             let subscription = Subscription { topics, user_data, rack_id, ..Subscription::default() };
             JoinGroupRequestProtocol {
@@ -439,7 +440,7 @@ impl Group {
         };
         let wait = self.config.max_poll_interval + JOIN_GRACE;
         let asked = self.ask(&request, i16::MAX, wait, |answer| match ErrorCode(answer.error_code) {
-            // Looked at below: the answer has the id.
+            // Checked below, after saving the member id from the response.
             ErrorCode::MEMBER_ID_REQUIRED => 0,
             code => code.0,
         });
@@ -449,7 +450,7 @@ impl Group {
         Ok(answer)
     }
 
-    /// How many partitions the topics have that members subscribe to.
+    /// Returns the partition counts of the topics that members subscribe to.
     async fn counts(&self, members: &[JoinGroupResponseMember]) -> Result<BTreeMap<Str, i32>, ClientError> {
         let mut topics: BTreeSet<Str> = BTreeSet::new();
         for member in members {
@@ -459,7 +460,7 @@ impl Group {
         counts(&self.cluster, &topics, self.config.create_topics).await
     }
 
-    /// The leader's part: who gets what.
+    /// Computes every member's assignment. Only the leader does this.
     fn assignments(
         &self,
         name: &str,
@@ -475,7 +476,7 @@ impl Group {
         let member = |member: &JoinGroupResponseMember| {
             let subscription = subscription_of(&member.metadata);
             let (owned, generation) = match (assignor, &subscription.user_data) {
-                // What cannot be read is nothing: stickiness is a wish.
+                // Stickiness is best effort, so treat undecodable data as no previous assignment.
                 (Assignor::Sticky, Some(user_data)) => decode_sticky(user_data).unwrap_or((Vec::new(), -1)),
                 _ => (subscription.owned_partitions, subscription.generation_id),
             };
@@ -501,18 +502,19 @@ impl Group {
     }
 }
 
-/// What members of consumer groups say that they are.
+/// The protocol type of consumer groups.
 const PROTOCOL_TYPE: Str = Str::from_static("consumer");
 
-/// The version of what members tell each other.
+/// The version of the subscriptions and assignments that members exchange.
 const CONSUMER_PROTOCOL: i16 = 3;
 
-/// A member's subscription. One that cannot be read wants nothing: it is the member's fault, not the group's.
+/// Decodes a member's subscription. An invalid one counts as empty, so that one bad member cannot break the
+/// group.
 fn subscription_of(metadata: &[u8]) -> Subscription {
     Subscription::decode(metadata).unwrap_or_default()
 }
 
-/// How many partitions these topics have. Topics that are not there are left out.
+/// Returns the partition counts of these topics, omitting missing topics.
 pub(super) async fn counts(
     cluster: &Cluster,
     topics: &[Str],
