@@ -1,4 +1,4 @@
-//! What can go wrong, told apart by whether the request may have been done.
+//! Client errors, classified by whether the request may have taken effect.
 
 use std::fmt;
 use std::time::Duration;
@@ -8,80 +8,80 @@ use highwater_wire::{ErrorCode, Str};
 
 use crate::codec::CodecError;
 
-/// Why a request of this client has no answer that says "done".
+/// The reason that a request was not confirmed as successful.
 ///
-/// The question after an error is whether what was asked for happened all the same: [`ClientError::is_in_doubt`].
+/// A failed request may still have taken effect. See [`ClientError::is_in_doubt`].
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum ClientError {
-    /// No connection came about: nothing was asked.
+    /// No connection could be made, so nothing was sent.
     Unreachable {
-        /// Where to, as `host:port`; several with commas.
+        /// The address as `host:port`, or a comma-separated list of them.
         place: String,
-        /// What was found.
+        /// The cause.
         because: String,
     },
-    /// The request did not leave: it was not done.
+    /// The request was not sent, and had no effect.
     Unsent {
-        /// Where to.
+        /// The destination address.
         place: String,
-        /// Which request.
+        /// The API's name.
         api: &'static str,
-        /// What was found.
+        /// The cause.
         because: String,
     },
-    /// The request left, and no answer came: it may have been done, or may be done still.
+    /// The request was sent but got no response. It may have taken effect, or may still do so.
     InDoubt {
-        /// Where to.
+        /// The destination address.
         place: String,
-        /// Which request.
+        /// The API's name.
         api: &'static str,
-        /// What was found.
+        /// The cause.
         because: String,
     },
-    /// The other side has no version of the request that is known here.
+    /// The peer and this client have no version of the request in common.
     Unsupported {
-        /// Where.
+        /// The peer's address.
         place: String,
-        /// Which request.
+        /// The API's name.
         api: &'static str,
     },
-    /// The answer is an error of the protocol.
+    /// The response contains an error code.
     Broker {
-        /// Which request.
+        /// The API's name.
         api: &'static str,
-        /// What it was about: a topic, a partition, a group.
+        /// The topic, partition or group concerned.
         about: String,
-        /// The error.
+        /// The error code.
         code: ErrorCode,
-        /// What the broker says of it.
+        /// The broker's error message.
         message: Option<String>,
     },
-    /// It was tried until there was no time left. Whether it was done is as with the last attempt.
+    /// Retries ran out of time. Whether the request took effect depends on the last attempt.
     TimedOut {
-        /// What was tried.
+        /// The operation.
         what: String,
-        /// For how long.
+        /// How long it was tried.
         after: Duration,
-        /// How the last attempt ended, if one did.
+        /// The last attempt's error, if any.
         last: Option<Box<ClientError>>,
     },
-    /// Bytes that a broker sent are no records.
+    /// A broker sent bytes that are not valid records.
     Records {
-        /// Which partition, as `topic-partition`.
+        /// The partition, as `topic-partition`.
         about: String,
-        /// The offset that was read from.
+        /// The offset that the read started at.
         offset: i64,
-        /// What was found.
+        /// The cause.
         because: String,
     },
-    /// What the caller asks for makes no sense: nothing was sent.
+    /// The caller's request is invalid. Nothing was sent.
     Invalid(String),
-    /// The producer or consumer was closed: nothing was sent.
+    /// The producer or consumer is closed. Nothing was sent.
     Closed,
 }
 
 impl ClientError {
-    /// Whether what was asked for may have been done, or may be done still.
+    /// Whether the request may have taken effect, or may still do so.
     pub fn is_in_doubt(&self) -> bool {
         match self {
             Self::InDoubt { .. } => true,
@@ -90,8 +90,8 @@ impl ClientError {
                 ErrorCode::REQUEST_TIMED_OUT
                 | ErrorCode::NOT_ENOUGH_REPLICAS_AFTER_APPEND
                 | ErrorCode::UNKNOWN_SERVER_ERROR => true,
-                // Also what a leader says that appended the records and was then deposed, or lost its disk, before they were replicated:
-                // the next leader may have them.
+                // A leader also returns these if it appended the records and was deposed, or lost its disk,
+                // before they were replicated. The next leader may have them.
                 ErrorCode::NOT_LEADER_OR_FOLLOWER
                 | ErrorCode::FENCED_LEADER_EPOCH
                 | ErrorCode::KAFKA_STORAGE_ERROR => *api == "Produce",
@@ -101,7 +101,7 @@ impl ClientError {
         }
     }
 
-    /// Whether the same may succeed later, perhaps elsewhere.
+    /// Whether a retry may succeed, possibly on another broker.
     pub fn is_retriable(&self) -> bool {
         match self {
             Self::Unreachable { .. } | Self::Unsent { .. } | Self::InDoubt { .. } => true,
@@ -110,7 +110,7 @@ impl ClientError {
         }
     }
 
-    /// The error of the protocol, if it is one.
+    /// The protocol error code, if any.
     pub fn code(&self) -> Option<ErrorCode> {
         match self {
             Self::Broker { code, .. } => Some(*code),
@@ -119,7 +119,7 @@ impl ClientError {
         }
     }
 
-    /// The broker's own words, or ours.
+    /// The broker's error message if there is one, otherwise our own.
     pub fn plain(&self) -> String {
         match self {
             Self::Broker { code, message, .. } => message.clone().unwrap_or_else(|| code.to_string()),
@@ -142,7 +142,7 @@ impl ClientError {
     }
 }
 
-/// Nothing, or the error of the protocol that this code is.
+/// Converts a nonzero error code into an error.
 pub(crate) fn check(
     api: &'static str,
     about: impl FnOnce() -> String,
@@ -192,7 +192,7 @@ impl fmt::Display for ClientError {
 
 impl std::error::Error for ClientError {}
 
-/// Why fetched bytes have no records.
+/// Why fetched bytes could not be decoded as records.
 #[derive(Debug)]
 pub(crate) enum Unreadable {
     Batch(BatchError),
@@ -219,7 +219,7 @@ mod tests {
         assert!(deposed.is_in_doubt());
         let last = Some(Box::new(deposed));
         assert!(ClientError::TimedOut { what: String::new(), after: Duration::ZERO, last }.is_in_doubt());
-        // Nothing is appended without enough replicas; and what others ask of the wrong broker is not done.
+        // Nothing is appended without enough replicas, and other requests have no effect on the wrong broker.
         assert!(!said("Produce", ErrorCode::NOT_ENOUGH_REPLICAS).is_in_doubt());
         assert!(!said("DeleteRecords", ErrorCode::NOT_LEADER_OR_FOLLOWER).is_in_doubt());
     }

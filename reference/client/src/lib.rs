@@ -1,29 +1,31 @@
-//! A client of Kafka's protocol, on tokio: of this broker, and of any other that speaks it.
+//! A Kafka client built on tokio. It works with this broker and any other that speaks the protocol.
 //!
 //! | part | does |
 //! |---|---|
-//! | [`Connection`] | requests and answers over one socket, in the newest version that both sides know |
-//! | [`Cluster`] | bootstrap, brokers, leaders, coordinators; connections to all of them; when to ask again |
+//! | [`Connection`] | requests and responses over one socket, in the newest version that both sides support |
+//! | [`Cluster`] | bootstrap, brokers, leaders, coordinators, connections to them, and retries |
 //! | [`Admin`] | topics, configuration, elections, groups, offsets, records, the quorum |
-//! | [`Producer`] | batches by partition, keys to partitions as Kafka does, retries, idempotence |
+//! | [`Producer`] | per-partition batching, Kafka-compatible key partitioning, retries, idempotence |
 //! | [`Consumer`] | fetches, positions, commits, groups |
-//! | [`assign`] | which member of a group reads which partitions: range, round-robin, sticky |
-//! | [`codec`] | compression of records, both ways |
+//! | [`assign`] | partition assignment within a group: range, round-robin, sticky |
+//! | [`codec`] | record compression and decompression |
 //!
 //! # Invariants
-//! - An error says whether what was asked for may have been done ([`ClientError::is_in_doubt`]).
-//! - Nothing is read, decompressed or kept without a limit, whatever a broker sends.
-//! - Members of a group speak Kafka's `consumer` protocol, byte for byte: they share groups with members of other clients.
+//! - An error says whether the request may have taken effect ([`ClientError::is_in_doubt`]).
+//! - Reading, decompression and buffering are all bounded, whatever a broker sends.
+//! - Group members speak Kafka's `consumer` protocol byte for byte, so they can share groups with other
+//!   clients.
 //!
 //! # Not implemented
-//! - Transactions; TLS and SASL; the consumer group protocol of KIP-848 (groups are classic ones); share groups.
-//! - Fetch sessions: each fetch names all its partitions. Fetching from followers (KIP-392).
-//! - Rack awareness of assignors; the cooperative-sticky assignor: rebalances are eager.
+//! - Transactions, TLS, SASL, share groups, and the consumer group protocol of KIP-848 (only classic groups
+//!   are supported).
+//! - Fetch sessions (each fetch lists all its partitions) and fetching from followers (KIP-392).
+//! - Rack-aware assignment and the cooperative-sticky assignor. Rebalances are eager.
 
 pub mod admin;
 pub mod assign;
 pub mod cluster;
-/// How records are compressed.
+/// Record compression.
 pub use highwater_codec as codec;
 pub mod connection;
 pub mod consumer;

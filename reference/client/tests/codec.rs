@@ -1,4 +1,4 @@
-//! Compression both ways, in the framings of Kafka's clients.
+//! Tests compression and decompression, in the framings that Kafka's clients use.
 
 use highwater_client::codec::{CodecError, compress, compressed, decompress, readable};
 use highwater_core::batch::{BatchBuilder, Codec, RecordBatch};

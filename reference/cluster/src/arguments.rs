@@ -52,7 +52,7 @@ pub(crate) struct RunArguments {
     pub(crate) plain: bool,
 }
 
-/// `HOST:PORT`, with commas between, and perhaps a path; or nothing.
+/// Validates a comma-separated list of `HOST:PORT` with an optional path. An empty string is also valid.
 fn zookeeper(text: &str) -> Result<String, String> {
     let servers = text.split('/').next().unwrap_or_default();
     let is_server = |server: &str| {
@@ -134,7 +134,7 @@ pub(crate) enum OrderArguments {
 }
 
 impl OrderArguments {
-    /// The order, and where it goes.
+    /// The command, and the cluster to send it to.
     pub(crate) fn command(&self) -> (Command, &Place) {
         match self {
             Self::Kill(to) => (Command::Kill { node: to.node }, &to.place),
@@ -146,7 +146,7 @@ impl OrderArguments {
             Self::Cut { node, other: Some(other), place, .. } => {
                 (Command::Cut { node: *node, other: *other }, place)
             }
-            // Without the other, clap sees to it that there is `from`.
+            // Without `other`, clap guarantees that `from` is set.
             Self::Cut { node, from, place, .. } => {
                 (Command::CutFrom { node: *node, from: from.unwrap_or(*node) }, place)
             }

@@ -21,10 +21,10 @@ use tokio::sync::{mpsc, oneshot};
 use crate::ClusterError;
 use crate::state::ClusterState;
 
-/// No order is longer.
+/// The maximum size of a command.
 const ORDER_MAX: u64 = 64 << 10;
 
-/// No answer takes longer; a stop takes longest.
+/// The response timeout. `stop` is the slowest command.
 const ANSWER_MAX: Duration = Duration::from_secs(60);
 
 /// A command to a cluster.
@@ -114,7 +114,7 @@ impl Done {
     }
 }
 
-/// A command, and where its answer goes.
+/// A command and the channel for its response.
 #[derive(Debug)]
 pub(crate) struct Order {
     pub(crate) command: Command,
@@ -126,7 +126,7 @@ pub(crate) fn socket(directory: &Path) -> PathBuf {
     directory.join("control.sock")
 }
 
-/// Listens for orders. Who calls this holds the directory, so that a socket which is there is nobody's.
+/// Binds the control socket. The caller holds the directory's lock, so any existing socket is stale.
 pub(crate) fn listen(directory: &Path) -> Result<UnixListener, ClusterError> {
     let path = socket(directory);
     let failed = |error: &io::Error| {
@@ -143,12 +143,12 @@ pub(crate) fn listen(directory: &Path) -> Result<UnixListener, ClusterError> {
     UnixListener::bind(&path).map_err(|error| failed(&error))
 }
 
-/// Takes orders until its task ends.
+/// Accepts commands until its task ends.
 pub(crate) async fn serve(listener: UnixListener, orders: mpsc::Sender<Order>) {
     while let Ok((stream, _)) = listener.accept().await {
         let orders = orders.clone();
         tokio::spawn(async move {
-            // Who orders sees that its connection ends.
+            // On an error, the client sees its connection close.
             let _ = converse(stream, orders).await;
         });
     }
@@ -180,7 +180,7 @@ async fn converse(stream: UnixStream, orders: mpsc::Sender<Order>) -> io::Result
         answer.push(b'\n');
         writer.write_all(&answer).await?;
         if !line.ends_with(b"\n") {
-            // It was cut off: what follows is no order.
+            // The line was truncated, so what follows is not a command.
             return Ok(());
         }
     }

@@ -1,15 +1,15 @@
-//! Why a cluster is not started, or does not do what it is told.
+//! Errors from starting a cluster or running a command on it.
 
 use std::fmt;
 use std::io;
 use std::path::Path;
 
-/// What was found, what was expected, what to do.
+/// An error whose message says what was found, what was expected, and what to do.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum ClusterError {
-    /// The command line makes no sense, or what it names cannot be had.
+    /// The command line is invalid, or names something unavailable.
     Refused(String),
-    /// It began, and went wrong.
+    /// The operation started, but failed.
     Failed(String),
 }
 

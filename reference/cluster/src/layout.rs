@@ -21,19 +21,19 @@ use serde::{Deserialize, Serialize};
 use crate::ClusterError;
 use crate::ports::Ports;
 
-/// The file in the cluster's directory that a layout is kept in.
+/// The file in the cluster's directory that stores the layout.
 const FILE: &str = "cluster.json";
 
-/// The form of that file.
+/// The format version of that file.
 const VERSION: u32 = 1;
 
 /// The maximum number of nodes. The number of proxies between them grows quadratically.
 pub const NODES_MAX: u16 = 16;
 
-/// Properties of a coordination server that a broker hosts begin so.
+/// The property prefix for a coordination server hosted by a broker.
 const HOSTED: &str = "highwater.coordination.";
 
-/// The largest layout file.
+/// The maximum size of a layout file.
 const FILE_BYTES_MAX: u64 = 1 << 20;
 
 /// The nodes of a cluster, and the proxies between them.
@@ -42,7 +42,7 @@ pub struct Layout {
     version: u32,
     /// `cluster.id`.
     pub cluster_id: String,
-    /// In the order of their ids.
+    /// The nodes, in id order.
     pub nodes: Vec<NodePlan>,
     /// `zookeeper.connect`, if an external ZooKeeper elects the controller. No node then has the controller
     /// role.
@@ -61,19 +61,19 @@ pub struct Layout {
 pub struct NodePlan {
     /// `node.id`.
     pub id: i32,
-    /// If it is a broker.
+    /// Its broker's ports, if it is a broker.
     pub broker: Option<BrokerPorts>,
-    /// The port of its controller, if it is one.
+    /// Its controller's port, if it is a controller.
     pub controller: Option<u16>,
     /// The ports of its coordination server, if it has one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub coordination: Option<ServerPorts>,
 }
 
-/// The ports of a server of the coordination service: `clientPort`, and the two in `server.N=HOST:PORT:ELECTION`.
+/// A coordination server's ports: `clientPort`, and the two in `server.N=HOST:PORT:ELECTION`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ServerPorts {
-    /// For its clients: brokers.
+    /// For its clients, the brokers.
     pub client: u16,
     /// For servers that follow it.
     pub learners: u16,
@@ -178,7 +178,7 @@ impl NodePlan {
         }
     }
 
-    /// Whether it is a coordination server and nothing else: then its file is a `zoo.cfg`.
+    /// Whether it is only a coordination server, in which case its file is a `zoo.cfg`.
     pub(crate) fn is_server_alone(&self) -> bool {
         self.broker.is_none() && self.coordination.is_some()
     }
@@ -223,11 +223,11 @@ impl Layout {
         Self::reserving(shape, &mut Ports::default())
     }
 
-    /// A new one, whose ports stay reserved in `ports`.
+    /// A new layout whose ports stay reserved in `ports`.
     pub(crate) fn reserving(shape: Shape, ports: &mut Ports) -> Result<Self, ClusterError> {
         let others = shape.electorate.others();
         let mut nodes = Vec::new();
-        // Before any is drawn, which could be one of them.
+        // Reserve the requested ports first, so that none of them is picked as a free port.
         let asked = shape.port.map_or(0..0, |first| first..first + shape.nodes);
         let mut asked = asked.map(|port| ports.take(port)).collect::<Result<Vec<u16>, _>>()?.into_iter();
         for id in 1..=i32::from(shape.nodes + others) {
@@ -241,7 +241,7 @@ impl Layout {
                 }
                 false => None,
             };
-            // Who elects: all nodes, or those that are no brokers.
+            // The dedicated nodes vote. If there are none, all nodes do.
             let elects = others == 0 || !is_broker;
             let (controller, coordination) = match shape.electorate {
                 Electorate::Quorum(_) if elects => (Some(ports.free()?), None),
@@ -262,7 +262,7 @@ impl Layout {
             }
         }
         let cluster_id = uuid::format(storage::random_uuid());
-        // Each cluster has a place of its own, unless one is named.
+        // Each cluster gets its own path in ZooKeeper, unless one is given.
         let zookeeper = match shape.electorate {
             Electorate::ZooKeeper(servers) if servers.contains('/') => Some(servers),
             Electorate::ZooKeeper(servers) => Some(format!("{servers}/highwater-{cluster_id}")),
@@ -322,19 +322,19 @@ impl Layout {
         self.shape().direct
     }
 
-    /// Where `from` reaches the controller `to`.
+    /// The port through which `from` reaches the controller `to`.
     fn controller_port(&self, from: i32, to: &NodePlan) -> Option<u16> {
         let door = self.quorum_doors.iter().find(|door| (door.from, door.to) == (from, to.id));
         door.map(|door| door.port).or(to.controller)
     }
 
-    /// Where `from` reaches the coordination server of `to`.
+    /// The ports through which `from` reaches the coordination server of `to`.
     fn server_ports(&self, from: i32, to: &NodePlan) -> Option<ServerPorts> {
         let door = self.ensemble_doors.iter().find(|door| (door.from, door.to) == (from, to.id));
         door.map(|door| door.ports).or(to.coordination)
     }
 
-    /// `zookeeper.connect` of a node; none if there is a quorum.
+    /// A node's `zookeeper.connect`, or `None` if there is a quorum.
     fn connect(&self, node: i32) -> Option<String> {
         let servers = self
             .nodes
@@ -365,7 +365,7 @@ impl Layout {
             Some(own) => {
                 let coordination = data.with_file_name("coordination");
                 fs::create_dir_all(&coordination).map_err(unwritable)?;
-                // One server alone has no number.
+                // A standalone server has no id.
                 if self.nodes.iter().filter(|node| node.coordination.is_some()).count() > 1 {
                     fs::write(coordination.join("myid"), format!("{}\n", node.id)).map_err(unwritable)?;
                 }
@@ -378,7 +378,7 @@ impl Layout {
             None => self.text(node, &data, further, Vec::new()),
         };
         fs::write(&file, text).map_err(|error| ClusterError::file(&file, "could not be written", &error))?;
-        // What is wrong with it is told here, before any process starts. The node itself tells its warnings, in its log.
+        // Report configuration errors before any process starts. The node writes warnings to its own log.
         if node.is_server_alone() {
             let config = ServiceConfig::load(&file, &[]);
             return config.map(drop).map_err(|error| ClusterError::Refused(error.to_string()));
@@ -433,7 +433,7 @@ impl Layout {
             ("dataDir".to_owned(), data.display().to_string()),
             ("clientPort".to_owned(), own.client.to_string()),
         ];
-        // What ZooKeeper's own example says.
+        // The values from ZooKeeper's sample configuration.
         keys.extend(
             [("tickTime", "2000"), ("initLimit", "10"), ("syncLimit", "5")]
                 .map(|(key, value)| (key.to_owned(), value.to_owned())),
@@ -482,7 +482,7 @@ impl Layout {
                 ("inter.broker.listener.name", "INTERNAL".to_owned()),
             ]);
         }
-        // A cluster of one or two nodes has its offsets on as many.
+        // With only one or two brokers, replicate offsets to that many.
         let replicas = self.shape().nodes.min(3);
         pairs.push(("offsets.topic.replication.factor", replicas.to_string()));
         let pairs = pairs.into_iter().map(|(key, value)| (key.to_owned(), value));
@@ -506,22 +506,22 @@ impl Layout {
     }
 }
 
-/// Where a node's files are.
+/// A node's directory.
 fn home(directory: &Path, id: i32) -> PathBuf {
     directory.join(format!("node-{id}"))
 }
 
-/// A node's property file; of a coordination server alone it is a `zoo.cfg`.
+/// A node's property file. For a dedicated coordination server it is in `zoo.cfg` format.
 pub(crate) fn properties(directory: &Path, id: i32) -> PathBuf {
     home(directory, id).join("server.properties")
 }
 
-/// What a node writes to its standard error.
+/// The file that receives a node's standard error.
 pub(crate) fn log(directory: &Path, id: i32) -> PathBuf {
     directory.join(format!("node-{id}.log"))
 }
 
-/// Holds a directory, so that no other process runs its cluster.
+/// Locks a directory, so that no other process runs its cluster.
 pub(crate) fn hold(directory: &Path) -> Result<File, ClusterError> {
     let path = directory.join("lock");
     let file =

@@ -1,10 +1,11 @@
-//! `highwater cluster`: a cluster on one machine, of real processes, whose nodes can be killed, paused and cut off from each other.
+//! `highwater cluster`: runs a cluster of real processes on one machine. Nodes can be killed, paused and cut
+//! off from each other.
 //!
 //! ```text
-//! person ─── keys ───┐                        ┌── process: highwater broker node-1/server.properties
+//! user ───── keys ───┐                         ┌── process: highwater broker node-1/server.properties
 //! script ─── socket ─┴─► supervisor ── signals ┼── process: …
-//!                            ▲                └── process: …
-//!          what nodes say ───┘ watch ── as clients ask ──► each node
+//!                            ▲                 └── process: …
+//!              node status ──┘ watch ── client requests ──► each node
 //!
 //! node 1 ──► proxy (1 to 2) ─► controller of node 2        a cut blocks the proxy
 //! node 1 ──► proxy to 2    ──► INTERNAL listener of node 2
@@ -14,7 +15,7 @@
 //!
 //! | part | does |
 //! |---|---|
-//! | [`layout`] | which nodes there are, at which ports; their property files and data directories |
+//! | [`layout`] | the nodes, and their ports, property files and data directories |
 //! | process | reports the state of a node's process, which `highwater-supervisor` runs |
 //! | [`links`] | traffic between nodes, and cuts; the proxies come from `highwater-supervisor` |
 //! | supervisor | runs commands, and tracks each node's process |
@@ -24,29 +25,35 @@
 //! | [`view`] | draws the state on a terminal, and handles keys |
 //! | [`compare`] | `highwater compare`: times recovery after a controller is killed or paused |
 //!
-//! # In a directory
+//! # Directory contents
 //! `cluster.json` (ids and ports), `node-N/server.properties`, `node-N/data`, `node-N/coordination` (a
-//! coordination server's), `node-N.log`, `control.sock`, `lock`. Without `--dir` the directory is temporary,
-//! and removed on exit. Property files are regenerated at each start, from the layout and `--override`.
+//! coordination server's data), `node-N.log`, `control.sock`, `lock`. Without `--dir` the directory is
+//! temporary, and removed on exit. Property files are regenerated at each start, from the layout and
+//! `--override`.
 //!
 //! # Invariants
-//! - No node outlives the process that started it, even if that is killed.
+//! - No node outlives the process that started it, even if that process is killed.
 //! - A directory has at most one cluster process, which holds its lock.
-//! - Neither the view nor a command ever waits for a node; only `stop` does, and no longer than 20 s.
-//! - Without a quorum each broker hosts a coordination server, or `--ensemble M` adds dedicated ones. Either way the server is killed, paused and cut with its node.
-//! - Standard output has a line `HOST:PORT` for each broker, once it serves, and nothing else.
-//! - A cut is silent and drops nothing: held data is delivered when the link is healed, or discarded with its connection.
+//! - The view and commands never wait for a node, except for `stop`, which waits at most 20 s.
+//! - Without a quorum each broker hosts a coordination server, or `--ensemble M` adds dedicated ones. Either
+//!   way the server is killed, paused and cut with its node.
+//! - Standard output gets one `HOST:PORT` line per broker once it is serving, and nothing else.
+//! - A cut is silent and drops nothing: held data is delivered when the link is healed, or discarded with its
+//!   connection.
 //!
-//! # Where it differs from a network
-//! - A proxy accepts a connection over a cut link and then stays silent, whereas a network would not respond at all. A
-//!   one-way cut holds bytes of one direction; a network would also lose the acknowledgements of the other.
-//! - A connection that was held for 30 s ends, whatever the operating system's own limits.
-//! - Clients reach brokers directly: no cut is between a client and a broker.
-//! - A broker's proxy identifies nodes by the name in their first request (`node-N`); a peer with any other name is never cut off.
+//! # Differences from a real network
+//! - A proxy accepts a connection over a cut link and then stays silent, whereas a network would not respond
+//!   at all. A one-way cut holds the bytes in one direction. A network would also lose the acknowledgements
+//!   for the other.
+//! - A connection that has been held for 30 s is closed, regardless of the operating system's own limits.
+//! - Clients reach brokers directly, so cuts never affect them.
+//! - A broker's proxy identifies nodes by the name in their first request (`node-N`). A peer with any other
+//!   name is never cut off.
 //!
 //! # Not implemented
-//! - Delays, loss of single packets, rate limits. Clusters over several machines.
-//! - The view does not scroll: partitions that do not fit are counted, and those beyond 200 are not polled.
+//! - Delays, loss of single packets, rate limits. Clusters that span several machines.
+//! - The view does not scroll. Partitions that do not fit are only counted, and those beyond 200 are not
+//!   polled.
 //! - Nodes cannot be added to a stored layout.
 
 mod arguments;

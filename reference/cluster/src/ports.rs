@@ -7,7 +7,7 @@ use highwater_ports::{Reservations, probe};
 use crate::ClusterError;
 use crate::layout::{Layout, ServerPorts};
 
-/// Ports that no other cluster draws while this lives.
+/// Ports that no other cluster will pick until this is dropped.
 #[derive(Default)]
 pub(crate) struct Ports(Reservations);
 
@@ -16,7 +16,7 @@ fn refused(error: io::Error) -> ClusterError {
 }
 
 impl Ports {
-    /// A port that the user named. The user may hold its reservation already.
+    /// Takes a port that the user chose. The user may already hold its reservation.
     pub(crate) fn take(&mut self, port: u16) -> Result<u16, ClusterError> {
         probe(port).map_err(|error| {
             ClusterError::Refused(format!(
@@ -45,7 +45,7 @@ impl Ports {
         Ok(())
     }
 
-    /// Three, for a coordination server.
+    /// Picks the three ports of a coordination server.
     pub(crate) fn of_server(&mut self) -> Result<ServerPorts, ClusterError> {
         Ok(ServerPorts { client: self.free()?, learners: self.free()?, election: self.free()? })
     }
@@ -54,7 +54,8 @@ impl Ports {
         self.0.any().map_err(refused)
     }
 
-    /// For a port on which this process listens until the end. A large cluster has hundreds, and each reservation is a file descriptor.
+    /// Releases the reservation of a port that this process listens on until it exits. A large cluster has
+    /// hundreds, and each reservation costs a file descriptor.
     pub(crate) fn release(&mut self, port: u16) {
         self.0.release(port);
     }

@@ -1,4 +1,4 @@
-//! A node's process as a task, which reports what becomes of it.
+//! Runs a node's process under a task that reports its state changes.
 
 use std::fs::OpenOptions;
 use std::io;
@@ -11,30 +11,30 @@ use tokio::io::{AsyncBufReadExt, BufReader, Lines};
 use tokio::process::ChildStdout;
 use tokio::sync::mpsc;
 
-/// Between two looks at a process whose output has ended.
+/// How often to check for exit once a process has closed its output.
 const LOOK: Duration = Duration::from_millis(2);
 
-/// What became of a process.
+/// An event from a process.
 #[derive(Debug)]
 pub(crate) struct News {
-    /// Whose.
+    /// The node's id.
     pub(crate) node: i32,
-    /// Its which process: a node has several, one after the other.
+    /// Which of the node's successive processes this is.
     pub(crate) generation: u64,
     pub(crate) what: What,
 }
 
 #[derive(Debug)]
 pub(crate) enum What {
-    /// It said that it serves.
+    /// It reported that it is serving.
     Serves,
-    /// It ended.
+    /// It exited.
     Ended(io::Result<ExitStatus>),
-    /// It was told to stop, and has taken too long.
+    /// It was told to stop, and is taking too long.
     Overdue,
 }
 
-/// A process that runs, or did until lately.
+/// A process that is running or has just exited.
 #[derive(Debug)]
 pub(crate) struct Process {
     pub(crate) pid: u32,
@@ -42,7 +42,7 @@ pub(crate) struct Process {
 }
 
 impl Process {
-    /// Starts `program COMMAND FILE`, which writes its standard error to `log`.
+    /// Starts `program COMMAND FILE`, with standard error appended to `log`.
     pub(crate) fn start(
         (program, command): (&Path, &str),
         file: &Path,
@@ -61,14 +61,14 @@ impl Process {
         Ok(Self { pid, signals })
     }
 
-    /// Sends it a signal, unless it has ended.
+    /// Sends it a signal, unless it has exited.
     pub(crate) fn signal(&self, signal: Signal) {
-        // Who has ended takes none.
+        // This fails only if the process has exited.
         let _ = self.signals.send(signal);
     }
 }
 
-/// Passes signals to a process and reports on it, until it ends or its [`Process`] is dropped.
+/// Forwards signals to a process and reports its events, until it exits or its [`Process`] is dropped.
 async fn attend(
     child: highwater_supervisor::Process,
     output: Option<ChildStdout>,
@@ -77,7 +77,7 @@ async fn attend(
     news: mpsc::UnboundedSender<News>,
 ) {
     let mut lines = output.map(|output| BufReader::new(output).lines());
-    // Nobody listens any more once the cluster has stopped.
+    // The receiver is gone once the cluster has stopped.
     let tell = |what| drop(news.send(News { node, generation, what }));
     let ended = loop {
         tokio::select! {

@@ -1,17 +1,21 @@
-//! Reads records: of partitions that it is given, or that its group gives it.
+//! The consumer. It reads records from partitions assigned manually or by its group.
 //!
-//! [`Consumer::poll`] does all that has to be done in turn: joins and rejoins the group, finds where to begin, commits now and then, fetches
-//! ahead, and hands out what came. Only heartbeats go on between polls.
+//! [`Consumer::poll`] drives all the work: it joins and rejoins the group, finds starting positions, commits
+//! periodically, prefetches, and returns fetched records. Only heartbeats continue between polls.
 //!
 //! # Invariants
-//! - Records of a partition are handed out in the order of offsets, each once, as long as nobody seeks and nothing is given back.
-//! - What is committed by itself was handed out by an earlier poll: records that were not worked on yet are read again by the next owner.
-//! - Before partitions go to another member, what was handed out is committed (if `auto_commit`), and the listener has been called.
-//! - A fetch for what is not wanted any more (after a seek or a rebalance) is dropped.
+//! - A partition's records are returned once each and in offset order, unless the caller seeks or the
+//!   partition is revoked.
+//! - Auto-commit covers only records returned by an earlier poll, so the next owner rereads unprocessed
+//!   records.
+//! - Before partitions move to another member, returned records are committed (if `auto_commit`) and the
+//!   listener is called.
+//! - A fetch made stale by a seek or a rebalance is discarded.
 //!
 //! # Not implemented
-//! - read_committed; fetches from followers; validation of positions after unclean elections (KIP-320): a position beyond the log is
-//!   OFFSET_OUT_OF_RANGE, and reset.
+//! - read_committed, and fetching from followers.
+//! - Position validation after unclean elections (KIP-320). A position past the end of the log gets
+//!   OFFSET_OUT_OF_RANGE and is reset.
 
 mod config;
 mod fetch;
@@ -37,49 +41,49 @@ use group::{Group, Joined, Membership};
 /// Offsets by partition.
 pub type Offsets = BTreeMap<TopicPartition, CommittedOffset>;
 
-/// Hears of rebalances.
+/// Callbacks for rebalances.
 pub trait RebalanceListener: Send {
-    /// These partitions are given back. What it returns is committed before they go.
+    /// Called when partitions are revoked. The returned offsets are committed before they are released.
     fn revoked(&mut self, partitions: &[TopicPartition]) -> Offsets {
         let _ = partitions;
         Offsets::new()
     }
 
-    /// These partitions are this member's now.
+    /// Called when partitions are assigned to this member.
     fn assigned(&mut self, partitions: &[TopicPartition]) {
         let _ = partitions;
     }
 
-    /// These partitions are others' already: nothing can be committed.
+    /// Called when partitions already belong to other members, so nothing can be committed.
     fn lost(&mut self, partitions: &[TopicPartition]) {
         let _ = partitions;
     }
 }
 
-/// No topic has a longer name, in bytes.
+/// The maximum length of a topic name, in bytes.
 const TOPIC_NAME_MAX: usize = 249;
 
-/// How often a subscribed topic that does not exist yet is looked for.
+/// How often to check for a subscribed topic that does not exist yet.
 const MISSING_TOPIC_INTERVAL: Duration = Duration::from_millis(500);
 
-/// Hears and does nothing.
+/// A no-op listener.
 struct Deaf;
 
 impl RebalanceListener for Deaf {}
 
-/// A partition that is read.
+/// The state of an assigned partition.
 #[derive(Debug, Default)]
 struct Reading {
-    /// The next offset to hand out; none until it was found.
+    /// The next offset to return, or `None` until it is known.
     position: Option<i64>,
-    /// The leader epoch of the last record that was handed out.
+    /// The leader epoch of the last record returned.
     epoch: i32,
-    /// What came, from `position` on.
+    /// Fetched records, starting at `position`.
     came: VecDeque<ConsumedRecord>,
-    /// What is next after `came`.
+    /// The next offset after `came`.
     next: i64,
     paused: bool,
-    /// Not asked for before.
+    /// Do not fetch before this time.
     not_before: Option<Instant>,
 }
 
@@ -89,18 +93,18 @@ impl Reading {
     }
 }
 
-/// Reads records.
+/// A consumer of records.
 pub struct Consumer {
     cluster: Cluster,
     config: ConsumerConfig,
     group: Option<Arc<Group>>,
     membership: Option<Membership>,
     topics: Vec<Str>,
-    /// As the leader: what partitions topics had, and when that was looked at.
+    /// On the group leader, each topic's partition count and when it was last checked.
     counts: Option<(BTreeMap<Str, i32>, Instant)>,
     listener: Box<dyn RebalanceListener>,
     readings: BTreeMap<TopicPartition, Reading>,
-    /// Where handing out goes on, so that all partitions have their turn.
+    /// The partition at which the next poll starts, so that all get a turn.
     turn: usize,
     fetcher: Fetcher,
     commit_due: Instant,
@@ -117,10 +121,10 @@ impl fmt::Debug for Consumer {
 }
 
 impl Consumer {
-    /// A consumer that reads nothing yet.
+    /// Creates a consumer with no partitions.
     ///
     /// # Errors
-    /// [`ClientError::Invalid`] if settings do not go together.
+    /// [`ClientError::Invalid`] if the settings are inconsistent.
     pub fn new(cluster: Cluster, config: ConsumerConfig) -> Result<Self, ClientError> {
         config.check()?;
         let group = config.group_id.clone().filter(|id| !id.is_empty());
@@ -141,18 +145,18 @@ impl Consumer {
         })
     }
 
-    /// Reads what the group gives it of these topics, from the next poll on.
+    /// Subscribes to these topics. From the next poll on, the group assigns the partitions.
     ///
     /// # Errors
-    /// [`ClientError::Invalid`] without a group, or if partitions were assigned by hand.
+    /// [`ClientError::Invalid`] if there is no group, or partitions were assigned manually.
     pub fn subscribe(&mut self, topics: Vec<Str>) -> Result<(), ClientError> {
         self.subscribe_with(topics, Box::new(Deaf))
     }
 
-    /// As [`Consumer::subscribe`]; `listener` hears of rebalances.
+    /// Like [`Consumer::subscribe`], and notifies `listener` of rebalances.
     ///
     /// # Errors
-    /// As [`Consumer::subscribe`].
+    /// As for [`Consumer::subscribe`].
     pub fn subscribe_with(
         &mut self,
         topics: Vec<Str>,
@@ -183,10 +187,11 @@ impl Consumer {
         Ok(())
     }
 
-    /// Reads these partitions, whatever the group does. Positions of those that it reads already stay.
+    /// Assigns these partitions manually, independently of the group. Partitions already assigned keep their
+    /// positions.
     ///
     /// # Errors
-    /// [`ClientError::Invalid`] if it subscribes to topics.
+    /// [`ClientError::Invalid`] if the consumer is subscribed to topics.
     pub fn assign(&mut self, partitions: Vec<TopicPartition>) -> Result<(), ClientError> {
         if self.membership.is_some() {
             return Err(ClientError::Invalid(
@@ -202,41 +207,41 @@ impl Consumer {
         Ok(())
     }
 
-    /// The partitions that it reads now.
+    /// The currently assigned partitions.
     pub fn assignment(&self) -> impl Iterator<Item = &TopicPartition> {
         self.readings.keys()
     }
 
-    /// Reads on at this offset.
+    /// Moves a partition's position to `offset`.
     ///
     /// # Errors
-    /// [`ClientError::Invalid`] if it does not read the partition.
+    /// [`ClientError::Invalid`] if the partition is not assigned.
     pub fn seek(&mut self, partition: &TopicPartition, offset: i64) -> Result<(), ClientError> {
         let reading = self.reading(partition)?;
         *reading = Reading { paused: reading.paused, ..Reading::at(offset) };
         Ok(())
     }
 
-    /// The offset that is handed out next, if it is known yet.
+    /// The offset of the next record to be returned, if known.
     ///
     /// # Errors
-    /// [`ClientError::Invalid`] if it does not read the partition.
+    /// [`ClientError::Invalid`] if the partition is not assigned.
     pub fn position(&mut self, partition: &TopicPartition) -> Result<Option<i64>, ClientError> {
         self.reading(partition).map(|reading| reading.position)
     }
 
-    /// Hands out nothing of this partition until [`Consumer::resume`].
+    /// Stops returning records from this partition until [`Consumer::resume`].
     ///
     /// # Errors
-    /// [`ClientError::Invalid`] if it does not read the partition.
+    /// [`ClientError::Invalid`] if the partition is not assigned.
     pub fn pause(&mut self, partition: &TopicPartition) -> Result<(), ClientError> {
         self.reading(partition).map(|reading| reading.paused = true)
     }
 
-    /// Hands out records of this partition again.
+    /// Resumes returning records from this partition.
     ///
     /// # Errors
-    /// [`ClientError::Invalid`] if it does not read the partition.
+    /// [`ClientError::Invalid`] if the partition is not assigned.
     pub fn resume(&mut self, partition: &TopicPartition) -> Result<(), ClientError> {
         self.reading(partition).map(|reading| reading.paused = false)
     }
@@ -246,10 +251,10 @@ impl Consumer {
         self.readings.get_mut(partition).ok_or_else(unread)
     }
 
-    /// One offset a partition, asked of the leaders. Errors of single partitions are in the answer.
+    /// Looks up one offset per partition from its leader. Per-partition errors are in the result.
     ///
     /// # Errors
-    /// If nothing can be asked.
+    /// If no request can be sent.
     pub async fn list_offsets(
         &self,
         of: &BTreeMap<TopicPartition, OffsetSpec>,
@@ -257,17 +262,17 @@ impl Consumer {
         list_offsets(&self.cluster, of).await
     }
 
-    /// Its id in the group and the generation, if it is a member.
+    /// The member id and generation, if the consumer is a group member.
     pub fn member(&self) -> Option<(Str, i32)> {
         let group = self.group.as_ref().filter(|group| group.is_member())?;
         Some(group.identity())
     }
 
-    /// Records, as soon as there are some; none if there are none for so long.
+    /// Returns records as soon as any are available, or none once `wait` has passed.
     ///
     /// # Errors
-    /// What does not pass by itself: records that cannot be read, offsets that are out of range without a reset, a group that it cannot
-    /// be in. The next poll goes on.
+    /// Non-transient errors: undecodable records, an out-of-range offset with no reset policy, or a group
+    /// that cannot be joined. Polling can continue afterwards.
     pub async fn poll(&mut self, wait: Duration) -> Result<Vec<ConsumedRecord>, ClientError> {
         let deadline = Instant::now() + wait;
         loop {
@@ -276,7 +281,7 @@ impl Consumer {
             }
             self.keep_up_membership().await?;
             self.keep_up_commits().await;
-            // Longer than the wait, if it is short: asking anew each time would never end.
+            // Allow more than a short `wait`, or the lookup would restart on every poll and never finish.
             let patience = deadline.saturating_duration_since(Instant::now()).max(Duration::from_secs(1));
             if let Ok(result) = timeout(patience, self.find_positions()).await {
                 result?;
@@ -330,7 +335,7 @@ impl Consumer {
         self.take(came).await
     }
 
-    /// Gives partitions back and joins, where it must.
+    /// Revokes partitions and joins the group, if needed.
     async fn keep_up_membership(&mut self) -> Result<(), ClientError> {
         let Some(group) = self.group.clone().filter(|_| self.membership.is_some()) else { return Ok(()) };
         if let Some(fatal) = group.fatal() {
@@ -360,14 +365,14 @@ impl Consumer {
         Ok(())
     }
 
-    /// How long the group's leader trusts these partition counts.
+    /// How long the group leader trusts these partition counts.
     fn recount_interval(&self, counts: &BTreeMap<Str, i32>) -> Duration {
         let max_age = self.cluster.config().metadata_max_age;
         let is_complete = self.topics.iter().all(|topic| counts.contains_key(topic));
         if is_complete { max_age } else { max_age.min(MISSING_TOPIC_INTERVAL) }
     }
 
-    /// The partitions are not this member's any more.
+    /// Gives up all partitions, as either revoked or lost.
     async fn give_back(&mut self, lost: bool) {
         let had: Vec<TopicPartition> = self.readings.keys().cloned().collect();
         if !had.is_empty() && lost {
@@ -376,14 +381,14 @@ impl Consumer {
             let mut offsets =
                 if self.config.auto_commit.is_some() { self.positions() } else { Offsets::new() };
             offsets.extend(self.listener.revoked(&had));
-            // If it cannot be committed, the next owner reads some records again.
+            // If the commit fails, the next owner rereads some records.
             let _ = self.commit_offsets(&offsets).await;
         }
         self.readings.clear();
         self.counts = None;
     }
 
-    /// The partitions are this member's now.
+    /// Takes on a new assignment.
     fn enter(&mut self, joined: Joined) {
         self.counts = joined.counts.map(|counts| (counts, Instant::now()));
         self.readings =
@@ -391,12 +396,12 @@ impl Consumer {
         self.listener.assigned(&joined.assigned);
     }
 
-    /// Commits what was handed out, now and then, beside all else.
+    /// Periodically commits the current positions in the background.
     async fn keep_up_commits(&mut self) {
         if self.committing.as_ref().is_some_and(JoinHandle::is_finished)
             && let Some(task) = self.committing.take()
         {
-            // What failed is committed with the next.
+            // If this commit failed, the next one covers it.
             let _ = task.await;
         }
         let Some(interval) = self.config.auto_commit else {
@@ -414,7 +419,7 @@ impl Consumer {
         }
     }
 
-    /// How far it has handed out.
+    /// The current position of each partition.
     fn positions(&self) -> Offsets {
         let known = self.readings.iter().filter_map(|(partition, reading)| {
             let committed =
@@ -424,10 +429,10 @@ impl Consumer {
         known.collect()
     }
 
-    /// Commits how far it has handed out.
+    /// Commits the positions of the records returned so far.
     ///
     /// # Errors
-    /// If it was not committed: the group may have given the partitions to others meanwhile.
+    /// If the commit fails. The group may have reassigned the partitions in the meantime.
     pub async fn commit(&mut self) -> Result<(), ClientError> {
         let offsets = self.positions();
         self.commit_offsets(&offsets).await
@@ -436,10 +441,10 @@ impl Consumer {
     /// Commits these offsets.
     ///
     /// # Errors
-    /// As [`Consumer::commit`].
+    /// As for [`Consumer::commit`].
     pub async fn commit_offsets(&mut self, offsets: &Offsets) -> Result<(), ClientError> {
         if let Some(task) = self.committing.take() {
-            // Commits must not overtake one another; what this one failed to, the next does.
+            // Commits must not be reordered. If the earlier one failed, the next one covers it.
             let _ = task.await;
         }
         let Some(group) = &self.group else {
@@ -448,10 +453,10 @@ impl Consumer {
         group.commit(offsets).await
     }
 
-    /// What the group committed for these partitions.
+    /// Fetches the group's committed offsets for these partitions.
     ///
     /// # Errors
-    /// If there is no group, or no answer.
+    /// If there is no group, or no response.
     pub async fn committed(&self, partitions: &[TopicPartition]) -> Result<Offsets, ClientError> {
         let Some(group) = &self.group else {
             return Err(ClientError::Invalid("committed offsets need a group; set group.id".to_owned()));
@@ -459,7 +464,7 @@ impl Consumer {
         group.committed(partitions).await
     }
 
-    /// Finds where to begin, where that is not known: as committed, or as `auto_offset_reset` says.
+    /// Initializes unknown positions from the committed offsets, or else from `auto_offset_reset`.
     async fn find_positions(&mut self) -> Result<(), ClientError> {
         let unknown: Vec<TopicPartition> = self
             .readings
@@ -490,7 +495,7 @@ impl Consumer {
         }
     }
 
-    /// Begins as `auto_offset_reset` says.
+    /// Resets positions according to `auto_offset_reset`.
     async fn reset(&mut self, partitions: Vec<TopicPartition>, why: ErrorCode) -> Result<(), ClientError> {
         let spec = match self.config.auto_offset_reset {
             OffsetReset::Earliest => OffsetSpec::Earliest,
@@ -515,7 +520,7 @@ impl Consumer {
         Ok(())
     }
 
-    /// Takes in what came.
+    /// Processes completed fetches.
     async fn take(&mut self, came: Vec<Fetched>) -> Result<(), ClientError> {
         let mut stale: Vec<Str> = Vec::new();
         let mut reset = Vec::new();
@@ -546,14 +551,14 @@ impl Consumer {
         if !stale.is_empty() {
             stale.sort();
             stale.dedup();
-            // If nobody answers, the next fetch says so, and is tried again.
+            // If the refresh fails, the next fetch fails too and is retried.
             let _ = self.cluster.refresh(Some(&stale)).await;
         }
         self.reset(reset, ErrorCode::OFFSET_OUT_OF_RANGE).await?;
         told.map_or(Ok(()), Err)
     }
 
-    /// What came, as much as a poll gives.
+    /// Takes buffered records, up to the limit for one poll.
     fn hand_out(&mut self) -> Vec<ConsumedRecord> {
         let mut out = Vec::new();
         let count = self.readings.len();
@@ -583,7 +588,7 @@ impl Consumer {
         out
     }
 
-    /// Where to read on, of those with nothing left to hand out.
+    /// The positions to fetch from, for partitions with no buffered records.
     fn wants(&self) -> Vec<Want> {
         let now = Instant::now();
         let view = self.cluster.view();
@@ -598,7 +603,7 @@ impl Consumer {
         wants.collect()
     }
 
-    /// Asks for what is next.
+    /// Starts the next fetches.
     async fn fetch_ahead(&mut self) {
         let wants = self.wants();
         let view = self.cluster.view();
@@ -612,16 +617,16 @@ impl Consumer {
             .collect();
         unknown.dedup();
         if !unknown.is_empty() {
-            // If nobody answers, it is asked again.
+            // If the refresh fails, it is retried later.
             let _ = self.cluster.refresh(Some(&unknown)).await;
         }
         self.fetcher.ask(wants);
     }
 
-    /// Commits (if `auto_commit`), leaves the group, and ends.
+    /// Commits (if `auto_commit`), leaves the group, and shuts down.
     ///
     /// # Errors
-    /// If the commit did not work.
+    /// If the commit fails.
     pub async fn close(mut self) -> Result<(), ClientError> {
         let may = self.membership.is_none() || self.group.as_ref().is_some_and(|group| group.is_member());
         let mut result = Ok(());
@@ -630,7 +635,7 @@ impl Consumer {
         }
         let member = self.membership.take();
         if let Some(member) = &member {
-            // If the coordinator does not hear of it, the session ends.
+            // If the coordinator does not get this, the session expires instead.
             let _ = member.group.leave("the consumer is closing").await;
         }
         result

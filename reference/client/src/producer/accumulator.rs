@@ -1,4 +1,4 @@
-//! Batches by partition: open, closed, under way. No I/O, no clock.
+//! Tracks each partition's open, closed and in-flight batches. Does no I/O and reads no clock.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::time::{Duration, Instant};
@@ -13,10 +13,10 @@ use crate::cluster::{Topic, TopicPartition};
 use crate::codec;
 use crate::error::ClientError;
 
-/// So many of a producer's batches a broker knows again in a partition.
+/// How many batches a broker remembers per producer and partition, to detect duplicates.
 const BATCHES_KNOWN: usize = 5;
 
-/// Base offset and append time of a batch, or why it was not written. None until that is known.
+/// A batch's base offset and append time, or the reason it failed. `None` while pending.
 pub(super) type Outcome = Option<Result<(i64, i64), ClientError>>;
 
 /// The producer's identity.
@@ -26,34 +26,34 @@ pub(super) struct Identity {
     pub(super) epoch: i16,
 }
 
-/// A batch that takes records.
+/// A batch that still accepts records.
 struct Open {
     builder: BatchBuilder,
-    /// What its records took of the room.
+    /// The buffer space that its records reserved.
     room: usize,
     began: Instant,
     outcome: watch::Sender<Outcome>,
 }
 
-/// A batch that takes no more records.
+/// A batch that accepts no more records.
 pub(super) struct Closed {
-    /// In the order in which batches were closed.
+    /// Batches are numbered in the order in which they were closed.
     number: u64,
     pub(super) partition: TopicPartition,
     bytes: Bytes,
     pub(super) count: i32,
     pub(super) room: usize,
-    /// When its first record was taken.
+    /// When its first record was appended.
     began: Instant,
-    /// Its place among those of the producer, once it has one.
+    /// Its producer identity and base sequence, once assigned.
     pub(super) sequence: Option<(Identity, i32)>,
-    /// How often it was sent.
+    /// How many times it has been sent.
     pub(super) attempts: u32,
-    /// Whether an attempt may have been written.
+    /// The error from an attempt that may have been written, if any.
     pub(super) in_doubt: Option<ClientError>,
-    /// How the last attempt ended.
+    /// The last attempt's error.
     pub(super) last: Option<ClientError>,
-    /// Not before.
+    /// Do not send before this time.
     not_before: Option<Instant>,
     outcome: watch::Sender<Outcome>,
 }
@@ -67,7 +67,7 @@ impl Closed {
         self.bytes.len()
     }
 
-    /// Gives it this place among the producer's batches.
+    /// Stamps the batch with a producer identity and base sequence.
     fn place(&mut self, identity: Identity, sequence: i32) {
         let mut bytes = Vec::from(std::mem::take(&mut self.bytes));
         bytes[43..51].copy_from_slice(&identity.id.to_be_bytes());
@@ -79,19 +79,19 @@ impl Closed {
     }
 }
 
-/// One partition's batches, the oldest first.
+/// One partition's batches, oldest first.
 #[derive(Default)]
 struct Lane {
     open: Option<Open>,
     ready: VecDeque<Closed>,
-    /// Numbers of batches under way.
+    /// The numbers of the batches in flight.
     under_way: Vec<u64>,
-    /// The epoch in which the next sequence counts.
+    /// The producer epoch that `next_sequence` belongs to.
     epoch: Option<Identity>,
     next_sequence: i32,
 }
 
-/// All partitions' batches.
+/// The batches of all partitions.
 pub(super) struct Accumulator {
     batch_bytes: usize,
     compression: Codec,
@@ -102,9 +102,9 @@ pub(super) struct Accumulator {
     lanes: BTreeMap<TopicPartition, Lane>,
     flushing: bool,
     closed: bool,
-    /// How many batches were closed so far.
+    /// The number of batches closed so far.
     numbers: u64,
-    /// Batches that have not ended.
+    /// The number of batches that have not completed.
     left: usize,
     pub(super) identity: Option<Identity>,
 }
@@ -127,8 +127,8 @@ impl Accumulator {
         }
     }
 
-    /// Takes a record; gives where it goes, its number in its batch, where its outcome will be, and whether the sender has something to
-    /// do. None if the producer is closed.
+    /// Appends a record. Returns its partition, its index in the batch, a receiver for the outcome, and
+    /// whether to wake the sender. Returns `None` if the producer is closed.
     pub(super) fn append(
         &mut self,
         record: &Record,
@@ -206,7 +206,7 @@ impl Accumulator {
         let Some(open) = lane.open.take() else { return };
         let count = open.builder.count();
         let plain = open.builder.build();
-        // The libraries write to memory, which does not fail; if one did, the batch goes as it is.
+        // Compressing into memory should not fail. If it does, send the batch uncompressed.
         let bytes = match self.compression {
             Codec::None => plain,
             codec => codec::compressed(plain.clone(), codec).unwrap_or(plain),
@@ -228,7 +228,7 @@ impl Accumulator {
         });
     }
 
-    /// Nothing lingers from now on, until all has ended.
+    /// Disables lingering until all batches have completed.
     pub(super) fn flush(&mut self) {
         self.flushing = true;
         let lingering: Vec<TopicPartition> =
@@ -250,7 +250,7 @@ impl Accumulator {
         self.left == 0
     }
 
-    /// Closes what lingered long enough.
+    /// Closes the batches whose linger time has passed.
     pub(super) fn lingered(&mut self, now: Instant) {
         let linger = if self.flushing || self.closed { Duration::ZERO } else { self.linger };
         let due: Vec<TopicPartition> = self
@@ -264,7 +264,7 @@ impl Accumulator {
         }
     }
 
-    /// When to look again, if nothing happens before.
+    /// The next linger, retry or delivery deadline.
     pub(super) fn next_look(&self, now: Instant) -> Option<Instant> {
         let lanes = self.lanes.values();
         let looks = lanes.flat_map(|lane| {
@@ -276,7 +276,7 @@ impl Accumulator {
         looks.min()
     }
 
-    /// Partitions with a batch that may go out now.
+    /// The partitions with a batch that can be sent now.
     pub(super) fn sendable(&self, now: Instant) -> Vec<TopicPartition> {
         let lanes = self.lanes.iter().filter(|(_, lane)| {
             lane.ready
@@ -289,9 +289,9 @@ impl Accumulator {
     fn may_go(&self, lane: &Lane, batch: &Closed) -> bool {
         match (self.idempotence, batch.sequence) {
             (false, _) => true,
-            // A repetition: only as the oldest under way.
+            // A retry is sent only if no older batch is in flight.
             (true, Some(_)) => lane.under_way.iter().all(|other| batch.number < *other),
-            // A new epoch begins once nothing of the old one is left.
+            // A new epoch starts only when nothing from the old one is in flight.
             (true, None) => {
                 lane.under_way.len() < BATCHES_KNOWN
                     && self.identity.is_some()
@@ -300,7 +300,7 @@ impl Accumulator {
         }
     }
 
-    /// Takes the next batch of a partition to be sent, if it is no larger than `limit`.
+    /// Takes a partition's next batch for sending, if it is no larger than `limit`.
     pub(super) fn take(&mut self, partition: &TopicPartition, limit: usize, now: Instant) -> Option<Closed> {
         let lane = self.lanes.get(partition)?;
         let front = lane.ready.front()?;
@@ -325,7 +325,7 @@ impl Accumulator {
         Some(batch)
     }
 
-    /// A batch came back, to be sent again.
+    /// Requeues a batch for a retry.
     pub(super) fn again(&mut self, mut batch: Closed, not_before: Instant) {
         self.landed(&batch);
         batch.not_before = Some(not_before);
@@ -334,14 +334,14 @@ impl Accumulator {
         lane.ready.insert(at, batch);
     }
 
-    /// A batch ended. Gives the room that it took.
+    /// Completes a batch. Returns the buffer space that it frees.
     pub(super) fn end(&mut self, batch: Closed, outcome: Result<(i64, i64), ClientError>) -> usize {
         self.landed(&batch);
         self.finish(batch, outcome)
     }
 
     fn finish(&mut self, batch: Closed, outcome: Result<(i64, i64), ClientError>) -> usize {
-        // Nobody may wait for it.
+        // There may be no receivers.
         batch.outcome.send_replace(Some(outcome));
         self.left -= 1;
         self.flushing &= self.left > 0;
@@ -354,22 +354,23 @@ impl Accumulator {
         }
     }
 
-    /// Whether this batch, which is under way, is the oldest of its partition that has not ended.
+    /// Whether this in-flight batch is its partition's oldest incomplete batch.
     pub(super) fn is_oldest(&self, batch: &Closed) -> bool {
         let Some(lane) = self.lanes.get(&batch.partition) else { return true };
         let waiting = lane.ready.iter().map(|other| other.number);
         lane.under_way.iter().copied().chain(waiting).all(|other| batch.number <= other)
     }
 
-    /// Sequences of `was` lead nowhere any more in some partition: what gets a place from now on gets it in a new epoch.
+    /// Bumps the epoch after the sequence of `was` broke in some partition. New sequence numbers then use the
+    /// new epoch.
     pub(super) fn next_epoch(&mut self, was: Identity) {
         if self.identity == Some(was) {
-            // Without an identity, the sender asks for another one.
+            // If the epoch overflows, the sender requests a new identity.
             self.identity = was.epoch.checked_add(1).map(|epoch| Identity { epoch, ..was });
         }
     }
 
-    /// Gives up what is too old. Gives the room that it took.
+    /// Fails the batches that exceeded the delivery timeout. Returns the buffer space that this frees.
     pub(super) fn expire(&mut self, now: Instant) -> usize {
         let limit = self.delivery_timeout;
         let mut expired = Vec::new();
@@ -394,7 +395,8 @@ impl Accumulator {
         room
     }
 
-    /// Gives up all that waits: the producer cannot go on. Gives the room that it took.
+    /// Fails all queued batches because the producer cannot continue. Returns the buffer space that this
+    /// frees.
     pub(super) fn give_up(&mut self, why: &ClientError) -> usize {
         self.flush();
         let mut batches = Vec::new();
@@ -410,7 +412,7 @@ impl Accumulator {
     }
 }
 
-/// Sequences go on with 0 behind the largest (KIP-98).
+/// Sequence numbers wrap around to 0 (KIP-98).
 fn add(sequence: i32, count: i32) -> i32 {
     let sum = i64::from(sequence) + i64::from(count);
     i32::try_from(sum % (i64::from(i32::MAX) + 1)).unwrap_or(0)

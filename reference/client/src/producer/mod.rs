@@ -1,28 +1,31 @@
-//! Sends records: batches by partition, many requests under way, repeated until each record is written once or was given up.
+//! The producer. It batches records by partition, pipelines requests, and retries until each record is
+//! written once or fails.
 //!
 //! ```text
-//! send ──► partition ──► open batch ──► full, or lingered ──► a request to the leader ──► answer ──► Delivery
-//!              ▲                            │ up to 5 requests a broker                    │
-//!              └── waits while buffers are full                     repeated, in order ◄───┘
+//! send ──► partition ──► open batch ──► full, or lingered ──► a request to the leader ──► response ──► Delivery
+//!              ▲                            │ up to 5 requests per broker                  │
+//!              └── waits while buffers are full                      retried, in order ◄───┘
 //! ```
 //!
-//! With idempotence (KIP-98, on unless acks is not `all`) each batch carries a producer id, epoch and sequence. A batch that goes out
-//! again keeps them, so that the broker knows it if it has it already; one that went wrong for good leaves a gap, which the partition
-//! leaves behind in a new epoch of the producer (KIP-360).
+//! With idempotence (KIP-98, on unless acks is not `all`) each batch carries a producer id, epoch and
+//! sequence. A retried batch keeps them, so the broker can detect a duplicate. A batch that fails permanently
+//! leaves a gap in the sequence, and the partition recovers by moving to a new producer epoch (KIP-360).
 //!
 //! # Invariants
-//! - Records of one partition are written in the order in which [`Producer::send`] returned: a batch is sent again only as the oldest
-//!   that is under way.
-//! - An idempotent producer writes no record twice: a batch gets other sequence numbers only after the broker said that the old ones
-//!   were not written.
-//! - What is buffered is bounded by [`ProducerConfig::buffer_memory`]; who sends beyond that waits.
-//! - Each record ends: written, refused, or given up after [`ProducerConfig::delivery_timeout`]. If it is not known which, the error says so
+//! - A partition's records are written in the order in which [`Producer::send`] returned. A batch is retried
+//!   only if no older one is in flight.
+//! - An idempotent producer writes no record twice. A batch gets new sequence numbers only after the broker
+//!   has said that the old ones were not written.
+//! - Buffered data is bounded by [`ProducerConfig::buffer_memory`]. Beyond that, callers wait.
+//! - Every record completes: it is written, is rejected, or expires after
+//!   [`ProducerConfig::delivery_timeout`]. If the outcome is unknown, the error says so
 //!   ([`ClientError::is_in_doubt`]).
 //!
 //! # Not implemented
 //! - Transactions.
-//! - Splitting batches that a broker finds too large. They are refused with MESSAGE_TOO_LARGE.
-//! - Without idempotence and with more than one request under way, a repetition may overtake: as in Kafka.
+//! - Splitting batches that are too large for a broker. They fail with MESSAGE_TOO_LARGE.
+//! - Ordering without idempotence when several requests are in flight. As in Kafka, retries may reorder
+//!   records.
 
 mod accumulator;
 mod partitioner;
@@ -46,15 +49,15 @@ pub use partitioner::{Spread, murmur2, partition_of};
 /// When a record counts as written.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Acks {
-    /// When it was sent.
+    /// Once it has been sent.
     None,
-    /// When its leader has it.
+    /// Once the leader has it.
     Leader,
-    /// When all of the ISR have it.
+    /// Once the whole ISR has it.
     All,
 }
 
-/// How a producer behaves. The defaults are Kafka's.
+/// Producer settings. The defaults are Kafka's.
 #[derive(Debug, Clone)]
 pub struct ProducerConfig {
     /// `acks`.
@@ -63,25 +66,25 @@ pub struct ProducerConfig {
     pub idempotence: bool,
     /// `compression.type`.
     pub compression: Codec,
-    /// `batch.size`: a batch is closed before it takes more bytes than this.
+    /// `batch.size`: a batch is closed before it exceeds this many bytes.
     pub batch_bytes: usize,
-    /// `linger.ms`: how long a batch waits to become full.
+    /// `linger.ms`: how long a batch waits for more records.
     pub linger: Duration,
-    /// `max.request.size`: no record, and no request, is larger.
+    /// `max.request.size`: the maximum size of a record or a request.
     pub request_bytes_max: usize,
-    /// `buffer.memory`: how much may be on its way in all, in bytes.
+    /// `buffer.memory`: the maximum total size of incomplete records, in bytes.
     pub buffer_memory: usize,
-    /// `max.block.ms`: how long [`Producer::send`] waits for room and for the topic's partitions.
+    /// `max.block.ms`: how long [`Producer::send`] waits for buffer space and for topic metadata.
     pub max_block: Duration,
-    /// `max.in.flight.requests.per.connection`: requests under way to one broker; at most 5 with idempotence.
+    /// `max.in.flight.requests.per.connection`: requests in flight per broker. At most 5 with idempotence.
     pub in_flight_max: usize,
-    /// `delivery.timeout.ms`: after that a record is given up.
+    /// `delivery.timeout.ms`: how long until a record expires.
     pub delivery_timeout: Duration,
-    /// `retries`: so often a batch is sent again at most.
+    /// `retries`: the maximum number of times a batch is resent.
     pub retries: u32,
     /// How records without a key are spread.
     pub spread: Spread,
-    /// Whether brokers may create topics that are sent to.
+    /// Whether brokers may auto-create missing topics.
     pub create_topics: bool,
 }
 
@@ -108,17 +111,17 @@ impl Default for ProducerConfig {
 /// A record to be sent.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Record {
-    /// To which topic.
+    /// The destination topic.
     pub topic: Str,
-    /// To which partition; if none is said, its key decides.
+    /// The destination partition. If `None`, the key determines it.
     pub partition: Option<i32>,
     /// Its key.
     pub key: Option<Bytes>,
-    /// Its value; none marks a deletion.
+    /// Its value, or `None` for a tombstone.
     pub value: Option<Bytes>,
     /// Its headers.
     pub headers: Vec<(Str, Option<Bytes>)>,
-    /// When it was made, in milliseconds since 1970; now, if nothing is said.
+    /// Its creation time, in milliseconds since 1970. Defaults to now.
     pub timestamp: Option<i64>,
 }
 
@@ -128,23 +131,23 @@ impl Record {
         Self { topic: topic.into(), value: Some(value.into()), ..Self::default() }
     }
 
-    /// With this key.
+    /// Sets the key.
     pub fn key(self, key: impl Into<Bytes>) -> Self {
         Self { key: Some(key.into()), ..self }
     }
 
-    /// To this partition.
+    /// Sets the partition.
     pub fn partition(self, partition: i32) -> Self {
         Self { partition: Some(partition), ..self }
     }
 
-    /// With one more header.
+    /// Adds a header.
     pub fn header(mut self, name: impl Into<Str>, value: impl Into<Bytes>) -> Self {
         self.headers.push((name.into(), Some(value.into())));
         self
     }
 
-    /// More than it takes in a batch.
+    /// An upper bound on its size in a batch.
     fn size(&self) -> usize {
         let bytes = |bytes: &Option<Bytes>| bytes.as_ref().map_or(0, Bytes::len);
         let headers: usize = self.headers.iter().map(|(name, value)| name.len() + bytes(value) + 10).sum();
@@ -155,15 +158,16 @@ impl Record {
 /// Where a record was written.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Written {
-    /// In which partition.
+    /// The partition.
     pub partition: TopicPartition,
-    /// At which offset; -1 if that is not known (acks=0, or the broker had it already and does not say).
+    /// The offset, or -1 if unknown (with acks=0, or for a duplicate whose offset the broker does not
+    /// report).
     pub offset: i64,
     /// Its timestamp, in milliseconds since 1970.
     pub timestamp: i64,
 }
 
-/// What becomes of a record.
+/// The pending outcome of a record.
 #[derive(Debug)]
 pub struct Delivery {
     partition: TopicPartition,
@@ -173,10 +177,10 @@ pub struct Delivery {
 }
 
 impl Delivery {
-    /// Waits until it is known.
+    /// Waits for the outcome.
     ///
     /// # Errors
-    /// If it was not written, or that is not known.
+    /// If the record was not written, or its outcome is unknown.
     pub async fn wait(mut self) -> Result<Written, ClientError> {
         let outcome = self.outcome.wait_for(Option::is_some).await;
         let outcome = outcome.map_err(|_| ClientError::Closed)?.clone();
@@ -187,7 +191,7 @@ impl Delivery {
     }
 }
 
-/// Sends records. Clones are the same producer.
+/// A producer of records. Clones share the same producer.
 #[derive(Clone)]
 pub struct Producer {
     shared: Arc<Shared>,
@@ -199,16 +203,16 @@ impl fmt::Debug for Producer {
     }
 }
 
-/// What those who send and the task that sends share.
+/// State shared by callers and the sender task.
 struct Shared {
     cluster: Cluster,
     config: ProducerConfig,
     state: Mutex<Accumulator>,
-    /// Bytes of room.
+    /// Free buffer space, in bytes.
     room: Semaphore,
-    /// There is something to do for the sender.
+    /// Signals that the sender has work to do.
     wake: Notify,
-    /// A batch ended.
+    /// Signals that a batch completed.
     ended: Notify,
 }
 
@@ -219,10 +223,10 @@ impl Shared {
 }
 
 impl Producer {
-    /// A producer. Its task ends with [`Producer::close`], or with the last clone.
+    /// Creates a producer. Its task ends on [`Producer::close`], or when the last clone is dropped.
     ///
     /// # Errors
-    /// [`ClientError::Invalid`] if settings do not go together.
+    /// [`ClientError::Invalid`] if the settings are inconsistent.
     pub fn new(cluster: Cluster, config: ProducerConfig) -> Result<Self, ClientError> {
         let invalid = |sentence: &str| Err(ClientError::Invalid(sentence.to_owned()));
         if config.idempotence && config.acks != Acks::All {
@@ -254,10 +258,10 @@ impl Producer {
         Ok(Self { shared })
     }
 
-    /// Takes a record on its way. Waits while the buffers are full, and for the partitions of a topic that is not known.
+    /// Queues a record for sending. Waits if the buffers are full or the topic's metadata is not known yet.
     ///
     /// # Errors
-    /// If it was not taken: nothing was sent.
+    /// If the record was not queued. Nothing was sent.
     pub async fn send(&self, record: Record) -> Result<Delivery, ClientError> {
         let size = record.size();
         let limit = self.shared.config.request_bytes_max;
@@ -274,7 +278,7 @@ impl Producer {
             return Err(ClientError::broker("Produce", about, ErrorCode::UNKNOWN_TOPIC_OR_PARTITION.0, None));
         }
         let max_block = self.shared.config.max_block;
-        // Below 4 GiB: bounded by the size of requests, which is bounded by the room.
+        // Below 4 GiB, since it is bounded by the request size, which is bounded by the buffer size.
         let permits = u32::try_from(size).unwrap_or(u32::MAX);
         match timeout(max_block, self.shared.room.acquire_many(permits)).await {
             Ok(Ok(permit)) => permit.forget(),
@@ -338,12 +342,12 @@ impl Producer {
     /// Sends a record and waits until it is written.
     ///
     /// # Errors
-    /// If it was not, or that is not known.
+    /// If the record was not written, or its outcome is unknown.
     pub async fn write(&self, record: Record) -> Result<Written, ClientError> {
         self.send(record).await?.wait().await
     }
 
-    /// Sends what lingers, and waits until all that was taken has ended, one way or the other.
+    /// Sends lingering batches, and waits until every queued record has succeeded or failed.
     pub async fn flush(&self) {
         self.shared.lock().flush();
         self.shared.wake.notify_one();
@@ -358,7 +362,7 @@ impl Producer {
         }
     }
 
-    /// Sends what there is, waits for it, and takes nothing more.
+    /// Stops accepting records and flushes those already queued.
     pub async fn close(&self) {
         self.shared.lock().close();
         self.flush().await;

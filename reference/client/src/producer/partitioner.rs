@@ -1,4 +1,4 @@
-//! Which partition a record goes to.
+//! Chooses the partition for a record.
 
 use std::collections::HashMap;
 
@@ -9,19 +9,20 @@ use crate::cluster::Topic;
 /// How records without a key are spread.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub enum Spread {
-    /// All to one partition, until its batch is full or sent; then to another (KIP-480). Batches are few and full.
+    /// Use one partition until its batch is full or sent, then switch (KIP-480). This gives fewer, fuller
+    /// batches.
     #[default]
     Sticky,
-    /// One partition after the other.
+    /// Use each partition in turn.
     RoundRobin,
 }
 
-/// Kafka's hash of keys: MurmurHash2 of 32 bits, with Kafka's seed.
+/// Kafka's key hash: 32-bit MurmurHash2 with Kafka's seed.
 pub fn murmur2(bytes: &[u8]) -> i32 {
     const SEED: u32 = 0x9747_b28c;
     const FACTOR: u32 = 0x5bd1_e995;
     const SHIFT: u32 = 24;
-    // Java's lengths are of 32 bits.
+    // Java lengths are 32-bit.
     let mut hash = SEED ^ (bytes.len() as u32);
     let (words, rest) = bytes.as_chunks::<4>();
     for word in words {
@@ -41,12 +42,12 @@ pub fn murmur2(bytes: &[u8]) -> i32 {
     hash.cast_signed()
 }
 
-/// The partition that a key goes to, of so many; as all of Kafka's Java clients have it.
+/// The partition for `key` out of `partitions`, as computed by Kafka's Java clients.
 pub fn partition_of(key: &[u8], partitions: i32) -> i32 {
     (murmur2(key) & i32::MAX) % partitions.max(1)
 }
 
-/// Remembers where records without a key go next.
+/// Tracks each topic's next partition for records without a key.
 #[derive(Debug, Default)]
 pub(super) struct Partitioner {
     spread: Spread,
@@ -58,7 +59,7 @@ impl Partitioner {
         Self { spread, next: HashMap::new() }
     }
 
-    /// The partition of a record with this key.
+    /// Chooses the partition for a record with this key.
     pub(super) fn choose(&mut self, name: &Str, topic: &Topic, key: Option<&[u8]>) -> i32 {
         let count = i32::try_from(topic.partitions.len()).unwrap_or(i32::MAX);
         if let Some(key) = key {
@@ -79,7 +80,7 @@ impl Partitioner {
         }
     }
 
-    /// The batch of this partition is closed: what comes goes elsewhere.
+    /// Switches to another partition once this partition's batch is closed.
     pub(super) fn closed(&mut self, name: &Str, topic: &Topic, partition: i32) {
         if self.spread == Spread::Sticky
             && let Some(current) = self.next.get_mut(name).filter(|current| **current == partition)
@@ -89,7 +90,7 @@ impl Partitioner {
     }
 }
 
-/// Any partition but this one, with a leader if there is such.
+/// Picks a random partition other than `but`, preferring those with a leader.
 fn another(topic: &Topic, but: i32) -> i32 {
     let led = topic.partitions.iter().filter(|(_, partition)| partition.leader >= 0).map(|(index, _)| *index);
     let mut choice: Vec<i32> = led.filter(|index| *index != but).collect();

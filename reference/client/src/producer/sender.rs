@@ -1,4 +1,4 @@
-//! The task that sends batches and hears what became of them.
+//! The task that sends batches and handles the responses.
 
 use std::collections::{BTreeMap, HashMap};
 use std::sync::{Arc, Weak};
@@ -17,10 +17,10 @@ use crate::cluster::{Backoff, Cluster, Lane, TopicPartition};
 use crate::connection::Answer;
 use crate::error::{ClientError, check};
 
-/// The newest version that names topics by name, for topics whose id is not known.
+/// The newest version that identifies topics by name. Used if a topic's id is unknown.
 const BY_NAME: i16 = 12;
 
-/// A request that came back: to which broker, what was in it, and what it was answered with.
+/// A completed request, with its broker, batches and response.
 struct Landed {
     broker: i32,
     batches: Vec<Closed>,
@@ -28,12 +28,12 @@ struct Landed {
 }
 
 enum Answered {
-    /// It has no answer.
+    /// No response is expected.
     Sent,
     Answer(ProduceResponse, BTreeMap<Uuid, Str>),
 }
 
-/// Sends until the producer is closed and empty, or nobody has it any more.
+/// Runs until the producer is closed and empty, or dropped.
 pub(super) async fn run(shared: Weak<Shared>) {
     let mut requests: JoinSet<Landed> = JoinSet::new();
     let mut under_way: HashMap<i32, usize> = HashMap::new();
@@ -45,7 +45,7 @@ pub(super) async fn run(shared: Weak<Shared>) {
         }
         let now = Instant::now();
         let look = shared.lock().next_look(now);
-        // A producer that nobody has is noticed now and then.
+        // Wake periodically to notice a dropped producer.
         let look = look.unwrap_or(now + std::time::Duration::from_secs(1)).max(now);
         let wake = shared.wake.notified();
         tokio::select! {
@@ -60,7 +60,7 @@ pub(super) async fn run(shared: Weak<Shared>) {
     }
 }
 
-/// Sends what can go out now. Gives whether all is over.
+/// Sends everything that is ready. Returns whether the producer has finished.
 async fn step(
     shared: &Arc<Shared>,
     requests: &mut JoinSet<Landed>,
@@ -127,13 +127,13 @@ async fn step(
     false
 }
 
-/// One batch of each partition, as many as a request may have.
+/// Takes one batch per partition, up to the request size limit.
 fn drain(shared: &Shared, partitions: &[TopicPartition], now: Instant) -> Vec<Closed> {
     let mut state = shared.lock();
     let mut left = shared.config.request_bytes_max;
     let mut batches = Vec::new();
     for partition in partitions {
-        // The first goes in any case: it is no larger than its records may be.
+        // Always take the first batch, whose records already passed the size check.
         let limit = if batches.is_empty() { usize::MAX } else { left };
         if let Some(batch) = state.take(partition, limit, now) {
             left = left.saturating_sub(batch.size());
@@ -143,7 +143,7 @@ fn drain(shared: &Shared, partitions: &[TopicPartition], now: Instant) -> Vec<Cl
     batches
 }
 
-/// Puts a request in line, and starts waiting for its answer.
+/// Queues a request and spawns a task to wait for its response.
 async fn dispatch(
     shared: &Arc<Shared>,
     broker: i32,
@@ -202,7 +202,7 @@ async fn submit(shared: &Shared, broker: i32, batches: &[Closed]) -> Result<Subm
     Ok(Some((connection.submit(&request, version).await?, names)))
 }
 
-/// What became of a request's batches.
+/// Handles the outcome of each batch in a request.
 fn hear(shared: &Arc<Shared>, landed: Landed, under_way: &mut HashMap<i32, usize>) {
     let Landed { broker, batches, answer } = landed;
     if let Some(count) = under_way.get_mut(&broker) {
@@ -256,14 +256,14 @@ fn hear(shared: &Arc<Shared>, landed: Landed, under_way: &mut HashMap<i32, usize
         stale.dedup();
         let shared = Arc::clone(shared);
         tokio::spawn(async move {
-            // If nobody answers, the next attempt says so.
+            // If the refresh fails, the next attempt reports the error.
             let _ = shared.cluster.refresh(Some(&stale)).await;
             shared.wake.notify_one();
         });
     }
 }
 
-/// Ends a batch, or puts it back in line.
+/// Completes a batch, or requeues it for a retry.
 fn settle(shared: &Shared, mut batch: Closed, result: Result<(i64, i64), ClientError>) {
     let mut state = shared.lock();
     let mut backoff = Backoff::new(shared.cluster.config());
@@ -285,15 +285,18 @@ fn settle(shared: &Shared, mut batch: Closed, result: Result<(i64, i64), ClientE
     }
     batch.last = Some(error.clone());
     match (error.code(), batch.sequence) {
-        // The broker has it already; where, it does not say.
+        // The broker already has the batch, but does not report its offset.
         (Some(ErrorCode::DUPLICATE_SEQUENCE_NUMBER), Some(_)) => {
             let room = state.end(batch, Ok((-1, -1)));
             shared.room.add_permits(room);
             return;
         }
-        // This leader does not have it. Whether because of one before that is on its way still, or because one is missing for good, shows in
-        // whether there is one. A doubt stays: what an earlier leader appended comes back if one that has it is elected before it has
-        // truncated. The batch then stands twice, under two epochs of the producer: as with Kafka's own.
+        // This leader does not have the batch. If an earlier batch is still pending, that explains it.
+        // Otherwise one is missing for good.
+        //
+        // The batch stays in doubt if it was: a copy appended by an earlier leader comes back if a replica
+        // that has it is elected before truncating. The batch then appears twice, under two producer epochs,
+        // as with Kafka's own producer.
         (
             Some(
                 ErrorCode::OUT_OF_ORDER_SEQUENCE_NUMBER
@@ -315,7 +318,7 @@ fn settle(shared: &Shared, mut batch: Closed, result: Result<(i64, i64), ClientE
         state.again(batch, not_before);
         return;
     }
-    // A batch that has a place and ends leaves a gap behind.
+    // A failed batch that had a sequence number leaves a gap.
     if let Some((identity, _)) = batch.sequence {
         state.next_epoch(identity);
     }
@@ -334,7 +337,7 @@ fn settle(shared: &Shared, mut batch: Closed, result: Result<(i64, i64), ClientE
     shared.room.add_permits(room);
 }
 
-/// Asks who leads, of partitions that nobody leads as far as is known; not more often than the backoff allows.
+/// Refreshes metadata for partitions with no known leader, at most once per backoff period.
 async fn look_again(shared: &Shared, partitions: &[TopicPartition], now: Instant) {
     let mut topics: Vec<Str> = partitions.iter().map(|partition| partition.topic.clone()).collect();
     topics.dedup();
@@ -344,14 +347,14 @@ async fn look_again(shared: &Shared, partitions: &[TopicPartition], now: Instant
         view.topics.get(topic).is_none_or(|topic| now.saturating_duration_since(topic.asked) >= backoff)
     });
     if !topics.is_empty() {
-        // If nobody answers, batches wait until they are given up.
+        // If no broker responds, the batches wait until they expire.
         let _ = shared.cluster.refresh(Some(&topics)).await;
     }
     tokio::time::sleep(backoff.min(std::time::Duration::from_millis(50))).await;
     shared.wake.notify_one();
 }
 
-/// A producer id of its own.
+/// Requests a new producer id.
 async fn identity(cluster: &Cluster) -> Result<Identity, ClientError> {
     let request = InitProducerIdRequest {
         transactional_id: None,

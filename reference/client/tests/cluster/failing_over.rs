@@ -1,4 +1,4 @@
-//! Three servers, of which one dies.
+//! Failover tests with three servers, one of which is killed.
 
 use std::time::Duration;
 

@@ -1,4 +1,4 @@
-//! Members come and go.
+//! Tests of members joining and leaving a group.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -25,7 +25,7 @@ fn member(cluster: &Cluster, assignor: Assignor) -> Consumer {
     consumer
 }
 
-/// Polls both until each has so many partitions.
+/// Polls both consumers until each has `each` partitions.
 async fn share(one: &mut Consumer, other: &mut Consumer, each: usize) {
     let deadline = Instant::now() + PATIENCE;
     while one.assignment().count() != each || other.assignment().count() != each {
@@ -49,7 +49,7 @@ fn two_members_share_partitions_and_the_one_left_gets_them_all() {
             let cluster = servers.cluster().await;
             create(&Admin::new(cluster.clone()), "t", 4, 1).await;
             let mut one = member(&cluster, assignor);
-            // Connected by itself, as members are: one that waits to join holds up what is behind it on its connection.
+            // Each member needs its own connections, since a pending join blocks the requests behind it.
             let mut other = member(&servers.cluster().await, assignor);
             share(&mut one, &mut other, 2).await;
             assert!(assigned(&one).is_disjoint(&assigned(&other)));

@@ -1,4 +1,4 @@
-//! The client against servers in this process, over real sockets.
+//! Tests the client against in-process servers, over real sockets.
 
 mod failing_over;
 mod groups;

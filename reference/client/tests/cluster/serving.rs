@@ -1,4 +1,4 @@
-//! One server: create, write, read.
+//! Single-server tests that create topics, write and read.
 
 use std::collections::BTreeMap;
 use std::time::Duration;

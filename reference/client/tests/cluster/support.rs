@@ -1,4 +1,4 @@
-//! Servers in directories of their own.
+//! Test servers, each in its own temporary directory.
 
 use std::future::Future;
 use std::net::TcpListener;
@@ -16,10 +16,10 @@ use highwater_server::{Server, Sockets};
 use highwater_wire::messages::create_topics::request::CreatableTopic;
 use tokio::time::{Instant, timeout};
 
-/// Nothing in these tests takes longer.
+/// The timeout for everything in these tests.
 pub(crate) const PATIENCE: Duration = Duration::from_secs(40);
 
-/// So that elections and sessions do not take the time of the test.
+/// Short timeouts, so that elections and sessions do not dominate the test time.
 const QUICK: &[(&str, &str)] = &[
     ("controller.quorum.fetch.timeout.ms", "400"),
     ("controller.quorum.election.timeout.ms", "200"),
@@ -30,22 +30,22 @@ const QUICK: &[(&str, &str)] = &[
     ("offsets.topic.num.partitions", "1"),
 ];
 
-/// Runs a test on a runtime of its own, which ends with it.
+/// Runs a test on its own runtime, which is dropped afterwards.
 pub(crate) fn run(test: impl Future<Output = ()>) {
     let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(2).enable_all().build();
     let runtime = runtime.expect("a runtime");
     runtime.block_on(async { timeout(PATIENCE, test).await.expect("the test takes too long") });
 }
 
-/// Combined nodes with ids from 1 on, and their directories.
+/// Combined nodes with ids starting at 1, and their directories.
 pub(crate) struct Servers {
     pub(crate) servers: Vec<Server>,
     pub(crate) bootstrap: String,
-    /// Removed with this.
+    /// Removed on drop.
     _directories: Vec<tempfile::TempDir>,
 }
 
-/// Starts so many, and waits until they serve.
+/// Starts `count` servers and waits until they are serving.
 pub(crate) async fn serve(count: usize) -> Servers {
     let sockets: Vec<Sockets> = (0..count)
         .map(|_| {
@@ -102,7 +102,7 @@ impl Servers {
         Cluster::connect(config).await.expect("a cluster")
     }
 
-    /// Ends the server of this broker, as in a crash.
+    /// Stops this broker's server as if it had crashed.
     pub(crate) async fn kill(&mut self, broker: i32) {
         let at = self.servers.iter().position(|server| server.config().node_id == NodeId(broker));
         self.servers.remove(at.expect("such a broker")).abandon().await;
@@ -139,7 +139,7 @@ pub(crate) async fn create(admin: &Admin, name: &str, partitions: i32, replicas:
     }
 }
 
-/// Writes `0` to `count - 1` as values, with keys if asked.
+/// Writes each of `numbers` as both key and value.
 pub(crate) async fn write(producer: &Producer, topic: &str, numbers: std::ops::Range<u32>) {
     let mut deliveries = Vec::new();
     for number in numbers {
@@ -152,7 +152,7 @@ pub(crate) async fn write(producer: &Producer, topic: &str, numbers: std::ops::R
     }
 }
 
-/// Polls until so many records came.
+/// Polls until `count` records have arrived.
 pub(crate) async fn read(consumer: &mut Consumer, count: usize) -> Vec<ConsumedRecord> {
     let mut records = Vec::new();
     let deadline = Instant::now() + PATIENCE;

@@ -30,7 +30,7 @@ pub struct CompareArguments {
     pub quick: bool,
 }
 
-/// Shorter sessions end by chance on a busy machine.
+/// Parses a session timeout of 1 to 60 s. Shorter sessions expire spuriously on a busy machine.
 fn time(text: &str) -> Result<Duration, String> {
     let time = humantime::parse_duration(text).map_err(|error| error.to_string())?;
     match (Duration::from_secs(1)..=Duration::from_secs(60)).contains(&time) {

@@ -1,9 +1,9 @@
-//! When it was decided: read in the log of the quorum, or of the ensemble, whose leader writes down the time of each decision.
+//! Reads decision times from the log of the quorum or ensemble, whose leader timestamps each decision.
 //!
-//! | | a broker is taken for dead | there is a new controller |
+//! | | a broker is declared dead | there is a new controller |
 //! |---|---|---|
-//! | KRaft | its registration is fenced | the quorum's leader writes that it leads |
-//! | ZooKeeper | its session is closed, and `/brokers/ids/N` goes with it | `/controller` is created |
+//! | KRaft | its registration is fenced | the quorum's leader logs its election |
+//! | ZooKeeper | its session is closed, which deletes `/brokers/ids/N` | `/controller` is created |
 
 use std::fs;
 use std::io;
@@ -13,23 +13,23 @@ use highwater_core::batch::batches;
 use highwater_core::controller::MetadataRecord;
 use highwater_jute::{Transaction, Txn};
 
-/// What was decided.
+/// The kind of decision.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum What {
-    /// A controller took office.
+    /// A controller was elected.
     Elected,
-    /// This broker was taken for dead.
+    /// This broker was declared dead.
     Gone(i32),
 }
 
-/// Something that was decided, and when: milliseconds since 1970.
+/// A decision and its time, in milliseconds since 1970.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Entry {
     pub(super) at_ms: i64,
     pub(super) what: What,
 }
 
-/// The files of a directory whose names begin and end so, in the order of their names.
+/// Reads the files in a directory that have the given prefix and suffix, in name order.
 fn files(directory: &Path, begin: &str, end: &str) -> io::Result<Vec<Vec<u8>>> {
     let mut paths = Vec::new();
     for entry in fs::read_dir(directory)? {
@@ -39,16 +39,16 @@ fn files(directory: &Path, begin: &str, end: &str) -> io::Result<Vec<Vec<u8>>> {
             paths.push(path);
         }
     }
-    // Numbers in names are as long as others of about the time.
+    // The numbers in names may differ in length, so sort by length first.
     paths.sort_by_key(|path| (path.as_os_str().len(), path.clone()));
     paths.iter().map(fs::read).collect()
 }
 
-/// What a node's metadata log says.
+/// Reads the decisions in a node's metadata log.
 pub(super) fn of_quorum(data: &Path) -> io::Result<Vec<Entry>> {
     let mut entries = Vec::new();
     for file in files(&data.join("__cluster_metadata-0"), "", ".log")? {
-        // What a node was writing when it was killed ends the log.
+        // A batch that was being written when the node was killed ends the log.
         for batch in batches(&file).map_while(Result::ok) {
             let at_ms = batch.header().max_timestamp;
             if batch.header().is_control() {
@@ -69,7 +69,7 @@ pub(super) fn of_quorum(data: &Path) -> io::Result<Vec<Entry>> {
     Ok(entries)
 }
 
-/// What the log of a coordination server says.
+/// Reads the decisions in a coordination server's log.
 pub(super) fn of_ensemble(data: &Path) -> io::Result<Vec<Entry>> {
     let mut entries = Vec::new();
     for file in files(&data.join("version-2"), "log.", "")? {
@@ -85,10 +85,11 @@ pub(super) fn of_ensemble(data: &Path) -> io::Result<Vec<Entry>> {
     Ok(entries)
 }
 
-/// Before the first entry of a file: `ZKLG`, a version, a number.
+/// The size of a log file's header: `ZKLG`, a version and a number.
 const FILE_HEADER: usize = 16;
 
-/// The next transaction, and what is behind it: a checksum of eight bytes, a length, the transaction, and 0x42. Zeros end the file.
+/// Returns the next transaction and the remaining bytes. An entry is an eight-byte checksum, a length, the
+/// transaction and 0x42. Zeros mark the end of the file.
 fn entry(bytes: &[u8]) -> Option<(&[u8], &[u8])> {
     let (length, rest) = bytes.get(8..)?.split_first_chunk::<4>()?;
     let length = usize::try_from(u32::from_be_bytes(*length)).ok().filter(|length| *length > 0)?;

@@ -19,37 +19,38 @@ use crate::control::Command;
 use crate::layout::{Electorate, Shape, loopback};
 use crate::watch::ask_server;
 
-/// So many partitions a topic has at most.
+/// The maximum number of partitions per topic.
 const PARTITIONS_PER_TOPIC: u32 = 1_000;
 
-/// How many processes elect, where they are no brokers.
+/// The number of dedicated controllers or ZooKeeper servers.
 const ELECTORS: u16 = 3;
 
-/// How many partitions there are when who leads is paused, unless fewer are asked for.
+/// The number of partitions in the pause experiment, unless fewer are requested.
 const PAUSED_PARTITIONS: u32 = 1_000;
 
-/// A cluster is left alone for so long before anything happens to it.
+/// How long a cluster settles before a fault is injected.
 const CALM: Duration = Duration::from_millis(500);
 
-/// What follows a death takes no longer than this beyond the time-outs.
+/// The time allowed for recovery after a kill, on top of the timeouts.
 const WORK_MAX: Duration = Duration::from_secs(120);
 
-/// How often a round is begun whose cluster does not hold still until its controller is killed.
+/// How many times a round is attempted if the controller changes before it is killed.
 const TRIES: usize = 3;
 
-/// Ticks of ZooKeeper are no longer, as in its own example. Sessions have two at least.
+/// The maximum ZooKeeper tick, as in its sample configuration. A session lasts at least two ticks.
 const TICK_MAX: Duration = Duration::from_secs(2);
 
-/// What is measured, and with what.
+/// The settings and resources of a measurement run.
 pub(super) struct Measure<'a> {
     arguments: &'a CompareArguments,
     program: &'a Path,
-    /// Removed at the end, not between rounds: a file system that has just lost 100,000 files is slow to make others.
+    /// Removed at the end, not between rounds, because a file system is slow to create files right after
+    /// deleting 100,000.
     directory: TempDir,
     clusters: usize,
 }
 
-/// A moment on both clocks: that of this process, and that by which logs tell the time.
+/// A point in time on both the monotonic clock and the wall clock that logs use.
 #[derive(Debug, Clone, Copy)]
 struct Moment {
     at: Instant,
@@ -66,9 +67,9 @@ impl Moment {
         at.saturating_duration_since(self.at).as_secs_f64() * 1e3
     }
 
-    /// The first of these entries from now on, as milliseconds after this.
+    /// Milliseconds from this moment to the first matching entry after it.
     fn first(self, entries: &[Entry], is_it: impl Fn(What) -> bool) -> Option<f64> {
-        // Logs know whole milliseconds.
+        // Log timestamps are in whole milliseconds.
         let later = |entry: &Entry| entry.at_ms as f64 >= self.wall_ms - 1.0;
         let entries = entries.iter().filter(|entry| later(entry) && is_it(entry.what));
         entries.map(|entry| (entry.at_ms as f64 - self.wall_ms).max(0.0)).min_by(f64::total_cmp)
@@ -88,7 +89,7 @@ impl<'a> Measure<'a> {
         let mut deaths = Vec::new();
         for partitions in self.arguments.sizes() {
             let mut rounds: BTreeMap<usize, Vec<Death>> = BTreeMap::new();
-            // In turns: what else the machine does hits both.
+            // Alternate the modes so that background load affects both.
             for round in 1..=self.arguments.repetitions() {
                 for (place, mode) in Mode::ALL.into_iter().enumerate() {
                     let death = self.death_of_a_controller(mode, partitions, tell).await?;
@@ -139,7 +140,7 @@ impl<'a> Measure<'a> {
         (self.arguments.session_timeout / 2).min(TICK_MAX)
     }
 
-    /// The same for both, as far as there is the same.
+    /// Equivalent settings for both modes, where equivalents exist.
     fn properties(&self) -> Vec<(String, String)> {
         let session = self.arguments.session_timeout;
         let times = [
@@ -168,8 +169,8 @@ impl<'a> Measure<'a> {
         Stage::start(self.program, directory, shape, &properties).await
     }
 
-    /// A round, begun anew if what was killed was no controller any more: making thousands of files can keep a node from
-    /// everything else for longer than others wait for it.
+    /// Runs one round, retrying if the killed node was no longer the controller. Creating thousands of files
+    /// can stall a node for longer than its peers will wait.
     async fn death_of_a_controller(
         &mut self,
         mode: Mode,
@@ -190,7 +191,7 @@ impl<'a> Measure<'a> {
         Err(failed("waiting for a stable cluster", &why))
     }
 
-    /// Kills the controller, which leads every partition. Nothing if the logs do not tell of its death.
+    /// Kills the controller, which leads every partition. Returns `None` if the logs do not record its death.
     async fn death(&mut self, mode: Mode, partitions: u32) -> Result<Option<Death>, ClusterError> {
         let stage = self
             .start(match mode {
@@ -205,7 +206,7 @@ impl<'a> Measure<'a> {
             })
             .await?;
         let others: Vec<i32> = brokers.iter().copied().filter(|id| *id != victim).collect();
-        // Its successors are others in turn.
+        // Rotate the successor among the other brokers.
         let replicas = |index: u32| {
             let first = index as usize % others.len();
             let followers = others.iter().cycle().skip(first).take(2).copied();
@@ -245,7 +246,7 @@ impl<'a> Measure<'a> {
         };
         let bytes = stage.links.traffic().since(&before);
         drop(watch);
-        // Any of those that live has it, soon.
+        // Every surviving node's log has these entries soon.
         let entries = self.journal(&stage, mode, &others)?;
         let times = killed
             .first(&entries, |what| what == What::Elected)
@@ -261,7 +262,7 @@ impl<'a> Measure<'a> {
         }))
     }
 
-    /// What the logs of all who decide say, each entry perhaps several times.
+    /// Collects the entries from the logs of all voters or servers. May contain duplicates.
     fn journal(&self, stage: &Stage, mode: Mode, alive: &[i32]) -> Result<Vec<Entry>, ClusterError> {
         let mut entries = Vec::new();
         for node in &stage.layout.nodes {
@@ -282,7 +283,7 @@ impl<'a> Measure<'a> {
         Ok(entries)
     }
 
-    /// Pauses who leads the quorum, or the ensemble.
+    /// Pauses the leader of the quorum or ensemble.
     async fn pause(&mut self, mode: Mode, partitions: u32) -> Result<Pause, ClusterError> {
         let stage = self
             .start(match mode {
@@ -312,7 +313,7 @@ impl<'a> Measure<'a> {
         let paused = Moment::now();
         stage.order(Command::Pause { node: leader }).await?;
         let woken = paused.at + self.arguments.pause;
-        // By then whoever was to lose a session has, and has come back.
+        // By this time, any broker that loses its session has done so and rejoined.
         let end = woken + self.arguments.session_timeout * 2 + self.tick() * 2;
         let (mut is_paused, mut lacks_since) = (true, None);
         let mut leaderless = Duration::ZERO;
@@ -341,7 +342,7 @@ impl<'a> Measure<'a> {
         let entries = self.journal(&stage, mode, &brokers)?;
         let mut entries: Vec<Entry> =
             entries.into_iter().filter(|entry| entry.at_ms as f64 >= paused.wall_ms - 1.0).collect();
-        // All have the same log.
+        // All nodes have the same log.
         entries.sort_unstable();
         entries.dedup();
         let count = |is_it: fn(What) -> bool| {
@@ -367,7 +368,7 @@ fn millis(time: Duration) -> u64 {
     u64::try_from(time.as_millis()).unwrap_or(u64::MAX)
 }
 
-/// Creates topics with so many partitions together.
+/// Creates topics with `partitions` partitions in total.
 async fn create(
     admin: &Admin,
     partitions: u32,
@@ -412,7 +413,7 @@ async fn leaders(admin: &Admin) -> Result<BTreeMap<(String, i32), i32>, ClusterE
     Ok(leaders.collect())
 }
 
-/// Who leads the quorum, or the ensemble.
+/// Finds the leader of the quorum or ensemble.
 async fn leader(stage: &Stage, mode: Mode) -> Result<i32, ClusterError> {
     let none = || failed("looking for the leader", &"no node reports that it leads");
     match mode {

@@ -1,4 +1,4 @@
-//! What brokers say of themselves in their metrics.
+//! Reads broker state from the metrics endpoint.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -11,27 +11,27 @@ use tokio::sync::mpsc;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep, timeout};
 
-/// No answer takes longer of a node that lives.
+/// The timeout for a live node's response.
 const PATIENCE: Duration = Duration::from_secs(5);
 
-/// No page of metrics is longer.
+/// The maximum size of a metrics page.
 const PAGE_MAX: u64 = 4 << 20;
 
-/// A node that was asked rests for so long at least, and nine times as long as it took to answer.
+/// The minimum delay between polls of a node. The delay is also at least nine times the last response time.
 const REST: Duration = Duration::from_millis(2);
 
-/// What is of interest here.
+/// The metrics that the experiments use.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub(super) struct Seen {
-    /// Partitions that it leads.
+    /// The number of partitions that it leads.
     pub(super) leads: u32,
-    /// Of these, how many have an ISR without some replica.
+    /// How many of those have a replica missing from the ISR.
     pub(super) under_replicated: u32,
     /// Whether it is the controller.
     pub(super) is_controller: bool,
 }
 
-/// Looks at a node once.
+/// Reads a node's metrics once.
 pub(super) async fn look(address: SocketAddr) -> io::Result<Seen> {
     let page = async {
         let mut stream = TcpStream::connect(address).await?;
@@ -53,19 +53,19 @@ pub(super) async fn look(address: SocketAddr) -> io::Result<Seen> {
     })
 }
 
-/// Looks at nodes all the time.
+/// Polls nodes continuously.
 pub(super) struct LeaderWatch {
     seen: mpsc::UnboundedReceiver<(i32, Seen, Instant, Duration)>,
     leads: BTreeMap<i32, u32>,
     _looks: JoinSet<()>,
 }
 
-/// How many partitions are led, as it was known at a moment.
+/// The number of partitions known to have a leader at a given time.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Led {
     pub(super) partitions: u32,
     pub(super) at: Instant,
-    /// Since when the node that said the last of it had not been asked.
+    /// The time since the previous poll of the node that reported last.
     pub(super) unseen: Duration,
 }
 
@@ -93,10 +93,10 @@ impl LeaderWatch {
         Self { seen, leads: BTreeMap::new(), _looks: looks }
     }
 
-    /// What is known after the next answer.
+    /// Waits for the next response and returns the updated total.
     pub(super) async fn next(&mut self) -> Led {
         let Some((id, seen, at, unseen)) = self.seen.recv().await else {
-            // Those who look go on as long as this lives.
+            // The polling tasks run for as long as `self` exists.
             return std::future::pending().await;
         };
         self.leads.insert(id, seen.leads);

@@ -1,7 +1,9 @@
-//! The controller's death as a plot: what follows the time-out, and the bytes that it takes, over the number of partitions.
+//! Plots the controller's death: recovery time after the timeout, and bytes sent, against the number of
+//! partitions.
 //!
-//! One SVG file as those of counterexamples are: its own ground, light or dark as the reader prefers, no script, no reference to anything outside. Both axes are logarithmic, so a
-//! straight line that climbs a decade a decade is work in proportion to partitions.
+//! Like a counterexample diagram, it is one SVG file with its own background, light or dark as the reader
+//! prefers, and no script or external reference. Both axes are logarithmic, so a line of slope 1 means work
+//! proportional to the number of partitions.
 
 use std::fmt::Write as _;
 
@@ -11,7 +13,7 @@ use super::table::{size, time};
 const WIDTH: f64 = 900.0;
 const HEIGHT: f64 = 430.0;
 
-/// Where a panel's axes are.
+/// The position of a panel's axes.
 #[derive(Debug, Clone, Copy)]
 struct Panel {
     left: f64,
@@ -29,10 +31,10 @@ const PANELS: [Panel; 2] = [
 struct Figure {
     title: &'static str,
     of: fn(&Death) -> f64,
-    /// A second line, dotted.
+    /// An optional second line, drawn dotted.
     first: Option<fn(&Death) -> f64>,
     told: fn(f64) -> String,
-    /// Nothing less is drawn.
+    /// Smaller values are drawn at this minimum.
     least: f64,
 }
 
@@ -53,7 +55,7 @@ const FIGURES: [Figure; 2] = [
     },
 ];
 
-/// A logarithmic axis: from a power of ten to another, on these pixels.
+/// A logarithmic axis that maps a range between two powers of ten to pixels.
 #[derive(Debug, Clone, Copy)]
 struct Axis {
     low: f64,
@@ -69,7 +71,7 @@ impl Axis {
     }
 }
 
-/// The plot, as a file of its own.
+/// Renders the plot as a standalone file.
 pub fn svg(report: &Report) -> String {
     let mut out = String::new();
     let session = time(report.session_timeout_ms as f64);
@@ -111,7 +113,7 @@ pub fn svg(report: &Report) -> String {
     out
 }
 
-/// The figures in sentences, for those who do not see the picture.
+/// Summarizes the figures in sentences, for readers who cannot see the image.
 fn description(report: &Report) -> String {
     let cases = report.deaths.iter().map(|case| {
         let Case { mode, partitions, .. } = case;
@@ -125,7 +127,7 @@ fn description(report: &Report) -> String {
     cases.collect::<Vec<_>>().join(" ")
 }
 
-/// Texts here are made of words and numbers of this program: nothing in them is markup.
+/// Writes a text element. All text comes from this program, so it needs no escaping.
 fn text(out: &mut String, (x, y): (f64, f64), size: u32, anchor: &str, class: &str, text: &str) {
     let _ = writeln!(
         out,
@@ -140,7 +142,7 @@ fn class(mode: Mode) -> &'static str {
     }
 }
 
-/// A dot for ZooKeeper, a square for KRaft: colours are not all that tells them apart.
+/// Draws a dot for ZooKeeper or a square for KRaft, so that they differ in more than colour.
 fn mark(out: &mut String, mode: Mode, (x, y): (f64, f64)) {
     let class = class(mode);
     let _ = match mode {
@@ -169,7 +171,7 @@ fn legend(out: &mut String, report: &Report) {
     text(out, (x + 38.0, 83.5), 13, "start", "hw-muted", "first partition");
 }
 
-/// From a power of ten below all to one above.
+/// Builds an axis between the powers of ten that enclose all values.
 fn axis(values: impl Iterator<Item = f64>, begin: f64, end: f64) -> Axis {
     let (low, high) = values
         .map(f64::log10)
@@ -221,7 +223,7 @@ fn draw(out: &mut String, panel: Panel, figure: &Figure, report: &Report) {
                 writeln!(out, "<path class=\"hw-spread {}\" d=\"M{x:.1} {low:.1}V{high:.1}\"/>", class(mode));
             mark(out, mode, (x, y));
         }
-        // The other line is above or below: the label stands on the side where it is not.
+        // Put the label on the side away from the other line.
         if let Some(last) = cases.last() {
             let (x, y) = place(last, figure.of);
             let other =
@@ -240,7 +242,7 @@ fn draw(out: &mut String, panel: Panel, figure: &Figure, report: &Report) {
     }
 }
 
-/// `10,000`
+/// Formats a number like `10,000`.
 fn thousands(number: u32) -> String {
     match number {
         ..1_000 => number.to_string(),

@@ -1,4 +1,4 @@
-//! What was measured, as it is told and as JSON.
+//! The measurement results, for display and as JSON.
 
 use std::fmt;
 
@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::links::Traffic;
 
-/// By whom the controller was elected.
+/// How the controller is elected.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Mode {
@@ -17,7 +17,7 @@ pub enum Mode {
 }
 
 impl Mode {
-    /// Both, in the order of tables.
+    /// Both modes, in table order.
     pub const ALL: [Self; 2] = [Self::ZooKeeper, Self::KRaft];
 }
 
@@ -30,36 +30,37 @@ impl fmt::Display for Mode {
     }
 }
 
-/// All that was measured.
+/// All results.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct Report {
     /// The version of this program.
     pub version: String,
-    /// How many brokers there were.
+    /// The number of brokers.
     pub nodes: u16,
-    /// After how long a broker counted as dead, in both modes.
+    /// The timeout after which a broker counts as dead, in both modes.
     pub session_timeout_ms: u64,
-    /// How exactly ZooKeeper keeps to that: sessions end with a tick.
+    /// ZooKeeper's granularity for that timeout. Sessions expire on a tick.
     pub tick_ms: u64,
     /// The controller's death, by mode and number of partitions.
     pub deaths: Vec<Case>,
-    /// The pause of who leads.
+    /// The leader pause, by mode.
     pub pauses: Vec<PauseCase>,
 }
 
-/// A number of partitions, in one mode.
+/// The results for one partition count in one mode.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct Case {
-    /// By whom the controller was elected.
+    /// How the controller was elected.
     pub mode: Mode,
-    /// How many partitions there were, each led by the controller.
+    /// The number of partitions, all led by the controller.
     pub partitions: u32,
     /// All rounds, of which there is at least one.
     pub rounds: Vec<Death>,
 }
 
 impl Case {
-    /// The median over all rounds of a figure. That of a difference is not the difference of two medians: it is asked for itself.
+    /// The median of a figure over all rounds. Pass a difference as its own figure, since its median is not
+    /// the difference of two medians.
     pub fn median(&self, figure: impl Fn(&Death) -> f64) -> f64 {
         let mut figures: Vec<f64> = self.rounds.iter().map(figure).collect();
         figures.sort_by(f64::total_cmp);
@@ -67,64 +68,66 @@ impl Case {
     }
 }
 
-/// What followed the death of a controller that led every partition. Times are in milliseconds from the kill on.
+/// The recovery from the death of a controller that led every partition. Times are in milliseconds since the
+/// kill.
 #[derive(Debug, Clone, Copy, PartialEq, Serialize, Deserialize)]
 pub struct Death {
-    /// There was a new controller, as the log of the quorum or of the ensemble has it.
+    /// When a new controller was elected, according to the log of the quorum or ensemble.
     pub controller_ms: f64,
-    /// The dead broker's session was over, as that log has it.
+    /// When the dead broker's session expired, according to the same log.
     pub session_over_ms: f64,
-    /// The first partition was led by another broker, which knew it.
+    /// When another broker first reported leading a partition.
     pub first_leader_ms: f64,
-    /// The last was.
+    /// When the last partition had a new leader.
     pub last_leader_ms: f64,
-    /// How far the two before may be too late: so long a broker was not asked.
+    /// How late the two leader times may be, which is the gap between polls of a broker.
     pub resolution_ms: f64,
-    /// Bytes between processes, from the kill to the last leader.
+    /// Bytes sent between processes, from the kill until the last partition had a leader.
     pub bytes: Traffic,
 }
 
 impl Death {
-    /// What no time-out explains: from when both the session was over and, in a quorum, a controller there that could see it.
+    /// The recovery time that no timeout explains. It starts once the session has expired and, with a quorum,
+    /// there is a controller to notice.
     pub fn work_ms(&self) -> f64 {
         self.last_leader_ms - self.session_over_ms
     }
 
-    /// The same, to the first change.
+    /// The same, up to the first leader change.
     pub fn first_work_ms(&self) -> f64 {
         self.first_leader_ms - self.session_over_ms
     }
 
-    /// All bytes.
+    /// The total bytes sent.
     pub fn moved(&self) -> f64 {
         self.bytes.total() as f64
     }
 }
 
-/// The pause, in one mode.
+/// The results of the pause experiment in one mode.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct PauseCase {
-    /// By whom the controller was elected.
+    /// How the controller was elected.
     pub mode: Mode,
-    /// How many partitions there were, led by all brokers alike.
+    /// The number of partitions, with leaders spread evenly over the brokers.
     pub partitions: u32,
-    /// For how long who led was paused.
+    /// How long the leader was paused.
     pub pause_ms: u64,
     /// All rounds.
     pub rounds: Vec<Pause>,
 }
 
-/// What followed a pause of who led the quorum or the ensemble.
+/// The effects of pausing the leader of the quorum or ensemble.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Serialize, Deserialize)]
 pub struct Pause {
-    /// How many brokers were taken for dead, though all lived.
+    /// How many brokers were declared dead, although all were alive.
     pub sessions_lost: u32,
-    /// How often a controller took office.
+    /// How many times a controller was elected.
     pub controllers: u32,
-    /// How many partitions had another leader in the end, or the same in a later epoch.
+    /// How many partitions ended with a different leader, or the same one in a later epoch.
     pub partitions_moved: u32,
-    /// How often leaders were elected in all, by their epochs.
+    /// The total number of partition leader elections, counted from leader epochs.
     pub elections: u32,
-    /// How long fewer partitions than all were led by a broker that knew it.
+    /// How long some partition had no broker that reported leading it.
     pub leaderless_ms: f64,
 }

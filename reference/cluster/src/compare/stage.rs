@@ -22,10 +22,10 @@ use crate::run::open_proxies;
 use crate::state::ProcessState;
 use crate::supervisor::Supervisor;
 
-/// What is waited for is there sooner, or never will be.
+/// The timeout for any wait.
 const PATIENCE: Duration = Duration::from_secs(120);
 
-/// How often it is looked.
+/// The polling interval.
 const INTERVAL: Duration = Duration::from_millis(10);
 
 /// A cluster. Its nodes are killed when this is dropped, or [ended](Stage::end).
@@ -33,7 +33,7 @@ pub(super) struct Stage {
     pub(super) layout: Layout,
     pub(super) links: Links,
     directory: PathBuf,
-    /// Where nodes tell their metrics. Coordination servers alone have none.
+    /// Each node's metrics address. Dedicated coordination servers have none.
     pub(super) metrics: BTreeMap<i32, SocketAddr>,
     orders: mpsc::Sender<Order>,
     keeper: JoinHandle<()>,
@@ -46,7 +46,7 @@ pub(super) fn failed(what: &str, error: &dyn std::fmt::Display) -> ClusterError 
 }
 
 impl Stage {
-    /// Starts a cluster in a new directory, and waits until all of it serves.
+    /// Starts a cluster in a new directory, and waits until all nodes are serving.
     pub(super) async fn start(
         program: &Path,
         directory: PathBuf,
@@ -109,7 +109,7 @@ impl Stage {
         }
     }
 
-    /// Has something done to a node.
+    /// Runs a command against a node.
     pub(super) async fn order(&self, command: Command) -> Result<Done, ClusterError> {
         let (reply, answer) = oneshot::channel();
         let sent = self.orders.send(Order { command, reply }).await;
@@ -124,17 +124,17 @@ impl Stage {
         }
     }
 
-    /// Where a node's files are.
+    /// A node's directory.
     pub(super) fn home(&self, node: i32) -> PathBuf {
         self.directory.join(format!("node-{node}"))
     }
 
-    /// The brokers, in the order of their ids.
+    /// The broker ids, in order.
     pub(super) fn brokers(&self) -> Vec<i32> {
         self.layout.nodes.iter().filter(|node| node.broker.is_some()).map(|node| node.id).collect()
     }
 
-    /// Asks all brokers how they are, or these others, until that is as it is to be.
+    /// Polls the metrics of `nodes` until `is_so` returns a value.
     pub(super) async fn until<T>(
         &self,
         what: &str,
@@ -164,29 +164,29 @@ impl Stage {
         }
     }
 
-    /// A client of the whole cluster.
+    /// Connects an admin client to the cluster.
     pub(super) async fn admin(&self) -> Result<Admin, ClusterError> {
         let places = self.layout.nodes.iter().filter_map(NodePlan::address);
         let places: Vec<String> = places.map(|place| place.to_string()).collect();
         let told = |error: &dyn std::fmt::Display| failed("connecting to the cluster", error);
         let mut config = ClusterConfig::new(&places.join(",")).map_err(|error| told(&error))?;
-        // Ten thousand partitions take their time.
+        // Ten thousand partitions take a while.
         config.connection.request_timeout = PATIENCE;
         config.api_timeout = PATIENCE;
         let cluster = Cluster::connect(config).await.map_err(|error| told(&error))?;
         Ok(Admin::new(cluster))
     }
 
-    /// Kills all nodes, and waits for their ends.
+    /// Kills all nodes and waits for them to exit.
     pub(super) async fn end(self) {
         let Self { orders, keeper, .. } = self;
         drop(orders);
-        // It does not panic; if it did, its processes were killed with it.
+        // The task does not panic. Even if it did, its processes would be killed with it.
         let _ = keeper.await;
     }
 }
 
-/// Runs commands until every sender is dropped, then ends all nodes.
+/// Runs commands until every sender is dropped, then kills all nodes.
 async fn keep(
     mut supervisor: Supervisor,
     mut news: mpsc::UnboundedReceiver<News>,

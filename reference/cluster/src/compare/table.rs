@@ -1,10 +1,10 @@
-//! The report for a terminal.
+//! Formats the report for a terminal.
 
 use std::fmt::Write;
 
 use super::report::{Case, Death, Mode, Pause, PauseCase, Report};
 
-/// The whole report.
+/// Formats the whole report.
 pub fn text(report: &Report) -> String {
     let mut text = String::new();
     // Writing to a string does not fail.
@@ -12,7 +12,7 @@ pub fn text(report: &Report) -> String {
     text
 }
 
-/// `12 ms`, `3.52 s`, `4 s`.
+/// Formats a duration like `12 ms`, `3.52 s` or `4 s`.
 pub(super) fn time(ms: f64) -> String {
     match ms {
         ..1_000.0 => format!("{ms:.0} ms"),
@@ -22,7 +22,7 @@ pub(super) fn time(ms: f64) -> String {
     }
 }
 
-/// `980 B`, `12 kB`, `3.4 MB`, `1 MB`.
+/// Formats a size like `980 B`, `12 kB`, `3.4 MB` or `1 MB`.
 pub(super) fn size(bytes: u64) -> String {
     match bytes {
         ..1_000 => format!("{bytes} B"),
