@@ -1,4 +1,4 @@
-//! A cluster from its start to its end.
+//! Runs a cluster from startup to shutdown.
 
 use std::collections::BTreeSet;
 use std::fs::{self, File};
@@ -24,23 +24,23 @@ use crate::supervisor::{GRACE, Supervisor};
 use crate::view::{self, Action, Live, Pressed};
 use crate::{ClusterError, status};
 
-/// How many nodes a cluster has if nobody says.
+/// The default number of nodes.
 const NODES: u16 = 3;
 
-/// How long nodes may take to stop whose directories are removed then.
+/// How long nodes get to stop if their directories are removed afterwards anyway.
 const GRACE_OF_NOTHING: Duration = Duration::from_secs(2);
 
-/// A broker serves within a second. When none does for so long, that is told.
+/// Warn if no broker is serving after this long. One normally is within a second.
 const NOBODY_SERVES: Duration = Duration::from_secs(30);
 
-/// Orders that wait.
+/// The maximum number of queued commands.
 const ORDERS_MAX: usize = 16;
 
-/// Does what the command line says, until that is done: `program` is what nodes are started with. Addresses and answers go to `out`,
-/// events to `err`.
+/// Runs the command line to completion, starting nodes with `program`. Addresses and responses go to `out`,
+/// and events to `err`.
 ///
 /// # Errors
-/// If it cannot be done.
+/// If the command fails.
 pub fn run(
     arguments: &ClusterArguments,
     program: &Path,
@@ -65,7 +65,7 @@ fn unwritable(error: io::Error) -> ClusterError {
     ClusterError::Failed(format!("standard output cannot be written: {error}"))
 }
 
-/// Gives an order, and tells the answer.
+/// Sends a command and prints the response.
 fn give(order: &OrderArguments, out: &mut dyn Write) -> Result<(), ClusterError> {
     let (command, place) = order.command();
     let done = control::order(&place.dir, &command)?;
@@ -88,7 +88,7 @@ fn give(order: &OrderArguments, out: &mut dyn Write) -> Result<(), ClusterError>
     told(writeln!(out, "{}", text.trim_end()))
 }
 
-/// A closed pipe is no error: who closed it has seen enough.
+/// Ignores a broken pipe, which means that the reader has seen enough.
 fn told(written: io::Result<()>) -> Result<(), ClusterError> {
     match written {
         Err(error) if error.kind() != io::ErrorKind::BrokenPipe => Err(unwritable(error)),
@@ -96,10 +96,10 @@ fn told(written: io::Result<()>) -> Result<(), ClusterError> {
     }
 }
 
-/// Where a cluster is kept.
+/// A cluster's directory.
 struct Home {
     path: PathBuf,
-    /// Removed at the end.
+    /// Removed on drop.
     _temporary: Option<tempfile::TempDir>,
     _held: File,
 }
@@ -125,7 +125,7 @@ impl Home {
     }
 }
 
-/// By whom controllers are to be elected, if that is said.
+/// How the controller should be elected, if the arguments specify it.
 fn electorate(arguments: &RunArguments) -> Result<Option<Electorate>, ClusterError> {
     match (arguments.zookeeper.as_deref(), arguments.ensemble) {
         (None, _) => Ok(arguments.controllers.map(Electorate::Quorum)),
@@ -138,7 +138,7 @@ fn electorate(arguments: &RunArguments) -> Result<Option<Electorate>, ClusterErr
     }
 }
 
-/// The layout that is in a directory, which must be what is asked for; or a new one.
+/// Loads the directory's layout, which must match the arguments, or creates a new one.
 fn lay_out(arguments: &RunArguments, directory: &Path, ports: &mut Ports) -> Result<Layout, ClusterError> {
     let asked = electorate(arguments)?;
     if let Some(layout) = Layout::load(directory)? {
@@ -241,7 +241,7 @@ pub(crate) async fn open_proxies(
     Ok(proxies)
 }
 
-/// The signals that mean to stop.
+/// The signals that stop the cluster.
 struct Signals {
     interrupt: Signal,
     terminate: Signal,
@@ -263,12 +263,12 @@ impl Signals {
     }
 }
 
-/// What comes to a running cluster.
+/// The inputs of a running cluster.
 struct Inbox {
     news: mpsc::UnboundedReceiver<News>,
     orders: mpsc::Receiver<Order>,
     seen: mpsc::Receiver<Observation>,
-    /// Tells who can be asked.
+    /// Publishes the nodes that can be polled.
     answering: watch::Sender<BTreeSet<i32>>,
     signals: Signals,
 }
@@ -308,13 +308,13 @@ async fn start(
     links.heal(|_| true);
     let grace = if arguments.dir.is_some() { GRACE } else { GRACE_OF_NOTHING };
     stop(&mut supervisor, &mut inbox, &mut face, grace).await;
-    // Whatever way it ended, nobody is left.
+    // No process survives, however the run ended.
     drop((supervisor, proxies));
     drop(home);
     ended
 }
 
-/// Runs until a signal, or, if nobody looks at it, until every node has failed before one served.
+/// Runs until a signal arrives. Without the live view, also stops if every node fails before any has served.
 async fn live(
     supervisor: &mut Supervisor,
     inbox: &mut Inbox,
@@ -349,17 +349,17 @@ async fn live(
     }
 }
 
-/// Stops brokers, then controllers; kills what does not stop in time, or all at the next signal.
+/// Stops brokers, then controllers. Kills nodes that do not stop in time, or all of them on the next signal.
 async fn stop(supervisor: &mut Supervisor, inbox: &mut Inbox, face: &mut Face<'_>, grace: Duration) {
     for brokers in [true, false] {
         for id in supervisor.alive(brokers) {
-            // A refusal says that it stops already.
+            // An error means that it is already stopping.
             let _ = supervisor.carry_out(&Command::Stop { node: id });
         }
         let deadline = Instant::now() + grace;
         let mut is_over = false;
         while !supervisor.alive(brokers).is_empty() {
-            // What cannot be told any more is no reason to leave anything behind.
+            // An output error must not interrupt the cleanup.
             let _ = face.show(supervisor);
             tokio::select! {
                 () = inbox.signals.next() => supervisor.kill_all(),
@@ -375,7 +375,8 @@ async fn stop(supervisor: &mut Supervisor, inbox: &mut Inbox, face: &mut Face<'_
     let _ = face.show(supervisor);
 }
 
-/// Who tells what happens: lines for who has no terminal, addresses to standard output and events to standard error; or the view.
+/// The user interface: either the live view or, without a terminal, addresses on standard output and events
+/// on standard error.
 struct Face<'a> {
     layout: &'a Layout,
     out: &'a mut dyn Write,
@@ -419,7 +420,7 @@ impl<'a> Face<'a> {
         Ok(())
     }
 
-    /// The next key; never without a terminal.
+    /// Waits for the next key press. Never completes without a terminal.
     async fn pressed(&mut self) -> Pressed {
         if let Some((_, keys)) = &mut self.live
             && let Some(pressed) = keys.recv().await
@@ -429,7 +430,7 @@ impl<'a> Face<'a> {
         std::future::pending().await
     }
 
-    /// Does what a key asks for. Whether that is the end.
+    /// Handles a key press. Returns whether to quit.
     fn press(&mut self, pressed: Pressed, supervisor: &mut Supervisor) -> bool {
         let (Some((live, _)), Pressed::Key(key)) = (&mut self.live, pressed) else { return false };
         match view::press(key, supervisor.state(), &mut live.choice) {

@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 use crate::layout::Layout;
 use crate::links::{Link, Traffic};
 
-/// So many events are kept.
+/// The number of events kept.
 const EVENTS_MAX: usize = 200;
 
 /// What is known of a cluster.
@@ -17,7 +17,7 @@ const EVENTS_MAX: usize = 200;
 pub struct ClusterState {
     /// `cluster.id`.
     pub cluster_id: String,
-    /// The nodes, in the order of their ids.
+    /// The nodes, in id order.
     pub nodes: Vec<NodeState>,
     /// The links that are cut, as (sender, receiver).
     pub cuts: BTreeSet<Link>,
@@ -26,9 +26,9 @@ pub struct ClusterState {
     /// In ZooKeeper mode: the ensemble's leader and the controller.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub zookeeper: Option<ZooKeeperState>,
-    /// The partitions, by topic and number.
+    /// The partitions, by topic and index.
     pub partitions: Vec<PartitionState>,
-    /// Whether there are more partitions than those.
+    /// Whether there are more partitions than those listed.
     pub more_partitions: bool,
     /// Bytes sent between nodes since the cluster started; zero if they connect directly.
     #[serde(default)]
@@ -64,7 +64,7 @@ pub struct NodeState {
 pub enum ProcessState {
     /// It is running, but not yet serving.
     Starting,
-    /// It serves.
+    /// It is serving.
     Running,
     /// It is stopped with SIGSTOP.
     Paused,
@@ -102,7 +102,7 @@ impl fmt::Display for ProcessState {
 /// A node's view of who leads the quorum.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct QuorumBelief {
-    /// The leader; none if it knows of none.
+    /// The leader, if it knows of one.
     pub leader: Option<i32>,
     /// Its epoch.
     pub epoch: i32,
@@ -115,7 +115,7 @@ pub struct QuorumState {
     pub leader: i32,
     /// Its epoch.
     pub epoch: i32,
-    /// Of the metadata log.
+    /// The high watermark of the metadata log.
     pub high_watermark: i64,
     /// The voters' log end offsets, as known to the leader.
     pub ends: BTreeMap<i32, i64>,
@@ -134,11 +134,11 @@ pub struct ServerState {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum ServerMode {
-    /// It leads.
+    /// It is the leader.
     Leader,
-    /// It follows.
+    /// It is a follower.
     Follower,
-    /// It is the only one.
+    /// It is the only server.
     Standalone,
     /// It is looking for a leader, and serves no clients.
     Looking,
@@ -170,7 +170,7 @@ impl fmt::Display for ServerMode {
 /// The ensemble and the controller of a cluster in ZooKeeper mode.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ZooKeeperState {
-    /// The broker that is the controller; none if no broker knows of one.
+    /// The broker that is the controller, or `None` if no broker knows of one.
     pub controller: Option<i32>,
     /// The leader of the built-in ensemble; `None` if no server reports that it leads, or the ensemble is
     /// external.
@@ -197,9 +197,9 @@ impl fmt::Display for ZooKeeperState {
 pub struct PartitionState {
     /// Its topic.
     pub topic: String,
-    /// Its number.
+    /// Its index.
     pub partition: i32,
-    /// The leader; none if there is none.
+    /// The leader, if any.
     pub leader: Option<i32>,
     /// Its epoch.
     pub leader_epoch: i32,
@@ -207,7 +207,7 @@ pub struct PartitionState {
     pub isr: Vec<i32>,
     /// The eligible leader replicas.
     pub elr: Vec<i32>,
-    /// All replicas, in the order of assignment.
+    /// All replicas, in assignment order.
     pub replicas: Vec<ReplicaState>,
 }
 
@@ -222,10 +222,10 @@ pub struct ReplicaState {
     pub high_watermark: Option<i64>,
 }
 
-/// Something that happened.
+/// An event in the cluster's history.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Event {
-    /// How long after the start, in milliseconds.
+    /// Milliseconds since the start.
     pub at_ms: u64,
     /// Its description.
     pub what: String,
@@ -240,9 +240,9 @@ impl fmt::Display for Event {
 /// The result of polling all nodes once.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Observation {
-    /// By node.
+    /// Each node's view of the quorum.
     pub beliefs: BTreeMap<i32, QuorumBelief>,
-    /// What the leader of the highest epoch said.
+    /// The quorum, as reported by the leader with the highest epoch.
     pub quorum: Option<QuorumState>,
     /// Coordination servers, by node.
     pub servers: BTreeMap<i32, ServerState>,
@@ -250,7 +250,7 @@ pub struct Observation {
     pub controller: Option<i32>,
     /// The partitions; `None` if no node reported them.
     pub partitions: Option<Vec<PartitionState>>,
-    /// Whether there are more.
+    /// Whether there are more partitions.
     pub more_partitions: bool,
 }
 
@@ -297,7 +297,7 @@ impl ClusterState {
             node.coordination = seen.servers.get(&node.id).copied();
         }
         if let Some(before) = self.zookeeper {
-            // One that was deposed and does not know it yet has an earlier epoch.
+            // A deposed leader that does not know it yet has an older epoch.
             let leads = seen.servers.iter().filter(|(_, server)| server.leads());
             let leader = leads.max_by_key(|(_, server)| server.epoch());
             let now = ZooKeeperState {
@@ -329,7 +329,7 @@ impl ClusterState {
             self.partitions = partitions;
             self.more_partitions = seen.more_partitions;
         } else {
-            // What nobody confirms is not known of any replica.
+            // No node reported, so all replica offsets are unknown.
             for replica in self.partitions.iter_mut().flat_map(|partition| &mut partition.replicas) {
                 (replica.log_end, replica.high_watermark) = (None, None);
             }
@@ -338,7 +338,7 @@ impl ClusterState {
     }
 }
 
-/// What is new about a partition.
+/// Describes the changes to a partition.
 fn changes(before: Option<&PartitionState>, now: &PartitionState) -> Vec<String> {
     let name = format!("{}-{}", now.topic, now.partition);
     let epoch = now.leader_epoch;
@@ -364,7 +364,7 @@ fn changes(before: Option<&PartitionState>, now: &PartitionState) -> Vec<String>
     told
 }
 
-/// `[1,2,3]`
+/// Formats a list like `[1,2,3]`.
 pub(crate) fn listed(nodes: &[i32]) -> String {
     let nodes: Vec<String> = nodes.iter().map(ToString::to_string).collect();
     format!("[{}]", nodes.join(","))

@@ -1,11 +1,11 @@
-//! How a cluster is, as text.
+//! Formats a cluster's status as text.
 
 use std::fmt::Write;
 
 use crate::links::Traffic;
 use crate::state::{ClusterState, NodeState, PartitionState, listed};
 
-/// A few lines for `status`.
+/// The output of `status`.
 pub(crate) fn text(state: &ClusterState) -> String {
     let mut text = String::new();
     // Writing to a string does not fail.

@@ -1,4 +1,4 @@
-//! Who keeps the nodes: starts their processes, does what is ordered, and knows what became of them.
+//! The supervisor, which starts node processes, runs commands, and tracks each process's state.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
@@ -14,20 +14,20 @@ use crate::links::{Link, Links};
 use crate::process::{News, Process, What};
 use crate::state::{ClusterState, Event, Observation, ProcessState};
 
-/// A node that does not stop in good order within this is killed.
+/// A node that has not shut down cleanly within this time is killed.
 pub(crate) const GRACE: Duration = Duration::from_secs(20);
 
-/// The process that a node has now.
+/// A node's current process.
 struct Running {
     process: Process,
     generation: u64,
-    /// Set once it was sent an end: what it is then.
+    /// The state to expect on exit, set once the process has been told to stop or killed.
     expected: Option<ProcessState>,
-    /// Who waits for that end.
+    /// Callers waiting for it to exit.
     waiting: Vec<oneshot::Sender<Done>>,
 }
 
-/// Keeps a cluster's nodes. All that happens to them happens here, one after the other.
+/// Manages a cluster's nodes. Every change to them goes through here, one at a time.
 pub(crate) struct Supervisor {
     program: PathBuf,
     directory: PathBuf,
@@ -38,9 +38,9 @@ pub(crate) struct Supervisor {
     generations: u64,
     news: mpsc::UnboundedSender<News>,
     state: ClusterState,
-    /// Events that nobody took yet.
+    /// Events that have not been taken yet.
     fresh: Vec<Event>,
-    /// Nodes that serve, and were not told of yet. Each once.
+    /// Nodes that are serving and have not been announced yet. Each is announced once.
     serving: Vec<i32>,
     served: BTreeSet<i32>,
 }
@@ -69,33 +69,33 @@ impl Supervisor {
         }
     }
 
-    /// What is known.
+    /// The cluster's current state.
     pub(crate) fn state(&self) -> &ClusterState {
         &self.state
     }
 
-    /// The events since this was asked last.
+    /// Takes the events since the last call.
     pub(crate) fn take_events(&mut self) -> Vec<Event> {
         std::mem::take(&mut self.fresh)
     }
 
-    /// The nodes that began to serve since this was asked last, each once.
+    /// Takes the nodes that have started serving since the last call. Each is returned only once.
     pub(crate) fn take_serving(&mut self) -> Vec<i32> {
         std::mem::take(&mut self.serving)
     }
 
-    /// The nodes that can be asked something.
+    /// The nodes that can respond to requests.
     pub(crate) fn answering(&self) -> BTreeSet<i32> {
         let answers = |process| matches!(process, ProcessState::Starting | ProcessState::Running);
         self.state.nodes.iter().filter(|node| answers(node.process)).map(|node| node.id).collect()
     }
 
-    /// Whether every node ended by itself before one served.
+    /// Whether every node failed before any started serving.
     pub(crate) fn is_stillborn(&self) -> bool {
         self.served.is_empty() && self.state.nodes.iter().all(|node| node.process == ProcessState::Failed)
     }
 
-    /// Tells where to look when nobody serves although it is high time.
+    /// Points the user to a broker's log if no node has started serving yet.
     pub(crate) fn complain_if_nobody_serves(&mut self, after: Duration) {
         let broker = self.layout.nodes.iter().find(|node| node.broker.is_some());
         if let (true, Some(broker)) = (self.served.is_empty(), broker) {
@@ -108,7 +108,7 @@ impl Supervisor {
         }
     }
 
-    /// The nodes that have a process, brokers or controllers alone.
+    /// The nodes that have a process: the brokers if `brokers` is set, otherwise the rest.
     pub(crate) fn alive(&self, brokers: bool) -> Vec<i32> {
         let is_one = |id: &i32| self.layout.node(*id).is_some_and(|node| node.broker.is_some() == brokers);
         self.running.keys().copied().filter(is_one).collect()
@@ -136,7 +136,7 @@ impl Supervisor {
         })
     }
 
-    /// Takes an order, and answers it; a stop once it is done.
+    /// Runs a command and replies. For a stop, the reply waits until the process exits.
     pub(crate) fn order(&mut self, order: Order) {
         let Order { command, reply } = order;
         if let Command::Stop { node } = command {
@@ -150,11 +150,11 @@ impl Supervisor {
             Ok(done) => done,
             Err(why) => Done::refused(why),
         };
-        // Who asked may have gone.
+        // The caller may be gone.
         let _ = reply.send(done);
     }
 
-    /// Does what is asked, where nobody waits for more than that.
+    /// Runs a command without waiting for its effects.
     pub(crate) fn carry_out(&mut self, command: &Command) -> Result<Done, String> {
         match *command {
             Command::Status => {
@@ -308,7 +308,7 @@ impl Supervisor {
         self.running.get_mut(&id).ok_or_else(|| format!("node {id} has no process"))
     }
 
-    /// Kills all that is left.
+    /// Kills all remaining processes.
     pub(crate) fn kill_all(&mut self) {
         for running in self.running.values_mut() {
             running.expected.get_or_insert(ProcessState::Killed);
@@ -316,7 +316,7 @@ impl Supervisor {
         }
     }
 
-    /// Takes what became of a process.
+    /// Handles an event from a process.
     pub(crate) fn hear(&mut self, news: News) {
         let News { node: id, generation, what } = news;
         if self.running.get(&id).is_none_or(|running| running.generation != generation) {
@@ -352,14 +352,14 @@ impl Supervisor {
                 self.set(id, running.expected.unwrap_or(ProcessState::Failed));
                 self.tell(told);
                 for waiting in running.waiting {
-                    // Who asked may have gone.
+                    // The caller may be gone.
                     let _ = waiting.send(Done::saying(format!("node {id}: stopped ({status})")));
                 }
             }
         }
     }
 
-    /// Of a node that ended by itself.
+    /// Describes a node's unexpected exit.
     fn obituary(&self, id: i32, status: &str) -> String {
         let log = layout::log(&self.directory, id);
         match tail(&log) {
@@ -372,7 +372,7 @@ impl Supervisor {
         }
     }
 
-    /// Takes what the nodes said.
+    /// Applies the result of polling the nodes.
     pub(crate) fn observe(&mut self, seen: Observation) {
         for told in self.state.observe(seen) {
             self.tell(told);

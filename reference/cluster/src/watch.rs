@@ -1,19 +1,21 @@
-//! Asks the nodes how they are, four times a second, through the protocol that clients have.
+//! Polls the nodes four times a second, using the client protocol.
 //!
-//! | question | request |
+//! | information | request |
 //! |---|---|
-//! | who leads the ensemble of coordination servers | the word `srvr`, to each |
-//! | whom ZooKeeper elected | DescribeCluster |
-//! | who leads the quorum, and where its logs end | DescribeQuorum, to each controller itself |
-//! | leaders, epochs, ISR, ELR as a broker knows them | DescribeTopicPartitions |
-//! | where a replica's log ends | ListOffsets of replica -2, which each replica answers for itself |
-//! | the high watermark that a replica knows | Fetch of replica -2 at the end of its log |
+//! | the leader of the coordination ensemble | the word `srvr`, to each server |
+//! | the controller that ZooKeeper elected | DescribeCluster |
+//! | the quorum's leader and log end offsets | DescribeQuorum, directly to each controller |
+//! | leaders, epochs, ISR and ELR as a broker sees them | DescribeTopicPartitions |
+//! | a replica's log end offset | ListOffsets as replica -2, which each replica answers for itself |
+//! | a replica's high watermark | Fetch as replica -2 at the end of its log |
 //!
-//! Of what brokers say about a partition, that of the highest leader epoch counts; of equal ones, that of its leader.
+//! If brokers disagree about a partition, the highest leader epoch wins. On a tie, the partition's leader
+//! wins.
 //!
 //! # Invariants
-//! - Nobody waits for a node: each request has [`PATIENCE`], and who does not answer is not known about.
-//! - A cluster that is slow to ask is asked less often: never more than a quarter of the time.
+//! - Polling never blocks on a node. Each request times out after [`PATIENCE`], and the node's state is then
+//!   unknown.
+//! - A slow cluster is polled less often, so that polling takes at most a quarter of the time.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
@@ -41,19 +43,19 @@ use crate::state::{
     Observation, PartitionState, QuorumBelief, QuorumState, ReplicaState, ServerMode, ServerState,
 };
 
-/// How often the nodes are asked.
+/// The polling interval.
 const INTERVAL: Duration = Duration::from_millis(250);
 
-/// How long an answer may take.
+/// The response timeout.
 const PATIENCE: Duration = Duration::from_millis(500);
 
-/// The most partitions that are polled.
+/// The maximum number of partitions polled.
 pub(crate) const PARTITIONS_MAX: i32 = 200;
 
 /// The debugging replica id, which may read followers and past the high watermark.
 const DEBUG: i32 = -2;
 
-/// What `timestamp` says for the end of a log.
+/// The `timestamp` value that requests the end of a log.
 const LATEST: i64 = -1;
 
 /// A node, and the connections to it.
@@ -61,19 +63,19 @@ struct Poller {
     node: i32,
     broker: Option<Line>,
     controller: Option<Line>,
-    /// Where clients of its coordination server are served.
+    /// The client address of its coordination server.
     server: Option<SocketAddr>,
-    /// Whether there is a controller that ZooKeeper elected.
+    /// Whether ZooKeeper elects the controller.
     is_on_zookeeper: bool,
 }
 
-/// A connection that is made again when it breaks.
+/// A connection that reconnects after it breaks.
 struct Line {
     place: String,
     connection: Option<Connection>,
 }
 
-/// What a node says.
+/// What one node reported.
 #[derive(Default)]
 struct Said {
     belief: Option<QuorumBelief>,
@@ -85,7 +87,7 @@ struct Said {
     ends: BTreeMap<(Str, i32), Ends>,
 }
 
-/// Where a replica is.
+/// A replica's offsets.
 #[derive(Debug, Clone, Copy, Default)]
 struct Ends {
     log_end: Option<i64>,
@@ -149,7 +151,7 @@ impl Line {
 }
 
 impl Poller {
-    /// Of a node that does not answer.
+    /// Drops the connections to a node that cannot respond.
     fn disconnect(&mut self) -> Said {
         for line in [&mut self.broker, &mut self.controller].into_iter().flatten() {
             line.connection = None;
@@ -187,9 +189,9 @@ impl Poller {
     }
 }
 
-/// What a coordination server says of itself.
+/// Queries a coordination server's state.
 pub(crate) async fn ask_server(address: SocketAddr) -> io::Result<Option<ServerState>> {
-    /// No answer to `srvr` is longer.
+    /// The maximum size of a `srvr` response.
     const ANSWER_MAX: u64 = 4 << 10;
     let mut stream = TcpStream::connect(address).await?;
     stream.write_all(b"srvr").await?;
@@ -212,7 +214,7 @@ fn server_state(answer: &str) -> Option<ServerState> {
     Some(ServerState { mode, zxid: u64::from_str_radix(value("Zxid:")?.strip_prefix("0x")?, 16).ok()? })
 }
 
-/// What a controller knows of the quorum; all of it if it leads.
+/// Queries a controller's view of the quorum, and the full quorum state if it is the leader.
 async fn quorum(line: &mut Line) -> Option<(QuorumBelief, Option<QuorumState>)> {
     let connection = line.connection().await?;
     let topic = TopicData {
@@ -233,7 +235,7 @@ async fn quorum(line: &mut Line) -> Option<(QuorumBelief, Option<QuorumState>)> 
     Some((belief, state))
 }
 
-/// What a broker knows of all partitions, and where its own replicas are.
+/// Queries a broker's view of all partitions, and the offsets of its own replicas.
 async fn replicas(line: &mut Line, node: i32, is_on_zookeeper: bool) -> Option<Said> {
     let connection = line.connection().await?;
     let request =
@@ -320,7 +322,7 @@ async fn high_watermarks(
     }
 }
 
-/// What all say together.
+/// Merges the reports of all nodes.
 fn merge(all: BTreeMap<i32, Said>) -> Observation {
     let mut seen = Observation::default();
     let mut partitions: BTreeMap<(Str, i32), (bool, PartitionState)> = BTreeMap::new();
@@ -336,7 +338,7 @@ fn merge(all: BTreeMap<i32, Said>) -> Observation {
         if let Some(belief) = said.belief {
             seen.beliefs.insert(*node, belief);
         }
-        // Two may say that they lead, in different epochs.
+        // Two nodes may claim to lead, in different epochs.
         if let Some(quorum) = &said.quorum
             && seen.quorum.as_ref().is_none_or(|best| quorum.epoch > best.epoch)
         {

@@ -1,15 +1,15 @@
-//! How records are compressed, in the framings that Kafka's clients write: both ways.
+//! Record compression and decompression, in the framings that Kafka's clients write.
 //!
 //! | codec | written | read |
 //! |---|---|---|
-//! | gzip | one member | members one after the other |
-//! | snappy | the framing of snappy-java (xerial), blocks of 32 KiB | that; or one raw block, as others write it |
-//! | lz4 | the LZ4 frame format, independent blocks of 64 KiB | the LZ4 frame format |
-//! | zstd | one frame, of the fastest level | frames one after the other |
+//! | gzip | one member | concatenated members |
+//! | snappy | snappy-java (xerial) framing, 32 KiB blocks | the same, or one raw block as other clients write |
+//! | lz4 | the LZ4 frame format, independent 64 KiB blocks | the LZ4 frame format |
+//! | zstd | one frame, at the fastest level | concatenated frames |
 //!
 //! # Invariants
-//! - What comes out is never more than the limit that the caller sets; the first byte beyond is an error.
-//! - No input makes it panic, hang, or allocate more than a constant times that limit.
+//! - Output never exceeds the caller's limit. One byte more is an error.
+//! - No input causes a panic, a hang, or an allocation of more than a constant times that limit.
 
 use std::borrow::Cow;
 use std::fmt;
@@ -18,13 +18,13 @@ use std::panic::{UnwindSafe, catch_unwind};
 
 use highwater_core::batch::{self, BatchError, Codec, HEADER_SIZE, RecordBatch};
 
-/// As much as the records of a batch may take here: far more than any broker lets in.
+/// The maximum decompressed size of a batch's records, far more than any broker accepts.
 pub const DECOMPRESSED_MAX: usize = 256 << 20;
 
-/// What a block of snappy holds at most, as snappy-java writes it.
+/// The maximum uncompressed size of a block, as snappy-java writes them.
 const XERIAL_BLOCK: usize = 32 << 10;
 
-/// What snappy-java begins with; two versions of 4 bytes follow.
+/// The magic bytes of snappy-java. Two 4-byte versions follow.
 const XERIAL: &[u8] = b"\x82SNAPPY\0";
 const XERIAL_HEADER: usize = 16;
 
@@ -32,24 +32,24 @@ const ATTRIBUTES_AT: usize = 21;
 const LENGTH_AT: usize = 8;
 const CODEC_MASK: u8 = 0x07;
 
-/// Why records cannot be read.
+/// Why records cannot be decompressed.
 #[derive(Debug)]
 pub enum CodecError {
-    /// They are not what the codec makes.
+    /// The data is not valid for the codec.
     Malformed {
         /// The codec.
         codec: Codec,
-        /// What its decoder says.
+        /// The decoder's error message.
         because: String,
     },
-    /// They take more than the limit.
+    /// The output exceeds the limit.
     TooLarge {
         /// The codec.
         codec: Codec,
         /// The limit, in bytes.
         limit: usize,
     },
-    /// What came out is no batch.
+    /// The output is not a valid batch.
     Batch(BatchError),
 }
 
@@ -69,7 +69,7 @@ impl fmt::Display for CodecError {
 
 impl std::error::Error for CodecError {}
 
-/// Kafka's name of a codec.
+/// Kafka's name for a codec.
 pub fn name(codec: Codec) -> &'static str {
     match codec {
         Codec::None => "none",
@@ -87,15 +87,15 @@ pub fn named(name: &str) -> Option<Codec> {
 
 const CODECS: [Codec; 5] = [Codec::None, Codec::Gzip, Codec::Snappy, Codec::Lz4, Codec::Zstd];
 
-/// `bytes`, compressed.
+/// Compresses `bytes`.
 ///
 /// # Errors
-/// If the codec's library says so, which it has no reason to.
+/// If the codec's library fails, which is not expected.
 pub fn compress(codec: Codec, bytes: &[u8]) -> Result<Cow<'_, [u8]>, CodecError> {
     guarded(codec, || encode(codec, None, bytes))
 }
 
-/// Turns a panic in a codec's library into an error: brokers run these on what clients send.
+/// Converts a panic in a codec's library into an error, because brokers run these libraries on client input.
 fn guarded<T>(
     codec: Codec,
     run: impl FnOnce() -> Result<T, CodecError> + UnwindSafe,
@@ -118,13 +118,13 @@ fn encode(codec: Codec, gzip_level: Option<u32>, bytes: &[u8]) -> Result<Cow<'_,
         }
         Codec::Snappy => {
             let mut out = XERIAL.to_vec();
-            // Its version, and the oldest that can read it.
+            // The format version, and the oldest compatible version.
             out.extend_from_slice(&1_i32.to_be_bytes());
             out.extend_from_slice(&1_i32.to_be_bytes());
             let mut encoder = snap::raw::Encoder::new();
             for block in bytes.chunks(XERIAL_BLOCK) {
                 let block = encoder.compress_vec(block).map_err(|error| malformed(&error))?;
-                // A block of 32 KiB becomes no more than twice that.
+                // A 32 KiB block compresses to at most twice that size.
                 out.extend_from_slice(&(block.len() as u32).to_be_bytes());
                 out.extend_from_slice(&block);
             }
@@ -147,10 +147,10 @@ fn encode(codec: Codec, gzip_level: Option<u32>, bytes: &[u8]) -> Result<Cow<'_,
     }
 }
 
-/// The same batch, its records compressed and its checksum right again. `batch` is a batch without compression.
+/// Compresses the records of an uncompressed batch, and updates its checksum.
 ///
 /// # Errors
-/// If the codec's library says so.
+/// If the codec's library fails.
 pub fn compressed(batch: Vec<u8>, codec: Codec) -> Result<Vec<u8>, CodecError> {
     match batch.split_first_chunk() {
         Some((header, records)) if codec != Codec::None => assemble(header, records, codec, None),
@@ -158,11 +158,11 @@ pub fn compressed(batch: Vec<u8>, codec: Codec) -> Result<Vec<u8>, CodecError> {
     }
 }
 
-/// A batch with this header and these uncompressed records, compressed with `codec` whatever the header says. Length and checksum are
-/// set. Only gzip has levels here.
+/// Builds a batch from a header and uncompressed records, compressing them with `codec` regardless of the
+/// header. Sets the length and checksum. Only gzip supports a level.
 ///
 /// # Errors
-/// If the codec's library says so.
+/// If the codec's library fails.
 pub fn assemble(
     header: &[u8; HEADER_SIZE],
     records: &[u8],
@@ -181,10 +181,10 @@ pub fn assemble(
     Ok(out)
 }
 
-/// What `bytes` are without their compression: at most `limit` bytes.
+/// Decompresses `bytes` to at most `limit` bytes.
 ///
 /// # Errors
-/// If they are not what the codec makes, or more.
+/// If the data is not valid for the codec, or exceeds the limit.
 pub fn decompress(codec: Codec, bytes: &[u8], limit: usize) -> Result<Cow<'_, [u8]>, CodecError> {
     guarded(codec, || match codec {
         Codec::None => Ok(Cow::Borrowed(bytes)),
@@ -195,13 +195,13 @@ pub fn decompress(codec: Codec, bytes: &[u8], limit: usize) -> Result<Cow<'_, [u
     })
 }
 
-/// The same batch without compression and with a right checksum, so that its records can be iterated; of a batch that has no
-/// compression and is sound, the bytes themselves.
+/// Returns the batch uncompressed and with a valid checksum, so that its records can be iterated. A batch
+/// that is already uncompressed and sound is borrowed as is.
 ///
-/// `bytes` begin with a header that was checked.
+/// `bytes` must start with a validated header.
 ///
 /// # Errors
-/// If the records are not what the codec makes, or more than the limit, or no records.
+/// If the data is not valid for the codec, exceeds the limit, or does not contain valid records.
 pub fn readable(
     bytes: &[u8],
     codec: Codec,
@@ -270,7 +270,7 @@ fn snappy(bytes: &[u8], limit: usize) -> Result<Vec<u8>, CodecError> {
     let mut out = Vec::new();
     let mut block = |bytes: &[u8]| {
         let length = snap::raw::decompress_len(bytes).map_err(|error| malformed(&error))?;
-        // A byte of snappy makes 64 at most: a length beyond is a lie, for which nothing is allocated.
+        // One byte of snappy expands to at most 64, so reject a larger declared length before allocating.
         if length > limit.saturating_sub(out.len()) {
             return Err(CodecError::TooLarge { codec, limit });
         }

@@ -1,6 +1,8 @@
-//! Load for any ZooKeeper, to compare servers under the same client: creates nodes, changes and reads them, and says how many a second.
+//! A load generator for any ZooKeeper, to compare servers under the same client. It creates, updates and
+//! reads nodes, and reports the rates.
 //!
-//! `load HOST:PORT,… [NODES [CLIENTS [OUTSTANDING [BYTES]]]]`: each client has its own session at one of the servers, and so many requests under way.
+//! Usage: `load HOST:PORT,… [NODES [CLIENTS [OUTSTANDING [BYTES]]]]`. Each client has its own session on one
+//! of the servers, and OUTSTANDING requests in flight.
 
 use std::error::Error;
 use std::io::{Write, stdout};
@@ -11,7 +13,7 @@ use std::time::{Duration, Instant};
 use tokio::task::JoinSet;
 use zookeeper_client::{Acls, Client, CreateMode};
 
-/// What is done to each node.
+/// The operation applied to each node.
 #[derive(Debug, Clone, Copy)]
 enum Act {
     Create,
@@ -65,7 +67,7 @@ async fn main() -> Result<(), Failure> {
     Ok(())
 }
 
-/// Does its share, and says how long each took.
+/// Runs one worker's share of the operations, and returns their latencies.
 async fn work(
     act: Act,
     client: Client,

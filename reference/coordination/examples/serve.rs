@@ -1,4 +1,5 @@
-//! A server of the coordination service within a program of one's own: `cargo run --release -p highwater-coordination --example serve -- zoo.cfg`.
+//! Embeds a coordination server in your own program: `cargo run --release -p highwater-coordination --example
+//! serve -- zoo.cfg`.
 
 use std::error::Error;
 use std::io::{Write, stdout};

@@ -1,4 +1,7 @@
-//! Many sessions, each with an ephemeral node: `sessions HOST:PORT,… COUNT [TIMEOUT-MS]`. Says when all are there, and keeps them until there is a line on standard input. Then it is heard of each once more, and all are left alone at once: they expire together.
+//! Opens many sessions, each with an ephemeral node: `sessions HOST:PORT,… COUNT [TIMEOUT-MS]`.
+//!
+//! It reports when all are open, and keeps them alive until it reads a line on standard input. It then
+//! touches each once more and abandons them all at once, so that they expire together.
 
 use std::error::Error;
 use std::io::{Write, stdout};
@@ -9,7 +12,7 @@ use tokio::sync::Semaphore;
 use tokio::task::JoinSet;
 use zookeeper_client::{Acls, Client, CreateMode};
 
-/// How many connect at a time.
+/// How many clients connect at a time.
 const AT_ONCE: usize = 200;
 
 type Failure = Box<dyn Error + Send + Sync>;
@@ -56,6 +59,6 @@ async fn main() -> Result<(), Failure> {
     while let Some(touched) = touching.join_next().await {
         touched??;
     }
-    // Not a word to the servers: a client that is dropped would close its session.
+    // Exit without running destructors, since a dropped client would close its session.
     std::process::exit(0)
 }

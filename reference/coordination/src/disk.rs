@@ -1,26 +1,27 @@
-//! The directories of a server as one disk: `dataDir`, and `dataLogDir` for the transaction log if that is another.
+//! Presents a server's directories as one disk: `dataDir`, and `dataLogDir` for the transaction log if it
+//! differs.
 
 use std::io;
 use std::path::Path;
 
 use highwater_log::disk::{Disk, RealDisk, RealFile};
 
-/// How the files begin that go to `dataLogDir`, as ZooKeeper names them.
+/// The path prefix of the files that go in `dataLogDir`, as ZooKeeper names them.
 const LOGS: &str = "version-2/log.";
 
 /// `dataDir` and `dataLogDir`.
 #[derive(Debug, Clone)]
 pub(crate) struct Disks {
     data: RealDisk,
-    /// `None` if it is the same.
+    /// `None` if it is the same as `data`.
     log: Option<RealDisk>,
 }
 
 impl Disks {
-    /// Opens both, which are made if they are not there.
+    /// Opens both directories, creating them if needed.
     ///
     /// # Errors
-    /// The directory that cannot be used, and why.
+    /// A message that names the unusable directory and the cause.
     pub(crate) fn open(data: &Path, log: &Path) -> Result<Self, String> {
         let open = |path: &Path| {
             let failed =
@@ -34,7 +35,7 @@ impl Disks {
         Ok(Self { data: disk, log: if is_same { None } else { Some(open(log)?) } })
     }
 
-    /// Where a file is.
+    /// The disk that holds `path`.
     fn of(&self, path: &str) -> &RealDisk {
         match &self.log {
             Some(log) if path.starts_with(LOGS) => log,

@@ -1,4 +1,5 @@
-//! The coordination service: a server of an [ensemble](highwater_ensemble) behind sockets that speak ZooKeeper's protocol.
+//! The coordination service: an [ensemble](highwater_ensemble) server behind sockets that speak ZooKeeper's
+//! protocol.
 //!
 //! ```text
 //! client ─ frames ─ connection ─┐                ┌─ outbox ─ connection
@@ -7,8 +8,8 @@
 //!                                    replica)
 //! ```
 //!
-//! Here are sockets, limits and settings; what is said over them is the replica's. A server of ZooKeeper 3.9 can be replaced by one of ours, and the other way round, in a running ensemble and
-//! on the same data directory.
+//! This crate handles sockets, limits and settings, and the replica handles the protocol. This server and a
+//! ZooKeeper 3.9 server can replace each other in a running ensemble, on the same data directory.
 
 mod config;
 mod connection;

@@ -1,7 +1,7 @@
-//! What waits to be written to a connection.
+//! A connection's write queue.
 //!
-//! The replica's task puts bytes in and never waits; the connection's task takes them out, as many at a time as there are. Small pieces are put together, so that a hundred answers are one
-//! write.
+//! The replica's task adds bytes and never blocks. The connection's task takes everything available at once.
+//! Small pieces are coalesced, so that a hundred responses take one write.
 
 use std::collections::VecDeque;
 use std::future::poll_fn;
@@ -16,45 +16,45 @@ use tokio::net::tcp::WriteHalf;
 use tokio::sync::Notify;
 use tokio::time::timeout;
 
-/// Pieces below this are copied together, larger ones are written from where they are.
+/// Pieces smaller than this are coalesced by copying. Larger ones are written in place.
 const COPIED_MAX: usize = 4 << 10;
 
-/// How many pieces go to the socket at once.
+/// The maximum number of pieces per write.
 const SLICES_MAX: usize = 32;
 
-/// How long the other end may take nothing of what is written to it.
+/// How long the peer may go without reading any pending data.
 const WRITE_TIMEOUT: Duration = if cfg!(test) { Duration::from_millis(500) } else { Duration::from_secs(30) };
 
-/// Bytes on their way to a socket.
+/// Bytes queued for a socket.
 #[derive(Debug, Default)]
 pub(crate) struct Outbox {
     state: Mutex<State>,
-    /// Wakes who writes what the other end does not take.
+    /// Wakes a writer that is blocked because the peer is not reading.
     cut: Notify,
 }
 
 #[derive(Debug, Default)]
 struct State {
     pieces: VecDeque<Bytes>,
-    /// Behind all pieces.
+    /// Coalesced bytes that follow all of `pieces`.
     tail: BytesMut,
-    /// How many bytes both have, and what is being written.
+    /// The bytes in `pieces` and `tail`, plus those being written.
     length: usize,
-    /// Whether to tell when all is written.
+    /// Whether to report once everything is written.
     report: bool,
-    /// Whether the connection ends when all is written.
+    /// Whether to close once everything is written.
     closed: bool,
-    /// Whether it ends now.
+    /// Whether to close immediately.
     cut: bool,
     waker: Option<Waker>,
 }
 
-/// Why nothing more is written.
+/// Why writing stopped.
 #[derive(Debug)]
 pub(crate) enum WriteEnd {
-    /// Because [`Outbox::close`] or [`Outbox::cut`] was called.
+    /// [`Outbox::close`] or [`Outbox::cut`] was called.
     Closed,
-    /// The other end has taken nothing for [`WRITE_TIMEOUT`].
+    /// The peer has read nothing for [`WRITE_TIMEOUT`].
     Stalled,
     /// The connection broke.
     Broken(io::Error),
@@ -65,7 +65,7 @@ impl Outbox {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Puts bytes behind all others. How many wait now.
+    /// Appends bytes. Returns the number of bytes now queued.
     pub(crate) fn push(&self, bytes: Bytes) -> usize {
         let mut state = self.state();
         state.length += bytes.len();
@@ -84,12 +84,12 @@ impl Outbox {
         length
     }
 
-    /// Has it told when all is written that is there by then.
+    /// Requests a report the next time the outbox drains.
     pub(crate) fn report(&self) {
         self.state().report = true;
     }
 
-    /// Ends the connection, once all is written.
+    /// Closes the connection once everything is written.
     pub(crate) fn close(&self) {
         let mut state = self.state();
         state.closed = true;
@@ -98,7 +98,7 @@ impl Outbox {
         }
     }
 
-    /// Ends the connection now.
+    /// Closes the connection immediately.
     pub(crate) fn cut(&self) {
         let mut state = self.state();
         state.cut = true;
@@ -110,18 +110,18 @@ impl Outbox {
         self.cut.notify_one();
     }
 
-    /// How many bytes wait to be written.
+    /// The number of bytes waiting to be written.
     pub(crate) fn waiting(&self) -> usize {
         self.state().length
     }
 
-    /// Whether all is written, and that is to be told.
+    /// Whether the outbox has drained and a report was requested.
     fn is_to_report(&self) -> bool {
         let mut state = self.state();
         state.length == 0 && std::mem::take(&mut state.report)
     }
 
-    /// What there is to be written, once there is something; `None` once there never will be.
+    /// Waits for data to write and takes it. Returns `None` once there will be no more.
     async fn take(&self) -> Option<VecDeque<Bytes>> {
         poll_fn(|context| {
             let mut state = self.state();
@@ -144,10 +144,11 @@ impl Outbox {
         .await
     }
 
-    /// Waits until there is something to be written, and writes it. Whether nothing is left now, and [`Outbox::report`] asked to be told.
+    /// Waits for data and writes it. Returns whether the outbox has drained and [`Outbox::report`] requested
+    /// a report.
     ///
     /// # Errors
-    /// Why nothing more is to be written.
+    /// The reason that writing must stop.
     pub(crate) async fn write(&self, writer: &mut WriteHalf<'_>) -> Result<bool, WriteEnd> {
         let mut pieces = self.take().await.ok_or(WriteEnd::Closed)?;
         while !pieces.is_empty() {
@@ -173,7 +174,7 @@ async fn write_some(writer: &mut WriteHalf<'_>, pieces: &VecDeque<Bytes>) -> Res
     for (slice, piece) in slices.iter_mut().zip(pieces) {
         *slice = IoSlice::new(piece);
     }
-    // Mostly there is room, and no need for a timer.
+    // The socket usually has room, so no timer is needed.
     let written = match writer.try_write_vectored(&slices[..count]) {
         Err(error) if error.kind() == io::ErrorKind::WouldBlock => {
             let written = timeout(WRITE_TIMEOUT, writer.write_vectored(&slices[..count])).await;

@@ -1,4 +1,4 @@
-//! What keys do.
+//! Key bindings.
 
 use crossterm::event::{KeyCode, KeyEvent, KeyModifiers};
 
@@ -6,18 +6,18 @@ use super::{Choice, CutChoice};
 use crate::control::Command;
 use crate::state::ClusterState;
 
-/// What a key asks for.
+/// The action that a key requests.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Action {
-    /// Nothing beyond another choice.
+    /// Nothing, except perhaps a change of selection.
     Nothing,
-    /// This order.
+    /// Run this command.
     Order(Command),
-    /// The end.
+    /// Quit.
     Quit,
 }
 
-/// Takes a key.
+/// Handles a key press.
 pub fn press(key: KeyEvent, state: &ClusterState, choice: &mut Choice) -> Action {
     choice.refusal = None;
     if key.modifiers.contains(KeyModifiers::CONTROL) {
@@ -66,7 +66,7 @@ pub fn press(key: KeyEvent, state: &ClusterState, choice: &mut Choice) -> Action
     }
 }
 
-/// The place that a key leads to.
+/// The index of the node that a key selects.
 fn moved(code: KeyCode, state: &ClusterState, place: usize) -> usize {
     let count = state.nodes.len().max(1);
     match code {

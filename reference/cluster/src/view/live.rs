@@ -1,4 +1,4 @@
-//! The view on a terminal.
+//! Runs the view on a terminal.
 
 use std::io;
 use std::thread;
@@ -10,22 +10,22 @@ use tokio::sync::mpsc;
 use super::{Choice, draw};
 use crate::state::ClusterState;
 
-/// What comes from the terminal.
+/// An input event from the terminal.
 #[derive(Debug)]
 pub(crate) enum Pressed {
     Key(KeyEvent),
-    /// The terminal has another size, say: what it shows is to be drawn again.
+    /// The view must be redrawn, for example after a resize.
     Redraw,
 }
 
-/// A terminal that is the view's until this is dropped.
+/// A terminal that the view owns until this is dropped.
 pub(crate) struct Live {
     terminal: DefaultTerminal,
     pub(crate) choice: Choice,
 }
 
 impl Live {
-    /// Takes the terminal. A panic gives it back.
+    /// Takes over the terminal. It is restored on a panic.
     pub(crate) fn take() -> io::Result<Self> {
         Ok(Self { terminal: ratatui::try_init()?, choice: Choice::default() })
     }
@@ -42,7 +42,7 @@ impl Drop for Live {
     }
 }
 
-/// Reads keys, on a thread of its own, until nobody wants them or there are none any more.
+/// Reads keys on a separate thread, until the receiver is dropped or the input ends.
 pub(crate) fn keys() -> mpsc::Receiver<Pressed> {
     let (sender, receiver) = mpsc::channel(16);
     thread::spawn(move || {

@@ -1,4 +1,4 @@
-//! The live view: a function of what is known of the cluster and of what the person who looks at it has chosen.
+//! The live view, drawn purely from the cluster's state and the user's selection.
 
 mod keys;
 mod live;
@@ -15,32 +15,32 @@ use crate::state::{
 pub use keys::{Action, press};
 pub(crate) use live::{Live, Pressed, keys};
 
-/// So many lines of events are shown.
+/// The number of event lines shown.
 const EVENT_LINES: u16 = 6;
 
 const HELP: &str = "↑↓ 1-9 node · k kill · s stop · t start · p pause · r resume · c cut · o cut one way · i isolate · h heal · q quit";
 
-/// What is chosen.
+/// The user's selection.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Choice {
-    /// The place of the chosen node among all.
+    /// The index of the selected node.
     pub node: usize,
-    /// If a link is to be cut: which, so far.
+    /// The link being selected for a cut, if any.
     pub cut: Option<CutChoice>,
-    /// What the last key did not do, and why.
+    /// Why the last key's command failed.
     pub refusal: Option<String>,
 }
 
-/// A link that is being chosen, of the chosen node.
+/// A link of the selected node that is being selected for a cut.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct CutChoice {
-    /// The place of the other node.
+    /// The index of the other node.
     pub other: usize,
-    /// What comes from the other only.
+    /// Whether to cut only the traffic from the other node.
     pub one_way: bool,
 }
 
-/// Draws all of it.
+/// Draws the whole view.
 pub fn draw(frame: &mut Frame<'_>, state: &ClusterState, choice: &Choice) {
     let nodes = u16::try_from(state.nodes.len()).unwrap_or(u16::MAX).saturating_add(3);
     let areas = Layout::vertical([
@@ -123,14 +123,14 @@ fn draw_nodes(frame: &mut Frame<'_>, area: Rect, state: &ClusterState, choice: &
     frame.render_widget(Table::new(rows, widths).header(Row::new(heads).style(bold())).block(block), area);
 }
 
-/// What a node is in the quorum, or in the ensemble, as far as it says.
+/// A node's role in the quorum or ensemble, as it reports it.
 fn quorum_role(node: &NodeState, quorum: Option<&QuorumState>) -> String {
     if let Some(server) = node.coordination {
         return server.mode.to_string();
     }
     match node.quorum {
         Some(belief) if belief.leader == Some(node.id) => {
-            // One that was deposed and does not know it yet still believes.
+            // A deposed leader that does not know it yet still claims to lead.
             let is_it = quorum.is_some_and(|quorum| quorum.leader == node.id && quorum.epoch == belief.epoch);
             if is_it { "leader".to_owned() } else { "leader?".to_owned() }
         }
@@ -146,7 +146,7 @@ fn epoch(node: &NodeState) -> String {
     of_quorum.or_else(|| node.coordination.map(|server| server.epoch().to_string())).unwrap_or_default()
 }
 
-/// The end of its metadata log; of a coordination server the last transaction in its epoch.
+/// The end of a node's metadata log or, for a coordination server, the counter of its last zxid.
 fn log_end(node: &NodeState, quorum: Option<&QuorumState>) -> String {
     if let Some(server) = node.coordination {
         return (server.zxid & u64::from(u32::MAX)).to_string();
@@ -182,7 +182,7 @@ fn draw_partitions(frame: &mut Frame<'_>, area: Rect, state: &ClusterState) {
         Constraint::Fill(2),
     ];
     let heads = ["partition", "leader", "epoch", "ISR", "replicas (LEO/HW)"];
-    // What does not fit is said.
+    // Say how many partitions do not fit.
     let room = usize::from(area.height.saturating_sub(3));
     let hidden = state.partitions.len().saturating_sub(room);
     let title = match (hidden, state.more_partitions) {
@@ -220,7 +220,7 @@ fn draw_events(frame: &mut Frame<'_>, area: Rect, state: &ClusterState) {
     frame.render_widget(Paragraph::new(lines).block(Block::bordered().title(" events ")), area);
 }
 
-/// The last line: what a key would do, or why the last one did nothing.
+/// The footer: key help, or why the last key had no effect.
 fn foot(state: &ClusterState, choice: &Choice) -> Paragraph<'static> {
     let id = |place: usize| state.nodes.get(place).map_or(0, |node| node.id);
     let text = match (&choice.cut, &choice.refusal) {

@@ -1,4 +1,4 @@
-//! The view, drawn to a buffer.
+//! Tests the view by drawing it to a buffer.
 
 use std::collections::BTreeMap;
 
@@ -26,7 +26,7 @@ fn node(id: i32, process: ProcessState, believes: Option<(i32, i32)>) -> NodeSta
     }
 }
 
-/// Node 3 is paused, and out of the ISR; 1 does not hear 2.
+/// Node 3 is paused and out of the ISR. Traffic from 2 to 1 is cut.
 fn state() -> ClusterState {
     let replica =
         |node, end: Option<i64>| ReplicaState { node, log_end: end, high_watermark: end.map(|end| end - 1) };

@@ -1,35 +1,36 @@
-//! `server.N=HOST:PORT:ELECTION[:ROLE][;[CLIENT-HOST:]CLIENT-PORT]`: a server of the ensemble, as every server has it in its file.
+//! Parses `server.N=HOST:PORT:ELECTION[:ROLE][;[CLIENT-HOST:]CLIENT-PORT]`, the line that describes an
+//! ensemble member in every server's file.
 
 use std::fmt;
 
 use highwater_core::ServerId;
 
-/// What a line says.
+/// The expected format, for error messages.
 pub(super) const FORM: &str =
     "HOST:PORT:ELECTION-PORT with ports from 1 to 65535, optionally followed by :participant or :observer";
 
-/// A server of the ensemble.
+/// A member of the ensemble.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Member {
-    /// Its number: that in its `myid`.
+    /// Its id, as in its `myid` file.
     pub id: ServerId,
-    /// Name or address, without brackets.
+    /// Its host name or address, without brackets.
     pub host: String,
-    /// Where it takes learners when it leads.
+    /// The port on which it accepts learners when it leads.
     pub port: u16,
-    /// Where it takes notifications of elections.
+    /// The port on which it receives election notifications.
     pub election_port: u16,
-    /// Whether it follows without a vote.
+    /// Whether it is a non-voting observer.
     pub is_observer: bool,
-    /// Where it serves clients, if the line says so: the host is empty if only a port stands there.
+    /// Its client address, if the line gives one. The host is empty if the line gives only a port.
     pub client: Option<(String, u16)>,
 }
 
 impl Member {
-    /// Reads what stands behind `server.N=`.
+    /// Parses the value of a `server.N=` line.
     ///
     /// # Errors
-    /// What was found that is wrong. `server.N=HOST:PORT:PORT` was expected.
+    /// A description of what was found instead of `server.N=HOST:PORT:PORT`.
     pub fn parse(id: ServerId, text: &str) -> Result<Self, String> {
         let (server, client) = match text.split_once(';') {
             Some((server, client)) => {
@@ -67,7 +68,7 @@ impl Member {
     }
 }
 
-/// As servers of ZooKeeper tell each other: all that is left out in the file is there.
+/// The form that ZooKeeper servers exchange, with all defaults filled in.
 impl fmt::Display for Member {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let role = if self.is_observer { "observer" } else { "participant" };
@@ -81,7 +82,7 @@ impl fmt::Display for Member {
     }
 }
 
-/// `HOST:REST` or `[HOST]:REST`.
+/// Splits `HOST:REST` or `[HOST]:REST`.
 fn split_host(text: &str) -> Option<(&str, &str)> {
     match text.strip_prefix('[') {
         Some(rest) => rest.split_once("]:"),
@@ -94,7 +95,7 @@ fn read_port(text: &str) -> Result<u16, String> {
     port.ok_or_else(|| format!("the port {text:?}"))
 }
 
-/// A host as it stands before a port.
+/// Formats a host for use before a port, with brackets around an IPv6 address.
 pub(crate) fn bracketed(host: &str) -> String {
     if host.contains(':') { format!("[{host}]") } else { host.to_owned() }
 }

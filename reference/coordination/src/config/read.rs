@@ -1,4 +1,4 @@
-//! From the bytes of a file to a [`ServiceConfig`], or to all that is wrong with it.
+//! Parses a file into a [`ServiceConfig`], or a list of all its errors.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
@@ -12,26 +12,26 @@ use super::table::{self, Kind, Support};
 use super::{ConfigError, LOOPBACK, Member, Place, ServiceConfig};
 use crate::words::Word;
 
-/// How many connections may wait to be taken in, if nothing else is said. Java takes 50, and loses some if a thousand come at once.
+/// The default listen backlog. Java uses 50, and drops connections if a thousand arrive at once.
 const BACKLOG: u32 = 1024;
 
-/// `tickTime`, if nothing else is said.
+/// The default `tickTime`.
 const TICK: Duration = Duration::from_secs(3);
 
-/// What a server is called that is alone. ZooKeeper puts the same into the ids of its sessions.
+/// The id of a standalone server. ZooKeeper uses the same value in its session ids.
 const ALONE: ServerId = ServerId(1);
 
-/// The largest `myid` file.
+/// The maximum size of a `myid` file.
 const MYID_BYTES_MAX: u64 = 4 << 10;
 
-/// Fewer snapshots are never kept.
+/// The minimum number of snapshots kept.
 const SNAPSHOTS_MIN: i64 = 3;
 
-/// What was set, each value one of its key's kind, and what was found wrong so far.
+/// The settings read so far, each valid for its key's kind, and the problems found.
 struct Reader {
     findings: Findings,
     set: BTreeMap<String, (String, Place)>,
-    /// Keys that were set to something that cannot be used.
+    /// Keys that were set to an unusable value.
     spoilt: Vec<String>,
 }
 
@@ -43,13 +43,13 @@ pub(super) fn read(
     let mut reader = Reader::new(file);
     for (key, (place, value)) in reader.findings.last_values(bytes, overrides, name) {
         let meant = || table::nearest(&key).and_then(table::find);
-        // A misspelt request for TLS or SASL is refused like the real one.
+        // A misspelt TLS or SASL key is rejected like the correctly spelt one.
         if table::find(&key).is_some()
             || meant().is_some_and(|meant| matches!(meant.support, Support::Only(..)))
         {
             reader.take(place, key, value);
         } else {
-            // ZooKeeper takes any key, so files in use carry stray and misspelt ones.
+            // ZooKeeper accepts any key, so real files contain stray and misspelt ones.
             let hint = table::nearest(&key).map(|near| format!("; did you mean {near}?")).unwrap_or_default();
             reader.warn(place, &key, format!("is an unknown key and has no effect{hint}"));
         }
@@ -57,7 +57,7 @@ pub(super) fn read(
     reader.end()
 }
 
-/// Keys of a file that has others, too, each once.
+/// Reads keys embedded in another file. Each key appears once.
 pub(super) fn read_keys(
     file: &str,
     keys: Vec<(Place, String, String)>,
@@ -69,7 +69,7 @@ pub(super) fn read_keys(
     reader.end()
 }
 
-/// Some write a key as they know it from Java's command line.
+/// Strips the `zookeeper.` prefix, which some users carry over from the Java command line.
 fn name(key: &str) -> &str {
     key.strip_prefix("zookeeper.").unwrap_or(key)
 }
@@ -79,7 +79,7 @@ impl Reader {
         Self { findings: Findings::of(file), set: BTreeMap::new(), spoilt: Vec::new() }
     }
 
-    /// The configuration, or all that is wrong with it.
+    /// Returns the configuration, or all its errors.
     fn end(mut self) -> Result<ServiceConfig, ConfigError> {
         let config = self.build();
         Ok(ServiceConfig { warnings: self.findings.finish()?, ..config })
@@ -150,12 +150,12 @@ impl Reader {
         self.text(key).map_or(default, |value| value.eq_ignore_ascii_case("true"))
     }
 
-    /// A key that has to be there, and is not, not even with a wrong value.
+    /// Whether a required key is absent, as opposed to set to an invalid value.
     fn is_missing(&self, key: &str) -> bool {
         !self.set.contains_key(key) && !self.spoilt.iter().any(|spoilt| spoilt == key)
     }
 
-    /// Puts together what there is. Of use only if no fault was found.
+    /// Builds the configuration. The result is meaningful only if no errors were found.
     fn build(&mut self) -> ServiceConfig {
         let data_directory = PathBuf::from(self.text("dataDir").unwrap_or_default());
         if self.is_missing("dataDir") {
@@ -199,7 +199,8 @@ impl Reader {
         }
     }
 
-    /// Adds the members that `dynamicConfigFile` lists. Their faults are reported at the line that names the file.
+    /// Adds the members listed in `dynamicConfigFile`. Their errors are reported at the line that names the
+    /// file.
     fn take_dynamic_file(&mut self) {
         const KEY: &str = "dynamicConfigFile";
         let Some(path) = self.text(KEY).map(PathBuf::from) else { return };
@@ -269,7 +270,8 @@ impl Reader {
         members
     }
 
-    /// Removes and returns the only member: as in ZooKeeper, one line makes no ensemble.
+    /// If there is only one member, removes and returns it. As in ZooKeeper, one line does not make an
+    /// ensemble.
     fn take_lone(&mut self, members: &mut Vec<Member>) -> Option<Member> {
         if members.len() != 1 || !self.is_on("standaloneEnabled", true) {
             return None;
@@ -298,7 +300,8 @@ impl Reader {
         }
     }
 
-    /// `extendedTypesEnabled`. The session ids of server 255 look like the owners of TTL nodes, so the two exclude each other.
+    /// Reads `extendedTypesEnabled`. It cannot be used with server id 255, whose session ids look like the
+    /// owners of TTL nodes.
     fn ttl_nodes(&mut self, id: ServerId, members: &[Member]) -> bool {
         const KEY: &str = "extendedTypesEnabled";
         let has_last_id = id.0 == u8::MAX || members.iter().any(|member| member.id.0 == u8::MAX);
@@ -312,7 +315,7 @@ impl Reader {
         false
     }
 
-    /// What `myid` says.
+    /// Reads this server's id from `myid`.
     fn own_id(&mut self, data_directory: &Path, members: &[Member]) -> ServerId {
         let path = data_directory.join("myid");
         let numbers: Vec<String> = members.iter().map(|member| member.id.0.to_string()).collect();
@@ -327,12 +330,13 @@ impl Reader {
             let place = self.place("dataDir");
             self.fault(place, "dataDir", format!("in {}: {found}", path.display()), expected, cure);
         }
-        // The client port may be in this server's line, which is unknown now: do not report it missing.
+        // The client port may be in this server's line, which cannot be identified, so do not report it as
+        // missing.
         self.spoilt.push("clientPort".to_owned());
         ServerId(0)
     }
 
-    /// Where clients are served.
+    /// The address on which to serve clients.
     fn client(&mut self, own: Option<&Member>) -> (String, u16) {
         let port = self.number("clientPort").and_then(|port| u16::try_from(port).ok());
         let address = self.text("clientPortAddress").map(str::to_owned);
@@ -410,7 +414,7 @@ impl Reader {
             self.count("preAllocSize").map_or(config.log_preallocated, |size| size << 10);
         config.recent_max = self.count("commitLogCount").unwrap_or(config.recent_max);
         if let Some(share) = self.text("snapshotSizeFactor").and_then(|share| share.parse::<f64>().ok()) {
-            // Rounded up, since 0 stands for no limit.
+            // Round up, since 0 means no limit.
             config.log_sent_permille = (share >= 0.0).then_some((share * 1000.0).ceil() as u32);
         }
         config.frame_bytes_max = self.count("jute.maxbuffer").unwrap_or(config.frame_bytes_max);
@@ -434,7 +438,7 @@ impl Reader {
     }
 }
 
-/// The number in `myid`, or what was found instead.
+/// Returns the id in `myid`, or a description of what was found instead.
 fn read_myid(data_directory: &Path) -> Result<ServerId, String> {
     let text = highwater_text::read(&data_directory.join("myid"), MYID_BYTES_MAX)
         .map_err(|error| error.to_string())?;

@@ -1,40 +1,42 @@
-//! Every key of `zoo.cfg` that a ZooKeeper 3.9 server knows, and what becomes of it here.
+//! Every `zoo.cfg` key that a ZooKeeper 3.9 server knows, and how it is handled here.
 //!
-//! ZooKeeper reads some thirty keys itself and makes a Java system property `zookeeper.KEY` of every other, which some class may look at. So nothing is ever unknown there; here a key is
-//! obeyed, or has no effect and a warning, or is refused. Sources: `QuorumPeerConfig` and the administrator's guide of 3.9.5.
+//! ZooKeeper reads about thirty keys itself and turns every other into a Java system property
+//! `zookeeper.KEY`, which any class may read, so no key is ever unknown to it. Here a key is honoured,
+//! ignored with a warning, or rejected. Sources: `QuorumPeerConfig` and the 3.9.5 administrator's guide.
 
-/// What a value must be.
+/// The values that a key accepts.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Kind {
-    /// Anything but nothing.
+    /// Any non-empty text.
     Text,
-    /// A whole number in this range.
+    /// An integer in this range.
     Number(i64, i64),
-    /// Any whole number. One outside this range counts as the nearer bound, with a warning.
+    /// Any integer. One outside this range is clamped, with a warning.
     Clamped(i64, i64),
-    /// A part of something, such as `0.33`; below 0 for none.
+    /// A fraction such as `0.33`. A negative value means none.
     Share,
     /// `true` or `false`.
     Flag,
-    /// Anything, even nothing.
+    /// Anything, including an empty value.
     Any,
 }
 
-/// What becomes of a key.
+/// How a key is handled.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Support {
-    /// It means what it means to ZooKeeper.
+    /// It has the same meaning as in ZooKeeper.
     Full,
-    /// It changes nothing, for this reason, and is warned of.
+    /// It has no effect, and triggers a warning with this reason.
     NoEffect(&'static str),
-    /// Whoever sets it to anything but this relies on what is not there. The cure.
+    /// Only this value is accepted, since any other needs an unsupported feature. The second field is the
+    /// suggested fix.
     Only(&'static str, &'static str),
 }
 
 /// A key.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct Key {
-    /// Its name; if that ends in `.` every key that begins so.
+    /// Its name. A name that ends in `.` matches every key with that prefix.
     pub(super) name: &'static str,
     pub(super) kind: Kind,
     pub(super) support: Support,
@@ -56,7 +58,7 @@ const fn only(name: &'static str, value: &'static str, cure: &'static str) -> Ke
 const OPTIONAL: Kind = Kind::Number(i32::MIN as i64, i32::MAX as i64);
 const SOME: Kind = Kind::Number(1, i32::MAX as i64);
 const PORT: Kind = Kind::Number(0, 65_535);
-/// A time in milliseconds, where -1 stands for the default.
+/// A time in milliseconds, where -1 means the default.
 const TIMEOUT: Kind = Kind::Number(-1, i32::MAX as i64);
 
 const NO_TLS: &str = "TLS is not supported: remove it, and keep the ports on a trusted network.";
@@ -72,9 +74,9 @@ const NO_ADMIN: &str = "there is no HTTP admin server; use the four-letter words
 const NO_TLS_TO_TUNE: &str = "TLS is not supported";
 const NO_SASL_TO_TUNE: &str = "SASL is not supported";
 
-/// All of them.
+/// All known keys.
 pub(super) const KEYS: &[Key] = &[
-    // Where things are, and for whom.
+    // Directories and client connections.
     full("dataDir", Kind::Text),
     full("dataLogDir", Kind::Any),
     full("clientPort", PORT),
@@ -85,7 +87,7 @@ pub(super) const KEYS: &[Key] = &[
     full("minSessionTimeout", TIMEOUT),
     full("maxSessionTimeout", TIMEOUT),
     full("4lw.commands.whitelist", Kind::Any),
-    // A transaction must fit the 256 MiB that the log and other servers read back.
+    // A transaction must fit in the 256 MiB that the log and other servers can read back.
     full("jute.maxbuffer", Kind::Clamped(1024, 255 << 20)),
     // The log.
     full("snapCount", Kind::Clamped(2, i32::MAX as i64)),
@@ -132,7 +134,7 @@ pub(super) const KEYS: &[Key] = &[
     idle("localSessionsEnabled", "all sessions are global"),
     idle("localSessionsUpgradingEnabled", "all sessions are global"),
     idle("readonlymode.enabled", "a server without a leader serves no clients"),
-    // What is written, and how.
+    // Storage.
     idle("txnLogSizeLimitInKb", "snapSizeLimitInKb also rolls the log"),
     idle("forceSync", "every write is flushed before it is acknowledged"),
     idle("fsync.warningthresholdms", OF_JAVA),
@@ -146,7 +148,7 @@ pub(super) const KEYS: &[Key] = &[
     idle("digest.enabled", "the tree digest is neither computed nor checked"),
     idle("serializeLastProcessedZxid.enabled", OF_JAVA),
     idle("closeSessionTxn.enabled", OF_JAVA),
-    // What clients may do.
+    // Client permissions and limits.
     idle("skipACL", "ACLs are always enforced"),
     idle("enableEagerACLCheck", "ACLs are checked once, at the leader"),
     idle("enforceQuota", "quotas are not enforced"),
@@ -193,7 +195,7 @@ pub(super) const KEYS: &[Key] = &[
     idle("tcpKeepAlive", "TCP keepalive is always on"),
     idle("clientTcpKeepAlive", "TCP keepalive is always on"),
     idle("jute.maxbuffer.extrasize", OF_JAVA),
-    // Who somebody is.
+    // Authentication.
     only("sslQuorum", "false", NO_TLS),
     only("secureClientPort", "", NO_TLS),
     only("secureClientPortAddress", "", NO_TLS),
@@ -221,7 +223,7 @@ pub(super) const KEYS: &[Key] = &[
     idle("X509AuthenticationProvider.superUser", "only the digest scheme has a superuser"),
     idle("superUser", "only the digest scheme has a superuser"),
     idle("ensembleAuthName", "ensemble names are not supported"),
-    // Parts of the Java server.
+    // Internals of the Java server.
     idle("serverCnxnFactory", OF_JAVA),
     idle("nio.", OF_JAVA),
     idle("netty.", OF_JAVA),
@@ -247,17 +249,17 @@ pub(super) const KEYS: &[Key] = &[
     idle("audit.", "there is no audit log"),
 ];
 
-/// The key of this name. The longest that fits, so that one of a family may differ from the others.
+/// Looks up a key. The longest match wins, so that a specific key can override its prefix.
 pub(super) fn find(name: &str) -> Option<&'static Key> {
     let fits = |key: &&Key| match key.name.ends_with('.') {
         true => name.len() > key.name.len() && name.starts_with(key.name),
         false => name == key.name,
     };
-    // Set as a Java property such a key begins so, and some write it into the file as they know it.
+    // Prefer the most specific entry.
     KEYS.iter().filter(fits).max_by_key(|key| key.name.len())
 }
 
-/// The key that was meant, perhaps.
+/// Suggests a known key for a misspelt one.
 pub(super) fn nearest(name: &str) -> Option<&'static str> {
     let near = |key: &Key| {
         let distance = strsim::damerau_levenshtein(&name.to_lowercase(), &key.name.to_lowercase());
@@ -266,7 +268,7 @@ pub(super) fn nearest(name: &str) -> Option<&'static str> {
     KEYS.iter().filter_map(near).min().map(|(_, name)| name)
 }
 
-/// A decimal number, or a hexadecimal one as Java's system properties take it.
+/// Parses a decimal integer, or a hexadecimal one as Java's system properties allow.
 pub(super) fn integer(text: &str) -> Option<i64> {
     match ["0x", "0X", "#"].iter().find_map(|prefix| text.strip_prefix(prefix)) {
         Some(digits) => i64::from_str_radix(digits, 16).ok(),
@@ -275,7 +277,7 @@ pub(super) fn integer(text: &str) -> Option<i64> {
 }
 
 impl Kind {
-    /// Whether this is such a value; if not, what is expected.
+    /// Validates a value. The error describes what is expected.
     pub(super) fn check(self, value: &str) -> Result<(), String> {
         match self {
             Self::Any => Ok(()),

@@ -1,4 +1,4 @@
-//! A client's connection, as the replica's task and the four-letter words see it.
+//! A client connection, as seen by the replica's task and the four-letter words.
 
 use std::collections::VecDeque;
 use std::future::poll_fn;
@@ -14,51 +14,51 @@ use highwater_ensemble::ClientId;
 use super::stats::{Latency, Traffic};
 use crate::outbox::Outbox;
 
-/// How many requests of a client may be under way.
+/// The maximum number of requests in flight per client.
 const PIPELINE_MAX: usize = 1000;
 
-/// How many bytes of requests and answers of a client may be under way, beside one of each.
+/// The maximum bytes of requests and responses in flight per client, plus one request and one response.
 const BYTES_MAX: usize = 4 << 20;
 
-/// A client's connection.
+/// A client connection.
 #[derive(Debug)]
 pub(crate) struct Client {
-    /// Which.
+    /// The connection's id.
     pub(crate) id: ClientId,
-    /// Where it comes from.
+    /// The client's address.
     pub(crate) address: SocketAddr,
-    /// When it came.
+    /// When it connected.
     pub(crate) since: SystemTime,
-    /// What waits to be written to it.
+    /// Data waiting to be written to it.
     pub(crate) outbox: Outbox,
     traffic: Arc<Traffic>,
     state: Mutex<State>,
 }
 
-/// What is known of a client, for the words `cons` and `stat`.
+/// Per-client statistics for the words `cons` and `stat`.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Known {
-    /// Its session; 0 until it has one.
+    /// Its session id, or 0 until it has one.
     pub(crate) session: i64,
     /// The session's timeout in milliseconds.
     pub(crate) timeout_ms: i32,
-    /// Requests that came.
+    /// Requests received.
     pub(crate) received: u64,
-    /// Frames that it got.
+    /// Frames sent.
     pub(crate) sent: u64,
-    /// Requests that are under way.
+    /// Requests in flight.
     pub(crate) queued: usize,
-    /// How long its answers took.
+    /// Response latency.
     pub(crate) latency: Latency,
 }
 
 #[derive(Debug, Default)]
 struct State {
     known: Known,
-    /// When each request came that is not answered, and how many bytes it has.
+    /// The arrival time and size of each pending request.
     asked: VecDeque<(Instant, usize)>,
     asked_bytes: usize,
-    /// The task that reads, if it waits for room.
+    /// The reader task, if it is waiting for room.
     reader: Option<Waker>,
     /// Why the server closed it.
     cut: Option<&'static str>,
@@ -74,19 +74,19 @@ impl Client {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// What is known of it.
+    /// Its current statistics.
     pub(crate) fn known(&self) -> Known {
         let state = self.state();
         Known { queued: state.asked.len(), ..state.known.clone() }
     }
 
-    /// Forgets what was counted.
+    /// Resets its counters.
     pub(crate) fn reset(&self) {
         let known = &mut self.state().known;
         (known.received, known.sent, known.latency) = (0, 0, Latency::default());
     }
 
-    /// Waits until there is room for another request, and notes it.
+    /// Waits until there is room for another request, and records it.
     pub(super) async fn ask(&self, bytes: usize) {
         poll_fn(|context| {
             let mut state = self.state();
@@ -105,13 +105,13 @@ impl Client {
         self.traffic.received.fetch_add(1, Relaxed);
     }
 
-    /// Writes frames to it, with which so many of its requests are answered. How many bytes wait now.
+    /// Queues frames that answer `answered` requests. Returns the number of bytes now queued.
     pub(crate) fn answer(&self, bytes: Bytes, answered: u32) -> usize {
         let mut state = self.state();
         if state.known.session == 0 {
             (state.known.session, state.known.timeout_ms) = session(&bytes).unwrap_or_default();
         }
-        // An event that comes alone is a frame, too.
+        // A watch event on its own also counts as a frame.
         state.known.sent += u64::from(answered.max(1));
         for _ in 0..answered {
             let Some((at, bytes)) = state.asked.pop_front() else { break };
@@ -130,18 +130,18 @@ impl Client {
         waiting
     }
 
-    /// Closes the connection at once, for this reason.
+    /// Closes the connection immediately, and records the reason.
     pub(crate) fn cut(&self, reason: &'static str) {
         self.state().cut = Some(reason);
         self.outbox.cut();
     }
 
-    /// Why the server closed it, if it did so at once.
+    /// The reason, if the server closed it with `cut`.
     pub(super) fn cut_for(&self) -> Option<&'static str> {
         self.state().cut
     }
 
-    /// Wakes the task that reads, to look for room: something was written.
+    /// Wakes the reader task after a write, which may have made room.
     pub(super) fn written(&self) {
         if let Some(reader) = self.state().reader.take() {
             reader.wake();
@@ -149,7 +149,8 @@ impl Client {
     }
 }
 
-/// Session and timeout in the answer to a ConnectRequest: length, version of the protocol, timeout, session.
+/// Extracts the session id and timeout from the response to a ConnectRequest. Its fields are length, protocol
+/// version, timeout and session id.
 fn session(answer: &[u8]) -> Option<(i64, i32)> {
     let timeout = answer.get(8..12)?.try_into().ok()?;
     let session = answer.get(12..20)?.try_into().ok()?;

@@ -1,4 +1,4 @@
-//! One connection of a client, from its first byte to its last.
+//! Handles one client connection from start to finish.
 
 use std::future::pending;
 use std::io;
@@ -21,23 +21,23 @@ use crate::runtime::Job;
 use crate::server::Context;
 use crate::words::{self, Word};
 
-/// How long a connection may take to say what it is.
+/// How long a new connection has to send its first four bytes.
 const FIRST_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// How long somebody who was told something may take to hang up.
+/// How long a peer has to hang up after the response.
 const GOODBYE: Duration = Duration::from_secs(1);
 
 /// Why a connection ended.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) enum End {
-    /// Its client closed it, or the server did in good order.
+    /// The client closed it, or the server closed it cleanly.
     Closed,
-    /// It broke, or was closed for what came.
+    /// It broke, or was closed because of what the client sent.
     Because(String),
 }
 
 impl End {
-    /// That a client is gone is no news.
+    /// Classifies an I/O error. A client that went away counts as a normal close.
     fn broken(doing: &str, error: &io::Error) -> Self {
         match error.kind() {
             io::ErrorKind::ConnectionReset | io::ErrorKind::ConnectionAborted | io::ErrorKind::BrokenPipe => {
@@ -48,7 +48,7 @@ impl End {
     }
 }
 
-/// Serves a connection to its end.
+/// Serves a connection until it ends.
 pub(super) async fn run(
     context: &Arc<Context>,
     mut stream: TcpStream,
@@ -82,7 +82,7 @@ async fn tell(context: &Arc<Context>, mut stream: TcpStream, word: Word) -> End 
     let said = async {
         stream.write_all(answer.as_bytes()).await?;
         stream.shutdown().await?;
-        // Were it closed with something unread, such as the end of the line, the answer might be lost.
+        // Closing with unread input, such as a trailing newline, could discard the response.
         tokio::io::copy(&mut stream, &mut tokio::io::sink()).await
     };
     match timeout(GOODBYE, said).await {
@@ -125,19 +125,19 @@ async fn serve(
             WriteEnd::Broken(error) => End::broken("writing", &error),
         },
     };
-    // Whatever showed first, that is why.
+    // If the server cut the connection, that is the reason, whichever half noticed first.
     let end = client.cut_for().map_or(end, |reason| End::Because(reason.to_owned()));
     drop(entry);
-    // If the replica has stopped, there is nobody to be told.
+    // If the replica has stopped, it does not need to know.
     let _ = context.replica.tell(Job::Input(Input::ClientClosed { client: id })).await;
     if end == End::Closed {
-        // What was said last is to arrive: a reset would overtake it.
+        // Shut down cleanly so that the last response arrives. A reset would overtake it.
         let _ = stream.shutdown().await;
     }
     end
 }
 
-/// Reads frames, until there is a reason to stop.
+/// Reads frames until the connection has to end.
 async fn read(
     context: &Arc<Context>,
     client: &Client,
@@ -162,7 +162,7 @@ async fn read(
             _ = stage.wait_for(|stage| *stage != Stage::Serving) => None,
             filled = fill(&mut reader, &mut incoming) => Some(filled),
         };
-        // What was asked is answered still: the half that writes ends the connection.
+        // Pending requests are still answered. The writing half ends the connection.
         let Some(filled) = filled else { return pending().await };
         match filled {
             Ok(0) => return End::Closed,
@@ -172,7 +172,7 @@ async fn read(
     }
 }
 
-/// Reads what there is. Room is made once there is something.
+/// Reads the available data. Buffer space is allocated only once there is some.
 async fn fill(reader: &mut ReadHalf<'_>, incoming: &mut Incoming) -> io::Result<usize> {
     loop {
         reader.readable().await?;
@@ -185,7 +185,7 @@ async fn fill(reader: &mut ReadHalf<'_>, incoming: &mut Incoming) -> io::Result<
     }
 }
 
-/// In ZooKeeper's words, which people look for.
+/// Uses ZooKeeper's wording, which people search for.
 fn too_long(length: i32, max: usize) -> String {
     format!(
         "Len error. A message with advertised length of {length} is either a malformed message or too large to process \

@@ -1,4 +1,4 @@
-//! Accepts clients, within the limits.
+//! Accepts client connections, subject to the limits.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -15,16 +15,16 @@ use super::client::Client;
 use super::exchange::{self, End};
 use crate::server::Context;
 
-/// How far a server is in stopping.
+/// A server's shutdown stage.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Stage {
-    /// It is not.
+    /// Not shutting down.
     Serving,
-    /// Nothing more is read.
+    /// No more requests are read.
     Draining,
 }
 
-/// Applies the connection limits, and knows the connected clients.
+/// Enforces the connection limits and tracks connected clients.
 #[derive(Debug)]
 pub(crate) struct Gate {
     max: usize,
@@ -42,7 +42,7 @@ pub(super) struct Presence {
 }
 
 impl Gate {
-    /// With `maxCnxns` and `maxClientCnxns`.
+    /// Creates a gate with the limits `maxCnxns` and `maxClientCnxns`.
     pub(crate) fn new(max: usize, per_ip_max: usize) -> Arc<Self> {
         let (slots, clients, log) = Default::default();
         Arc::new(Self { max, per_ip_max, slots, clients, log, stage: watch::Sender::new(Stage::Serving) })
@@ -52,7 +52,7 @@ impl Gate {
         self.clients.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// How many connections there are.
+    /// The number of open connections.
     pub(crate) fn count(&self) -> usize {
         self.slots.count()
     }
@@ -62,14 +62,14 @@ impl Gate {
         self.known().values().cloned().collect()
     }
 
-    /// Lets nobody in any more, and reads from nobody.
+    /// Stops accepting connections and reading requests.
     pub(crate) fn close(&self) {
         self.stage.send_replace(Stage::Draining);
     }
 
-    /// Waits until all are out.
+    /// Waits until all connections have closed.
     pub(crate) async fn empty(&self) {
-        // Every connection holds a receiver, and the listener.
+        // The listener and every connection each hold a receiver.
         self.stage.closed().await;
     }
 

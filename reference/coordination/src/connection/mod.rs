@@ -1,17 +1,22 @@
-//! Connections of clients.
+//! Client connections.
 //!
-//! A connection is one task with two halves: one reads frames and hands each to the replica, as long as there is room for more; the other writes what the replica puts into its
-//! [`Outbox`](crate::outbox::Outbox), as much at a time as there is. The first four bytes may be a [four-letter word](crate::words) instead; then the answer is text, and the connection ends.
+//! A connection is one task with two halves. One reads frames and passes each to the replica, as long as
+//! there is room. The other writes whatever the replica puts in its [`Outbox`](crate::outbox::Outbox), as
+//! much at once as possible. If the first four bytes are a [four-letter word](crate::words), the response is
+//! text and the connection then closes.
 //!
 //! # Invariants
-//! - A frame's length is judged before any of it is read (`jute.maxbuffer`), and memory is taken as its bytes come.
-//! - A client that reads slowly is throttled, and gets every answer. It is cut off if more than 64 MiB of watch events wait for it, or if it takes nothing for 30 s.
-//! - A connection that waits for its client holds no buffers.
-//! - Whatever is wrong with a connection ends that connection, and nothing else. The reason is logged, at most 30 times a minute.
+//! - A frame's length is checked against `jute.maxbuffer` before its body is read, and memory is allocated as
+//!   bytes arrive.
+//! - A slow reader is throttled, and still gets every response. It is disconnected if more than 64 MiB of
+//!   watch events are queued for it, or if it reads nothing for 30 s.
+//! - An idle connection holds no buffers.
+//! - An error on a connection closes only that connection. The reason is logged, at most 30 times a minute.
 //!
-//! # Where it differs from ZooKeeper
-//! - ZooKeeper limits what waits of all clients together (`globalOutstandingLimit`); here each client has a limit of its own, so that one cannot keep the others waiting.
-//! - `maxCnxns` and `maxClientCnxns` hold for four-letter words, too, as there.
+//! # Differences from ZooKeeper
+//! - ZooKeeper limits the outstanding requests of all clients together (`globalOutstandingLimit`). Here each
+//!   client has its own limit, so that one cannot stall the others.
+//! - As in ZooKeeper, `maxCnxns` and `maxClientCnxns` also apply to four-letter words.
 
 mod client;
 mod exchange;

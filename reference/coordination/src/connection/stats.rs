@@ -1,21 +1,21 @@
-//! What is counted of clients.
+//! Client traffic statistics.
 
 use std::sync::atomic::AtomicU64;
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
-/// How long answers took, in microseconds.
+/// Response latencies, in microseconds.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub(crate) struct Latency {
-    /// How many there were.
+    /// The number of responses.
     pub(crate) count: u64,
-    /// All together.
+    /// The sum.
     pub(crate) total: u64,
-    /// The shortest.
+    /// The minimum.
     pub(crate) min: u64,
-    /// The longest.
+    /// The maximum.
     pub(crate) max: u64,
-    /// The last.
+    /// The most recent.
     pub(crate) last: u64,
 }
 
@@ -35,12 +35,12 @@ impl Latency {
     }
 }
 
-/// What clients said and heard since the start, or since the word `srst`.
+/// Client traffic since startup, or since the word `srst`.
 #[derive(Debug)]
 pub(crate) struct Traffic {
-    /// Requests that came.
+    /// Requests received.
     pub(crate) received: AtomicU64,
-    /// Frames that were sent.
+    /// Frames sent.
     pub(crate) sent: AtomicU64,
     count: AtomicU64,
     total: AtomicU64,
@@ -75,7 +75,7 @@ impl Traffic {
         }
     }
 
-    /// How long answers took.
+    /// The response latencies.
     pub(crate) fn latency(&self) -> Latency {
         let count = self.count.load(Relaxed);
         Latency {
@@ -87,7 +87,7 @@ impl Traffic {
         }
     }
 
-    /// Begins anew.
+    /// Resets all counters.
     pub(crate) fn reset(&self) {
         for zeroed in [&self.received, &self.sent, &self.count, &self.total, &self.max] {
             zeroed.store(0, Relaxed);

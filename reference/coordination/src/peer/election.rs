@@ -1,12 +1,16 @@
-//! Connections of the election: one for each pair of servers, as ZooKeeper's `QuorumCnxManager` keeps them.
+//! Election connections: one per pair of servers, managed like ZooKeeper's `QuorumCnxManager`.
 //!
-//! Whoever has something to say connects, and greets with its number. **The connection stays only if the greater number made it**: if the smaller did, the greater closes it and connects
-//! itself. So two servers that call each other at the same time end up with one connection. On it go frames: a length of four bytes, and a notification.
+//! A server with a notification to send connects and identifies itself. **A connection is kept only if the
+//! server with the higher id opened it.** Otherwise that server closes it and connects back. Two servers that
+//! dial each other at the same time therefore end up with one connection. Each frame is a four-byte length
+//! followed by a notification.
 //!
-//! - Only the latest notification for a server is kept: an older one would tell it what is no longer so.
-//! - The latest is said again on a new connection: the one before may have ended before the other side read it. Not if it is old and this server has a leader by now.
+//! - Only the latest notification for each server is kept, since older ones are out of date.
+//! - The latest is resent on a new connection, because the previous one may have closed before the peer read
+//!   it. It is not resent if it is old and this server has since found a leader.
 //!
-//! The greeting: version of the protocol (−65536), the server's number, length and text of its election address. Before 3.5 it was the number alone, which is read, too.
+//! The handshake consists of the protocol version (−65536), the server's id, and its length-prefixed election
+//! address. The pre-3.5 handshake, which is just the id, is also accepted.
 
 use std::collections::HashMap;
 use std::io;
@@ -26,41 +30,42 @@ use super::{CONNECT_TIMEOUT, connect};
 use crate::config::{Member, ServiceConfig, bracketed};
 use crate::runtime::{Handle, Job};
 
-/// No notification is longer.
+/// The maximum size of a notification.
 const FRAME_MAX: usize = 512 << 10;
 
-/// The greeting with one address, and that with several, which ZooKeeper sends if `multiAddress.enabled`.
+/// The handshake versions for one address and for several. ZooKeeper sends the latter if
+/// `multiAddress.enabled` is set.
 const VERSION_1: i64 = -65536;
 const VERSION_2: i64 = -65535;
 
-/// No address in a greeting is longer.
+/// The maximum length of the address in a handshake.
 const ADDRESS_MAX: i32 = 2048;
 
-/// How long a notification of a server that has found a leader is worth being said again.
+/// How long a notification is still resent once this server has found a leader.
 const YOUNG: Duration = Duration::from_secs(5);
 
-/// How long another server may take nothing.
+/// How long a peer may go without reading.
 const WRITE_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// What a lane is told.
+/// An event for a lane.
 pub(super) enum Event {
-    /// There is a notification for its server.
+    /// There is a notification for the peer.
     Say(Bytes),
-    /// Its server, which has the greater number, has connected.
+    /// The peer has the higher id, and has connected.
     Called(TcpStream),
-    /// Its server, which has the smaller number, wants to be connected to.
+    /// The peer has the lower id, and wants a connection back.
     CallBack,
 }
 
-/// All that concerns one other server.
+/// The election state for one peer.
 struct Lane {
     own: Member,
     peer: Member,
     replica: Handle,
     events: mpsc::UnboundedReceiver<Event>,
-    /// The last notification, and since when there is that.
+    /// The latest notification, and when it was queued.
     latest: Option<(Bytes, Instant)>,
-    /// Whether it was not written yet.
+    /// Whether it has yet to be written.
     is_unsaid: bool,
 }
 
@@ -70,13 +75,13 @@ enum Next {
     Wait,
     /// Connect.
     Dial,
-    /// Talk on this connection.
+    /// Exchange notifications on this connection.
     Talk(TcpStream),
-    /// The replica has ended.
+    /// The replica has stopped.
     End,
 }
 
-/// Starts a lane for each other server, and takes connections in.
+/// Starts a lane for each peer, and accepts connections.
 pub(super) fn start(
     config: &Arc<ServiceConfig>,
     own: &Member,
@@ -116,7 +121,7 @@ async fn accept(
     }
 }
 
-/// Reads who has connected, and tells the lane.
+/// Reads the handshake and notifies the peer's lane.
 async fn greeted(
     mut stream: TcpStream,
     own: ServerId,
@@ -131,7 +136,7 @@ async fn greeted(
         );
         return Err(io::Error::new(io::ErrorKind::InvalidData, found));
     };
-    // Lanes end with the replica only.
+    // Lanes stop only when the replica does.
     let _ = lane.send(if id > own.0 { Event::Called(stream) } else { Event::CallBack });
     Ok(())
 }
@@ -146,7 +151,7 @@ async fn read_greeting(stream: &mut TcpStream) -> io::Result<i64> {
             if !(1..=ADDRESS_MAX).contains(&length) {
                 return invalid(format!("an address of {length} bytes, expected 1 to {ADDRESS_MAX}"));
             }
-            // Where it is stands in the configuration.
+            // The address is ignored, since the configuration has it.
             let mut address = vec![0; usize::try_from(length).unwrap_or_default()];
             stream.read_exact(&mut address).await?;
             Ok(number)
@@ -171,7 +176,7 @@ impl Lane {
         }
     }
 
-    /// Takes an event. What follows from it, unless that is only that there is more to say.
+    /// Handles an event. Returns the next state, or `None` if the event only queued a notification.
     fn take(&mut self, event: Event) -> Option<Next> {
         match event {
             Event::Say(frame) => {
@@ -191,14 +196,14 @@ impl Lane {
             tokio::select! {
                 biased;
                 event = self.events.recv() => match event.map(|event| self.take(event)) {
-                    // The other side was faster.
+                    // The peer connected first.
                     Some(Some(next @ Next::Talk(_))) => return next,
                     Some(_) => {}
                     None => return Next::End,
                 },
                 greeted = &mut greeting => return match greeted {
                     Ok(stream) if own.id > peer.id => Next::Talk(stream),
-                    // It will call back.
+                    // The peer will connect back.
                     Ok(_) => Next::Wait,
                     Err(error) => {
                         tracing::debug!("server {} cannot be reached for an election: {error}", peer.id.0);
@@ -213,7 +218,7 @@ impl Lane {
         }
     }
 
-    /// Talks until the connection ends, or is to be another.
+    /// Exchanges notifications until the connection closes or must be replaced.
     async fn talk(&mut self, mut stream: TcpStream) -> Next {
         let is_looking = *self.replica.mode().borrow() == Mode::Looking;
         self.is_unsaid = self.latest.as_ref().is_some_and(|(_, since)| is_looking || since.elapsed() < YOUNG);
@@ -252,7 +257,7 @@ impl Lane {
         }
     }
 
-    /// Hands on what came. Whether there is still a replica.
+    /// Forwards received notifications to the replica. Returns whether the replica is still running.
     async fn hear(&self, incoming: &mut Incoming) -> Result<bool, i32> {
         while let Some(frame) = incoming.next_frame()? {
             let heard = Input::Notification { from: self.peer.id, frame };
@@ -264,7 +269,7 @@ impl Lane {
     }
 }
 
-/// Connects, and says who this is.
+/// Connects and sends the handshake.
 async fn greet(own: &Member, peer: &Member) -> io::Result<TcpStream> {
     let mut stream = connect(peer, peer.election_port).await?;
     let address = format!("{}:{}", bracketed(&own.host), own.election_port);

@@ -1,4 +1,5 @@
-//! Connections between a learner and its leader. The port is open at all times, whoever leads: a learner that is early waits in the replica, not in a loop of its own.
+//! Connections between a learner and its leader. The port is always open, whichever server leads, so an early
+//! learner waits in the replica instead of retrying.
 
 use std::io;
 use std::sync::Arc;
@@ -15,10 +16,11 @@ use crate::config::ServiceConfig;
 use crate::outbox::{Outbox, WriteEnd};
 use crate::runtime::{Handle, Job, Stopped};
 
-/// How much is read at a time.
+/// The read size.
 const READ: usize = 64 << 10;
 
-/// A leader of ZooKeeper's opens its port when it begins to lead, and may not have got there yet: so often it is tried again, after this time each.
+/// Attempts to connect, and the delay between them. A ZooKeeper leader opens its port only when it starts
+/// leading, and may not be ready yet.
 const TRIES: u32 = 50;
 const RETRY: Duration = Duration::from_millis(20);
 
@@ -36,7 +38,7 @@ pub(super) async fn accept(listener: TcpListener, replica: Handle) {
     }
 }
 
-/// Connects to a leader, and tells the replica whether it could.
+/// Connects to a leader, and reports the result to the replica.
 pub(super) async fn dial(config: Arc<ServiceConfig>, to: ServerId, replica: Handle) {
     let Some(member) = config.member(to) else { return };
     let mut tries = 1;
@@ -53,7 +55,7 @@ pub(super) async fn dial(config: Arc<ServiceConfig>, to: ServerId, replica: Hand
         Ok(stream) => run(stream, Some(to), &replica).await,
         Err(error) => {
             tracing::info!("cannot follow server {} at {}:{}: {error}", to.0, member.host, member.port);
-            // If the replica has stopped, nobody waits.
+            // If the replica has stopped, it does not need to know.
             let _ = replica.tell(Job::Input(Input::DialFailed { to })).await;
         }
     }
@@ -70,7 +72,7 @@ async fn run(mut stream: TcpStream, dialled: Option<ServerId>, replica: &Handle)
         loop {
             match outbox.write(&mut writer).await {
                 Ok(false) => {}
-                // If there is nobody to be told, the half that reads ends, too.
+                // If the replica has stopped, the reading half ends too.
                 Ok(true) => drop(replica.tell(Job::Input(Input::LinkDrained { link })).await),
                 Err(end) => return end,
             }

@@ -1,9 +1,10 @@
-//! The other servers of the ensemble, over the two ports that ZooKeeper has for them.
+//! Connections to the other ensemble members, over ZooKeeper's two peer ports.
 //!
-//! - [`election`]: one connection for each pair of servers, on which they tell each other what they vote for.
-//! - [`link`]: a connection from each learner to its leader, for all that Zab and clients need.
+//! - [`election`]: one connection per pair of servers, over which they exchange votes.
+//! - [`link`]: a connection from each learner to its leader, for all Zab and client traffic.
 //!
-//! All that goes over both is the replica's: here streams are cut, and connections kept. The bytes are ZooKeeper's own, so that its servers may be among the others.
+//! The replica produces and interprets the messages. This module only frames streams and maintains
+//! connections. The wire format is ZooKeeper's, so the ensemble may include ZooKeeper servers.
 
 mod election;
 mod link;
@@ -22,18 +23,18 @@ use tokio::time::timeout;
 use crate::config::{Member, ServiceConfig};
 use crate::runtime::Handle;
 
-/// How long it may take to connect to another server.
+/// The timeout for connecting to another server.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The listeners of a server in an ensemble.
 pub(crate) struct Ports {
     /// For learners.
     pub(crate) learners: TcpListener,
-    /// For notifications of elections.
+    /// For election notifications.
     pub(crate) elections: TcpListener,
 }
 
-/// Reaches the other servers.
+/// A handle for reaching the other servers.
 pub(crate) struct Peers {
     config: Arc<ServiceConfig>,
     replica: Handle,
@@ -41,7 +42,7 @@ pub(crate) struct Peers {
 }
 
 impl Peers {
-    /// Of this server. `ports` are there if it is not alone.
+    /// Sets up this server's peer connections. `ports` is `None` for a standalone server.
     pub(crate) fn new(config: &Arc<ServiceConfig>, replica: Handle, ports: Option<Ports>) -> Self {
         let lanes = match (config.own(), ports) {
             (Some(own), Some(ports)) => {
@@ -56,12 +57,12 @@ impl Peers {
     /// Sends a notification.
     pub(crate) fn notify(&self, to: ServerId, frame: Bytes) {
         if let Some(lane) = self.lanes.get(&to) {
-            // A lane ends with the replica only.
+            // A lane stops only when the replica does.
             let _ = lane.send(election::Event::Say(frame));
         }
     }
 
-    /// Connects to the port for learners.
+    /// Connects to a server's learner port.
     pub(crate) fn dial(&self, to: ServerId) {
         highwater_net::spawn(link::dial(self.config.clone(), to, self.replica.clone()));
     }

@@ -1,4 +1,5 @@
-//! Flushes, beside the replica: a disk takes milliseconds for what the replica does in microseconds. What comes while one is under way is flushed by the next: so many requests share one.
+//! Runs flushes off the replica's task, since a disk takes milliseconds where the replica takes microseconds.
+//! Writes that arrive during a flush go into the next one, so many requests share a flush.
 
 use std::io;
 use std::sync::mpsc::{Sender, channel};
@@ -10,22 +11,22 @@ use tokio::sync::mpsc;
 
 use super::Job;
 
-/// The thread that flushes. It starts when there is something to do, and ends with the replica.
+/// The flush thread. It starts on first use and stops with the replica.
 pub(super) struct Flushers<D: Disk> {
     done: mpsc::Sender<Job<D>>,
     work: Option<Sender<Flusher<D>>>,
 }
 
 impl<D: Disk> Flushers<D> {
-    /// Whose results go to `done`.
+    /// Creates a flusher that sends its results to `done`.
     pub(super) fn new(done: mpsc::Sender<Job<D>>) -> Self {
         Self { done, work: None }
     }
 
-    /// Flushes, and tells the replica when that is done.
+    /// Starts a flush, and notifies the replica when it completes.
     ///
     /// # Errors
-    /// If there is no thread to be had.
+    /// If the flush thread is unavailable.
     pub(super) fn flush(&mut self, flusher: Flusher<D>) -> io::Result<()> {
         let work = match &self.work {
             Some(work) => work,

@@ -1,13 +1,15 @@
-//! The task that owns the replica, and the handle by which all others reach it.
+//! The task that owns the replica, and the handle that other tasks use to reach it.
 //!
-//! The task takes jobs from one bounded queue, as many at a time as there are, gives each to the replica, lets run out what is due, and then hands out what the replica wants: so what came
-//! together is one write to the log, one flush, and one packet to each follower. It never waits for a socket: what it has to say goes into an [`Outbox`](crate::outbox::Outbox).
+//! The task takes a batch of jobs from one bounded queue, passes each to the replica, fires due timers, and
+//! then dispatches the replica's outputs. Requests that arrive together thus share one log write, one flush,
+//! and one packet to each follower. The task never blocks on a socket, because its output goes into an
+//! [`Outbox`](crate::outbox::Outbox).
 //!
 //! # Invariants
-//! - What one connection says reaches the replica in order, and so does what the replica says to one connection.
-//! - Who has something to say waits while the queue is full: the sockets push back.
-//! - A flush never holds up the task: a thread does it, and tells.
-//! - Of a connection that the replica has closed nothing more reaches it.
+//! - Messages between a connection and the replica stay in order, in both directions.
+//! - Senders wait while the queue is full, which applies backpressure to the sockets.
+//! - A flush never blocks the task. A thread performs it and reports back.
+//! - Once the replica has closed a connection, it receives nothing more from it.
 
 mod flush;
 mod task;
@@ -27,29 +29,29 @@ use crate::connection::Client;
 use crate::disk::Disks;
 use crate::outbox::Outbox;
 
-/// How many jobs may wait for the replica.
+/// The capacity of the job queue.
 const JOBS_MAX: usize = 4096;
 
-/// Looks at the replica.
+/// A closure that inspects the replica.
 type Look<D> = Box<dyn FnOnce(&Replica<D>) + Send>;
 
-/// What the replica's task is asked to do.
+/// A job for the replica's task.
 pub(crate) enum Job<D: Disk> {
-    /// Take a client in.
+    /// Register a client.
     Client(Arc<Client>, IpAddr),
-    /// Take what a client says.
+    /// Handle a frame from a client.
     Frame(ClientId, Bytes),
-    /// A throttled client has read its answers: its held frames may go on.
+    /// A throttled client has read its responses, so its held frames can proceed.
     Drained,
-    /// Take a connection to a leader, or of a learner.
+    /// Register a connection to a leader or from a learner.
     Link(LinkId, Arc<Outbox>, Option<ServerId>),
-    /// Take this.
+    /// Pass an input to the replica.
     Input(Input),
-    /// A flush is done.
+    /// A flush has completed.
     Flushed(Flushed),
-    /// Look.
+    /// Inspect the replica.
     Look(Look<D>),
-    /// End.
+    /// Stop the task.
     Stop,
 }
 
@@ -57,7 +59,7 @@ pub(crate) enum Job<D: Disk> {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Stopped;
 
-/// Reaches the replica. Clones reach the same one.
+/// A handle to the replica. Clones refer to the same replica.
 #[derive(Clone)]
 pub(crate) struct Handle {
     jobs: mpsc::Sender<Job<Disks>>,
@@ -66,29 +68,29 @@ pub(crate) struct Handle {
 }
 
 impl Handle {
-    /// A number for a connection, which no other has.
+    /// Returns a unique connection number.
     pub(crate) fn number(&self) -> u64 {
         self.numbers.fetch_add(1, Ordering::Relaxed)
     }
 
-    /// Says something, once there is room in the queue.
+    /// Sends a job, waiting for room in the queue.
     pub(crate) async fn tell(&self, job: Job<Disks>) -> Result<(), Stopped> {
         self.jobs.send(job).await.map_err(|_| Stopped)
     }
 
-    /// Looks at the replica, between two of its steps and in its task: shortly, then.
+    /// Inspects the replica between two of its steps. `look` runs on the replica's task, so keep it short.
     pub(crate) async fn look<R: Send + 'static>(
         &self,
         look: impl FnOnce(&Replica<Disks>) -> R + Send + 'static,
     ) -> Result<R, Stopped> {
         let (reply, answer) = oneshot::channel();
-        // Nobody may be there any more to hear what was seen.
+        // The caller may be gone.
         let job = Job::Look(Box::new(move |replica| drop(reply.send(look(replica)))));
         self.tell(job).await?;
         answer.await.map_err(|_| Stopped)
     }
 
-    /// What the server does, and whenever that changes.
+    /// A receiver for the server's mode and its changes.
     pub(crate) fn mode(&self) -> watch::Receiver<Mode> {
         self.mode.clone()
     }

@@ -18,23 +18,24 @@ use crate::disk::Disks;
 use crate::outbox::Outbox;
 use crate::peer::Peers;
 
-/// How many jobs are done before what came of them is handed out.
+/// The maximum number of jobs handled before their outputs are dispatched.
 const BATCH_MAX: usize = 512;
 
-/// A client is closed when watch events pile up beyond this. Answers are bounded by throttling its requests instead.
+/// A client is disconnected when its queued watch events exceed this. Responses are bounded by throttling its
+/// requests instead.
 const CLIENT_UNWRITTEN_MAX: usize = 64 << 20;
 
-/// A link for which more waits is closed: the other server does not keep up.
+/// A link with more than this queued is closed, since the other server is not keeping up.
 const LINK_UNWRITTEN_MAX: usize = 256 << 20;
 
-/// How the replica ended, once it has: with nothing if it was told to, else with the reason.
+/// The replica's exit status, once it has stopped: `Ok` if it was told to stop, otherwise the reason.
 pub(crate) type Ended = watch::Receiver<Option<Result<(), String>>>;
 
-/// A replica that runs.
+/// A running replica.
 pub(crate) struct Task {
-    /// By which it is reached.
+    /// The handle to it.
     pub(crate) handle: Handle,
-    /// Whether it still does.
+    /// Its exit status.
     pub(crate) ended: Ended,
 }
 
@@ -48,14 +49,15 @@ struct Driver {
     peers: Peers,
     flushers: Flushers<Disks>,
     mode: watch::Sender<Mode>,
-    /// What others send may be reported as often as they send it.
+    /// Rate-limits log messages that peers can trigger at will.
     reports: LogLimit,
 }
 
-/// Opens a replica, and runs it as a task of the runtime that this is called on. `origin` is the moment that its configuration's `clock_origin_ms` names.
+/// Opens a replica and runs it as a task on the current runtime. `origin` is the instant that corresponds to
+/// its configured `clock_origin_ms`.
 ///
 /// # Errors
-/// If it cannot be opened.
+/// If the replica cannot be opened.
 pub(crate) fn spawn(
     origin: Clock,
     open: impl FnOnce(Instant) -> Result<Replica<Disks>, OpenError>,
@@ -84,7 +86,7 @@ pub(crate) fn spawn(
     Ok(Task { handle, ended })
 }
 
-/// The replica's time.
+/// The current time on the replica's clock.
 fn now(origin: Clock) -> Instant {
     Instant(u64::try_from(origin.elapsed().as_micros()).unwrap_or(u64::MAX))
 }
@@ -92,7 +94,7 @@ fn now(origin: Clock) -> Instant {
 impl Driver {
     async fn run(mut self, mut jobs: mpsc::Receiver<Job<Disks>>) -> Result<(), String> {
         let mut batch = Vec::with_capacity(BATCH_MAX);
-        // Set anew only when the deadline is another: most steps leave it.
+        // Reset only when the deadline changes, which most steps do not cause.
         let mut alarm = pin!(tokio::time::sleep_until(self.origin.into()));
         let end = loop {
             if let Some(end) = self.hand_out() {
@@ -121,7 +123,7 @@ impl Driver {
             }
             self.release_held(now);
         };
-        // What was answered is written still.
+        // Queued responses are still written.
         for client in self.clients.values() {
             client.outbox.close();
         }
@@ -131,7 +133,7 @@ impl Driver {
         end
     }
 
-    /// Does a job. Whether it is the last.
+    /// Handles a job. Returns whether to stop.
     fn take(&mut self, job: Job<Disks>) -> bool {
         let now = now(self.origin);
         match job {
@@ -141,7 +143,7 @@ impl Driver {
                 self.replica.handle(now, Input::ClientOpened { client: id, address });
             }
             Job::Frame(client, frame) => {
-                // It may have been closed meanwhile.
+                // The connection may have been closed in the meantime.
                 let Some(known) = self.clients.get(&client) else { return false };
                 if !self.held.contains_key(&client)
                     && self.replica.has_room_for(client, known.outbox.waiting())
@@ -151,7 +153,7 @@ impl Driver {
                     self.held.entry(client).or_default().push_back(frame);
                 }
             }
-            // Held frames are looked at after every batch.
+            // Held frames are retried after every batch.
             Job::Drained => {}
             Job::Link(link, outbox, dialled) => {
                 self.links.insert(link, outbox);
@@ -177,11 +179,11 @@ impl Driver {
         false
     }
 
-    /// Gives the replica the held frames that it has room for.
+    /// Passes held frames to the replica while it has room.
     fn release_held(&mut self, now: Instant) {
         self.held.retain(|&client, frames| {
             let Some(known) = self.clients.get(&client) else { return false };
-            // Before looking, so that an outbox that empties in between still wakes this task.
+            // Request the report first, so that an outbox that drains in between still wakes this task.
             known.outbox.report();
             while self.replica.has_room_for(client, known.outbox.waiting())
                 && let Some(frame) = frames.pop_front()
@@ -192,7 +194,7 @@ impl Driver {
         });
     }
 
-    /// Hands out what the replica wants; its end, if that is among it.
+    /// Dispatches the replica's outputs. Returns its exit status if it has stopped.
     fn hand_out(&mut self) -> Option<Result<(), String>> {
         while let Some(output) = self.replica.poll() {
             match output {
