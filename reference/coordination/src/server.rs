@@ -1,4 +1,4 @@
-//! A server: a replica in its task, its ports, its way to the others; started and stopped in good order.
+//! Starts and cleanly stops a server: its replica task, its listeners and its peer connections.
 
 use std::fmt;
 use std::hash::{BuildHasher, Hasher, RandomState};
@@ -17,16 +17,16 @@ use crate::disk::Disks;
 use crate::peer::{Peers, Ports};
 use crate::runtime::{Ended, Handle, Job, spawn};
 
-/// How long requests that are under way may take to be answered when the server stops.
+/// How long requests in flight get to complete when the server stops.
 const DRAIN_MAX: Duration = Duration::from_secs(2);
 
-/// How often is looked whether they are.
+/// How often to check whether they have.
 const DRAIN_INTERVAL: Duration = Duration::from_millis(5);
 
-/// How many servers may wait to be taken in.
+/// The listen backlog of the peer ports.
 const PEER_BACKLOG: u32 = 128;
 
-/// Why a server does not start.
+/// Why a server failed to start.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct StartError(String);
 
@@ -38,19 +38,19 @@ impl fmt::Display for StartError {
 
 impl std::error::Error for StartError {}
 
-/// What connections know of their server.
+/// The server state that connections share.
 pub(crate) struct Context {
     pub(crate) config: Arc<ServiceConfig>,
     pub(crate) replica: Handle,
     pub(crate) gate: Arc<Gate>,
     pub(crate) traffic: Arc<Traffic>,
-    /// Where clients are served: the port is never 0.
+    /// The client address. The port is never 0.
     pub(crate) address: SocketAddr,
-    /// When the server began to start.
+    /// When startup began.
     pub(crate) began: Instant,
 }
 
-/// A server that runs. To drop it leaves it running as long as its runtime does.
+/// A running server. If dropped, it keeps running for as long as its runtime does.
 pub struct Server {
     context: Arc<Context>,
     ended: Ended,
@@ -63,12 +63,13 @@ impl fmt::Debug for Server {
 }
 
 impl Server {
-    /// Starts a server on the runtime that this is called on.
+    /// Starts a server on the current runtime.
     ///
     /// # Errors
-    /// If an address cannot be listened at, or its directory is another server's or damaged.
+    /// If an address cannot be bound, or the directory is damaged or belongs to another server.
     pub fn start(config: ServiceConfig) -> Pin<Box<dyn Future<Output = Result<Self, StartError>> + Send>> {
-        // In a box, so that all that a server does is compiled here, and not again in each program and test that starts one.
+        // Boxed so that the server is compiled once here, not again in every program and test that starts
+        // one.
         Box::pin(Self::open(config))
     }
 
@@ -105,25 +106,25 @@ impl Server {
         Ok(Self { context, ended: task.ended })
     }
 
-    /// What it was told at its start.
+    /// The configuration that it was started with.
     pub fn config(&self) -> &ServiceConfig {
         &self.context.config
     }
 
-    /// Where it serves clients: the port is never 0.
+    /// The client address. The port is never 0.
     pub fn address(&self) -> SocketAddr {
         self.context.address
     }
 
-    /// When it began to start.
+    /// When startup began.
     pub fn began(&self) -> Instant {
         self.context.began
     }
 
-    /// Waits until it serves: it leads, or follows a leader.
+    /// Waits until the server is serving, as leader or follower.
     ///
     /// # Errors
-    /// Why it ended before.
+    /// The reason, if it stops first.
     pub async fn serves(&mut self) -> Result<Mode, String> {
         let mut mode = self.context.replica.mode();
         tokio::select! {
@@ -137,10 +138,10 @@ impl Server {
         Err(self.ended().await.err().unwrap_or_default())
     }
 
-    /// Waits until it has ended by itself: a disk failed it. Says why.
+    /// Waits until the server stops on its own, after a disk failure.
     ///
     /// # Errors
-    /// Why.
+    /// The reason that it stopped.
     pub async fn ended(&mut self) -> Result<(), String> {
         let ended = self.ended.wait_for(Option::is_some).await.map(|ended| ended.clone());
         match ended {
@@ -149,15 +150,16 @@ impl Server {
         }
     }
 
-    /// Why it ended, with the directory that files are named from.
+    /// Prefixes an error with the data directory, which file names are relative to.
     fn placed(&self, why: &str) -> String {
         format!("in {}: {why}", self.config().data_directory.display())
     }
 
-    /// Stops in good order: nobody is let in, what was asked is answered, and connections end. Sessions go on at the other servers.
+    /// Shuts down cleanly: stops accepting clients, answers pending requests, and closes connections.
+    /// Sessions continue on the other servers.
     ///
     /// # Errors
-    /// If it ended in another way than it was told to.
+    /// If the server failed instead of stopping as requested.
     pub async fn stop(mut self) -> Result<(), String> {
         tracing::info!("stopping");
         let Context { replica, gate, .. } = &*self.context;
@@ -170,7 +172,7 @@ impl Server {
         if timeout(DRAIN_MAX, answered).await.is_err() {
             tracing::warn!("some requests were still pending after {DRAIN_MAX:?}");
         }
-        // It may have ended by itself.
+        // It may have stopped already.
         let _ = replica.tell(Job::Stop).await;
         let gate = gate.clone();
         let ended = self.ended().await;
@@ -182,7 +184,7 @@ impl Server {
     }
 }
 
-/// Binds a port, or says which setting it is of.
+/// Binds a port. An error names the setting `key`.
 fn open_port(host: &str, port: u16, backlog: u32, key: &str) -> Result<TcpListener, StartError> {
     let listener = highwater_net::bind(host, port, backlog)
         .and_then(|listener: StdListener| TcpListener::from_std(listener));

@@ -1,4 +1,4 @@
-//! `zoo.cfg`: what is obeyed, warned of, refused.
+//! Tests which `zoo.cfg` settings are honoured, warned about or rejected.
 
 use std::fs;
 use std::time::Duration;
@@ -6,7 +6,7 @@ use std::time::Duration;
 use highwater_coordination::{ConfigError, Place, ServiceConfig};
 use tempfile::TempDir;
 
-/// A directory for data with a `myid`, and the line of the file that names it.
+/// Creates a data directory with a `myid`. Returns it and its `dataDir` line.
 fn directory(id: &str) -> (TempDir, String) {
     let directory = tempfile::tempdir().unwrap();
     fs::write(directory.path().join("myid"), id).unwrap();

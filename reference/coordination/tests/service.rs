@@ -1,4 +1,4 @@
-//! Servers with their sockets, under a client that others wrote and under no client's bytes at all.
+//! Tests servers over real sockets, with a third-party client and with bytes that no client would send.
 
 use std::net::SocketAddr;
 use std::time::Duration;
@@ -10,7 +10,7 @@ use tokio::net::TcpStream;
 use tokio::time::timeout;
 use zookeeper_client::{Acls, Client, CreateMode, EnsembleUpdate, Error, EventType};
 
-/// No wait in these tests is longer.
+/// The timeout for every wait in these tests.
 const PATIENCE: Duration = Duration::from_secs(60);
 
 async fn within<T>(what: &str, act: impl Future<Output = T>) -> T {
@@ -43,7 +43,7 @@ async fn word(address: SocketAddr, word: &str) -> String {
     answer
 }
 
-/// Waits until the server closes a connection, whatever it says before.
+/// Waits until the server closes the connection, discarding anything that it sends first.
 async fn closed(mut stream: TcpStream) {
     let reading = async {
         let mut bytes = [0; 4096];
@@ -81,7 +81,8 @@ async fn a_connection_that_makes_no_sense_ends_and_no_other_does() {
     let (_directory, server) = alone().await;
     let good = client(server.address()).await;
     let hostile: [&[u8]; 5] = [
-        // A length beyond jute.maxbuffer, a negative one, a frame that is no ConnectRequest, one of nothing, HTTP.
+        // A length above jute.maxbuffer, a negative length, an invalid ConnectRequest, an empty frame, and
+        // HTTP.
         &[0x7f, 0xff, 0xff, 0xff],
         &[0xff, 0xff, 0xff, 0xff],
         &[0, 0, 0, 3, 1, 2, 3],
@@ -179,7 +180,7 @@ async fn pipelined_reads_of_a_large_node_are_all_answered_in_order() {
     for _ in 0..200 {
         client.check_stat("/").await.unwrap();
     }
-    // The client sends each request when it is made. The second round queues behind a write.
+    // The client sends each request as soon as it is created. The second round queues behind a write.
     let round = || -> (Vec<_>, _) {
         ((0..100).map(|_| client.get_data("/large")).collect(), client.set_data("/large", &data, None))
     };

@@ -1,6 +1,8 @@
-//! Figures of the coordination core: `cargo bench -p highwater-core --bench coordination [-- NODES]`, a million nodes by default.
+//! Benchmarks the coordination core: `cargo bench -p highwater-core --bench coordination [-- NODES]`, with a
+//! million nodes by default.
 //!
-//! One thread, no network, no disk. Each write is prepared and applied, as a leader does it; requests are made beforehand, and not counted. Time is CPU time.
+//! It uses one thread, with no network or disk. Each write is prepared and applied as on a leader. Requests
+//! are built beforehand and not timed. Times are CPU time.
 #![allow(clippy::print_stdout, reason = "that is what a bench is for")]
 
 #[path = "../../../model/benches/support/machine.rs"]
@@ -167,7 +169,7 @@ fn main() {
     assert_eq!(leader.database.counts().ephemerals, 0);
 }
 
-/// Bytes of memory that this process has now.
+/// The resident memory of this process, in bytes.
 fn resident() -> u64 {
     let kibibytes = machine::field("/proc/self/status", "VmRSS");
     kibibytes

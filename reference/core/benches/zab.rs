@@ -1,7 +1,7 @@
-//! How many transactions a CPU second three Zab cores agree on, with the network and the disks taken away.
+//! Measures how many transactions three Zab cores commit per CPU second, without network or disks.
 //!
-//! `cargo bench -p highwater-core --bench zab` prints the machine and a row a size of batch. It is the price of the protocol alone: a
-//! driver adds sockets, disks and the tree.
+//! `cargo bench -p highwater-core --bench zab` prints the machine and one row per batch size. This is the
+//! cost of the protocol alone. A driver adds sockets, disks and the tree.
 
 #![allow(clippy::print_stdout, reason = "a benchmark prints its figures")]
 
@@ -17,11 +17,12 @@ use rustix::time::{ClockId, clock_gettime};
 
 const SERVERS: u8 = 3;
 
-/// Transactions a row.
+/// Transactions per row.
 const COUNT: u32 = 3_000_000;
 
 fn main() {
-    // Cargo passes this when it benchmarks; `cargo test --all-targets` runs this too, and wants no figures.
+    // `cargo bench` passes this flag. `cargo test --all-targets` also runs this binary, and should not
+    // benchmark.
     if !std::env::args().any(|argument| argument == "--bench") {
         return;
     }
@@ -41,7 +42,7 @@ fn main() {
     }
 }
 
-/// Cores whose messages arrive at once, and whose disks take no time.
+/// Cores with instant message delivery and instant disks.
 struct Ensemble {
     cores: Vec<Zab>,
     inputs: VecDeque<(usize, Input)>,
@@ -73,7 +74,7 @@ impl Ensemble {
         }
     }
 
-    /// A connection has the number of its learner.
+    /// A link is numbered by its learner's index.
     fn carry_out(&mut self, index: usize, effect: Effect) {
         let from = self.cores[index].config().me;
         let place = |id: ServerId| usize::from(id.0) - 1;

@@ -1,4 +1,4 @@
-//! The answers. Their wording is ZooKeeper's, for tools that read it.
+//! Responses to four-letter words. They use ZooKeeper's wording, for tools that parse it.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write;
@@ -11,18 +11,18 @@ use super::Word;
 use crate::connection::{Client, Known};
 use crate::server::Context;
 
-/// The version of ZooKeeper whose protocol this is, and ours.
+/// The ZooKeeper version whose protocol is implemented, followed by our own version.
 const VERSION: &str = concat!("3.9.5-highwater-", env!("CARGO_PKG_VERSION"));
 
 const NOT_SERVING: &str = "This ZooKeeper instance is not currently serving requests\n";
 
-/// The answer to a word.
+/// Returns the response to a word.
 pub(crate) async fn answer(context: &Context, word: Word) -> String {
     if !context.config.words.contains(word.name()) {
         return format!("{} is not executed because it is not in the whitelist.\n", word.name());
     }
     let mut text = String::new();
-    // What is written into a text always gets there.
+    // Writing to a string does not fail.
     let _ = match word {
         Word::Ruok => write!(text, "imok"),
         Word::Envi => environment(&mut text),
@@ -35,7 +35,7 @@ pub(crate) async fn answer(context: &Context, word: Word) -> String {
     text
 }
 
-/// What a server says that serves.
+/// Writes the response of a server that is serving.
 async fn serving(text: &mut String, context: &Context, word: Word, status: &Status) -> std::fmt::Result {
     match word {
         Word::Ruok | Word::Envi => Ok(()),
@@ -211,7 +211,7 @@ fn environment(text: &mut String) -> std::fmt::Result {
     writeln!(text, "user.dir={}", directory.display())
 }
 
-/// As Java writes a number that need not be whole.
+/// Formats a floating-point number as Java does.
 fn decimal(number: f64) -> String {
     format!("{:?}", (number * 10_000.0).round() / 10_000.0)
 }

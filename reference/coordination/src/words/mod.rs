@@ -1,18 +1,19 @@
-//! Four-letter words: what somebody with `nc` asks a server, and tools that watch over it. Answered in ZooKeeper's own words, so that what reads those reads these.
+//! Four-letter words: commands sent with `nc` or by monitoring tools. Responses use ZooKeeper's wording, so
+//! existing tools can parse them.
 //!
-//! | word | says |
+//! | word | response |
 //! |---|---|
-//! | `ruok` | `imok`, if the process runs at all |
-//! | `srvr`, `stat` | how the server stands; `stat` with its clients |
-//! | `mntr` | the same as pairs of key and value |
-//! | `conf`, `envi` | what it was told; where it runs |
-//! | `cons` | its clients at length |
+//! | `ruok` | `imok`, if the process is running at all |
+//! | `srvr`, `stat` | server status; `stat` also lists the clients |
+//! | `mntr` | the same, as key-value pairs |
+//! | `conf`, `envi` | the configuration; the environment |
+//! | `cons` | details of each client |
 //! | `dump` | sessions and ephemeral nodes |
-//! | `wchs` | how many watches there are |
-//! | `isro` | `rw`; `null` if it does not serve |
-//! | `srst`, `crst` | sets to zero what is counted of the server, of its clients |
+//! | `wchs` | watch counts |
+//! | `isro` | `rw`, or `null` if not serving |
+//! | `srst`, `crst` | resets the server's or the clients' statistics |
 //!
-//! `4lw.commands.whitelist` says which are answered; `srvr` always is, as there.
+//! `4lw.commands.whitelist` selects the enabled words. As in ZooKeeper, `srvr` is always enabled.
 
 mod answer;
 
@@ -36,7 +37,7 @@ pub(crate) enum Word {
 }
 
 impl Word {
-    /// All of them.
+    /// All words.
     pub(crate) const ALL: [Self; 12] = [
         Self::Ruok,
         Self::Srvr,
@@ -52,7 +53,7 @@ impl Word {
         Self::Crst,
     ];
 
-    /// As it is written.
+    /// The word's spelling.
     pub(crate) fn name(self) -> &'static str {
         match self {
             Self::Ruok => "ruok",
@@ -70,7 +71,7 @@ impl Word {
         }
     }
 
-    /// The word that these bytes are. Taken for a length they would be beyond any limit.
+    /// The word that these bytes spell, if any. Read as a frame length, a word would exceed any limit.
     pub(crate) fn find(bytes: [u8; 4]) -> Option<Self> {
         Self::ALL.into_iter().find(|word| word.name().as_bytes() == bytes)
     }

@@ -1,13 +1,14 @@
-//! Writes a segment of `__cluster_metadata` with a record of every type, and reads those that Kafka wrote: the tool of
-//! `.ci/kafka-metadata`, which holds both against Kafka's own.
+//! Writes a `__cluster_metadata` segment with every record type, and reads segments that Kafka wrote.
+//! `.ci/kafka-metadata` uses it to check both directions against Kafka.
 //!
-//! - `metadata_segment write FILE`: the samples of the tests, in their order.
-//! - `metadata_segment decide FILE`: what a controller decides that is led through a life; prints the partitions that
-//!   it leaves.
-//! - `metadata_segment retrace FILE...`: has what Kafka's controller decided about brokers, leaders and ISRs decided
-//!   again by ours; fails unless the records are the same.
-//! - `metadata_segment read FILE...`: fails unless every record is known, is encoded to the very bytes that Kafka
-//!   wrote, and fits the records before it; prints how many there are of each type, and the partitions.
+//! - `metadata_segment write FILE`: writes the test samples, in order.
+//! - `metadata_segment decide FILE`: writes a controller's decisions for a scripted scenario, and prints the
+//!   resulting partitions.
+//! - `metadata_segment retrace FILE...`: replays the decisions of Kafka's controller about brokers, leaders
+//!   and ISRs on ours. Fails unless the records match.
+//! - `metadata_segment read FILE...`: fails unless every record is known, re-encodes to exactly the bytes
+//!   that Kafka wrote, and is consistent with the records before it. Prints a count per type, and the
+//!   partitions.
 #![allow(clippy::print_stdout)]
 
 use std::collections::BTreeMap;
@@ -46,7 +47,7 @@ fn main() -> Result<(), Box<dyn Error>> {
     }
 }
 
-/// A batch for each three records, after the one that tells who leads.
+/// Writes a LeaderChange batch, then the samples in batches of three.
 fn write(file: &Path) -> Result<(), Box<dyn Error>> {
     let mut segment = first_batch();
     let mut base = 1;
@@ -163,8 +164,8 @@ impl Life {
     }
 }
 
-/// Registrations, topics, fencing, eligible leader replicas, unclean election, a transaction, configuration, producer
-/// ids.
+/// Runs a scenario with registrations, topics, fencing, eligible leader replicas, an unclean election, a
+/// transaction, configuration and producer ids.
 fn decide(file: &Path) -> Result<(), Box<dyn Error>> {
     let config = Config {
         cluster: "highwater".into(),
@@ -253,7 +254,7 @@ fn read_batch(
     Ok(())
 }
 
-/// As MetadataShell shows them, a line each; and how the brokers stand.
+/// Prints the state of each broker, then one line per partition as MetadataShell shows it.
 fn print_partitions(image: &Image) {
     for (id, broker) in image.brokers() {
         println!("broker {} epoch={} fenced={}", id.0, broker.epoch, broker.fenced);

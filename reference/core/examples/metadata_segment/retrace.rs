@@ -1,9 +1,10 @@
-//! What Kafka's controller decided, decided again by ours.
+//! Replays the decisions of Kafka's controller on ours.
 //!
-//! Every batch of Kafka's log about the standing of a broker or the leaders and ISRs of partitions is taken for the
-//! answer to a question: a session that ended, a heartbeat, a registration, an AlterPartition, an election. A
-//! controller of ours that has applied everything before is asked the same, and must decide the same records. Only
-//! their order among partitions is its own. Kafka puts the decisions of a few milliseconds into one batch, so a batch may have to be split.
+//! For every batch in Kafka's log that changes a broker's state or a partition's leader or ISR, this infers
+//! the event that caused it: a session expiry, a heartbeat, a registration, an AlterPartition or an election.
+//! Our controller, having applied all earlier records, gets the same event and must produce the same records.
+//! Only their order across partitions may differ. Kafka batches decisions made within a few milliseconds, so
+//! a batch may have to be split.
 
 use std::collections::BTreeMap;
 use std::error::Error;
@@ -19,14 +20,14 @@ use highwater_core::controller::{
 use highwater_core::partition::{AlterPartition, LeaderRecovery};
 use highwater_core::{Dice, Extent, Instant, NodeId, Offset};
 
-/// What a controller of Kafka was asked.
+/// The event that Kafka's controller was handling.
 enum Question {
     SessionEnded(NodeId),
-    /// One of these, of which the log does not say which.
+    /// One of these requests. The log does not say which.
     Request(&'static str, Vec<ControllerRequest>),
 }
 
-/// Goes through the segments of a log and says how much was decided again.
+/// Replays a log's segments, and prints how many decisions were reproduced.
 pub(crate) fn retrace(files: &[String]) -> Result<(), Box<dyn Error>> {
     let mut image = Image::default();
     let mut counts: BTreeMap<&str, usize> = BTreeMap::new();
@@ -58,7 +59,7 @@ pub(crate) fn retrace(files: &[String]) -> Result<(), Box<dyn Error>> {
     Ok(())
 }
 
-/// Decides a batch again: as one decision, or else as several.
+/// Reproduces a batch as one decision or, failing that, as several.
 fn retrace_batch(
     image: &Image,
     base: Offset,
@@ -84,13 +85,14 @@ fn retrace_batch(
     Err(error)
 }
 
-/// Where one decision of a batch may end and the next begin.
+/// The positions in a batch where one decision may end and the next begin.
 ///
-/// Not everywhere: the ISR changes that belong to fencing a broker would pass as an AlterPartition, and hide that ours did not make them.
+/// Not every position is allowed. The ISR changes from fencing a broker would pass for an AlterPartition,
+/// hiding that our controller did not make them.
 fn cuts(image: &Image, records: &[MetadataRecord]) -> Vec<usize> {
     let brokers: Vec<(usize, NodeId)> =
         records.iter().enumerate().filter_map(|(at, record)| Some((at, broker_of(record)?))).collect();
-    // The leader stays, and the ISR loses none of the batch's brokers.
+    // The leader is unchanged, and the ISR loses none of the batch's brokers.
     let is_alter_partition = |record: &MetadataRecord| {
         let MetadataRecord::PartitionChange(change) = record else { return false };
         let (Some(isr), Some(before)) = (&change.isr, image.partition(change.topic, change.partition)) else {
@@ -99,7 +101,8 @@ fn cuts(image: &Image, records: &[MetadataRecord]) -> Vec<usize> {
         change.leader == NO_LEADER_CHANGE
             && brokers.iter().all(|(_, id)| isr.contains(id) || !before.isr.contains(id))
     };
-    // Partition changes follow a broker that comes, and precede one that goes: those between two brokers may belong to either.
+    // Partition changes follow the record of a broker that joins, and precede that of one that leaves. Those
+    // between two brokers may belong to either.
     let is_between_brokers =
         |cut: usize| matches!(brokers[..], [(first, _), (second, _), ..] if first < cut && cut <= second);
     (1..records.len())
@@ -118,7 +121,7 @@ fn broker_of(record: &MetadataRecord) -> Option<NodeId> {
     }
 }
 
-/// What the batch answers, if it is about brokers, leaders or ISRs.
+/// Infers the event behind a batch, if it concerns brokers, leaders or ISRs.
 fn question(image: &Image, records: &[MetadataRecord]) -> Option<Question> {
     if image.is_in_transaction() {
         return None;
@@ -126,7 +129,7 @@ fn question(image: &Image, records: &[MetadataRecord]) -> Option<Question> {
     let about_brokers = records.iter().find_map(|record| match record {
         MetadataRecord::RegisterBroker(record) => Some(registered(image, record)),
         MetadataRecord::BrokerRegistrationChange(record) if record.fenced == 1 => {
-            // Kafka fences a fenced broker once more when the session ends that it had left.
+            // Kafka fences an already fenced broker again when its leftover session expires.
             let is_new = image.broker(record.broker).is_some_and(|broker| !broker.fenced);
             is_new.then_some(Question::SessionEnded(record.broker))
         }
@@ -147,7 +150,7 @@ fn question(image: &Image, records: &[MetadataRecord]) -> Option<Question> {
     about_brokers.or_else(|| about_partitions(image, records))
 }
 
-/// Whether it had stopped in good order is not in the log: it is asked both ways.
+/// The log does not record whether the broker had shut down cleanly, so both variants are tried.
 fn registered(image: &Image, record: &RegisterBrokerRecord) -> Question {
     let before = image.broker(record.broker).map_or(-1, |broker| broker.epoch);
     let request = |previous_broker_epoch| {
@@ -210,7 +213,7 @@ fn about_partitions(image: &Image, records: &[MetadataRecord]) -> Option<Questio
     Some(Question::Request("other ISRs", vec![ControllerRequest::AlterPartitions(wishes)]))
 }
 
-/// Asks a controller of ours, and compares.
+/// Replays the event on our controller and compares the records.
 fn again(
     image: &Image,
     base: Offset,
@@ -256,7 +259,7 @@ fn decide(image: &Image, base: Offset, ask: impl FnOnce(&mut Controller)) -> Vec
         bootstrap_features: BTreeMap::new(),
     };
     let now = Instant::default();
-    // Its epoch begins with a record, so that what it decides stands where Kafka's does.
+    // Its epoch starts with one record, so that its decisions land at the same offsets as Kafka's.
     let mut controller =
         Controller::open(config, Rules::default(), image.clone(), base - 1, Dice::new(1), now);
     controller.lead(now, 1, base - 1);
@@ -274,7 +277,7 @@ fn decide(image: &Image, base: Offset, ask: impl FnOnce(&mut Controller)) -> Vec
     decided
 }
 
-/// What is compared: changes of partitions and of the standing of brokers, in an order of their own, and who
+/// The parts that are compared, sorted: partition changes, broker state changes, and which brokers
 /// registered.
 fn comparable(records: &[MetadataRecord]) -> Vec<String> {
     let mut texts: Vec<String> = records
@@ -285,7 +288,7 @@ fn comparable(records: &[MetadataRecord]) -> Vec<String> {
                 let stands = (change.fenced, change.in_controlled_shutdown);
                 (stands != (0, 0)).then(|| format!("broker {} {stands:?}", change.broker))
             }
-            // Kafka takes the offset of the first record of the batch for the broker epoch; so here it may differ.
+            // Kafka uses the offset of the batch's first record as the broker epoch, so ours may differ.
             MetadataRecord::RegisterBroker(record) => {
                 Some(format!("{} registers, fenced {}", record.broker, record.fenced))
             }

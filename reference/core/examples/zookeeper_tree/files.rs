@@ -1,4 +1,4 @@
-//! ZooKeeper's transaction logs, from their beginning and upon each of its snapshots.
+//! Replays ZooKeeper's transaction logs, from an empty tree and on top of each snapshot.
 
 use std::error::Error;
 use std::fs;
@@ -26,7 +26,7 @@ pub(crate) fn run(directory: &Path) -> Result<(), Box<dyn Error>> {
         fuzzy += usize::from(end > *zxid);
         let rest: Vec<Transaction> =
             transactions.iter().filter(|transaction| transaction.header.zxid > *zxid).cloned().collect();
-        // Until the snapshot had ended, nodes of later transactions are in the tree.
+        // Up to the snapshot's end, the tree may contain nodes from later transactions.
         replay(database, &rest, end).map_err(|error| format!("upon {}: {error}", path.display()))?;
     }
     println!(
@@ -36,7 +36,7 @@ pub(crate) fn run(directory: &Path) -> Result<(), Box<dyn Error>> {
     Ok(())
 }
 
-/// Files of one kind, by the zxid in their name.
+/// The files of one kind, sorted by the zxid in their names.
 fn files(directory: &Path, kind: &str) -> Result<Vec<(i64, PathBuf)>, Box<dyn Error>> {
     let mut files = Vec::new();
     for entry in fs::read_dir(directory)? {
@@ -64,7 +64,7 @@ fn log(path: &Path) -> Result<Vec<Transaction>, Box<dyn Error>> {
     let mut rest = &bytes[..];
     header(&mut rest, LOG_MAGIC)?;
     let mut transactions = Vec::new();
-    // A checksum, the transaction, and the letter B. What is empty was allocated and not written yet.
+    // Each entry is a checksum, the transaction and the letter B. An empty one is preallocated space.
     while rest.len() > 12 {
         let _checksum = i64::read(&mut rest)?;
         let transaction: Vec<u8> = Record::read(&mut rest)?;
@@ -77,13 +77,13 @@ fn log(path: &Path) -> Result<Vec<Transaction>, Box<dyn Error>> {
     Ok(transactions)
 }
 
-/// The database as of a snapshot, and the last transaction before the snapshot had ended.
+/// Loads a snapshot. Returns the database and the last zxid before the snapshot finished.
 fn snapshot(path: &Path, zxid: i64) -> Result<(Database, i64), Box<dyn Error>> {
     let bytes = fs::read(path)?;
     let mut rest = &bytes[..];
     header(&mut rest, SNAPSHOT_MAGIC)?;
     let mut loader = Loader::new(SETTINGS());
-    // In pieces, as from a socket.
+    // Feed it in chunks, as if from a socket.
     let mut given = 0;
     loop {
         given = (given + 1000).min(rest.len());
@@ -97,7 +97,7 @@ fn snapshot(path: &Path, zxid: i64) -> Result<(Database, i64), Box<dyn Error>> {
             return Err(format!("{} ends early", path.display()).into());
         }
     }
-    // A checksum and `/`; then the digest, and the transaction that it is of.
+    // A checksum and `/` come next, then the digest and the zxid that it applies to.
     let _checksum = i64::read(&mut rest)?;
     let _end = String::read(&mut rest)?;
     let end = i64::read(&mut rest)?;
@@ -105,8 +105,11 @@ fn snapshot(path: &Path, zxid: i64) -> Result<(Database, i64), Box<dyn Error>> {
     Ok((database, end))
 }
 
-/// Applies transactions, and compares the tree's digest with ZooKeeper's after each that is later than `after`: ZooKeeper notes which was the last in a snapshot
-/// once that is done, and by then the next may have changed a node that was still to be written. How many were compared.
+/// Applies transactions, and compares the tree's digest with ZooKeeper's after each one later than `after`.
+/// Returns the number of digests compared.
+///
+/// ZooKeeper records a snapshot's last zxid once the snapshot is done. By then the next transaction may have
+/// changed a node that had yet to be written.
 fn replay(mut database: Database, transactions: &[Transaction], after: i64) -> Result<usize, Box<dyn Error>> {
     let mut compared = 0;
     for transaction in transactions {

@@ -1,4 +1,4 @@
-//! Random requests to a real server and to ours.
+//! Sends the same random requests to a real server and to ours.
 
 use std::error::Error;
 use std::io::ErrorKind;
@@ -35,7 +35,7 @@ pub(crate) fn run(address: &str, seed: u64, count: usize) -> Result<(), Box<dyn 
         let index = requests.below(CLIENTS as u64) as usize;
         let zxid = world.zxid.into();
         let mut batch: Vec<Request> = match requests.below(100) {
-            // The end of a session, and a new one.
+            // Close the session and start a new one.
             0 => vec![Request::CloseSession(())],
             1 => {
                 let name = ["ann", "bob"][requests.below(2) as usize];
@@ -45,7 +45,7 @@ pub(crate) fn run(address: &str, seed: u64, count: usize) -> Result<(), Box<dyn 
                     Request::WhoAmI(()),
                 ]
             }
-            // The connection breaks, and the client comes again.
+            // Break the connection and reconnect.
             2 => {
                 let pair = &mut pairs[index];
                 world.disconnect(pair.token);
@@ -55,15 +55,16 @@ pub(crate) fn run(address: &str, seed: u64, count: usize) -> Result<(), Box<dyn 
                 pair.wire = Wire::connect(address, pair.wire.session, pair.wire.password.clone(), zxid)?;
                 continue;
             }
-            // Sent without waiting for answers.
+            // Pipelined requests.
             3..=40 => (0..1 + requests.below(12)).map(|_| requests.any(zxid)).collect(),
             _ => vec![requests.any(zxid)],
         };
-        // What comes close after a new ACL, ZooKeeper judges by the old one or by the new one, as it happens.
+        // ZooKeeper may check a request right after an ACL change against either the old or the new ACL.
         if let Some(at) = batch.iter().position(|request| matches!(request, Request::SetAcl(_))) {
             batch.truncate(at + 1);
         }
-        // ZooKeeper writes characters beyond 16 bits as two halves, which is no UTF-8, and reads six others in their place.
+        // ZooKeeper writes characters beyond 16 bits as surrogate pairs, which is invalid UTF-8, and reads
+        // them back as six other characters.
         batch.retain(|request| !format!("{request:?}").contains(|it| it > '\u{ffff}'));
         if batch.is_empty() {
             continue;
@@ -98,7 +99,8 @@ pub(crate) fn run(address: &str, seed: u64, count: usize) -> Result<(), Box<dyn 
     Ok(())
 }
 
-/// Until the server answers: it listens before it does. It is asked for a session that it cannot have, which leaves nothing behind.
+/// Waits until the server responds, since it starts listening earlier. The probe asks for a session that
+/// cannot exist, so it leaves no state behind.
 fn wait_for(address: &str) -> Result<(), Box<dyn Error>> {
     let begun = Instant::now();
     loop {
@@ -120,7 +122,8 @@ fn begin(address: &str, world: &mut World, next_token: &mut Token) -> Result<Pai
     Ok(Pair { token: *next_token, wire })
 }
 
-/// Without what two servers may do differently: times, the order of names, and that of events of one transaction.
+/// Normalizes what may differ between two servers: times, the order of names, and the order of one
+/// transaction's events.
 fn comparable(mut frames: Vec<Frame>) -> Vec<Frame> {
     for frame in &mut frames {
         if let Frame::Answer(Ok(response), _) = frame {

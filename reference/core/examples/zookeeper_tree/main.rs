@@ -1,8 +1,9 @@
-//! Our tree beside the real ZooKeeper's: see `.ci/zookeeper-tree`.
+//! Compares our tree with the real ZooKeeper's. See `.ci/zookeeper-tree`.
 //!
-//! - `live HOST:PORT SEED COUNT` sends random requests of several clients to a new, empty server, and compares every answer, stat, error and event
-//!   with ours.
-//! - `files DIRECTORY` applies the server's own transaction logs, each upon its snapshots, and compares the digest of the tree after every transaction.
+//! - `live HOST:PORT SEED COUNT` sends random requests from several clients to a new, empty server, and
+//!   compares every response, stat, error and event with ours.
+//! - `files DIRECTORY` replays the server's transaction logs on top of each of its snapshots, and compares
+//!   the tree's digest after every transaction.
 
 #![allow(clippy::print_stdout, clippy::print_stderr)]
 

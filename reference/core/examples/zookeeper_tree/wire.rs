@@ -1,4 +1,4 @@
-//! A client of the real ZooKeeper that sends what it is told and returns all frames as they come.
+//! A raw client for the real ZooKeeper. It sends requests as given and returns all frames in arrival order.
 
 use std::io::{self, Read, Write};
 use std::net::TcpStream;
@@ -23,7 +23,7 @@ fn invalid(what: impl std::fmt::Display) -> io::Error {
 }
 
 impl Wire {
-    /// Begins a session, or goes on with one.
+    /// Starts or resumes a session.
     pub(crate) fn connect(address: &str, session: i64, password: Vec<u8>, zxid: i64) -> io::Result<Self> {
         let stream = TcpStream::connect(address)?;
         stream.set_nodelay(true)?;
@@ -65,7 +65,7 @@ impl Wire {
         Ok(frame)
     }
 
-    /// Sends all requests at once, and returns what comes until the last is answered.
+    /// Sends all requests at once, and returns every frame up to the last response.
     pub(crate) fn ask(&mut self, requests: &[Request]) -> io::Result<Vec<Frame>> {
         let mut frames = Vec::new();
         let mut waiting = std::collections::VecDeque::new();

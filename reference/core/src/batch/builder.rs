@@ -1,4 +1,4 @@
-//! Makes batches.
+//! Builds record batches.
 
 use alloc::vec::Vec;
 
@@ -7,7 +7,7 @@ use super::view::seal;
 use super::wire::{put_varint, put_varlong, varlong_size};
 use crate::{Epoch, NO_EPOCH, Offset};
 
-/// A batch in the making, not compressed, with timestamps of creation.
+/// A builder for an uncompressed batch with create-time timestamps.
 ///
 /// A producer's batch has base offset 0 and no leader epoch: [`BatchBuilder::new`]`(0, NO_EPOCH)`.
 #[derive(Debug, Clone)]
@@ -27,7 +27,7 @@ impl Default for BatchBuilder {
 }
 
 impl BatchBuilder {
-    /// A batch that begins at this offset, of this leader epoch.
+    /// Starts a batch with this base offset and leader epoch.
     pub fn new(base: Offset, epoch: Epoch) -> Self {
         let mut bytes = Vec::with_capacity(HEADER_SIZE + 64);
         bytes.resize(HEADER_SIZE, 0);
@@ -43,7 +43,7 @@ impl BatchBuilder {
         self
     }
 
-    /// Names the idempotent producer: its id, its epoch, the sequence number of the first record.
+    /// Sets the idempotent producer's id and epoch, and the first record's sequence number.
     pub fn producer(mut self, id: i64, epoch: i16, base_sequence: i32) -> Self {
         self.producer = (id, epoch, base_sequence);
         self
@@ -94,20 +94,20 @@ impl BatchBuilder {
         self
     }
 
-    /// How many records there are so far.
+    /// The number of records so far.
     pub fn count(&self) -> u32 {
         self.count.cast_unsigned()
     }
 
-    /// How many bytes the batch takes so far.
+    /// The batch's size so far, in bytes.
     pub fn size(&self) -> usize {
         self.bytes.len()
     }
 
-    /// The batch.
+    /// Finishes the batch and returns its bytes.
     ///
     /// # Panics
-    /// If no record was added, or the batch takes more than 2 GiB, which the format has no room for.
+    /// If no record was added, or the batch exceeds the format's limit of 2 GiB.
     pub fn build(mut self) -> Vec<u8> {
         assert!(self.count > 0, "a batch has at least one record");
         let length = i32::try_from(self.bytes.len() - SIZE_FIELD_END).expect("a batch takes at most 2 GiB");

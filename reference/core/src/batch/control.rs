@@ -1,6 +1,7 @@
-//! Control records: what a leader writes into a log for the replicas, not for clients.
+//! Control records, which a leader writes to a log for replicas rather than clients.
 //!
-//! The key says which ([`ControlRecord::key`]); the value has a schema of its own (`clients/src/main/resources/common/message`).
+//! The key gives the kind ([`ControlRecord::key`]). Each kind's value has its own schema
+//! (`clients/src/main/resources/common/message`).
 
 use alloc::string::String;
 use alloc::vec::Vec;
@@ -19,7 +20,7 @@ const SNAPSHOT_FOOTER: i16 = 4;
 const KRAFT_VERSION: i16 = 5;
 const VOTERS: i16 = 6;
 
-/// The newest version of LeaderChange, which has the voters' directories (KIP-853).
+/// The newest version of LeaderChange, which includes the voters' directories (KIP-853).
 const LEADER_CHANGE_VERSION_MAX: i16 = 1;
 
 /// A control record.
@@ -35,25 +36,26 @@ pub enum ControlRecord {
         /// The epoch of the transaction coordinator.
         coordinator_epoch: Epoch,
     },
-    /// The first record of a leader of the quorum (KIP-595).
+    /// The first record that a quorum leader writes (KIP-595).
     LeaderChange {
-        /// Its version: 0 without the voters' directories, 1 with. Write 0: Kafka (4.3.1) reads any version as if it were that.
+        /// The version: 1 includes the voters' directories, and 0 does not. Write 0, because Kafka 4.3.1
+        /// reads every version as 0.
         version: i16,
-        /// Who leads.
+        /// The new leader.
         leader: NodeId,
         /// The voters.
         voters: Vec<ReplicaKey>,
-        /// Those who elected it.
+        /// The voters that granted it their vote.
         granting: Vec<ReplicaKey>,
     },
     /// The first record of a snapshot (KIP-630).
     SnapshotHeader {
-        /// The append time of the last record in it, in milliseconds since 1970.
+        /// The append time of the last record that the snapshot covers, in milliseconds since 1970.
         last_contained_timestamp: i64,
     },
     /// The last record of a snapshot (KIP-630).
     SnapshotFooter,
-    /// The version of the quorum's protocol: 1 if voters can change (KIP-853).
+    /// The quorum's protocol version, which is 1 if the voters can change (KIP-853).
     KRaftVersion {
         /// The version.
         version: i16,
@@ -62,20 +64,20 @@ pub enum ControlRecord {
     Voters(Vec<Voter>),
 }
 
-/// A voter with all that others need to reach it.
+/// A voter, with everything needed to reach it.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub struct Voter {
-    /// Who.
+    /// Its node and directory ids.
     pub key: ReplicaKey,
-    /// Where.
+    /// Its addresses.
     pub endpoints: Vec<VoterEndpoint>,
-    /// The least version of the quorum's protocol that it supports.
+    /// The lowest quorum protocol version that it supports.
     pub kraft_version_min: i16,
-    /// The highest.
+    /// The highest quorum protocol version that it supports.
     pub kraft_version_max: i16,
 }
 
-/// An address of a voter.
+/// One of a voter's addresses.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub struct VoterEndpoint {
     /// The listener's name.
@@ -86,17 +88,17 @@ pub struct VoterEndpoint {
     pub port: u16,
 }
 
-/// Why a record is no control record.
+/// Why a record is not a valid control record.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub enum ControlRecordError {
-    /// The key is not of 4 bytes at least, or of a negative version.
+    /// The key is shorter than 4 bytes, or has a negative version.
     Key,
-    /// A kind that is not known; who does not know it may skip it.
+    /// The kind is unknown. A reader may skip the record.
     UnknownKind {
         /// Its number.
         kind: i16,
     },
-    /// A version of the value that is not known.
+    /// The value's version is unknown.
     UnknownVersion {
         /// The kind.
         kind: i16,
@@ -111,7 +113,7 @@ pub enum ControlRecordError {
 }
 
 impl ControlRecord {
-    /// The number in the key.
+    /// The kind's number, as stored in the key.
     pub fn kind(&self) -> i16 {
         match self {
             Self::Abort { .. } => ABORT,
@@ -171,7 +173,7 @@ impl ControlRecord {
         bytes
     }
 
-    /// Reads a record of a control batch.
+    /// Decodes a record from a control batch.
     pub fn decode(record: &Record<'_>) -> Result<Self, ControlRecordError> {
         let mut key = Reader::new(record.key.unwrap_or_default());
         let version = key.i16().ok_or(ControlRecordError::Key)?;
@@ -221,7 +223,7 @@ impl ControlRecord {
 }
 
 impl Voter {
-    /// Id, directory, an empty list, two versions, no tagged fields twice.
+    /// The id, the directory, an empty list, two versions, and two empty sets of tagged fields.
     const SIZE_MIN: usize = 4 + 16 + 1 + 4 + 2;
 
     fn put(&self, bytes: &mut Vec<u8>) {
@@ -271,10 +273,10 @@ impl fmt::Display for ControlRecordError {
 
 impl core::error::Error for ControlRecordError {}
 
-/// A batch of these control records, all at one time (milliseconds since 1970).
+/// Builds a batch of these control records, all with the same timestamp (milliseconds since 1970).
 ///
 /// # Panics
-/// If there are none.
+/// If `records` is empty.
 pub fn control_batch(base: Offset, epoch: Epoch, timestamp: i64, records: &[ControlRecord]) -> Vec<u8> {
     let mut batch = BatchBuilder::new(base, epoch).control();
     for record in records {

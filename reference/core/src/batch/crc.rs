@@ -1,9 +1,10 @@
-//! CRC-32C (Castagnoli), the checksum of batches.
+//! CRC-32C (Castagnoli), the batch checksum.
 
 #[cfg(not(feature = "hardware-crc"))]
 const CASTAGNOLI: crc::Crc<u32, crc::Table<16>> = crc::Crc::<u32, crc::Table<16>>::new(&crc::CRC_32_ISCSI);
 
-/// The CRC-32C of `bytes`: by tables, or with the feature `hardware-crc` by the processor's own instructions where it has them.
+/// Computes the CRC-32C of `bytes`. Uses lookup tables or, with the `hardware-crc` feature, CPU instructions
+/// where available.
 pub fn crc32c(bytes: &[u8]) -> u32 {
     #[cfg(feature = "hardware-crc")]
     {

@@ -1,124 +1,124 @@
-//! Why bytes are no batch, or a batch no record.
+//! Errors from parsing batches and records.
 
 use core::fmt;
 
 use super::Codec;
 use crate::{Epoch, Offset};
 
-/// Why bytes were refused as a batch.
+/// Why bytes are not a valid batch.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub enum BatchError {
-    /// The bytes end before the batch does; no other fault was found in what is there.
+    /// The input ends before the batch does. The bytes that are present showed no other error.
     Truncated {
-        /// How many bytes the batch takes, as far as can be told.
+        /// The batch's size in bytes, as far as it is known.
         needed: usize,
-        /// How many there are.
+        /// The number of bytes available.
         found: usize,
     },
-    /// The length field is less than a batch takes without records.
+    /// The length field is too small even for an empty batch.
     Length {
-        /// The length field, which counts from byte 12 on.
+        /// The length field, which counts from byte 12.
         found: i32,
     },
-    /// Magic 0 or 1: a message set of Kafka before 0.11.
+    /// Magic 0 or 1, a message set from before Kafka 0.11.
     OldMagic {
         /// The magic.
         found: u8,
     },
-    /// A magic that is not known.
+    /// An unknown magic.
     UnknownMagic {
         /// The magic.
         found: u8,
     },
-    /// The checksum does not fit the bytes.
+    /// The checksum does not match.
     Checksum {
-        /// What the batch says.
+        /// The checksum stored in the batch.
         found: u32,
-        /// What its bytes give.
+        /// The checksum computed from its bytes.
         computed: u32,
     },
-    /// A codec that is not known.
+    /// An unknown codec.
     UnknownCodec {
         /// Its number.
         found: u8,
     },
-    /// The base offset is negative, or the batch's end is no offset any more.
+    /// The base offset is negative, or the end offset overflows.
     OffsetRange {
         /// The base offset.
         base: Offset,
         /// The last offset delta.
         last_offset_delta: i32,
     },
-    /// The leader epoch is below -1, or below 0 where it must have been assigned.
+    /// The leader epoch is below -1, or is negative where it must have been assigned.
     EpochRange {
         /// The leader epoch.
         found: Epoch,
     },
-    /// The count of records does not fit the last offset delta, or the bytes that there are for records.
+    /// The record count is inconsistent with the last offset delta or the size of the record data.
     Count {
-        /// How many records the batch says it has.
+        /// The record count in the header.
         count: i32,
         /// The last offset delta.
         last_offset_delta: i32,
-        /// How many bytes follow the header.
+        /// The number of bytes after the header.
         record_bytes: usize,
     },
-    /// The batch has fewer records than offsets, or none: only compaction may leave that behind.
+    /// The batch is empty or has fewer records than offsets, which only compaction may cause.
     Sparse {
-        /// How many records it has.
+        /// The record count.
         count: i32,
         /// The last offset delta.
         last_offset_delta: i32,
     },
-    /// A control batch from a client, which must not write such.
+    /// A client sent a control batch, which is not allowed.
     Control,
     /// The records are compressed, and cannot be iterated.
     Compressed {
-        /// By which codec.
+        /// The codec.
         codec: Codec,
     },
-    /// A record is not sound.
+    /// A record is invalid.
     Record {
-        /// Which, counted from 0.
+        /// The record's index, from 0.
         index: u32,
-        /// Why.
+        /// The cause.
         error: RecordError,
     },
-    /// The batch does not begin where the one before ended.
+    /// The batch does not start where the previous one ended.
     Gap {
-        /// Where it should begin.
+        /// The expected base offset.
         expected: Offset,
-        /// Where it begins.
+        /// The actual base offset.
         found: Offset,
     },
-    /// The leader epoch is below that of the batch before.
+    /// The leader epoch is lower than the previous batch's.
     EpochFell {
-        /// That of the batch before.
+        /// The previous batch's epoch.
         before: Epoch,
-        /// Its own.
+        /// This batch's epoch.
         found: Epoch,
     },
-    /// No bytes at all, where at least a batch must be.
+    /// The input is empty, but at least one batch is required.
     Empty,
 }
 
-/// Why bytes were refused as a record.
+/// Why bytes are not a valid record.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub enum RecordError {
-    /// The bytes end before the record does.
+    /// The input ends before the record does.
     Truncated,
-    /// The record's length is not that of its fields.
+    /// The record's length does not match its fields.
     Length,
-    /// The offset delta does not follow from the record before, or is beyond the last offset delta.
+    /// The offset delta is out of sequence, or exceeds the last offset delta.
     OffsetDelta {
         /// The delta.
         found: i32,
     },
-    /// The header count is negative or more than can be there, or a header has no key, or one that is not UTF-8.
+    /// The header count is negative or too large for the data, or a header's key is missing or not UTF-8.
     Headers,
-    /// After the last record there still are bytes.
+    /// Bytes remain after the last record.
     Leftover {
-        /// How many.
+        /// The number of extra bytes.
         bytes: usize,
     },
 }

@@ -1,16 +1,16 @@
-//! The fixed part of a batch.
+//! The fixed-size header of a batch.
 
 use super::BatchError;
 use super::record::RECORD_SIZE_MIN;
 use crate::{Epoch, Offset};
 
-/// How many bytes a batch takes before its records.
+/// The size of a batch's header, in bytes.
 pub const HEADER_SIZE: usize = 61;
 
-/// After these bytes a batch's size is known: base offset and length.
+/// The bytes needed to know a batch's size: the base offset and the length.
 pub const SIZE_FIELD_END: usize = 12;
 
-/// The least that the length field can be.
+/// The minimum value of the length field.
 pub(super) const LENGTH_MIN: usize = HEADER_SIZE - SIZE_FIELD_END;
 
 pub(super) const EPOCH_AT: usize = 12;
@@ -29,7 +29,7 @@ pub(super) const CONTROL: i16 = 0x20;
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 #[repr(u8)]
 pub enum Codec {
-    /// They are not.
+    /// No compression.
     None = 0,
     /// Gzip.
     Gzip = 1,
@@ -41,51 +41,51 @@ pub enum Codec {
     Zstd = 4,
 }
 
-/// What timestamps mean.
+/// The meaning of a batch's timestamps.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub enum TimestampType {
-    /// When the producer made the record.
+    /// When the producer created the record.
     CreateTime,
-    /// When the broker appended the batch; all records have the batch's max timestamp.
+    /// When the broker appended the batch. All records have the batch's max timestamp.
     LogAppendTime,
 }
 
-/// The fixed part of a batch, checked in itself; not its checksum.
+/// A batch header whose fields have been validated. The checksum has not been verified.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub struct BatchHeader {
     /// The offset of the first record (before compaction).
     pub base_offset: Offset,
-    /// How many bytes the whole batch takes, at least [`HEADER_SIZE`].
+    /// The size of the whole batch in bytes, at least [`HEADER_SIZE`].
     pub size: usize,
-    /// The leader epoch in which it was appended; -1 before that.
+    /// The leader epoch in which it was appended, or -1 if it has not been.
     pub leader_epoch: Epoch,
-    /// The checksum that the batch carries.
+    /// The checksum stored in the batch.
     pub checksum: u32,
-    /// Attribute bits as they are: codec, timestamp type, transactional, control, delete horizon.
+    /// The raw attribute bits: codec, timestamp type, transactional, control, delete horizon.
     pub attributes: i16,
-    /// The last offset less the base offset. Never negative.
+    /// The last offset minus the base offset. Never negative.
     pub last_offset_delta: i32,
-    /// What the records' timestamp deltas add to, in milliseconds since 1970.
+    /// The base for the records' timestamp deltas, in milliseconds since 1970.
     pub base_timestamp: i64,
     /// The largest timestamp, in milliseconds since 1970.
     pub max_timestamp: i64,
-    /// The idempotent producer; -1 for none.
+    /// The idempotent producer's id, or -1 if there is none.
     pub producer_id: i64,
-    /// Its epoch; -1 for none.
+    /// The producer's epoch, or -1 if there is none.
     pub producer_epoch: i16,
-    /// The sequence number of the first record; -1 for none.
+    /// The first record's sequence number, or -1 if there is none.
     pub base_sequence: i32,
-    /// How many records, never negative, at most the last offset delta and one.
+    /// The number of records, from 0 to the last offset delta plus one.
     pub count: i32,
 }
 
 impl BatchHeader {
-    /// Checks and reads the header at the front of `bytes`. The records need not be there.
+    /// Parses and validates the header at the start of `bytes`. The records need not be present.
     #[inline]
     pub fn parse(bytes: &[u8]) -> Result<Self, BatchError> {
         let truncated = |needed| BatchError::Truncated { needed, found: bytes.len() };
         let length = i32::from_be_bytes(field(bytes, 8).ok_or(truncated(HEADER_SIZE))?);
-        // Nothing that short has a magic: a file's zeros, not an old format.
+        // A batch this short has no magic byte. It is zero fill in a file, not an old format.
         let length_bytes = usize::try_from(length).map_err(|_| BatchError::Length { found: length })?;
         if length_bytes <= MAGIC_AT - SIZE_FIELD_END {
             return Err(BatchError::Length { found: length });
@@ -139,7 +139,7 @@ impl BatchHeader {
         let fits = match usize::try_from(self.count) {
             Err(_) => false,
             Ok(_) if i64::from(self.count) > i64::from(self.last_offset_delta) + 1 => false,
-            // What a codec leaves of records has no lower bound worth a name.
+            // Compressed records have no useful minimum size.
             Ok(count) if codec != 0 => count == 0 || record_bytes > 0,
             Ok(count) => count <= record_bytes / RECORD_SIZE_MIN && (count > 0 || record_bytes == 0),
         };
@@ -171,7 +171,7 @@ impl BatchHeader {
         }
     }
 
-    /// What the timestamps mean.
+    /// The meaning of the timestamps.
     pub fn timestamp_type(&self) -> TimestampType {
         if self.attributes & LOG_APPEND_TIME == 0 {
             TimestampType::CreateTime

@@ -1,14 +1,15 @@
-//! The records of a batch that is not compressed.
+//! The records of an uncompressed batch.
 
 use super::RecordError;
 use super::header::{BatchHeader, TimestampType};
 use super::wire::Reader;
 use crate::Offset;
 
-/// The least that a record takes: length, attributes, two deltas, key and value lengths, header count, a byte each.
+/// The minimum size of a record: one byte each for the length, attributes, two deltas, key length, value
+/// length and header count.
 pub(super) const RECORD_SIZE_MIN: usize = 7;
 
-/// The least that a header takes: two lengths.
+/// The minimum size of a header: two lengths.
 const HEADER_SIZE_MIN: usize = 2;
 
 /// A record in a batch.
@@ -16,33 +17,33 @@ const HEADER_SIZE_MIN: usize = 2;
 pub struct Record<'a> {
     /// Its offset.
     pub offset: Offset,
-    /// When it was made, or appended, in milliseconds since 1970; -1 for unknown.
+    /// Its create or append time in milliseconds since 1970, or -1 if unknown.
     pub timestamp: i64,
     /// Its key.
     pub key: Option<&'a [u8]>,
-    /// Its value; none marks a deletion.
+    /// Its value, or `None` for a tombstone.
     pub value: Option<&'a [u8]>,
     /// Its headers.
     pub headers: Headers<'a>,
 }
 
-/// A header of a record.
+/// A record header.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Header<'a> {
-    /// Its name, which need not be the only one of its kind. One that is not UTF-8, which Kafka accepts, reads as U+FFFD.
+    /// Its name, which need not be unique. Kafka accepts names that are not UTF-8, and these read as U+FFFD.
     pub key: &'a str,
     /// Its value.
     pub value: Option<&'a [u8]>,
 }
 
-/// The headers of a record, checked.
+/// A record's validated headers.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub struct Headers<'a> {
     count: usize,
     bytes: &'a [u8],
 }
 
-/// The records of a batch, each checked as it is come to. Ends after the first that is not sound.
+/// An iterator that validates a batch's records as it goes. It stops after the first invalid one.
 #[derive(Debug, Clone)]
 pub struct Records<'a> {
     reader: Reader<'a>,
@@ -57,7 +58,8 @@ pub struct Records<'a> {
 }
 
 impl<'a> Records<'a> {
-    /// The records of a batch with this header. `payload` is what follows the header, decompressed.
+    /// Iterates over the records of a batch with this header. `payload` is the decompressed data after the
+    /// header.
     pub fn new(header: &BatchHeader, payload: &'a [u8]) -> Self {
         let by_log = header.timestamp_type() == TimestampType::LogAppendTime;
         Self {
@@ -73,7 +75,7 @@ impl<'a> Records<'a> {
         }
     }
 
-    /// Numbers the records consecutively, whatever offset deltas they carry.
+    /// Numbers the records consecutively, ignoring their offset deltas.
     pub fn renumbered(self) -> Self {
         Self { renumbers: true, ..self }
     }
@@ -140,7 +142,7 @@ impl<'a> Headers<'a> {
         Ok(Self { count, bytes: &bytes[..bytes.len() - fields.remaining()] })
     }
 
-    /// How many.
+    /// The number of headers.
     pub fn len(&self) -> usize {
         self.count
     }
@@ -167,7 +169,7 @@ impl<'a> Header<'a> {
     }
 }
 
-/// Bytes with their length before; a negative length is none.
+/// Reads length-prefixed bytes. A negative length means null.
 fn nullable_bytes<'a>(reader: &mut Reader<'a>) -> Result<Option<&'a [u8]>, RecordError> {
     let length = reader.varint().ok_or(RecordError::Length)?;
     match usize::try_from(length) {

@@ -1,4 +1,4 @@
-//! Batches that Kafka wrote, and batches that nobody should.
+//! Tests with batches written by Kafka, and with malformed batches.
 
 use alloc::vec;
 use alloc::vec::Vec;
@@ -7,12 +7,12 @@ use super::*;
 use crate::quorum::ReplicaKey;
 use crate::{Extent, NO_EPOCH, NodeId, Uuid};
 
-/// The first batch of a metadata log of Kafka 4.3.1: LeaderChange.
+/// The first batch of a Kafka 4.3.1 metadata log: LeaderChange.
 const LEADER_CHANGE: &str = "00000000000000000000004f00000001029a3115d1002000000000000001a2071dac88000001a2071dac88\
                              ffffffffffffffffffffffffffff000000013a000000080000000226000000000001020000000100020000\
                              0001000000";
 
-/// The first batch of a snapshot of Kafka 4.3.1: SnapshotHeader.
+/// The first batch of a Kafka 4.3.1 snapshot: SnapshotHeader.
 const SNAPSHOT_HEADER: &str = "000000000000000000000047000000010258a9f75f002000000000000001a2071dc11e000001a2071dc11e\
                                ffffffffffffffffffffffffffff000000012a0000000800000003160000000001a2071dc0fc0000";
 
@@ -38,7 +38,7 @@ fn sample(values: &[&[u8]]) -> Vec<u8> {
     batch.build()
 }
 
-/// A sound batch with these bytes at this position, and the checksum that fits.
+/// A valid batch, overwritten with `to` at position `at` and given a matching checksum.
 fn changed(at: usize, to: &[u8]) -> Vec<u8> {
     let mut bytes = sample(&[b"one", b"two"]);
     bytes[at..at + to.len()].copy_from_slice(to);
@@ -117,7 +117,7 @@ fn counts_that_cannot_be_are_refused_before_anything_is_read() {
             Err(BatchError::Count { .. })
         ));
     }
-    // As many as offsets, but not as bytes could hold.
+    // The count matches the offsets, but is too large for the bytes.
     let mut bytes = changed(57, &1000_i32.to_be_bytes());
     bytes[23..27].copy_from_slice(&999_i32.to_be_bytes());
     seal(&mut bytes);
@@ -147,7 +147,7 @@ fn produced_batches_must_be_dense_data() {
     assert_eq!(produced(&bytes(LEADER_CHANGE)), Err(BatchError::Control));
     let sparse = changed(23, &5_i32.to_be_bytes());
     assert_eq!(produced(&sparse), Err(BatchError::Sparse { count: 2, last_offset_delta: 5 }));
-    // The second record says that it is the first.
+    // The second record has the first one's offset delta.
     let at = sample(&[b"one"]).len() + 3;
     assert!(matches!(
         produced(&changed(at, &[0])),
@@ -207,7 +207,7 @@ fn varints_of_all_widths_come_out_as_they_went_in() {
             (Some(value), bytes.len())
         );
     }
-    // Eleven bytes, and ten that say more than 64 bits.
+    // An 11-byte varint, and a 10-byte one that overflows 64 bits.
     assert_eq!(wire::Reader::new(&[0x80; 11]).varlong(), None);
     let mut wide = [0xff; 10];
     wide[9] = 0x02;

@@ -1,4 +1,4 @@
-//! Batches in a buffer.
+//! Reads and updates batches in a buffer.
 
 use alloc::vec::Vec;
 
@@ -10,14 +10,14 @@ use super::record::Records;
 use super::{BatchError, RecordError};
 use crate::{Epoch, Extent, Offset};
 
-/// A whole batch with a sound header and a right checksum. Its records are checked as they are iterated.
+/// A complete batch with a valid header and checksum. Its records are validated as they are iterated.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct RecordBatch<'a> {
     header: BatchHeader,
     bytes: &'a [u8],
 }
 
-/// The batches of a buffer, each checked as it is come to. Ends after the first that is not sound.
+/// An iterator that validates a buffer's batches as it goes. It stops after the first invalid one.
 #[derive(Debug, Clone)]
 pub struct Batches<'a> {
     rest: &'a [u8],
@@ -25,7 +25,7 @@ pub struct Batches<'a> {
 }
 
 impl<'a> RecordBatch<'a> {
-    /// Checks the batch at the front of `bytes`, which may go on after it.
+    /// Parses and validates the batch at the start of `bytes`. More data may follow it.
     pub fn parse(bytes: &'a [u8]) -> Result<Self, BatchError> {
         let header = BatchHeader::parse(bytes)?;
         let Some(bytes) = bytes.get(..header.size) else {
@@ -38,22 +38,22 @@ impl<'a> RecordBatch<'a> {
         Ok(Self { header, bytes })
     }
 
-    /// The fixed part.
+    /// The header.
     pub fn header(&self) -> &BatchHeader {
         &self.header
     }
 
-    /// All of it.
+    /// The bytes of the whole batch.
     pub fn bytes(&self) -> &'a [u8] {
         self.bytes
     }
 
-    /// What follows the header, perhaps compressed.
+    /// The bytes after the header, possibly compressed.
     pub fn payload(&self) -> &'a [u8] {
         &self.bytes[HEADER_SIZE..]
     }
 
-    /// The records, each checked as it is come to; refused if they are compressed.
+    /// Iterates over the records, validating each. Fails if they are compressed.
     pub fn records(&self) -> Result<Records<'a>, BatchError> {
         match self.header.codec() {
             Codec::None => Ok(Records::new(&self.header, self.payload())),
@@ -61,7 +61,7 @@ impl<'a> RecordBatch<'a> {
         }
     }
 
-    /// Checks all records, if they are not compressed.
+    /// Validates all records, unless they are compressed.
     pub fn check_records(&self) -> Result<(), BatchError> {
         if self.header.codec() != Codec::None {
             return Ok(());
@@ -74,7 +74,7 @@ impl<'a> RecordBatch<'a> {
 }
 
 impl Batches<'_> {
-    /// How many bytes the batches that came so far take.
+    /// The total size of the batches returned so far, in bytes.
     pub fn position(&self) -> usize {
         self.position
     }
@@ -99,12 +99,13 @@ impl<'a> Iterator for Batches<'a> {
     }
 }
 
-/// The batches of `bytes`.
+/// Iterates over the batches in `bytes`.
 pub fn batches(bytes: &[u8]) -> Batches<'_> {
     Batches { rest: bytes, position: 0 }
 }
 
-/// The front of `bytes` that is whole batches, where all that follows is a batch that was cut off. Any other fault is an error.
+/// Returns the prefix of `bytes` that holds complete batches, dropping a truncated one at the end. Any other
+/// problem is an error.
 pub fn whole(bytes: &[u8]) -> Result<&[u8], BatchError> {
     let mut batches = batches(bytes);
     loop {
@@ -116,7 +117,8 @@ pub fn whole(bytes: &[u8]) -> Result<&[u8], BatchError> {
     }
 }
 
-/// Checks what a client wants appended: whole, dense batches of data, at least one. How many records there are in all.
+/// Validates a client's data for appending, which must be one or more complete, dense data batches. Returns
+/// the total number of records.
 pub fn produced(bytes: &[u8]) -> Result<u32, BatchError> {
     let mut count = 0_u32;
     for batch in batches(bytes) {
@@ -136,8 +138,8 @@ pub fn produced(bytes: &[u8]) -> Result<u32, BatchError> {
     if count == 0 { Err(BatchError::Empty) } else { Ok(count) }
 }
 
-/// Checks a run of a log: whole batches (none is fine) whose offsets follow one another without gap, and whose leader epochs are assigned
-/// and never fall. The extents, one for each epoch.
+/// Validates a range of a log, and returns one extent per epoch. The range must be zero or more complete
+/// batches with contiguous offsets and assigned, non-decreasing leader epochs.
 pub fn extents(bytes: &[u8]) -> Result<Vec<Extent>, BatchError> {
     let mut extents: Vec<Extent> = Vec::new();
     for batch in batches(bytes) {
@@ -161,7 +163,8 @@ pub fn extents(bytes: &[u8]) -> Result<Vec<Extent>, BatchError> {
     Ok(extents)
 }
 
-/// Gives the batches of a buffer that was checked (by [`produced`]) consecutive offsets from `base` on, and the leader epoch, in place.
+/// Assigns consecutive offsets from `base`, and the leader epoch, in place. The buffer must have been
+/// validated by [`produced`].
 ///
 /// On an error the buffer is unchanged.
 pub fn assign(bytes: &mut [u8], base: Offset, epoch: Epoch) -> Result<Extent, BatchError> {
@@ -191,8 +194,8 @@ pub fn assign(bytes: &mut [u8], base: Offset, epoch: Epoch) -> Result<Extent, Ba
     Ok(Extent { epoch, base, end })
 }
 
-/// Gives all records of checked batches one timestamp, in milliseconds since 1970: that at which they are appended. Their bytes stay as they are;
-/// attributes, largest timestamp and checksum of the batches change, in place.
+/// Stamps validated batches with their log append time, in milliseconds since 1970. Updates each batch's
+/// attributes, max timestamp and checksum in place, and leaves the records' bytes unchanged.
 pub fn stamp(bytes: &mut [u8], timestamp: i64) {
     let mut position = 0;
     while let Ok(header) = whole_header(&bytes[position..]) {
@@ -205,7 +208,8 @@ pub fn stamp(bytes: &mut [u8], timestamp: i64) {
     }
 }
 
-/// Sets the largest timestamp in the header of the one batch that `bytes` are, and its checksum. Too few bytes are left alone.
+/// Sets the max timestamp of the single batch in `bytes`, and updates its checksum. Does nothing if `bytes`
+/// is too short.
 pub fn set_max_timestamp(bytes: &mut [u8], timestamp: i64) {
     if bytes.len() >= HEADER_SIZE {
         bytes[MAX_TIMESTAMP_AT..MAX_TIMESTAMP_AT + 8].copy_from_slice(&timestamp.to_be_bytes());
@@ -221,7 +225,8 @@ fn whole_header(bytes: &[u8]) -> Result<BatchHeader, BatchError> {
     Ok(header)
 }
 
-/// Writes the checksum that fits into the one batch that `bytes` are; for whoever made or changed a batch. Too few bytes are left alone.
+/// Recomputes the checksum of the single batch in `bytes`, after it was built or changed. Does nothing if
+/// `bytes` is too short.
 pub fn seal(bytes: &mut [u8]) {
     if bytes.len() >= HEADER_SIZE {
         let checksum = crc32c(&bytes[CRC_FROM..]);

@@ -2,7 +2,7 @@
 
 use alloc::vec::Vec;
 
-/// Reads from the front of bytes; `None` once they do not suffice, and no more allocated than is there.
+/// A cursor over bytes. Reads return `None` if too few remain, and never allocate more than the input's size.
 #[derive(Debug, Clone)]
 pub(crate) struct Reader<'a> {
     rest: &'a [u8],
@@ -87,7 +87,8 @@ impl<'a> Reader<'a> {
         None
     }
 
-    /// The length of a compact array that is not null, every element of which takes at least `element_size_min` bytes.
+    /// Reads the length of a non-null compact array whose elements each take at least `element_size_min`
+    /// bytes.
     pub(crate) fn compact_length(&mut self, element_size_min: usize) -> Option<usize> {
         let length = usize::try_from(self.unsigned_varint()?.checked_sub(1)?).ok()?;
         (length.checked_mul(element_size_min)? <= self.remaining()).then_some(length)
@@ -98,7 +99,7 @@ impl<'a> Reader<'a> {
         core::str::from_utf8(self.take(length)?).ok()
     }
 
-    /// Tagged fields, which are skipped: a newer version may add some.
+    /// Skips tagged fields, which a newer version may add.
     pub(crate) fn skip_tagged_fields(&mut self) -> Option<()> {
         let count = self.unsigned_varint()?;
         for _ in 0..count {
@@ -130,7 +131,7 @@ fn put_unsigned(bytes: &mut Vec<u8>, mut value: u64) {
     bytes.push(value as u8);
 }
 
-/// How many bytes a zigzag varint of this value takes.
+/// The size of `value` as a zigzag varint, in bytes.
 pub(crate) fn varlong_size(value: i64) -> usize {
     let raw = ((value << 1) ^ (value >> 63)) as u64;
     (64 - (raw | 1).leading_zeros() as usize).div_ceil(7)

@@ -1,4 +1,4 @@
-//! The controller's roles, and what the active one keeps beside the image.
+//! The controller's roles, and the state that the active controller keeps besides the image.
 
 use alloc::collections::{BTreeMap, VecDeque};
 use alloc::vec::Vec;
@@ -7,37 +7,37 @@ use super::image::Undo;
 use super::message::ControllerResponse;
 use crate::{Epoch, Instant, NodeId, Offset, Token};
 
-/// What a controller is at the moment.
+/// A controller's current role.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub(super) enum Role {
-    /// Another controller is active, or none.
+    /// Another controller is active, or none is.
     Standby,
     /// Elected, but not yet caught up.
     Claiming(Claim),
-    /// Decides.
+    /// Making decisions.
     Active(Active),
 }
 
-/// An epoch that this controller leads from `start` on.
+/// An epoch that this controller leads, beginning at offset `start`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub(super) struct Claim {
     pub(super) epoch: Epoch,
-    /// The offset of the epoch's first record, which tells who leads.
+    /// The offset of the epoch's first record, which announces the leader.
     pub(super) start: Offset,
 }
 
-/// What an active controller keeps.
+/// The state of an active controller.
 ///
 /// - `committed <= appended <= next`, where `committed` is the controller's high watermark.
-/// - `decisions` are those that end above the high watermark, in order; undoing them gives the image of what is before
-///   the first.
-/// - `answers` wait for offsets that do not decrease, all above the high watermark.
+/// - `decisions` holds those that end above the high watermark, in order. Undoing them restores the image
+///   from before the first.
+/// - `answers` wait for non-decreasing offsets, all above the high watermark.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub(super) struct Active {
     pub(super) epoch: Epoch,
-    /// The end of what the log has taken.
+    /// The end offset of the records appended to the log.
     pub(super) appended: Offset,
-    /// The end of what is decided.
+    /// The end offset of the records decided so far.
     pub(super) next: Offset,
     pub(super) decisions: VecDeque<Decided>,
     pub(super) answers: VecDeque<Answer>,
@@ -53,7 +53,7 @@ pub(super) struct Decided {
     pub(super) journal: Vec<Undo>,
 }
 
-/// An answer that rests on everything below `after`.
+/// A response that depends on all records below `after`.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub(super) struct Answer {
     pub(super) after: Offset,
@@ -61,14 +61,14 @@ pub(super) struct Answer {
     pub(super) response: ControllerResponse,
 }
 
-/// A broker that was heard of not long ago.
+/// The session of a broker that was heard from recently.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub(super) struct Session {
     pub(super) broker_epoch: i64,
     pub(super) ends: Instant,
-    /// Below this offset it has applied the metadata.
+    /// The broker has applied the metadata below this offset.
     pub(super) applied: Offset,
-    /// The end of the decision that moved its leaderships away, if it is in controlled shutdown.
+    /// In controlled shutdown, the end offset of the decision that moved its leaderships away.
     pub(super) moved_by: Offset,
 }
 
@@ -85,14 +85,14 @@ impl Active {
         }
     }
 
-    /// Forgets how to undo what is committed now.
+    /// Drops the undo journals of committed decisions.
     pub(super) fn commit(&mut self, high_watermark: Offset) {
         while self.decisions.front().is_some_and(|decided| decided.end <= high_watermark) {
             self.decisions.pop_front();
         }
     }
 
-    /// The oldest answer that may leave now.
+    /// Takes the oldest response, if it can be sent now.
     pub(super) fn ready(&mut self, high_watermark: Offset) -> Option<Answer> {
         let is_ready = self.answers.front().is_some_and(|answer| answer.after <= high_watermark);
         if is_ready { self.answers.pop_front() } else { None }

@@ -1,4 +1,4 @@
-//! The controller's refusals, with Kafka's error codes.
+//! The controller's errors, with Kafka's error codes.
 
 use alloc::format;
 use alloc::string::String;
@@ -7,7 +7,7 @@ use super::message::{ControllerError, ControllerRequest, ControllerResponse};
 use crate::NodeId;
 
 impl ControllerRequest {
-    /// The answer that refuses this request as a whole.
+    /// Builds the response that rejects this whole request.
     pub fn refused(&self, error: ControllerError) -> ControllerResponse {
         match self {
             Self::RegisterBroker(_) => ControllerResponse::RegisterBroker(Err(error)),
@@ -26,7 +26,7 @@ impl ControllerRequest {
 }
 
 impl ControllerResponse {
-    /// In the place of this answer, one of the same kind that refuses the request as a whole.
+    /// Returns a response of the same kind that rejects the whole request.
     pub(super) fn refused(&self, error: ControllerError) -> Self {
         match self {
             Self::RegisterBroker(_) => Self::RegisterBroker(Err(error)),
@@ -44,10 +44,10 @@ impl ControllerResponse {
     }
 }
 
-/// Names of Kafka's error codes: `(name, code, meaning)`.
+/// Defines constants for Kafka's error codes, each with a name, a code and a description.
 macro_rules! codes {
     ($($(#[$doc:meta])* $name:ident = $code:literal;)*) => {
-        /// The error codes that a controller answers with. The numbers are the protocol's.
+        /// The error codes that a controller returns, numbered as in the protocol.
         impl ControllerError {
             $($(#[$doc])* pub const $name: i16 = $code;)*
         }
@@ -55,49 +55,49 @@ macro_rules! codes {
 }
 
 codes! {
-    /// Something that should not happen.
+    /// An unexpected error.
     UNKNOWN_SERVER_ERROR = -1;
     /// No such topic or partition.
     UNKNOWN_TOPIC_OR_PARTITION = 3;
-    /// A topic name that may not be.
+    /// An invalid topic name.
     INVALID_TOPIC = 17;
-    /// A feature or version that is not supported.
+    /// An unsupported feature or version.
     UNSUPPORTED_VERSION = 35;
-    /// A topic of this name is there.
+    /// A topic with this name already exists.
     TOPIC_ALREADY_EXISTS = 36;
-    /// A number of partitions that may not be.
+    /// An invalid number of partitions.
     INVALID_PARTITIONS = 37;
-    /// More replicas than brokers, or none.
+    /// More replicas than brokers, or no replicas.
     INVALID_REPLICATION_FACTOR = 38;
-    /// Replicas that may not be.
+    /// An invalid replica assignment.
     INVALID_REPLICA_ASSIGNMENT = 39;
-    /// A configuration that may not be.
+    /// An invalid configuration.
     INVALID_CONFIG = 40;
     /// The receiver is not the active controller.
     NOT_CONTROLLER = 41;
-    /// A field contradicts another.
+    /// The request's fields contradict each other.
     INVALID_REQUEST = 42;
-    /// More than may be asked for at once.
+    /// The request asks for too much at once.
     POLICY_VIOLATION = 44;
-    /// The sender's broker epoch is not its newest.
+    /// The sender's broker epoch is not its latest.
     STALE_BROKER_EPOCH = 77;
     /// The preferred replica cannot lead now.
     PREFERRED_LEADER_NOT_AVAILABLE = 80;
-    /// Nobody who could lead is there.
+    /// No replica is available to lead.
     ELIGIBLE_LEADERS_NOT_AVAILABLE = 83;
-    /// The partition has the leader it should have.
+    /// The partition already has the right leader.
     ELECTION_NOT_NEEDED = 84;
-    /// A feature level that may not be.
+    /// An invalid feature level.
     INVALID_UPDATE_VERSION = 95;
     /// No topic has this id.
     UNKNOWN_TOPIC_ID = 100;
-    /// Another process is registered under this id, and lives.
+    /// Another live process is registered under this id.
     DUPLICATE_BROKER_REGISTRATION = 101;
-    /// No broker of this id is registered.
+    /// No broker with this id is registered.
     BROKER_ID_NOT_REGISTERED = 102;
     /// The sender belongs to another cluster.
     INCONSISTENT_CLUSTER_ID = 104;
-    /// A registration that contradicts itself or others.
+    /// A registration that is inconsistent, or conflicts with others.
     INVALID_REGISTRATION = 119;
 }
 

@@ -1,4 +1,4 @@
-//! Historic bugs of controllers, each a change to the rules.
+//! Historical controller bugs, each expressed as a change to the rules.
 
 use super::rules::{
     Activation, Election, ElrLife, Expirations, Fence, FirstIsr, LastMember, Refusal, Rules,
@@ -6,7 +6,7 @@ use super::rules::{
 };
 use crate::Flaw;
 
-/// The flaws, in the order of their ids, named as in `specs/flaws`.
+/// The flaws in id order, named as in `specs/flaws`.
 pub const FLAWS: &[Flaw<Rules>] = &[
     Flaw { id: "A38", name: "leads-before-caught-up", change: |rules| rules.activation = Activation::AtOnce },
     Flaw { id: "B12", name: "no-partition-epoch-check", change: |rules| rules.partition_epoch = Fence::Open },

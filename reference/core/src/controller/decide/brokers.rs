@@ -1,4 +1,4 @@
-//! Brokers: registration, heartbeats, fencing, controlled shutdown, forgetting.
+//! Broker registration, heartbeats, fencing, controlled shutdown and unregistration.
 
 use alloc::format;
 use alloc::vec::Vec;
@@ -14,18 +14,18 @@ use crate::controller::record::{
 use crate::controller::rules::UncleanRegistration;
 use crate::{NodeId, Offset};
 
-/// What an active controller knows of a broker beside the log.
+/// What the active controller knows about a broker that is not in the log.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(in crate::controller) struct Standing {
-    /// The lowest end of applied metadata among brokers that are active.
+    /// The lowest end offset of applied metadata among the active brokers.
     pub(in crate::controller) lowest_applied: Offset,
-    /// The end of the metadata that moved the broker's leaderships away.
+    /// The end offset of the records that moved the broker's leaderships away.
     pub(in crate::controller) moved_by: Offset,
 }
 
 impl Decision<'_> {
-    /// A broker starts, or says again that it did. `is_alive`: the registered one has a session. Answers its broker
-    /// epoch.
+    /// Handles a new or repeated registration, and returns the broker epoch. `is_alive` says whether the
+    /// current registration has a session.
     pub(in crate::controller) fn register(
         &mut self,
         request: &RegisterBroker,
@@ -63,7 +63,7 @@ impl Decision<'_> {
         Ok(epoch)
     }
 
-    /// A broker has registered elsewhere, and may lead.
+    /// Admits a broker that registered elsewhere, and lets it lead.
     pub(in crate::controller) fn admit(&mut self, registration: RegisterBrokerRecord) {
         if self.image.broker(registration.broker).is_some() {
             self.begin_anew(registration.broker, false);
@@ -72,8 +72,8 @@ impl Decision<'_> {
         self.elect_leaderless();
     }
 
-    /// The broker's former process is gone: it leads nothing and is in no ISR. Whether it is eligible depends on how it
-    /// ended.
+    /// Removes the broker's previous incarnation from all leaderships and ISRs. Whether it stays eligible
+    /// depends on whether it shut down cleanly.
     fn begin_anew(&mut self, broker: NodeId, was_clean: bool) {
         let hosted: Vec<_> = self.image.hosted_by(broker).collect();
         let loses = self.has_elr() && !was_clean;
@@ -84,8 +84,8 @@ impl Decision<'_> {
         self.update_partitions(hosted, Some(fate));
     }
 
-    /// Where the next record of this decision will stand: after what is before it, and after the record that begins the
-    /// transaction if it takes one.
+    /// The offset that this decision's next record will get. It follows the earlier records, and the record
+    /// that begins the transaction if one is needed.
     fn offset_of_next_record(&self) -> Offset {
         let before = self.records.len();
         let is_transaction =
@@ -161,8 +161,8 @@ impl Decision<'_> {
         Err(ControllerError::new(ControllerError::INVALID_REGISTRATION, message))
     }
 
-    /// A broker lives, and wants something perhaps. KIP-631's states of a broker: fenced, unfenced, in controlled
-    /// shutdown, free to stop.
+    /// Handles a heartbeat, which may request a state change. The broker states of KIP-631 are fenced,
+    /// unfenced, in controlled shutdown, and free to stop.
     pub(in crate::controller) fn heartbeat(
         &mut self,
         request: Heartbeat,
@@ -175,7 +175,7 @@ impl Decision<'_> {
         let caught_up = request.metadata_offset > broker.epoch;
         let (fenced, in_controlled_shutdown) = (broker.fenced, broker.in_controlled_shutdown);
         let should_shut_down = if fenced {
-            // Who once began to shut down does not come back under the same registration.
+            // A broker that has begun to shut down cannot come back under the same registration.
             if !request.want_shut_down && !request.want_fence && caught_up && !in_controlled_shutdown {
                 self.unfence(request.id);
             }
@@ -202,16 +202,15 @@ impl Decision<'_> {
         self.image.hosted_by(broker).any(leads)
     }
 
-    /// The broker leads nothing any more and leaves the ISRs, then it is fenced: whatever part of that is committed
-    /// makes sense.
+    /// Removes the broker from its leaderships and ISRs, then fences it. In this order, any committed prefix
+    /// is consistent.
     pub(in crate::controller) fn fence(&mut self, broker: NodeId) {
         let hosted: Vec<_> = self.image.hosted_by(broker).collect();
         self.update_partitions(hosted, Some(Fate::Goes(broker)));
         self.change_standing(broker, 1, 0);
     }
 
-    /// Fences several brokers, each as if the others were still there: the records of one undo what those of another
-    /// did.
+    /// Fences several brokers, each as if the others were still active, so that one's records undo another's.
     pub(in crate::controller) fn fence_from_one_base(&mut self, brokers: &[NodeId]) {
         let mut all = Vec::new();
         for &broker in brokers {
@@ -222,13 +221,13 @@ impl Decision<'_> {
         all.into_iter().for_each(|record| self.record(record));
     }
 
-    /// The broker may lead: it is elected where nobody leads.
+    /// Unfences the broker, and elects it for partitions that have no leader.
     fn unfence(&mut self, broker: NodeId) {
         self.change_standing(broker, -1, 0);
         self.elect_leaderless();
     }
 
-    /// The broker leads nothing any more and leaves the ISRs, though it goes on for a while (KIP-841).
+    /// Removes the broker from its leaderships and ISRs, while it keeps running for a time (KIP-841).
     fn enter_controlled_shutdown(&mut self, broker: NodeId) {
         self.change_standing(broker, 0, 1);
         let hosted: Vec<_> = self.image.hosted_by(broker).collect();
@@ -247,7 +246,7 @@ impl Decision<'_> {
         });
     }
 
-    /// The broker is forgotten; its replicas stay replicas until they are reassigned.
+    /// Unregisters the broker. Its replicas remain until they are reassigned.
     pub(in crate::controller) fn unregister(&mut self, broker: NodeId) -> Result<(), ControllerError> {
         let registration =
             self.image.broker(broker).ok_or_else(|| ControllerError::not_registered(broker))?;
@@ -258,8 +257,8 @@ impl Decision<'_> {
         Ok(())
     }
 
-    /// Elects leaders for partitions that have none though somebody could lead: after a change of configuration, or
-    /// when a controller takes over from one that had not finished.
+    /// Elects leaders for leaderless partitions that have a candidate. This is needed after a configuration
+    /// change, or after taking over from a controller that had not finished.
     pub(in crate::controller) fn elect_leaderless(&mut self) {
         let leaderless: Vec<_> = self.image.leaderless().collect();
         self.update_partitions(leaderless, None);

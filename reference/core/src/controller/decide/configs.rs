@@ -1,4 +1,4 @@
-//! Configuration of topics and brokers (KIP-339), as far as controllers check it.
+//! Topic and broker configuration (KIP-339), to the extent that controllers validate it.
 
 use alloc::collections::BTreeSet;
 use alloc::format;
@@ -12,14 +12,15 @@ use crate::controller::record::{ClearElrRecord, ConfigRecord};
 use crate::controller::topic_config::{ConfigKind, items, topic_config_key, topic_config_of_broker};
 pub(super) use crate::controller::topic_config::{MIN_ISR, UNCLEAN_ELECTION};
 
-/// The longest value, in bytes.
+/// The maximum length of a value, in bytes.
 const VALUE_MAX: usize = i16::MAX as usize;
 
 fn invalid(message: String) -> ControllerError {
     ControllerError::new(ControllerError::INVALID_CONFIG, message)
 }
 
-/// What is wrong with a value, if anything. Of brokers only what topics fall back to is known here: the rest is theirs to check.
+/// Validates a value. For brokers, only the keys that provide topic defaults are known here. Brokers validate
+/// the rest.
 fn check_value(resource: &ConfigKey, name: &str, value: &str) -> Result<(), ControllerError> {
     if value.len() > VALUE_MAX {
         return Err(invalid(format!(
@@ -38,7 +39,7 @@ fn check_value(resource: &ConfigKey, name: &str, value: &str) -> Result<(), Cont
 }
 
 impl Decision<'_> {
-    /// The changes of each resource, each on its own: all of them or none.
+    /// Alters each resource independently. A resource's changes apply atomically.
     pub(in crate::controller) fn alter_configs(
         &mut self,
         changes: &[(ConfigResource, Vec<ConfigChange>)],
@@ -97,7 +98,7 @@ impl Decision<'_> {
         Ok(records)
     }
 
-    /// With eligible leader replicas everybody has to mean the same by min.insync.replicas.
+    /// With eligible leader replicas, all nodes must agree on min.insync.replicas.
     fn check_min_isr(
         &self,
         resource: &ConfigKey,
@@ -120,8 +121,8 @@ impl Decision<'_> {
         Ok(())
     }
 
-    /// What min.insync.replicas means for a topic decides who is eligible (KAFKA-16540): with it the eligible leader
-    /// replicas are forgotten.
+    /// Records the changes. A change to min.insync.replicas clears the eligible leader replicas, since it
+    /// determines which replicas are eligible (KAFKA-16540).
     fn set_configs(&mut self, records: Vec<ConfigRecord>) {
         for record in records {
             let clears = record.key == MIN_ISR && self.has_elr();
@@ -134,7 +135,7 @@ impl Decision<'_> {
         }
     }
 
-    /// The configuration that a topic is created with, if it may have it.
+    /// Validates a new topic's configuration and returns its records.
     pub(super) fn check_creation_configs(
         &self,
         name: &str,
@@ -174,7 +175,7 @@ fn changed_value(old: Option<&str>, change: &ConfigChange) -> Result<Option<Stri
         let mut list: Vec<&str> = items(old.or(key.map(|key| key.default)).unwrap_or_default()).collect();
         if keep_new {
             let mut seen: BTreeSet<&str> = list.iter().copied().collect();
-            // More items than this are too long a value in any case.
+            // Any more items would make the value too long anyway.
             list.extend(items(value).filter(|item| seen.insert(item)).take(VALUE_MAX));
         } else {
             let mut kept: BTreeSet<&str> = list.iter().copied().collect();

@@ -1,4 +1,4 @@
-//! Elections that somebody asks for (KIP-460), and leaderships that go back to preferred replicas.
+//! Requested elections (KIP-460), and moving leadership back to preferred replicas.
 
 use alloc::format;
 use alloc::string::String;
@@ -9,11 +9,12 @@ use super::partition_change::ElectionRule;
 use crate::Uuid;
 use crate::controller::message::{ControllerError, ElectionAnswer, ElectionKind};
 
-/// The most leaderships that go back to preferred replicas at a time.
+/// The maximum number of leaderships moved to preferred replicas at a time.
 const REBALANCED_AT_ONCE_MAX: usize = 1000;
 
 impl Decision<'_> {
-    /// Elects leaders of these partitions, or of all; of all, only those are answered that wanted an election.
+    /// Elects leaders for the given partitions, or for all. For all, the results omit partitions that needed
+    /// no election.
     pub(in crate::controller) fn elect_leaders(
         &mut self,
         kind: ElectionKind,
@@ -84,7 +85,7 @@ impl Decision<'_> {
         }
     }
 
-    /// Gives leaderships back to preferred replicas that are in the ISR, some at a time.
+    /// Moves leadership back to preferred replicas that are in the ISR, a limited number at a time.
     pub(in crate::controller) fn rebalance(&mut self) {
         for (topic, index) in self.all_partitions() {
             if self.records.len() >= REBALANCED_AT_ONCE_MAX {
@@ -92,7 +93,7 @@ impl Decision<'_> {
             }
             let Some(old) = self.image.registration(topic, index) else { continue };
             if old.state.leader.is_some() && old.state.leader != old.state.replicas.first().copied() {
-                // An unwilling partition stays as it is.
+                // If the election fails, the partition is unchanged.
                 let _ = self.elect(ElectionKind::Preferred, topic, index);
             }
         }

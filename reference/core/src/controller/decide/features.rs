@@ -1,4 +1,4 @@
-//! Feature levels (KIP-584), and the first records of a cluster.
+//! Feature levels (KIP-584), and a cluster's bootstrap records.
 
 use alloc::collections::BTreeMap;
 use alloc::format;
@@ -11,11 +11,11 @@ use crate::controller::image::ConfigKey;
 use crate::controller::message::ControllerError;
 use crate::controller::record::{AbortTransactionRecord, ConfigRecord, FeatureLevelRecord, MetadataVersion};
 
-/// KIP-966's feature: level 1 is on.
+/// The feature for KIP-966. Level 1 enables it.
 pub(super) const ELIGIBLE_LEADER_REPLICAS: &str = "eligible.leader.replicas.version";
 
 impl Decision<'_> {
-    /// Aborts the transaction that a predecessor began and did not end.
+    /// Aborts a transaction that a previous controller left open.
     pub(in crate::controller) fn abort_transaction(&mut self) {
         if self.image.is_in_transaction() {
             let reason = Some("another controller took over".to_string());
@@ -23,8 +23,8 @@ impl Decision<'_> {
         }
     }
 
-    /// What a controller does next: a log without any level of `metadata.version` gets the cluster's first records; a
-    /// partition without a leader gets one, if it can.
+    /// Completes a takeover. Bootstraps the cluster if the log has no `metadata.version`, and otherwise
+    /// elects leaders for leaderless partitions where possible.
     pub(in crate::controller) fn take_over(&mut self) {
         if self.image.metadata_version().is_none() {
             self.bootstrap();
@@ -33,7 +33,8 @@ impl Decision<'_> {
         }
     }
 
-    /// `metadata.version` stands first: what comes after is read by it.
+    /// Writes the bootstrap records. `metadata.version` comes first, because it determines how the rest are
+    /// read.
     fn bootstrap(&mut self) {
         let mut features = self.config.bootstrap_features.clone();
         let version = features.remove(MetadataVersion::FEATURE).map(MetadataVersion);
@@ -52,8 +53,8 @@ impl Decision<'_> {
         }
     }
 
-    /// With eligible leader replicas everybody must mean the same by min.insync.replicas: it stands in the log, for all
-    /// brokers and for none in particular.
+    /// With eligible leader replicas, all nodes must agree on min.insync.replicas. Records it in the log as a
+    /// cluster-wide default, and removes per-broker values.
     fn unify_min_isr(&mut self) {
         let brokers = ConfigKey::brokers();
         let setting = |resource: &ConfigKey, value: Option<String>| ConfigRecord {
@@ -75,7 +76,7 @@ impl Decision<'_> {
         records.into_iter().for_each(|record| self.record(record));
     }
 
-    /// Sets levels, all or none.
+    /// Sets feature levels atomically.
     pub(in crate::controller) fn update_features(
         &mut self,
         updates: &[(String, i16)],

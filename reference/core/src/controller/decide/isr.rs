@@ -1,4 +1,4 @@
-//! Leaders and ISRs as brokers come and go, and as leaders ask for other ISRs (KIP-497, 841, 903).
+//! Updates leaders and ISRs as brokers come and go, and as leaders request ISR changes (KIP-497, 841, 903).
 
 use alloc::vec::Vec;
 
@@ -11,27 +11,27 @@ use crate::partition::{
 };
 use crate::{NodeId, Uuid};
 
-/// Directory ids below this number stand for no directory but for a state, such as unassigned (KIP-858).
+/// Directory ids below this value denote a state, such as unassigned, rather than a directory (KIP-858).
 pub(super) const RESERVED_DIRECTORIES: u128 = 100;
 
-/// The directory of a replica is not known yet.
+/// The replica's directory is not known yet.
 const UNASSIGNED_DIRECTORY: Uuid = Uuid(0);
 
-/// The broker does not name its directories.
+/// The broker does not report its directories.
 const MIGRATING_DIRECTORY: Uuid = Uuid(2);
 
-/// What happens to a broker, before the record that says so is applied.
+/// What is happening to a broker, before the corresponding record is applied.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Fate {
     /// It must not lead, and leaves the ISRs.
     Goes(NodeId),
-    /// It is back and may have lost what it had: it leaves ISRs and ELRs (KIP-966).
+    /// It is back but may have lost records, so it leaves the ISRs and ELRs (KIP-966).
     LostRecords(NodeId),
 }
 
 impl Decision<'_> {
-    /// Changes these partitions as the fate of a broker wants it, if one has any, and elects leaders where there is
-    /// need. Each is decided on its own; one pass, nothing else is looked at.
+    /// Updates these partitions for a broker's `fate`, if given, and elects leaders where needed. Each
+    /// partition is decided independently, in a single pass.
     pub(super) fn update_partitions(&mut self, partitions: Vec<(Uuid, i32)>, fate: Option<Fate>) {
         let mut last: Option<(Uuid, TopicRules)> = None;
         for (topic, index) in partitions {
@@ -54,7 +54,7 @@ impl Decision<'_> {
         }
     }
 
-    /// The start of a change: everything as it is.
+    /// Starts a change from the partition's current state.
     pub(super) fn change<'p>(
         &self,
         old: &'p PartitionRegistration,
@@ -76,12 +76,12 @@ impl Decision<'_> {
         }
     }
 
-    /// Whether a broker that stays as it is could lead this partition.
+    /// Whether a broker, in its current state, could lead this partition.
     pub(super) fn may_lead(&self, partition: &PartitionRegistration, id: NodeId) -> bool {
         self.image.broker(id).is_some_and(|broker| broker.is_active()) && self.has_directory(partition, id)
     }
 
-    /// Whether the directory of this replica is among those that its broker registered with (KIP-858): if it is not,
+    /// Whether this replica's directory is among those that its broker registered with (KIP-858). If not,
     /// that disk is lost.
     fn has_directory(&self, partition: &PartitionRegistration, id: NodeId) -> bool {
         let position = partition.state.replicas.iter().position(|&replica| replica == id);
@@ -92,7 +92,7 @@ impl Decision<'_> {
             || broker.directories.contains(directory)
     }
 
-    /// Where a new replica on this broker will be, as far as the controller can tell.
+    /// The directory of a new replica on this broker, as far as the controller can tell.
     pub(super) fn default_directory(&self, id: NodeId) -> Uuid {
         match self.image.broker(id).map_or(&[][..], |broker| &broker.directories[..]) {
             [] => MIGRATING_DIRECTORY,
@@ -101,7 +101,7 @@ impl Decision<'_> {
         }
     }
 
-    /// Each leader's wish, by itself.
+    /// Handles each leader's ISR change request independently.
     pub(in crate::controller) fn alter_partitions(
         &mut self,
         wishes: &[(Uuid, i32, AlterPartition)],
@@ -138,20 +138,23 @@ impl Decision<'_> {
         if new.leader == Some(wish.leader) { Ok(new.clone()) } else { Err(PartitionError::NewLeaderElected) }
     }
 
-    /// A leader takes the refusal of a member for the end of its wish. A copy of that wish, asked before and overtaken, must not be
-    /// granted once the member is eligible again, so what it is based on is made old (isr/isr/7). This does not go on for ever: a
-    /// leader that has heard of this record has heard before of what makes the member ineligible, and does not ask for it.
+    /// Bumps the partition epoch after rejecting an ineligible member (isr/isr/7). The leader treats the
+    /// rejection as final, so a delayed copy of its request must not be granted once the member is eligible
+    /// again.
+    ///
+    /// This cannot loop forever. A leader that has seen this record has already seen what made the member
+    /// ineligible, and does not ask to add it.
     fn use_up_epoch(&mut self, topic: Uuid, index: i32, partition_epoch: i32) {
         if self.rules.refusal() == Refusal::UsesUpEpoch && partition_epoch < i32::MAX {
             self.record(nothing(topic, index));
         }
     }
 
-    /// The checks in Kafka's order.
+    /// Validates a request, with the checks in Kafka's order.
     fn check_wish(&self, state: &PartitionState, wish: &AlterPartition) -> Result<(), PartitionError> {
         let is_ahead = wish.leader_epoch > state.leader_epoch || wish.partition_epoch > state.partition_epoch;
         if is_ahead {
-            // The leader has seen decisions that this controller does not know: another one is active.
+            // The leader has seen decisions that this controller has not, so another controller is active.
             return Err(PartitionError::NotController);
         }
         if wish.leader_epoch < state.leader_epoch {
@@ -182,8 +185,8 @@ impl Decision<'_> {
         Ok(())
     }
 
-    /// Whether a broker may join an ISR, with what it had when it fetched in this broker epoch; -1 where the leader
-    /// does not know.
+    /// Whether a broker may join an ISR. `epoch` is the broker epoch in which it fetched, or -1 if the leader
+    /// does not know it.
     fn is_eligible(&self, member: NodeId, epoch: i64) -> bool {
         let Some(broker) = self.image.broker(member) else { return false };
         let is_active = broker.is_active() || self.rules.fenced_member() == Fence::Open;
@@ -191,8 +194,8 @@ impl Decision<'_> {
         is_active && is_newest
     }
 
-    /// The directories of a partition once these are its ISR. A member whose directory is gone has caught up in
-    /// another: since brokers do not say in which, it is known only where there is one.
+    /// The partition's directories once `isr` is its ISR. A member whose directory is gone has caught up in
+    /// another. Brokers do not report which, so it is known only if the broker has just one.
     fn directories_of_members(&self, old: &PartitionRegistration, isr: &[NodeId]) -> Vec<Uuid> {
         let mut directories = old.directories.clone();
         for (directory, &replica) in directories.iter_mut().zip(&old.state.replicas) {

@@ -1,5 +1,5 @@
-//! What an active controller decides: each decision reads the image and adds records, which are applied at once, so
-//! that what is decided next is decided on the state that they leave.
+//! The active controller's decisions. Each reads the image and adds records. Records are applied immediately,
+//! so the next decision sees their effects.
 
 mod brokers;
 mod configs;
@@ -23,24 +23,24 @@ pub(super) use brokers::Standing;
 use features::ELIGIBLE_LEADER_REPLICAS;
 use partition_change::ElectionRule;
 
-/// The most partitions that one request may create, as in Kafka.
+/// The maximum number of partitions that one request may create, as in Kafka.
 const PARTITIONS_PER_REQUEST_MAX: usize = 10_000;
 
-/// A decision in the making.
+/// A decision in progress.
 ///
-/// - `image` is what it was before, with `records` applied; undoing `journal` gives what it was before.
+/// - `image` is the previous image with `records` applied. Undoing `journal` restores the previous image.
 pub(super) struct Decision<'a> {
     pub(super) config: &'a Config,
     pub(super) rules: Rules,
     pub(super) image: &'a mut Image,
     pub(super) dice: &'a mut Dice,
-    /// The offset at which the first record of the decision will stand, if it is one batch.
+    /// The offset of the decision's first record, if the decision fits in one batch.
     pub(super) next: Offset,
     pub(super) records: Vec<MetadataRecord>,
     pub(super) journal: Vec<Undo>,
 }
 
-/// What the configuration says of a topic's elections.
+/// A topic's election settings.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct TopicRules {
     min_isr: usize,
@@ -56,7 +56,7 @@ impl Decision<'_> {
         self.records.push(record);
     }
 
-    /// Takes back everything that was decided so far.
+    /// Undoes everything decided so far.
     pub(super) fn take_back(&mut self) {
         self.records.clear();
         self.image.undo(core::mem::take(&mut self.journal));
@@ -72,7 +72,7 @@ impl Decision<'_> {
             && self.image.features().contains_key(ELIGIBLE_LEADER_REPLICAS)
     }
 
-    /// The broker is registered in this epoch.
+    /// Checks that the broker is registered with this epoch.
     fn check_broker_epoch(&self, broker: NodeId, epoch: i64) -> Result<(), ControllerError> {
         let registration =
             self.image.broker(broker).ok_or_else(|| ControllerError::not_registered(broker))?;
@@ -83,7 +83,8 @@ impl Decision<'_> {
         Ok(())
     }
 
-    /// What holds for a topic by its own configuration, that of all brokers, or this controller's file, in this order.
+    /// Resolves a topic's settings from its own configuration, the cluster-wide default, or this controller's
+    /// file, in that order.
     fn topic_rules(&self, topic: Uuid) -> TopicRules {
         let name = self.image.topic(topic).map_or("", |topic| topic.name.as_str());
         let min_isr =
@@ -96,13 +97,13 @@ impl Decision<'_> {
         }
     }
 
-    /// How a leader is found where nobody asked for an election.
+    /// The rule for elections that nobody requested.
     fn election_rule(&self, rules: TopicRules) -> ElectionRule {
         if rules.unclean { ElectionRule::Unclean } else { ElectionRule::Online }
     }
 
-    /// An id that no topic has and that, in the text form of Kafka's tools, does not begin with a dash and look like an
-    /// option.
+    /// Generates an unused topic id. Its text form in Kafka's tools never starts with a dash, which would
+    /// look like an option.
     fn new_topic_id(&mut self) -> Uuid {
         loop {
             let high = u128::from(self.dice.roll());
@@ -116,7 +117,7 @@ impl Decision<'_> {
     }
 }
 
-/// Joins for people: `1, 2, 3`.
+/// Formats broker ids for messages, like `1, 2, 3`.
 fn listed(brokers: &[NodeId]) -> String {
     let ids: Vec<String> = brokers.iter().map(|broker| alloc::format!("{}", broker.0)).collect();
     ids.join(", ")

@@ -1,4 +1,4 @@
-//! The one place where a partition gets another leader or another ISR.
+//! The only place where a partition's leader or ISR changes.
 
 use alloc::vec::Vec;
 
@@ -10,42 +10,42 @@ use crate::controller::rules::{Election, ElrLife, LastMember, Rules};
 use crate::partition::LeaderRecovery;
 use crate::{NodeId, Uuid};
 
-/// How a leader is looked for.
+/// How a leader is chosen.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum ElectionRule {
-    /// Among those who have everything; who leads goes on leading.
+    /// From the replicas that have all committed records. The current leader stays if it can.
     Online,
-    /// As `Online`, but the preferred replica takes over if it may.
+    /// Like `Online`, but the preferred replica takes over if it is eligible.
     Preferred,
-    /// As `Online` and, where nobody is found, any replica that is there.
+    /// Like `Online`, falling back to any live replica.
     Unclean,
 }
 
-/// A change of a partition in the making, after KIP-966 and Kafka 4.3.
+/// A partition change in progress, following KIP-966 and Kafka 4.3.
 ///
-/// The caller says whom the ISR shall consist of and who could lead; the leader, the eligible leader replicas, the
-/// recovery state and the epochs follow.
+/// The caller supplies the target ISR and says which brokers can lead. The leader, the eligible leader
+/// replicas, the recovery state and the epochs are derived from those.
 pub(super) struct PartitionChange<'a> {
     pub(super) rules: Rules,
     pub(super) version: MetadataVersion,
-    /// Whether there are eligible leader replicas.
+    /// Whether eligible leader replicas are enabled.
     pub(super) has_elr: bool,
-    /// Whether the last leader is elected, uncleanly, when it is back and nobody else is left (KIP-966, balanced
-    /// recovery).
+    /// Whether to elect the last leader uncleanly if it is back and no other candidate is left (KIP-966,
+    /// balanced recovery).
     pub(super) last_known_leader: bool,
     pub(super) min_isr: usize,
     pub(super) election: ElectionRule,
     pub(super) old: &'a PartitionRegistration,
-    /// The ISR to be.
+    /// The target ISR.
     pub(super) isr: Vec<NodeId>,
     pub(super) recovery: LeaderRecovery,
-    /// Who may have lost records: it is not eligible any more.
+    /// A replica that may have lost records, and so is no longer eligible.
     pub(super) unclean_shutdown: Option<NodeId>,
-    /// The directories to be.
+    /// The target directories.
     pub(super) directories: Vec<Uuid>,
 }
 
-/// The record that changes nothing but the partition epoch.
+/// A record that changes only the partition epoch.
 pub(super) fn nothing(topic: Uuid, partition: i32) -> PartitionChangeRecord {
     PartitionChangeRecord {
         partition,
@@ -62,14 +62,14 @@ pub(super) fn nothing(topic: Uuid, partition: i32) -> PartitionChangeRecord {
     }
 }
 
-/// Who was elected.
+/// The result of an election.
 struct Elected {
     leader: Option<NodeId>,
     unclean: bool,
 }
 
 impl PartitionChange<'_> {
-    /// The record, if anything changes. `may_lead` says who is there and could lead.
+    /// Builds the record, if anything changes. `may_lead` says which brokers are available to lead.
     pub(super) fn build(
         mut self,
         topic: Uuid,
@@ -78,7 +78,7 @@ impl PartitionChange<'_> {
     ) -> Option<PartitionChangeRecord> {
         let old = &self.old.state;
         if old.partition_epoch == i32::MAX || old.leader_epoch == i32::MAX {
-            // No controller comes this far; a foreign log may say so. There is no epoch left for any change.
+            // The epochs are exhausted. No controller gets this far, but a log written elsewhere might.
             return None;
         }
         if self.isr.is_empty() && !self.isr_may_be_empty() {
@@ -91,7 +91,7 @@ impl PartitionChange<'_> {
         if is_elected {
             match elected.leader {
                 Some(leader) if elected.unclean => {
-                    // Nobody else is known to have what this one has.
+                    // No other replica is known to have this one's records.
                     self.isr = Vec::from([leader]);
                     elr.clear();
                     recovery = LeaderRecovery::Recovering;
@@ -127,13 +127,14 @@ impl PartitionChange<'_> {
         (record != nothing(topic, partition)).then_some(record)
     }
 
-    /// Without eligible leader replicas the last member stays in the ISR, as the memory of who has everything.
+    /// Without eligible leader replicas, the last member stays in the ISR as the record of which replica has
+    /// everything.
     fn isr_may_be_empty(&self) -> bool {
         self.has_elr && self.rules.last_member() == LastMember::Leaves
     }
 
-    /// The eligible leader replicas: those who left an ISR that is now below min.insync.replicas, and so miss nothing,
-    /// since the high watermark rests from then on.
+    /// Computes the eligible leader replicas: those that left an ISR that is now below min.insync.replicas.
+    /// They miss no committed records, because the high watermark stops advancing at that point.
     fn eligible(&self) -> Vec<NodeId> {
         let old = &self.old.state;
         if !self.has_elr {
@@ -178,7 +179,7 @@ impl PartitionChange<'_> {
         Elected { leader: unclean, unclean: unclean.is_some() }
     }
 
-    /// The last known ELR holds who led last, from the moment that nobody leads to the moment that somebody does.
+    /// Updates the last known ELR, which holds the last leader for as long as the partition has none.
     fn last_known(&self, leader: i32) -> Option<Vec<NodeId>> {
         let old = &self.old.state;
         match leader {

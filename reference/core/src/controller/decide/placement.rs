@@ -1,4 +1,4 @@
-//! Which brokers get the replicas of a new partition.
+//! Replica placement for new partitions.
 
 use alloc::collections::BTreeMap;
 use alloc::format;
@@ -8,12 +8,13 @@ use alloc::vec::Vec;
 use crate::controller::image::BrokerRegistration;
 use crate::{Dice, NodeId};
 
-/// Places partitions one after another in stripes over racks and, within racks, over brokers.
+/// Stripes successive partitions across racks, and across the brokers within each rack.
 ///
-/// - The first replica is on a broker that is not fenced; others are on fenced ones only where a rack has no other
-///   left.
-/// - No broker has two replicas of a partition; no rack has two while another has brokers left and none.
-/// - A broker in controlled shutdown gets nothing.
+/// - The first replica is on an unfenced broker. The others go on fenced brokers only if their rack has no
+///   other left.
+/// - No broker gets two replicas of a partition. No rack gets two while another rack with brokers left has
+///   none.
+/// - A broker in controlled shutdown gets no replicas.
 pub(super) struct Placement {
     racks: Vec<Rack>,
     brokers: usize,
@@ -45,7 +46,8 @@ impl Placement {
         Self { racks, brokers, first_rack, placed: 0 }
     }
 
-    /// The replicas of the next partition, the leader to be first; a sentence if there cannot be that many.
+    /// Returns the next partition's replicas, leader first, or an error message if there are not enough
+    /// brokers.
     pub(super) fn place(&mut self, replication_factor: usize) -> Result<Vec<NodeId>, String> {
         if replication_factor > self.brokers {
             return Err(format!(
@@ -58,7 +60,7 @@ impl Placement {
         let Some(first) = stripe.clone().find(|&at| !self.racks[at].unfenced.is_empty()) else {
             return Err("all brokers are fenced or shutting down".into());
         };
-        // The rack of the leader first, then the others in their order, over and over.
+        // Cycle through the racks in order, starting with the leader's.
         let order: Vec<usize> = core::iter::once(first).chain(stripe.filter(|&at| at != first)).collect();
         let round = self.placed / racks;
         let unfenced: usize = self.racks.iter().map(|rack| rack.unfenced.len()).sum();
@@ -79,7 +81,7 @@ impl Placement {
 }
 
 impl Rack {
-    /// The first broker from `start` on, in the rack's own order, that is not among `taken`.
+    /// The first broker in the rack's order, starting at `start`, that is not in `taken`.
     fn next(&self, start: usize, taken: &[NodeId]) -> Option<NodeId> {
         let from = |list: &[NodeId], first: usize| {
             let rotated = (0..list.len()).map(|at| list[(first + at) % list.len()]);

@@ -5,11 +5,11 @@ use crate::NodeId;
 use crate::controller::message::ControllerError;
 use crate::controller::record::ProducerIdsRecord;
 
-/// How many ids a block has.
+/// The number of ids in a block.
 const BLOCK: i32 = 1000;
 
 impl Decision<'_> {
-    /// Gives a block to a broker: its first id, and their number.
+    /// Allocates a block to a broker. Returns its first id and its size.
     pub(in crate::controller) fn allocate_producer_ids(
         &mut self,
         broker: NodeId,

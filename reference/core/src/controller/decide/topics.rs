@@ -1,4 +1,4 @@
-//! Topics: creation, deletion, more partitions.
+//! Creating and deleting topics, and adding partitions.
 
 use alloc::collections::BTreeSet;
 use alloc::format;
@@ -15,17 +15,17 @@ use crate::controller::rules::FirstIsr;
 use crate::partition::{LeaderRecovery, PartitionState};
 use crate::{NodeId, Uuid};
 
-/// The longest topic name, so that it fits a file name together with a partition's index.
+/// The maximum length of a topic name, so that it fits in a file name together with a partition index.
 const NAME_MAX: usize = 249;
 
-/// The longest name of a partition's directory, `TOPIC-INDEX`.
+/// The maximum length of a partition's directory name, `TOPIC-INDEX`.
 const DIRECTORY_NAME_MAX: usize = 255;
 
 fn error(code: i16, message: impl Into<String>) -> ControllerError {
     ControllerError::new(code, message)
 }
 
-/// What is wrong with a topic's name, if anything.
+/// Validates a topic name.
 fn check_name(name: &str) -> Result<(), ControllerError> {
     let is_allowed = |letter: char| letter.is_ascii_alphanumeric() || ['.', '_', '-'].contains(&letter);
     let message = match name {
@@ -47,7 +47,7 @@ fn check_name(name: &str) -> Result<(), ControllerError> {
 }
 
 impl Decision<'_> {
-    /// Creates topics, each all or none. Too many partitions at once are refused as a whole.
+    /// Creates topics, each atomically. A request with too many partitions is rejected as a whole.
     pub(in crate::controller) fn create_topics(
         &mut self,
         topics: &[NewTopic],
@@ -89,7 +89,8 @@ impl Decision<'_> {
         Ok(id)
     }
 
-    /// No topic has this name, nor one that differs only in dots and underscores, which are the same to metrics.
+    /// Checks that no topic has this name, or one that differs only in dots and underscores, which metric
+    /// names treat as the same.
     fn check_free(&self, name: &str) -> Result<(), ControllerError> {
         let names = self.image.topic_names();
         if names.contains_key(name) {
@@ -99,10 +100,10 @@ impl Decision<'_> {
             ));
         }
         if INTERNAL_TOPICS.contains(&name) {
-            // Otherwise a client's `__consumer.offsets` would keep all groups from working.
+            // Otherwise a client could break all groups by creating `__consumer.offsets`.
             return Ok(());
         }
-        // The spellings of the name so far that some topic begins with.
+        // The spellings of the name so far that are a prefix of some topic's name.
         let mut pieces = name.split(['.', '_']);
         let mut spellings: Vec<String> = pieces.next().map(String::from).into_iter().collect();
         for piece in pieces {
@@ -156,12 +157,12 @@ impl Decision<'_> {
         placed.map_err(|message| error(ControllerError::INVALID_REPLICATION_FACTOR, message))
     }
 
-    /// Replicas that somebody chose: registered, each once, as many as the others have, and one at least that could
-    /// lead.
+    /// Validates manual assignments. Each must list registered, distinct brokers, as many as the others do,
+    /// and at least one that can lead.
     fn check_assignments(&self, assignments: &[Vec<NodeId>], factor: usize) -> Result<(), ControllerError> {
         for (index, replicas) in assignments.iter().enumerate() {
             let unknown = replicas.iter().find(|&&id| self.image.broker(id).is_none());
-            // Only among registered brokers does this search end soon.
+            // This search is short only if all the brokers are registered.
             let twice = || (1..replicas.len()).find(|&at| replicas[..at].contains(&replicas[at]));
             let message = if replicas.is_empty() {
                 format!("assignment {index} names no replica")
@@ -188,7 +189,8 @@ impl Decision<'_> {
         self.image.broker(id).is_some_and(|broker| broker.is_active())
     }
 
-    /// The first ISR consists of the replicas that are there (KAFKA-13083), the first of which leads.
+    /// Records new partitions. The initial ISR consists of the active replicas (KAFKA-13083), and the first
+    /// of them leads.
     fn record_partitions(&mut self, topic: Uuid, first: i32, assignments: Vec<Vec<NodeId>>) {
         for (index, replicas) in (first..).zip(assignments) {
             let is_in = |id: &NodeId| self.rules.first_isr() == FirstIsr::All || self.is_active(*id);
@@ -218,7 +220,7 @@ impl Decision<'_> {
         }
     }
 
-    /// Deletes topics with all that belongs to them.
+    /// Deletes topics and everything that belongs to them.
     pub(in crate::controller) fn delete_topics(
         &mut self,
         topics: &[TopicReference],
@@ -240,7 +242,7 @@ impl Decision<'_> {
         topics.iter().map(delete).collect()
     }
 
-    /// Adds partitions to topics, each all or none.
+    /// Adds partitions to topics, each atomically.
     pub(in crate::controller) fn create_partitions(
         &mut self,
         topics: &[MorePartitions],
