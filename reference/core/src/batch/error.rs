@@ -114,7 +114,7 @@ pub enum RecordError {
         /// The delta.
         found: i32,
     },
-    /// The header count is negative or too large for the data, or a header's key is missing or not UTF-8.
+    /// The header count is negative or too large for the data, or a header's key is missing.
     Headers,
     /// Bytes remain after the last record.
     Leftover {

@@ -1,6 +1,7 @@
-//! The names of the topics that belong to the cluster itself.
+//! The names of the cluster's internal topics.
 
-/// The name of the metadata log. No topic may have it: its first partition would share the log's directory.
+/// The name of the metadata log. No topic may use it, since its first partition would share the log's
+/// directory.
 pub const METADATA_TOPIC: &str = "__cluster_metadata";
 
 /// The topic of consumer groups and their offsets.

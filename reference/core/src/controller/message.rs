@@ -1,4 +1,4 @@
-//! What brokers and clients ask a controller, and what it answers.
+//! Requests from brokers and clients to a controller, and its responses.
 
 use alloc::collections::BTreeMap;
 use alloc::string::String;
@@ -10,90 +10,90 @@ use crate::{NodeId, Offset, Uuid};
 /// A request to the active controller.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub enum ControllerRequest {
-    /// A broker starts (`BrokerRegistration`).
+    /// Registers a starting broker (`BrokerRegistration`).
     RegisterBroker(RegisterBroker),
-    /// A broker lives (`BrokerHeartbeat`).
+    /// Reports that a broker is alive (`BrokerHeartbeat`).
     Heartbeat(Heartbeat),
-    /// A broker is to be forgotten (`UnregisterBroker`).
+    /// Removes a broker's registration (`UnregisterBroker`).
     UnregisterBroker(NodeId),
-    /// Leaders want other ISRs (`AlterPartition`); each is answered by itself.
+    /// ISR changes requested by leaders (`AlterPartition`), each with its own result.
     AlterPartitions(Vec<(Uuid, i32, AlterPartition)>),
-    /// `CreateTopics`; each is answered by itself.
+    /// `CreateTopics`, with one result per topic.
     CreateTopics {
-        /// What to create.
+        /// The topics to create.
         topics: Vec<NewTopic>,
-        /// Only say whether it could be.
+        /// Only validate the request.
         validate_only: bool,
     },
-    /// `DeleteTopics`; each is answered by itself.
+    /// `DeleteTopics`, with one result per topic.
     DeleteTopics(Vec<TopicReference>),
-    /// `CreatePartitions`; each is answered by itself.
+    /// `CreatePartitions`, with one result per topic.
     CreatePartitions {
-        /// What to add.
+        /// The partitions to add.
         topics: Vec<MorePartitions>,
-        /// Only say whether they could be.
+        /// Only validate the request.
         validate_only: bool,
     },
-    /// `ElectLeaders`: of these partitions, or of all where there is none named.
+    /// `ElectLeaders`, for the given partitions or, if `None`, for all.
     ElectLeaders {
-        /// How.
+        /// The kind of election.
         kind: ElectionKind,
-        /// Which, by topic name and index.
+        /// The partitions, by topic name and index.
         partitions: Option<Vec<(String, i32)>>,
     },
-    /// `IncrementalAlterConfigs`; each resource is answered by itself.
+    /// `IncrementalAlterConfigs`, with one result per resource.
     AlterConfigs {
         /// The changes by resource.
         changes: Vec<(ConfigResource, Vec<ConfigChange>)>,
-        /// Only say whether they could be made.
+        /// Only validate the request.
         validate_only: bool,
     },
-    /// `AllocateProducerIds`: a block for this broker.
+    /// `AllocateProducerIds`: requests a block for a broker.
     AllocateProducerIds {
-        /// Which broker.
+        /// The broker.
         broker: NodeId,
         /// Its broker epoch.
         broker_epoch: i64,
     },
-    /// `UpdateFeatures`: name and level.
+    /// `UpdateFeatures`.
     UpdateFeatures {
-        /// The levels wanted.
+        /// The requested levels, by feature name.
         updates: Vec<(String, i16)>,
-        /// Only say whether they could be set.
+        /// Only validate the request.
         validate_only: bool,
     },
 }
 
-/// The answer to the [`ControllerRequest`] of the same name.
+/// The response to the [`ControllerRequest`] of the same name.
 ///
-/// What changes anything is answered once it is committed.
+/// A request that changes anything gets its response once the change is committed.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub enum ControllerResponse {
     /// The new broker epoch.
     RegisterBroker(Result<i64, ControllerError>),
-    /// How the broker stands.
+    /// The broker's state.
     Heartbeat(Result<BrokerStanding, ControllerError>),
-    /// To [`ControllerRequest::UnregisterBroker`].
+    /// The result of [`ControllerRequest::UnregisterBroker`].
     UnregisterBroker(Result<(), ControllerError>),
-    /// One each, in the order asked.
+    /// One result per partition, in request order.
     AlterPartitions(Result<Vec<(Uuid, i32, AlterPartitionResult)>, ControllerError>),
-    /// The id each, in the order asked.
+    /// Each topic's id, in request order.
     CreateTopics(Result<Vec<Result<Uuid, ControllerError>>, ControllerError>),
-    /// One each, in the order asked.
+    /// One result per topic, in request order.
     DeleteTopics(Result<Vec<Result<(), ControllerError>>, ControllerError>),
-    /// One each, in the order asked.
+    /// One result per topic, in request order.
     CreatePartitions(Result<Vec<Result<(), ControllerError>>, ControllerError>),
-    /// By topic name and index.
+    /// The results, by topic name and index.
     ElectLeaders(Result<Vec<ElectionAnswer>, ControllerError>),
-    /// One each, in the order asked.
+    /// One result per resource, in request order.
     AlterConfigs(Result<Vec<Result<(), ControllerError>>, ControllerError>),
-    /// The first id of the block and their number.
+    /// The block's first id and its size.
     AllocateProducerIds(Result<(i64, i32), ControllerError>),
-    /// To [`ControllerRequest::UpdateFeatures`].
+    /// The result of [`ControllerRequest::UpdateFeatures`].
     UpdateFeatures(Result<(), ControllerError>),
 }
 
-/// What came of the election of one partition, by topic name and index.
+/// One partition's topic name, index and election result.
 pub type ElectionAnswer = (String, i32, Result<(), ControllerError>);
 
 /// `BrokerRegistration`, version 4.
@@ -101,14 +101,14 @@ pub type ElectionAnswer = (String, i32, Result<(), ControllerError>);
 pub struct RegisterBroker {
     /// `node.id`.
     pub id: NodeId,
-    /// The cluster that the broker belongs to, as its `meta.properties` says.
+    /// The broker's cluster id, from its `meta.properties`.
     pub cluster: String,
     /// A new identity for each start of the process.
     pub incarnation: Uuid,
-    /// The broker epoch under which it last shut down cleanly, or -1 (KIP-966): any other says that it may have lost
-    /// records.
+    /// The broker epoch in which it last shut down cleanly, or -1 (KIP-966). Unless this matches its
+    /// registered epoch, it may have lost records.
     pub previous_broker_epoch: i64,
-    /// Where to reach it.
+    /// Its listeners.
     pub listeners: Vec<Endpoint>,
     /// The feature levels that it supports, lowest and highest.
     pub features: BTreeMap<String, (i16, i16)>,
@@ -138,23 +138,23 @@ pub struct Heartbeat {
     pub id: NodeId,
     /// Its broker epoch.
     pub broker_epoch: i64,
-    /// It has applied every record of the metadata log below this offset. (On the wire Kafka says that of the last
-    /// record, one less.)
+    /// The broker has applied every metadata record below this offset. On the wire, Kafka sends the last
+    /// applied offset, which is one less.
     pub metadata_offset: Offset,
-    /// It wants to be (or stay) fenced.
+    /// Whether it wants to be (or stay) fenced.
     pub want_fence: bool,
-    /// It wants to shut down: move its leaderships first.
+    /// Whether it wants to shut down, once its leaderships have moved.
     pub want_shut_down: bool,
 }
 
-/// How a broker stands with the controller, as a heartbeat learns it.
+/// A broker's state, as returned in a heartbeat response.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub struct BrokerStanding {
-    /// It has applied the metadata up to its own registration.
+    /// Whether it has applied the metadata up to its own registration.
     pub caught_up: bool,
-    /// It is fenced.
+    /// Whether it is fenced.
     pub fenced: bool,
-    /// It may shut down now.
+    /// Whether it may shut down now.
     pub should_shut_down: bool,
 }
 
@@ -163,11 +163,11 @@ pub struct BrokerStanding {
 pub struct NewTopic {
     /// Its name.
     pub name: String,
-    /// Its number of partitions; -1 for the default.
+    /// The number of partitions, or -1 for the default.
     pub partitions: i32,
-    /// Its number of replicas; -1 for the default.
+    /// The number of replicas, or -1 for the default.
     pub replication_factor: i16,
-    /// Replicas by partition, instead of the two numbers.
+    /// Each partition's replicas, as an alternative to the two numbers.
     pub assignments: Vec<Vec<NodeId>>,
     /// Its configuration.
     pub configs: Vec<(String, String)>,
@@ -182,50 +182,50 @@ pub enum TopicReference {
     Id(Uuid),
 }
 
-/// A topic that gets more partitions.
+/// A request to add partitions to a topic.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub struct MorePartitions {
-    /// Its name.
+    /// The topic's name.
     pub name: String,
-    /// How many there shall be.
+    /// The new total number of partitions.
     pub count: i32,
-    /// Replicas of the new ones; empty to let the controller choose.
+    /// The new partitions' replicas, or empty to let the controller choose.
     pub assignments: Vec<Vec<NodeId>>,
 }
 
-/// How a leader is to be elected.
+/// The kind of leader election.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub enum ElectionKind {
     /// The preferred replica, if it is in the ISR.
     Preferred,
-    /// Any live replica, where there is no leader.
+    /// Any live replica, if there is no leader.
     Unclean,
 }
 
-/// What a configuration belongs to.
+/// A configurable resource.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum ConfigResource {
     /// A topic by name.
     Topic(String),
-    /// A broker, or with `None` all of them.
+    /// A broker, or all brokers if `None`.
     Broker(Option<NodeId>),
 }
 
-/// A change of one configuration value.
+/// A change to one configuration value.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub struct ConfigChange {
     /// Its key.
     pub key: String,
-    /// What happens to it.
+    /// The operation to apply.
     pub operation: ConfigOperation,
 }
 
-/// KIP-339.
+/// An incremental configuration operation (KIP-339).
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub enum ConfigOperation {
-    /// Set it.
+    /// Set the value.
     Set(String),
-    /// Back to the default.
+    /// Revert to the default.
     Delete,
     /// Append to a list.
     Append(String),
@@ -233,11 +233,11 @@ pub enum ConfigOperation {
     Subtract(String),
 }
 
-/// Why a controller refuses, with a sentence for people.
+/// A controller's error, with a human-readable message.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub struct ControllerError {
     /// The protocol's error code.
     pub code: i16,
-    /// What was found, what was expected.
+    /// What was found and what was expected.
     pub message: String,
 }

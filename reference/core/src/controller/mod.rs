@@ -1,68 +1,72 @@
 //! The controller core: brokers, topics, leaders and ISRs, event-sourced from the metadata log.
 //!
-//! Every controller holds the [`Image`] of all committed metadata. The one that leads the quorum is **active**: it
-//! takes requests of brokers and clients, decides, and puts its decisions into the log as records in Kafka's own
-//! schemas ([`MetadataRecord`]). The others stand by with the same image, so that taking over costs nothing but a few
-//! records. Brokers apply the same records to images of their own.
+//! Every controller holds the [`Image`] of all committed metadata. The one that leads the quorum is
+//! **active**. It handles requests from brokers and clients, and writes its decisions to the log as records
+//! in Kafka's own schemas ([`MetadataRecord`]). The others stand by with the same image, so a takeover costs
+//! only a few records. Brokers apply the same records to their own images.
 //!
-//! An active controller applies its records when it decides, not when they are committed, so that the next decision
-//! rests on the last. What it answers waits until everything that the answer rests on is committed. If it loses its
-//! leadership first, it takes back what is not committed, and refuses who still waits.
+//! An active controller applies its records when it decides, not when they are committed, so each decision
+//! builds on the previous one. A response is held until everything that it depends on is committed. If the
+//! controller loses leadership first, it rolls back its uncommitted decisions and fails the pending requests.
 //!
 //! # Roles
 //! | role | on | becomes | and |
 //! |---|---|---|---|
 //! | standby | [`lead`](Controller::lead) | claiming, or active if everything before the epoch is applied | |
-//! | standby, claiming | [`replay`](Controller::replay) | the same; claiming: active as soon as everything before the epoch is applied | applies |
-//! | standby, claiming | [`handle`](Controller::handle) | the same | answers NotController |
-//! | active | [`handle`](Controller::handle), a timer | active | decides: appends, applies, answers later |
-//! | active | [`committed`](Controller::committed) | active | answers |
-//! | claiming, active | [`unlead`](Controller::unlead), [`append_refused`](Controller::append_refused) | standby | takes back what is not committed; answers NotController |
+//! | standby, claiming | [`replay`](Controller::replay) | the same; claiming becomes active once everything before the epoch is applied | applies |
+//! | standby, claiming | [`handle`](Controller::handle) | the same | responds NotController |
+//! | active | [`handle`](Controller::handle), a timer | active | decides: appends, applies, responds later |
+//! | active | [`committed`](Controller::committed) | active | responds |
+//! | claiming, active | [`unlead`](Controller::unlead), [`append_refused`](Controller::append_refused) | standby | rolls back uncommitted decisions; responds NotController |
 //!
 //! # Sources
 //! KIP-500 and KIP-631 (the quorum controller, brokers and their records), KIP-497 (AlterPartition), KIP-704
-//! (recovery), KIP-841 (fenced brokers and the ISR), KIP-858 (directories), KIP-868 (transactions), KIP-903 (broker
-//! epochs in AlterPartition), KIP-966 (eligible leader replicas), KIP-339, 460, 584, 730. Clauses isr/isr/2 to 4,
-//! isr/elect, isr/elr and isr/broker of `specs/isr.md`.
+//! (recovery), KIP-841 (fenced brokers and the ISR), KIP-858 (directories), KIP-868 (transactions), KIP-903
+//! (broker epochs in AlterPartition), KIP-966 (eligible leader replicas), KIP-339, 460, 584, 730. Clauses
+//! isr/isr/2 to 4, isr/elect, isr/elr and isr/broker of `specs/isr.md`.
 //!
 //! # Invariants
-//! - Nothing is decided before everything below the epoch's start is applied (KAFKA-15345).
-//! - The image is what the committed records say, with the decisions that are not committed applied: a fresh image to
-//!   which all appended records were applied is equal to it.
-//! - A decision is atomic: a batch, or a transaction of batches.
-//! - No record names a leader that is fenced, in controlled shutdown, or outside of the ISR that the record leads to.
-//! - Leader epochs and partition epochs never decrease; a change of leader raises both, any change the latter.
-//! - Work is in proportion to what changes: a broker that goes costs a pass over its own partitions.
+//! - Nothing is decided until everything below the epoch's start is applied (KAFKA-15345).
+//! - The image reflects the committed records plus the uncommitted decisions. It equals a fresh image with
+//!   all appended records applied.
+//! - A decision is atomic: one batch, or a transaction of batches.
+//! - No record names a leader that is fenced, in controlled shutdown, or outside the resulting ISR.
+//! - Leader epochs and partition epochs never decrease. Every change bumps the partition epoch, and a leader
+//!   change bumps both.
+//! - Work is proportional to what changes. Losing a broker costs one pass over its own partitions.
 //!
-//! # Where it differs from Kafka 4.3
-//! - A broker epoch is the offset of the very record of the registration, not of the first record of its batch.
-//! - A decision of more records than a batch may have is a transaction, not several batches.
-//! - A partition without a leader gets one, if it can, as soon as a controller takes over or unclean election is
-//!   switched on, not at an interval.
-//! - A broker that may stop has no session any more: its next process need not wait. After a takeover only brokers
-//!   that are not fenced have sessions. A fenced broker is not fenced once more when its session ends.
-//! - The session of a broker on the node that led the quorum before counts from when that was heard of last, not from the takeover: the one that is
-//!   most likely dead is not given another whole session.
-//! - A broker that began to shut down is not unfenced under the same registration.
-//! - Who is not registered is told that (BROKER_ID_NOT_REGISTERED), not that its broker epoch is stale.
+//! # Differences from Kafka 4.3
+//! - A broker epoch is the offset of the registration record itself, not of the first record in its batch.
+//! - A decision too large for one batch becomes a transaction, not several independent batches.
+//! - A leaderless partition gets a leader, if possible, as soon as a controller takes over or unclean
+//!   election is enabled, rather than on a timer.
+//! - A broker that is cleared to stop loses its session, so its next process need not wait. After a takeover
+//!   only unfenced brokers have sessions. A fenced broker is not fenced again when its session expires.
+//! - For a broker on the previous quorum leader's node, the session counts from when that node was last heard
+//!   from, not from the takeover. The broker that is most likely dead thus does not get another full session.
+//! - A broker that has begun to shut down is not unfenced under the same registration.
+//! - An unregistered broker gets BROKER_ID_NOT_REGISTERED, not a stale broker epoch error.
 //! - A replica whose directory is gone gets another when it joins the ISR, without AssignReplicasToDirs.
-//! - INELIGIBLE_REPLICA uses up the partition epoch: a record that changes nothing else, committed before the answer. A leader that
-//!   is told so takes the committed ISR for the ISR; in Kafka a copy of its request that was overtaken may still be granted, and the
-//!   leader commits without a member until it hears of that (isr/isr/7).
+//! - INELIGIBLE_REPLICA bumps the partition epoch, with an otherwise empty record that is committed before
+//!   the response. A leader that gets this error falls back to the committed ISR. In Kafka a delayed copy of
+//!   its request may still be granted, and the leader then commits without a member until it learns of that
+//!   (isr/isr/7).
 //!
 //! # Not implemented
-//! - Reassignment of replicas (KIP-455): adding and removing replicas of a foreign log are kept, and never completed.
-//! - Directories that fail while their broker lives, and cordoned ones (KIP-858, KIP-1066): heartbeats do not carry
-//!   them. A replica whose directory is gone gets another when it is back in the ISR, without AssignReplicasToDirs.
-//! - Checks of feature levels against the registrations of controllers (KIP-919).
-//! - Access control, quotas, SCRAM, delegation tokens, policies. A feature other than `metadata.version` and
-//!   `eligible.leader.replicas.version` cannot be set.
-//! - Configuration of single brokers is kept and does not bear on elections. Tiered storage has no configuration.
-//! - As in Kafka, a change of min.insync.replicas forgets all eligible leader replicas, even of a partition that has
-//!   nobody else.
-//! - With a level of `metadata.version` below 13 there are no transactions: a decision of more records than a batch may
-//!   have is several batches, of which only the first may be committed. Each such part makes sense, but a topic may
-//!   then have fewer partitions than asked for.
+//! - Replica reassignment (KIP-455). Adding and removing replicas in a log written elsewhere are preserved,
+//!   but never completed.
+//! - Directories that fail while their broker is running, and cordoned directories (KIP-858, KIP-1066).
+//!   Heartbeats do not carry them. A replica whose directory is gone gets another when it rejoins the ISR,
+//!   without AssignReplicasToDirs.
+//! - Checking feature levels against controller registrations (KIP-919).
+//! - Access control, quotas, SCRAM, delegation tokens, policies. The only features that can be set are
+//!   `metadata.version` and `eligible.leader.replicas.version`.
+//! - Per-broker configuration is stored but does not affect elections. Tiered storage has no configuration.
+//! - As in Kafka, changing min.insync.replicas clears all eligible leader replicas, even for a partition with
+//!   no other candidate.
+//! - Below `metadata.version` level 13 there are no transactions. A decision too large for one batch becomes
+//!   several, and possibly only a prefix of them is committed. Every such prefix is consistent, but a topic
+//!   may end up with fewer partitions than requested.
 
 mod active;
 mod decide;
@@ -100,68 +104,68 @@ pub use topic_config::{
 
 use crate::{Dice, Epoch, Extent, Instant, NodeId, Offset, Token};
 
-/// How a controller is set up.
+/// Controller settings.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub struct Config {
-    /// The cluster id: brokers of another are refused.
+    /// The cluster id. Brokers from other clusters are rejected.
     pub cluster: String,
-    /// How long a broker is not fenced after its last heartbeat (`broker.session.timeout.ms`).
+    /// How long after its last heartbeat a broker is fenced (`broker.session.timeout.ms`).
     pub session_timeout: Duration,
-    /// How often leaderships go back to preferred replicas by themselves (`leader.imbalance.check.interval.seconds`);
-    /// never with `None`.
+    /// How often leadership automatically moves back to preferred replicas
+    /// (`leader.imbalance.check.interval.seconds`). `None` disables this.
     pub rebalance_interval: Option<Duration>,
     /// `num.partitions`.
     pub default_partitions: i32,
     /// `default.replication.factor`.
     pub default_replication_factor: i16,
-    /// `min.insync.replicas` of this controller's own file.
+    /// `min.insync.replicas` from this controller's own file.
     pub min_isr: usize,
-    /// `unclean.leader.election.enable` of this controller's own file.
+    /// `unclean.leader.election.enable` from this controller's own file.
     pub unclean_election: bool,
-    /// Whether, where ISR and ELR are both empty, the last leader is elected as soon as it is back, even with unclean
-    /// election off: Kafka's way (KIP-966, balanced recovery), though it may have lost what was committed. Without it
-    /// such a partition waits for somebody to ask for an unclean election.
+    /// Whether to elect the last leader as soon as it is back if the ISR and ELR are both empty, even with
+    /// unclean election off. Kafka does this (KIP-966, balanced recovery), although the replica may have lost
+    /// committed records. If unset, such a partition waits until an unclean election is requested.
     pub last_known_leader: bool,
-    /// The most records in one [`Effect::Append`]; Kafka's is 10,000. At least 2.
+    /// The maximum number of records in one [`Effect::Append`], at least 2. Kafka uses 10,000.
     pub records_per_batch_max: usize,
-    /// The features of a new cluster, `metadata.version` among them.
+    /// The features of a new cluster, including `metadata.version`.
     pub bootstrap_features: BTreeMap<String, i16>,
 }
 
-/// What the core wants done, in order.
+/// An action for the driver to perform, in order.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub enum Effect {
-    /// Append these records as one batch. Directly after, before anything else, the driver says
-    /// [`Controller::appended`] or [`Controller::append_refused`].
+    /// Append these records as one batch. The driver must then call [`Controller::appended`] or
+    /// [`Controller::append_refused`] before anything else.
     Append {
-        /// The epoch in which this controller leads the quorum: it must still be the quorum's.
+        /// The epoch in which this controller leads the quorum. It must still be the current epoch.
         epoch: Epoch,
-        /// The records, each to be encoded at the version that [`MetadataVersion::of`] says.
+        /// The records, each to be encoded at the version given by [`MetadataVersion::of`].
         records: Vec<MetadataRecord>,
         /// The level of `metadata.version` to encode at.
         metadata_version: MetadataVersion,
     },
-    /// Answer a request.
+    /// Respond to a request.
     Reply {
-        /// Which.
+        /// The request's token.
         token: Token,
-        /// What.
+        /// The response.
         response: ControllerResponse,
     },
 }
 
-/// What an active controller waits for.
+/// A timer of the active controller.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Timer {
-    /// A broker's session ends.
+    /// A broker's session expires.
     Session(NodeId),
-    /// Leaderships go back to preferred replicas.
+    /// Leadership moves back to preferred replicas.
     Rebalance,
 }
 
 /// One controller.
 ///
-/// - `applied` is the end of what is in the image, decisions included.
+/// - `applied` is the end offset of the records in the image, including its own decisions.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub struct Controller {
     config: Config,
@@ -171,13 +175,13 @@ pub struct Controller {
     high_watermark: Offset,
     dice: Dice,
     role: Role,
-    /// The leader of the quorum that was followed last, and when it was heard of.
+    /// The last quorum leader that this node followed, and when it was last heard from.
     former: Option<(NodeId, Instant)>,
     effects: VecDeque<Effect>,
 }
 
 impl Controller {
-    /// A controller that stands by, with the metadata below `applied`.
+    /// Creates a standby controller from an image of the metadata below `applied`.
     pub fn open(
         config: Config,
         rules: Rules,
@@ -190,8 +194,7 @@ impl Controller {
         Self { config, rules, image, applied, high_watermark: applied, dice, role, former: None, effects }
     }
 
-    /// A snapshot takes the place of what was applied so far. An active controller has no use for one and passes it
-    /// over.
+    /// Replaces the applied state with a snapshot. An active controller ignores it.
     pub fn restore(&mut self, now: Instant, image: Image, applied: Offset) {
         if !self.is_active() && applied >= self.applied {
             self.image = image;
@@ -200,11 +203,11 @@ impl Controller {
         }
     }
 
-    /// Applies a committed batch, which ends at `end`. Batches come in order; those of control records come with no
-    /// records. A batch below [`Controller::applied`] is passed over: so an active controller is not told again what it
-    /// decided.
+    /// Applies a committed batch that ends at `end`. Batches arrive in order, and control batches arrive with
+    /// no records. A batch below [`Controller::applied`] is skipped, so an active controller does not reapply
+    /// its own decisions.
     ///
-    /// An error means that the log is none that a controller wrote: the node has to stop.
+    /// An error means that the log was not written by a controller, and the node must stop.
     pub fn replay(
         &mut self,
         now: Instant,
@@ -222,21 +225,23 @@ impl Controller {
         Ok(())
     }
 
-    /// The leader of the quorum, which this node follows, answered it. Should this controller take over from it, the session of a broker on the
-    /// same node counts from here: who has not heard of the node as a leader has not heard of it as a broker either.
+    /// Records a response from the quorum leader that this node follows. If this controller takes over, the
+    /// session of a broker on that node counts from this time, since a node that has gone silent as a leader
+    /// has gone silent as a broker too.
     pub fn heard(&mut self, now: Instant, leader: NodeId) {
         self.former = Some((leader, now));
     }
 
-    /// The quorum elected this controller: it decides once everything below `start` is applied.
+    /// Called when the quorum elects this controller. It becomes active once everything below `start` is
+    /// applied.
     pub fn lead(&mut self, now: Instant, epoch: Epoch, start: Offset) {
         self.unlead(now);
         self.role = Role::Claiming(Claim { epoch, start });
         self.claim(now);
     }
 
-    /// This controller does not lead any more. What it decided and does not know to be committed is taken back; the
-    /// driver goes on replaying at [`Controller::applied`].
+    /// Called when this controller loses leadership. Rolls back the decisions that are not known to be
+    /// committed. The driver resumes replaying at [`Controller::applied`].
     pub fn unlead(&mut self, _now: Instant) {
         let Role::Active(active) = core::mem::replace(&mut self.role, Role::Standby) else { return };
         self.effects.retain(|effect| matches!(effect, Effect::Reply { .. }));
@@ -250,13 +255,13 @@ impl Controller {
         }
     }
 
-    /// The quorum's high watermark rose: answers leave.
+    /// Called when the quorum's high watermark advances. Releases the responses that were waiting for it.
     pub fn committed(&mut self, _now: Instant, high_watermark: Offset) {
         self.high_watermark = self.high_watermark.max(high_watermark);
         self.answer();
     }
 
-    /// A request came. The answer will carry the token, perhaps much later.
+    /// Handles a request. The response carries `token`, and may come much later.
     pub fn handle(&mut self, now: Instant, token: Token, request: ControllerRequest) {
         let response = match &self.role {
             Role::Active(_) => self.serve(now, &request),
@@ -271,8 +276,9 @@ impl Controller {
         }
     }
 
-    /// A broker registered by itself, elsewhere than with this controller, in a broker epoch that it got there, and is there at once: as with the
-    /// ephemeral nodes of ZooKeeper. The process that was registered under its id before is gone. Of interest to an active controller only.
+    /// Admits a broker that registered elsewhere and got its broker epoch there, as with ZooKeeper's
+    /// ephemeral nodes. It is available immediately, and the process previously registered under its id is
+    /// gone. Has no effect unless this controller is active.
     pub fn admit(&mut self, now: Instant, registration: RegisterBrokerRecord) {
         let (id, epoch) = (registration.broker, registration.broker_epoch);
         if self.decide(|decision| decision.admit(registration)).is_none() {
@@ -284,7 +290,8 @@ impl Controller {
         }
     }
 
-    /// The records of the [`Effect::Append`] just taken stand at `extent`, directly behind the last.
+    /// Reports that the records of the [`Effect::Append`] just polled are at `extent`, directly after the
+    /// previous ones.
     pub fn appended(&mut self, extent: Extent) {
         if let Role::Active(active) = &mut self.role {
             assert_eq!(extent.base, active.appended, "nobody but the active controller appends metadata");
@@ -292,7 +299,7 @@ impl Controller {
         }
     }
 
-    /// The quorum appended control records of its own at `extent`, between two decisions.
+    /// Reports that the quorum appended its own control records at `extent`, between two decisions.
     pub fn skip(&mut self, extent: Extent) {
         match &mut self.role {
             Role::Standby => {}
@@ -309,28 +316,30 @@ impl Controller {
         }
     }
 
-    /// Records the registration of a controller (KIP-919). Whether this controller is active, and so did.
+    /// Records a controller's registration (KIP-919). Returns false, and does nothing, if this controller is
+    /// not active.
     pub fn register_controller(&mut self, registration: RegisterControllerRecord) -> bool {
         self.decide(|decision| decision.record(registration)).is_some()
     }
 
-    /// The quorum refused the records of the [`Effect::Append`] just taken: this controller does not lead any more.
+    /// Reports that the quorum rejected the [`Effect::Append`] just polled, which means that this controller
+    /// has lost leadership.
     pub fn append_refused(&mut self, now: Instant) {
         self.unlead(now);
     }
 
-    /// The oldest effect that was not yet taken.
+    /// Takes the oldest pending effect.
     pub fn poll(&mut self) -> Option<Effect> {
         self.effects.pop_front()
     }
 
-    /// When [`Controller::elapse`] has something to do, if ever.
+    /// When [`Controller::elapse`] next has work to do, if ever.
     pub fn deadline(&self) -> Option<Instant> {
         let Role::Active(active) = &self.role else { return None };
         active.sessions.values().map(|session| session.ends).chain(active.rebalance_at).min()
     }
 
-    /// Lets run out what is due.
+    /// Fires the timers that are due.
     pub fn elapse(&mut self, now: Instant) {
         let Role::Active(active) = &self.role else { return };
         let due = active.sessions.iter().filter(|(_, session)| session.ends <= now);
@@ -342,7 +351,7 @@ impl Controller {
         }
     }
 
-    /// The timers that run.
+    /// The running timers.
     pub fn timers(&self) -> impl Iterator<Item = Timer> + '_ {
         let active = match &self.role {
             Role::Active(active) => Some(active),
@@ -353,7 +362,7 @@ impl Controller {
         sessions.map(|&broker| Timer::Session(broker)).chain(rebalance)
     }
 
-    /// Lets a running timer run out, whatever the time.
+    /// Fires a running timer, regardless of the time.
     pub fn expire(&mut self, now: Instant, timer: Timer) {
         match timer {
             Timer::Session(broker) => self.end_sessions(&[broker]),
@@ -366,53 +375,54 @@ impl Controller {
         }
     }
 
-    /// What is applied; of an active controller with its own decisions, committed or not.
+    /// The applied image. On an active controller it includes its own decisions, committed or not.
     pub fn image(&self) -> &Image {
         &self.image
     }
 
-    /// The end of what is applied: the driver replays from here on.
+    /// The end offset of the applied records, from which the driver replays.
     pub fn applied(&self) -> Offset {
         self.applied
     }
 
-    /// Whether this controller decides now.
+    /// Whether this is the active controller.
     pub fn is_active(&self) -> bool {
         matches!(self.role, Role::Active(_))
     }
 
-    /// Becomes active if it may.
+    /// Becomes active, if allowed.
     fn claim(&mut self, now: Instant) {
         let Role::Claiming(claim) = self.role else { return };
         if self.applied < claim.start && self.rules.activation() == Activation::CaughtUp {
             return;
         }
         let mut active = Active::new(claim, self.config.rebalance_interval.map(|interval| now + interval));
-        // The record that begins the epoch may go with the leadership, like a decision.
+        // Like a decision, the epoch's first record may be lost with the leadership.
         let start = self.applied.min(claim.start);
         active.decisions.push_back(Decided { start, end: active.next, journal: Vec::new() });
         self.applied = active.next;
         for (&id, broker) in self.image.brokers().iter().filter(|(_, broker)| !broker.fenced) {
             let mut session = self.session(now, broker.epoch, 0);
             if let Some((_, heard)) = self.former.filter(|(former, _)| *former == id) {
-                // A broker that lives has time to find the new controller.
+                // Give a live broker time to find the new controller.
                 let soonest = now + self.config.session_timeout / 4;
                 session.ends = session.ends.min(soonest.max(heard + self.config.session_timeout));
             }
             active.sessions.insert(id, session);
         }
         self.role = Role::Active(active);
-        // A decision of its own: a large takeover is a transaction, which cannot begin inside another.
+        // The abort is a separate decision, because a large takeover is a transaction and transactions cannot
+        // nest.
         self.decide(|decision| decision.abort_transaction());
         self.decide(|decision| decision.take_over());
     }
 
     fn session(&self, now: Instant, broker_epoch: i64, applied: Offset) -> Session {
-        // Whatever a former controller decided about this broker stands before this.
+        // Any decision that a previous controller made about this broker is below `self.applied`.
         Session { broker_epoch, ends: now + self.config.session_timeout, applied, moved_by: self.applied }
     }
 
-    /// Decides, applies, and appends; only of an active controller.
+    /// Makes a decision, applies it and appends it. Returns `None` unless this controller is active.
     fn decide<T>(&mut self, decide: impl FnOnce(&mut Decision<'_>) -> T) -> Option<T> {
         let Role::Active(active) = &mut self.role else { return None };
         let mut decision = Decision {
@@ -439,7 +449,7 @@ impl Controller {
         Some(answer)
     }
 
-    /// As [`Controller::decide`], and takes it all back where only the answer is wanted.
+    /// Like [`Controller::decide`], but rolls the decision back if only the result is wanted.
     fn decide_unless<T>(
         &mut self,
         only_asks: bool,
@@ -545,8 +555,8 @@ impl Controller {
         }
     }
 
-    /// Brokers that were not heard of are fenced, one after the other, each by the state that the former left
-    /// (KAFKA-13173).
+    /// Fences the brokers whose sessions expired one at a time, each based on the state that the previous one
+    /// left (KAFKA-13173).
     fn end_sessions(&mut self, brokers: &[NodeId]) {
         let Role::Active(active) = &mut self.role else { return };
         let ended = brokers.iter().filter_map(|id| active.sessions.remove(id).map(|session| (*id, session)));
@@ -576,7 +586,7 @@ impl Controller {
     }
 }
 
-/// The batches of a decision: one, or several in a transaction (KIP-868).
+/// Splits a decision into batches: one, or several in a transaction (KIP-868).
 fn batches(records: Vec<MetadataRecord>, max: usize, version: MetadataVersion) -> Vec<Vec<MetadataRecord>> {
     let max = max.max(2);
     let mut all = records;

@@ -1,55 +1,56 @@
-//! The configuration of topics: every key with its type, its bounds, its default, and the keys of brokers that it falls back to.
+//! Topic configuration: every key with its type, bounds and default, and the broker keys that it falls back
+//! to.
 //!
-//! One table for who decides (controllers refuse values by it), who keeps logs (brokers find by it what holds), and who describes. It is that
-//! of Kafka 4.3; `specs/topic-settings.md` says what each key does here.
+//! Controllers use this table to validate values, and brokers use it to resolve and describe them. It matches
+//! Kafka 4.3. `specs/topic-settings.md` says what each key does here.
 
 use alloc::collections::BTreeSet;
 use alloc::format;
 use alloc::string::{String, ToString};
 use alloc::vec::Vec;
 
-/// What a value has to look like.
+/// The values that a key accepts.
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub enum ConfigKind {
-    /// A whole number of 32 bits in these bounds.
+    /// A 32-bit integer within these bounds.
     Int(i64, i64),
-    /// A whole number of 64 bits in these bounds.
+    /// A 64-bit integer within these bounds.
     Long(i64, i64),
-    /// A number in these bounds.
+    /// A number within these bounds.
     Double(f64, f64),
     /// `true` or `false`.
     Boolean,
     /// One of these.
     Choice(&'static [&'static str]),
-    /// Some of these; anything, if none is named.
+    /// A list of these values, or of any values if none are given.
     List(&'static [&'static str]),
 }
 
-/// A key of brokers that stands for one of topics where the topic does not say.
+/// A broker key that supplies the default for a topic key.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct ConfigSynonym {
     /// Its name.
     pub name: &'static str,
-    /// What its value is multiplied by to be one of the topic's key: hours and minutes are milliseconds there.
+    /// The factor that converts its value to the topic key's unit, such as hours or minutes to milliseconds.
     pub unit: i64,
 }
 
-/// A key that topics can have.
+/// A topic configuration key.
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub struct TopicConfigKey {
     /// Its name.
     pub name: &'static str,
-    /// What its values look like.
+    /// The values that it accepts.
     pub kind: ConfigKind,
-    /// What holds where nobody says anything.
+    /// The default value.
     pub default: &'static str,
-    /// Which keys of brokers say it where the topic does not, the first that is set before the others.
+    /// The broker keys that it falls back to. The first one that is set wins.
     pub synonyms: &'static [ConfigSynonym],
-    /// What this implementation can do of it, if not all: what it asks for, in words.
+    /// If this implementation supports only one value, that value and the reason.
     supported: Option<(&'static str, &'static str)>,
 }
 
-/// A number as Java parses it, which allows a type suffix: `0.5f`.
+/// Parses a number as Java does, allowing a type suffix as in `0.5f`.
 fn double(value: &str) -> Option<f64> {
     value.strip_suffix(['f', 'F', 'd', 'D']).unwrap_or(value).parse().ok()
 }
@@ -57,7 +58,7 @@ fn double(value: &str) -> Option<f64> {
 /// How many replicas must be in the ISR for `acks=all`.
 pub const MIN_ISR: &str = "min.insync.replicas";
 
-/// Whether a replica that may lack records is elected where nobody else is there.
+/// Whether to elect a replica that may lack records if no other is available.
 pub const UNCLEAN_ELECTION: &str = "unclean.leader.election.enable";
 
 const INT: i64 = i32::MAX as i64;
@@ -67,7 +68,7 @@ const CODECS: &[&str] = &["uncompressed", "zstd", "lz4", "snappy", "gzip", "prod
 const HOURS: i64 = 3_600_000;
 const MINUTES: i64 = 60_000;
 
-/// A key with one synonym, or several.
+/// Declares a key and its synonyms.
 macro_rules! key {
     ($name:expr, $kind:expr, $default:expr, [$($synonym:expr $(, $unit:expr)?);*]) => {
         TopicConfigKey {
@@ -132,16 +133,17 @@ pub const TOPIC_CONFIG: &[TopicConfigKey] = &[
     key!(UNCLEAN_ELECTION, Boolean, "false", [UNCLEAN_ELECTION]),
 ];
 
-/// Kafka's unlisted override of `segment.bytes`, which has no lower bound. It has no default, and is described only where it is set.
+/// Kafka's unlisted override of `segment.bytes`, which has no lower bound. It has no default, and is
+/// described only if set.
 pub const INTERNAL_SEGMENT_BYTES: &TopicConfigKey =
     &key!("internal.segment.bytes", Int(-INT - 1, INT), "", []);
 
-/// The key of this name.
+/// Looks up a key by name.
 pub fn topic_config_key(name: &str) -> Option<&'static TopicConfigKey> {
     TOPIC_CONFIG.iter().chain([INTERNAL_SEGMENT_BYTES]).find(|key| key.name == name)
 }
 
-/// The key of topics that a key of brokers stands for, and the synonym.
+/// Looks up the topic key that a broker key is a synonym for. Returns the key and the synonym.
 pub fn topic_config_of_broker(name: &str) -> Option<(&'static TopicConfigKey, ConfigSynonym)> {
     let found = |key: &'static TopicConfigKey| {
         let synonym = key.synonyms.iter().find(|synonym| synonym.name == name)?;
@@ -151,10 +153,10 @@ pub fn topic_config_of_broker(name: &str) -> Option<(&'static TopicConfigKey, Co
 }
 
 impl TopicConfigKey {
-    /// Checks a value.
+    /// Validates a value.
     ///
     /// # Errors
-    /// What is expected instead, in words that follow "is not".
+    /// What was expected, phrased to follow "is not".
     pub fn check(&self, value: &str) -> Result<(), String> {
         self.kind.check(value)?;
         match self.supported {
@@ -163,7 +165,7 @@ impl TopicConfigKey {
         }
     }
 
-    /// What Kafka demands instead, if it refuses a value that [`TopicConfigKey::check`] accepts.
+    /// What Kafka expects instead, if it would reject a value that [`TopicConfigKey::check`] accepts.
     pub fn kafka_expects(&self, value: &str) -> Option<&'static str> {
         let value = value.trim();
         let number = value.parse::<i64>().ok();
@@ -186,7 +188,7 @@ impl TopicConfigKey {
         is_refused.then_some(expected)
     }
 
-    /// A value as Kafka describes it: parsed, and written again.
+    /// Normalizes a value as Kafka does when describing it, by parsing and reformatting it.
     pub fn canonical(&self, value: &str) -> String {
         let value = value.trim();
         let written = match self.kind {
@@ -204,15 +206,15 @@ impl TopicConfigKey {
 }
 
 impl ConfigSynonym {
-    /// Checks a value of the broker's key.
+    /// Validates a value of the broker key.
     ///
     /// # Errors
-    /// As of [`TopicConfigKey::check`].
+    /// As for [`TopicConfigKey::check`].
     pub fn check(&self, key: &TopicConfigKey, value: &str) -> Result<(), String> {
         if self.unit == 1 { key.check(value) } else { Int(-1, INT).check(value) }
     }
 
-    /// A value of the broker's key as one of the topic's.
+    /// Converts a value of the broker key to the topic key's unit.
     pub fn convert(&self, value: &str) -> String {
         match value.trim().parse::<i64>() {
             Ok(number) if self.unit != 1 && number >= 0 => number.saturating_mul(self.unit).to_string(),

@@ -1,4 +1,4 @@
-//! Who may do what: lists that nodes share, and how they are read.
+//! Access control lists: how they are evaluated, and how nodes share them.
 
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::sync::Arc;
@@ -9,7 +9,8 @@ use highwater_jute::{Acl, ErrorCode, Id};
 
 use super::identity;
 
-/// Whether one of `identities` may do what `wanted` (bits of [`perms`]) says (`coordination/acl/1`).
+/// Whether `list` grants the permissions `wanted` (bits of [`perms`]) to one of `identities`
+/// (`coordination/acl/1`).
 pub fn allows(list: &[Acl], wanted: i32, identities: &[Id]) -> bool {
     list.is_empty()
         || list.iter().any(|acl| acl.perms & wanted != 0 && is_world(&acl.id))
@@ -23,12 +24,12 @@ fn is_world(id: &Id) -> bool {
     id.scheme == "world" && id.id == "anyone"
 }
 
-/// The list that a node gets when a client asks for `list` (`coordination/acl/3`): without what stands there twice, and with the client itself for
-/// `auth`.
+/// Resolves a requested ACL into the one that a node gets (`coordination/acl/3`). Removes duplicates, and
+/// expands `auth` to the client's identities.
 ///
 /// # Errors
-/// [`InvalidAcl`](ErrorCode::InvalidAcl) if nobody would be on it, or somebody who cannot be; or if what `auth` stands for
-/// takes more than `room` bytes, which are counted down.
+/// [`InvalidAcl`](ErrorCode::InvalidAcl) if the ACL would be empty or names an invalid identity, or if
+/// expanding `auth` takes more than `room` bytes. The bytes used are subtracted from `room`.
 pub(super) fn resolve(list: Vec<Acl>, identities: &[Id], room: &mut usize) -> Result<Vec<Acl>, ErrorCode> {
     if is_open(&list) {
         return Ok(list);
@@ -58,18 +59,18 @@ pub(super) fn resolve(list: Vec<Acl>, identities: &[Id], room: &mut usize) -> Re
     if resolved.is_empty() { Err(ErrorCode::InvalidAcl) } else { Ok(resolved) }
 }
 
-/// Whether anybody may do anything: of nearly all nodes that is so.
+/// Whether the ACL lets anyone do anything, as it does for nearly all nodes.
 fn is_open(list: &[Acl]) -> bool {
     matches!(list, [acl] if acl.perms == perms::ALL && is_world(&acl.id))
 }
 
-/// Names a list of a [`Lists`].
+/// Identifies an ACL in a [`Lists`].
 pub(super) type ListId = u32;
 
-/// Anybody may do anything.
+/// The ACL that lets anyone do anything.
 pub(super) const OPEN: ListId = 0;
 
-/// Lists, each held once however many nodes have it.
+/// Interned ACLs, each stored once however many nodes use it.
 #[derive(Debug, Clone)]
 pub(super) struct Lists {
     slots: Vec<Slot>,
@@ -80,7 +81,7 @@ pub(super) struct Lists {
 #[derive(Debug, Clone)]
 struct Slot {
     list: Arc<[Acl]>,
-    /// Nodes that have it. Of [`OPEN`] nobody counts.
+    /// The number of nodes that use it. Not tracked for [`OPEN`].
     users: u32,
 }
 
@@ -97,7 +98,7 @@ impl Lists {
         &self.slots[id as usize].list
     }
 
-    /// `list`, without a copy if nodes have it already.
+    /// Returns `list`, reusing the interned copy if there is one.
     pub(super) fn find(&self, list: &[Acl]) -> Arc<[Acl]> {
         if is_open(list) {
             return self.get(OPEN).clone();
@@ -105,7 +106,7 @@ impl Lists {
         self.ids.get_key_value(list).map_or_else(|| list.into(), |(known, _)| known.clone())
     }
 
-    /// The id of `list`, for one more node.
+    /// Interns `list` for one more node, and returns its id.
     pub(super) fn share(&mut self, list: &[Acl]) -> ListId {
         if is_open(list) {
             return OPEN;
@@ -130,7 +131,7 @@ impl Lists {
         id
     }
 
-    /// One node less has it.
+    /// Releases one node's reference.
     pub(super) fn release(&mut self, id: ListId) {
         if id == OPEN {
             return;
@@ -144,7 +145,7 @@ impl Lists {
         }
     }
 
-    /// All but [`OPEN`].
+    /// All ACLs except [`OPEN`].
     pub(super) fn iter(&self) -> impl Iterator<Item = (ListId, &Arc<[Acl]>)> {
         self.ids.iter().map(|(list, id)| (*id, list))
     }

@@ -1,4 +1,4 @@
-//! What committed transactions make: nodes, sessions, and what this server's clients have to be told.
+//! The state built from committed transactions: nodes, sessions, and notifications for this server's clients.
 
 use alloc::collections::BTreeMap;
 use alloc::string::String;
@@ -17,53 +17,56 @@ use crate::{Token, Zxid};
 
 static CRC: crc::Crc<u32> = crc::Crc::<u32>::new(&crc::CRC_32_ISO_HDLC);
 
-/// What is decided before a database is made.
+/// Settings that are fixed when a database is created.
 #[derive(Debug, Clone, Copy, Default)]
 pub struct Settings {
-    /// For the hashes of paths: a random number, so that clients cannot choose paths that meet in one place. It changes nothing that can be seen.
+    /// A random seed for path hashes, so that clients cannot choose colliding paths. It has no observable
+    /// effect.
     pub seed: u64,
-    /// Whether there are nodes with a time to live (`zookeeper.extendedTypesEnabled`; no by default). All servers of an ensemble must agree.
+    /// Whether TTL nodes are enabled (`zookeeper.extendedTypesEnabled`, off by default). All servers in an
+    /// ensemble must agree.
     pub ttl_nodes: bool,
-    /// The rules, all as they should be unless the feature `flaws` is on.
+    /// The rules. They are always the correct ones unless the `flaws` feature is on.
     pub rules: Rules,
 }
 
-/// How much there is, for operators.
+/// Size statistics, for operators.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub struct Counts {
-    /// Nodes, the root included.
+    /// Nodes, including the root.
     pub nodes: usize,
-    /// Those that go with a session.
+    /// Ephemeral nodes.
     pub ephemerals: usize,
     /// Sessions.
     pub sessions: usize,
-    /// Watches: one for each client and path.
+    /// Watches, counted once per client and path.
     pub watches: usize,
     /// Bytes of paths and data.
     pub bytes: u64,
 }
 
-/// Nodes, sessions and watches of a server.
+/// A server's nodes, sessions and watches.
 ///
 /// - Two databases that have applied the same transactions hold the same nodes and sessions.
-/// - A node whose owner is a session is gone when the transaction that closes the session has been applied.
+/// - An ephemeral node is gone once the transaction that closes its session has been applied.
 #[derive(Debug, Clone)]
 pub struct Database {
     pub(super) settings: Settings,
     pub(super) tree: Tree,
     pub(super) watches: Watches,
-    /// Sessions and how long each outlives silence, in milliseconds.
+    /// Sessions and their timeouts, in milliseconds.
     pub(super) sessions: BTreeMap<i64, i32>,
     pub(super) zxid: Zxid,
 }
 
 impl Database {
-    /// As a new ensemble has it: the root, `/zookeeper`, and what is in there.
+    /// The database of a new ensemble: the root, `/zookeeper` and its children.
     pub fn new(settings: Settings) -> Self {
         let mut database = Self::empty(settings);
         for path in ["/zookeeper", "/zookeeper/quota", "/zookeeper/config"] {
             let (parent, _) = database.tree.parent(path).expect("the parent was created before");
-            // Who the members are, only the administrator may change. ZooKeeper leaves it at a version that no write leads to.
+            // Only the superuser may change the membership. ZooKeeper leaves its ACL at a version that no
+            // write can produce.
             let (allowed, aversion) =
                 if path == "/zookeeper/config" { (perms::READ, -1) } else { (perms::ALL, 0) };
             let acl = database.tree.lists.share(&[Acl::world(allowed)]);
@@ -72,7 +75,7 @@ impl Database {
         database
     }
 
-    /// The root alone, for a snapshot to fill.
+    /// A database with only the root, to be filled from a snapshot.
     pub(super) fn empty(settings: Settings) -> Self {
         Self {
             settings,
@@ -88,7 +91,8 @@ impl Database {
         self.zxid
     }
 
-    /// Sets the text that says who the members are: data of `/zookeeper/config`. Each server does so when it starts and when members change.
+    /// Sets the data of `/zookeeper/config`, which lists the members. Each server does this at startup and
+    /// when the membership changes.
     pub fn set_members(&mut self, members: &str, version: i64, time_ms: i64) {
         if let Some(id) = self.tree.find("/zookeeper/config") {
             self.tree.set_data(id, Some(members.as_bytes().to_vec()));
@@ -97,11 +101,12 @@ impl Database {
         }
     }
 
-    /// Applies a committed transaction (`coordination/node/2`), and returns what the client that asked for it is told.
+    /// Applies a committed transaction (`coordination/node/2`), and returns the response for the client that
+    /// requested it.
     ///
     /// # Errors
-    /// What the leader refused the request with. After a snapshot also what comes of applying a transaction whose effects are there already;
-    /// nobody waits for those.
+    /// The error with which the leader rejected the request. After a snapshot, also any error from reapplying
+    /// a transaction that is already reflected. No client waits for those.
     pub fn apply(&mut self, transaction: Transaction) -> Result<Response, ErrorCode> {
         let Transaction { header, txn, .. } = transaction;
         let response = self.perform(&header, txn);
@@ -109,24 +114,25 @@ impl Database {
         response
     }
 
-    /// Applies a transaction of a time when this server served nobody: from its own log when it starts, or from a leader that tells it what
-    /// it has missed. Sessions are tracked all the same (`coordination/session/3`).
+    /// Applies a transaction from a time when this server was not serving, either from its own log at startup
+    /// or from a leader during sync. Sessions are still tracked (`coordination/session/3`).
     pub fn catch_up(&mut self, transaction: Transaction) {
         let session = transaction.header.session_id;
         let creates_session = matches!(transaction.txn, Txn::CreateSession(_));
-        // Applied a second time after a snapshot, it may fail: see `coordination/snapshot/1`.
+        // Reapplying a transaction after a snapshot may fail. See `coordination/snapshot/1`.
         _ = self.apply(transaction);
         if creates_session && self.settings.rules.synchronised_session() == SynchronisedSession::Forgotten {
             self.sessions.remove(&session);
         }
     }
 
-    /// The next thing to tell clients. To be taken after each [`apply`](Self::apply) and [`read`](Self::read), before their answers are sent.
+    /// Takes the next notification for clients. Drain these after each [`apply`](Self::apply) and
+    /// [`read`](Self::read), before sending the response.
     pub fn poll_notice(&mut self) -> Option<Notice> {
         self.watches.poll()
     }
 
-    /// A connection has ended, and its watches with it.
+    /// Removes the watches of a closed connection.
     pub fn disconnect(&mut self, client: Token) {
         self.watches.forget(client);
     }
@@ -189,7 +195,7 @@ impl Database {
         self.create(header, child, txn.parent_cversion)
     }
 
-    /// Creates a node. If it is there, since a snapshot already had it, then only its list and its parent are brought up to date.
+    /// Creates a node. If a snapshot already contained it, only updates its ACL and its parent.
     fn create(
         &mut self,
         header: &TxnHeader,
@@ -199,7 +205,7 @@ impl Database {
         let Child { path, data, acl, owner } = child;
         let (parent, above) = self.tree.parent(&path).ok_or(ErrorCode::NoNode)?;
         let stat = &mut self.tree.node_mut(parent).stat;
-        // A server before 3.4 did not say.
+        // Servers before 3.4 do not send it.
         let cversion = if cversion == -1 { stat.cversion.wrapping_add(1) } else { cversion };
         if cversion > stat.cversion {
             stat.cversion = cversion;
@@ -227,7 +233,7 @@ impl Database {
 
     fn delete(&mut self, zxid: i64, path: &str) -> Result<(), ErrorCode> {
         let (parent, above) = self.tree.parent(path).ok_or(ErrorCode::NoNode)?;
-        // Also if a snapshot had the node no longer: its parent may be older.
+        // Do this even if the snapshot no longer had the node, since its parent may be older.
         let stat = &mut self.tree.node_mut(parent).stat;
         stat.pzxid = stat.pzxid.max(zxid);
         let id = self.tree.find(path).filter(|id| *id != super::tree::ROOT).ok_or(ErrorCode::NoNode)?;
@@ -253,7 +259,7 @@ impl Database {
         self.tree.lists.release(before);
     }
 
-    /// All operations, or none (`coordination/multi/1`): if one is an error, then all the others are too.
+    /// Applies all operations or none (`coordination/multi/1`). If one is an error, so are all the others.
     fn multi(&mut self, header: &TxnHeader, txn: MultiTxn) -> MultiResponse {
         let failed = txn.txns.iter().position(|txn| matches!(txn, Txn::Error(_)));
         let results = txn.txns.into_iter().enumerate().map(|(index, txn)| match (txn, failed) {
@@ -276,11 +282,12 @@ impl Database {
         MultiResponse { results: results.collect() }
     }
 
-    /// Ends a session, and its nodes with it (`coordination/session/4`).
+    /// Closes a session and deletes its ephemeral nodes (`coordination/session/4`).
     fn close(&mut self, header: &TxnHeader, txn: CloseSessionTxn) {
         let session = header.session_id;
         self.sessions.remove(&session);
-        // The leader's list first. What is left is of a snapshot that had more, or of an old leader, which sends no list.
+        // Delete the nodes that the leader listed first. Any others come from a snapshot that had more, or
+        // from an old leader that sends no list.
         for path in txn.paths.unwrap_or_default() {
             _ = self.delete(header.zxid, &path);
         }
@@ -291,7 +298,7 @@ impl Database {
     }
 }
 
-/// A node that is to be.
+/// A node to be created.
 struct Child {
     path: String,
     data: Option<Vec<u8>>,
@@ -299,9 +306,9 @@ struct Child {
     owner: Owner,
 }
 
-/// What operators ask.
+/// Queries for operators.
 impl Database {
-    /// How much there is.
+    /// Size statistics.
     pub fn counts(&self) -> Counts {
         Counts {
             nodes: self.tree.len(),
@@ -312,27 +319,28 @@ impl Database {
         }
     }
 
-    /// Sessions in ascending order, and how long each outlives silence, in milliseconds.
+    /// The sessions in ascending order, with their timeouts in milliseconds.
     pub fn sessions(&self) -> impl ExactSizeIterator<Item = (i64, i32)> {
         self.sessions.iter().map(|(session, timeout)| (*session, *timeout))
     }
 
-    /// Whether there is this session.
+    /// Whether this session exists.
     pub fn has_session(&self, session: i64) -> bool {
         self.sessions.contains_key(&session)
     }
 
-    /// Nodes of sessions, by session.
+    /// The ephemeral nodes, by session.
     pub fn ephemerals(&self) -> impl ExactSizeIterator<Item = (i64, String)> {
         self.tree.all_ephemerals().map(|(session, id)| (session, self.tree.path(id)))
     }
 
-    /// Connections and what they watch, by connection.
+    /// The watched paths, by connection.
     pub fn watches(&self) -> impl Iterator<Item = (Token, &str)> {
         self.watches.iter()
     }
 
-    /// ZooKeeper's digest of the tree, version 2: the sum of a CRC-32 of each node but those below `/zookeeper`. It goes through all of them.
+    /// Computes ZooKeeper's tree digest, version 2: the sum of the CRC-32s of all nodes except those under
+    /// `/zookeeper`. This scans the whole tree.
     pub fn digest(&self) -> i64 {
         let mut sum = 0_i64;
         let mut fields = Vec::new();
@@ -344,7 +352,7 @@ impl Database {
             if path.starts_with(b"/zookeeper/") {
                 continue;
             }
-            // In another order than in a snapshot.
+            // The field order differs from a snapshot's.
             let Times { czxid, mzxid, ctime, mtime, version, cversion, aversion, ephemeral_owner, pzxid } =
                 node.stat;
             fields.clear();
@@ -360,13 +368,13 @@ impl Database {
         sum
     }
 
-    /// Containers without children, and childless nodes whose time is over at `time_ms` (milliseconds since 1970): the leader
-    /// proposes a `deleteContainer` for each (`coordination/node/9`).
+    /// Returns the empty containers, and the childless TTL nodes that have expired by `time_ms` (milliseconds
+    /// since 1970). The leader proposes a `deleteContainer` for each (`coordination/node/9`).
     pub fn outlived(&self, time_ms: i64) -> Vec<String> {
         let is_outlived = |id: &NodeId| {
             let node = self.tree.node(*id);
             let is_over = match self.tree.owner(*id) {
-                // One that never had children may still get some.
+                // A container that has never had children may still get some.
                 Owner::Container => node.stat.cversion > 0,
                 Owner::Ttl(ttl) => ttl != 0 && time_ms.saturating_sub(node.stat.mtime) > ttl,
                 _ => false,

@@ -1,9 +1,12 @@
-//! When sessions end, as the leader decides it (`coordination/session/4`).
+//! Session expiry on the leader (`coordination/session/4`).
 //!
-//! Time is cut into slots, ten to a tick, and a session ends with the slot in which its time runs out. (ZooKeeper waits for the end of a whole tick: whoever
-//! is to take a place that a session held waits up to two seconds for nothing.) Sessions wait in buckets, one a slot. Hearing of a session only notes its new
-//! slot; it is put into another bucket when the old one is due, once a time-out at most. So a ping costs one look-up, and the end of ten thousand sessions is
-//! ten thousand small steps which the driver takes as it likes.
+//! Time is divided into slots, ten per tick, and a session expires at the end of the slot in which its
+//! timeout passes. (ZooKeeper waits for the end of a whole tick, so a client waiting to take over from the
+//! session loses up to two seconds.)
+//!
+//! Sessions wait in one bucket per slot. Touching a session only records its new slot. It moves to another
+//! bucket when the old one comes due, at most once per timeout. A ping therefore costs one lookup, and
+//! expiring ten thousand sessions takes ten thousand small steps that the driver can pace.
 
 use alloc::collections::{BTreeMap, VecDeque};
 use core::time::Duration;
@@ -14,16 +17,16 @@ use highwater_jute::ErrorCode;
 
 use crate::{Instant, ServerId};
 
-/// Sessions end so many times in a tick.
+/// The number of slots per tick.
 const SLOTS: u64 = 10;
 
 #[derive(Debug, Clone)]
 struct Tracked {
-    /// The slot at whose beginning it ends, unless it is heard of before.
+    /// The slot at whose start it expires, unless it is touched first.
     due: u64,
-    /// The server that its client is connected to, if that is known.
+    /// The server that its client is connected to, if known.
     via: Option<ServerId>,
-    /// Whether its end is under way.
+    /// Whether it is being closed.
     is_closing: bool,
 }
 
@@ -31,7 +34,7 @@ struct Tracked {
 pub(super) struct Expiry {
     slot_micros: u64,
     sessions: HashMap<i64, Tracked, FixedState>,
-    /// Each session stands in one bucket, at its slot or an earlier one.
+    /// Each session is in exactly one bucket, for its own slot or an earlier one.
     buckets: BTreeMap<u64, VecDeque<i64>>,
 }
 
@@ -44,7 +47,7 @@ impl Expiry {
         }
     }
 
-    /// The slot in which a session ends that is heard of now.
+    /// The expiry slot for a session that is touched now.
     fn due(&self, timeout_ms: i32, now: Instant) -> u64 {
         let end = now + Duration::from_millis(u64::from(timeout_ms.max(0).cast_unsigned()));
         end.0 / self.slot_micros + 1
@@ -58,21 +61,21 @@ impl Expiry {
         }
     }
 
-    /// The session has been heard of. Whether it is one that goes on.
+    /// Extends a session. Returns whether it is still live.
     pub(super) fn touch(&mut self, session: i64, timeout_ms: i32, now: Instant) -> bool {
         let due = self.due(timeout_ms, now);
         let tracked = self.sessions.get_mut(&session).filter(|tracked| !tracked.is_closing);
         tracked.map(|tracked| tracked.due = tracked.due.max(due)).is_some()
     }
 
-    /// Its client is at another server now.
+    /// Records that its client has moved to another server.
     pub(super) fn adopt(&mut self, session: i64, via: ServerId) {
         if let Some(tracked) = self.sessions.get_mut(&session) {
             tracked.via = Some(via);
         }
     }
 
-    /// Whether a request of the session may be taken that comes by way of `via`.
+    /// Checks that a request for the session may be accepted from server `via`.
     pub(super) fn check(
         &mut self,
         session: i64,
@@ -92,12 +95,12 @@ impl Expiry {
         }
     }
 
-    /// The session has ended. Its bucket finds out by itself.
+    /// Forgets a closed session. Its bucket entry is dropped lazily.
     pub(super) fn remove(&mut self, session: i64) {
         self.sessions.remove(&session);
     }
 
-    /// The next session whose time is over.
+    /// Takes the next expired session.
     pub(super) fn expire(&mut self, now: Instant) -> Option<i64> {
         let slot = now.0 / self.slot_micros;
         while let Some(mut bucket) = self.buckets.first_entry().filter(|bucket| *bucket.key() <= slot) {
@@ -118,7 +121,7 @@ impl Expiry {
         None
     }
 
-    /// When to look again.
+    /// When to check next.
     pub(super) fn deadline(&self) -> Option<Instant> {
         self.buckets.keys().next().map(|slot| Instant(slot.saturating_mul(self.slot_micros)))
     }

@@ -1,9 +1,10 @@
-//! Historic bugs of ZooKeeper's sessions, as changes to the rules. Each has a page in `specs/flaws` under the same id.
+//! Historical ZooKeeper session bugs, as changes to the rules. Each has a page in `specs/flaws` under the
+//! same id.
 
 use super::{ClosingSession, Rules, SynchronisedSession};
 use crate::Flaw;
 
-/// The flaws, in the order of their ids.
+/// The flaws, in id order.
 pub const FLAWS: &[Flaw<Rules>] = &[
     Flaw {
         id: "C19",

@@ -1,4 +1,4 @@
-//! Who a client is, by the schemes `digest`, `ip` and `world`.
+//! Client identities in the `digest`, `ip` and `world` schemes.
 
 use alloc::string::String;
 use alloc::vec::Vec;
@@ -10,11 +10,13 @@ use highwater_jute::Id;
 use highwater_jute::data::ClientInfo;
 use sha1::{Digest, Sha1};
 
-/// Who a client is that sends `auth` (`coordination/acl/2`); `None` if the scheme is unknown. `ip` succeeds and adds nothing: every client
-/// has its address as an identity from the start.
+/// Returns the identities that a client gains by sending `auth` (`coordination/acl/2`), or `None` if the
+/// scheme is unknown. `ip` succeeds and adds nothing, since every client starts with its address as an
+/// identity.
 ///
-/// Of `digest` that is `NAME:PASSWORD`; the identity has the password's hash in its place. Whoever has the hash `super_digest` is the
-/// administrator besides, who may do anything (`zookeeper.DigestAuthenticationProvider.superDigest`).
+/// For `digest`, `auth` is `NAME:PASSWORD`, and the identity has a hash in place of the password. A client
+/// whose digest equals `super_digest` also becomes the superuser, who may do anything
+/// (`zookeeper.DigestAuthenticationProvider.superDigest`).
 pub fn authenticate(scheme: &str, auth: &[u8], super_digest: Option<&str>) -> Option<Vec<Id>> {
     if scheme != "digest" {
         return (scheme == "ip").then(Vec::new);
@@ -30,11 +32,11 @@ pub fn authenticate(scheme: &str, auth: &[u8], super_digest: Option<&str>) -> Op
     Some(ids)
 }
 
-/// Whether an ACL can name somebody so. `world` and `auth` are not asked about here.
+/// Whether an ACL may contain this id. `world` and `auth` are handled by the caller.
 pub(super) fn is_valid(id: &Id) -> bool {
     match &*id.scheme {
         "digest" => {
-            // As Java splits: empty parts at the end are none.
+            // Like Java's `split`, ignore trailing empty parts.
             let parts = id.id.trim_end_matches(':').split(':').count();
             parts == 2
         }
@@ -43,12 +45,12 @@ pub(super) fn is_valid(id: &Id) -> bool {
     }
 }
 
-/// Whether being `identity` proves something: an address does not.
+/// Whether `identity` counts as authenticated. An address does not.
 pub(super) fn is_authenticated(identity: &Id) -> bool {
     identity.scheme == "digest"
 }
 
-/// Whether somebody who is `identity` is meant by `id`.
+/// Whether `identity` matches the ACL entry's `id`.
 pub(super) fn matches(identity: &Id, id: &Id) -> bool {
     if identity.scheme != id.scheme {
         return false;
@@ -65,7 +67,7 @@ pub(super) fn matches(identity: &Id, id: &Id) -> bool {
     }
 }
 
-/// What others may see of an identity.
+/// The public description of an identity.
 pub(super) fn describe(identity: &Id) -> ClientInfo {
     let user = match &*identity.scheme {
         "digest" => identity.id.split(':').next().unwrap_or_default(),
@@ -75,7 +77,7 @@ pub(super) fn describe(identity: &Id) -> ClientInfo {
     ClientInfo { auth_scheme: identity.scheme.clone(), user: user.into() }
 }
 
-/// An address and how many of its bits count.
+/// Parses an address and its prefix length.
 fn network(text: &str) -> Option<(IpAddr, u32)> {
     let (address, bits) = match text.split_once('/') {
         Some((address, bits)) => (address, Some(bits)),

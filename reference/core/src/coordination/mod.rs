@@ -1,7 +1,8 @@
-//! The coordination core: what ZooKeeper's clients see, as a state machine over committed transactions.
+//! The coordination core: the state that ZooKeeper's clients see, as a state machine over committed
+//! transactions.
 //!
-//! Servers of an ensemble agree on a sequence of transactions ([`zab`](crate::zab)). This core says what they mean, and how a leader
-//! comes to them:
+//! The servers of an ensemble agree on a sequence of transactions ([`zab`](crate::zab)). This core defines
+//! what they mean, and how a leader derives them from requests:
 //!
 //! ```text
 //!            at the leader                                at every server
@@ -9,27 +10,33 @@
 //!                                                         Database::read  ─► Response
 //! ```
 //!
-//! - A [`Database`] is the tree of nodes, the sessions, and the watches of this server's own clients. It changes by transactions alone, and they
-//!   never fail: **whatever could be refused has been, before it became one.** Watches belong to connections, and are in no snapshot.
-//! - A [`Proposer`] is what a leader knows beside it: what transactions under way will have changed, and when it heard of each session last. It
-//!   judges a request by the tree as it will be once all before it has been applied, so that requests can be pipelined.
-//!   It is made when a server begins to lead, and forgotten when it ends.
+//! - A [`Database`] holds the node tree, the sessions, and the watches of this server's own clients. It
+//!   changes only through transactions, which never fail: **a request is validated before it becomes a
+//!   transaction.** Watches belong to connections, and are not part of snapshots.
+//! - A [`Proposer`] holds the leader's additional state: the effects of transactions in flight, and when each
+//!   session was last heard from. It validates a request against the tree as it will be once all earlier
+//!   requests are applied, so requests can be pipelined. It is created when a server starts leading, and
+//!   dropped when it stops.
 //!
-//! # What a driver keeps to
-//! 1. Transactions are applied in the order of their zxids, each once; or, after a snapshot, all from the one at which it was begun
-//!    (`coordination/snapshot/1`).
-//! 2. After each [`apply`](Database::apply) and [`read`](Database::read) it takes all [notices](Database::poll_notice) and sends them **before** the answer and
-//!    before anything that is read later: that is the order that clients rely on (`coordination/watch/2`).
-//! 3. Sessions end by transactions only. When the leader finds that one is over ([`Proposer::expire`]), it proposes that it is closed.
+//! # The driver's contract
+//! 1. Apply each transaction once, in zxid order. After a snapshot, apply all from the one at which the
+//!    snapshot began (`coordination/snapshot/1`).
+//! 2. After each [`apply`](Database::apply) and [`read`](Database::read), take all
+//!    [notices](Database::poll_notice) and send them **before** the response and before any later read.
+//!    Clients rely on this order (`coordination/watch/2`).
+//! 3. End sessions only through transactions. When the leader finds that a session has expired
+//!    ([`Proposer::expire`]), it proposes closing it.
 //!
-//! # What is left out
-//! Quotas, local sessions, changes of members, SASL and X.509. A `check` outside a multi is refused: ZooKeeper writes it to its log and then cannot
-//! read that. Of a snapshot ZooKeeper also writes a digest of the tree, which it ignores when it is none; [`Database::digest`]
-//! computes it when asked, and is not kept up to date.
+//! # Not implemented
+//! Quotas, local sessions, membership changes, SASL and X.509. A `check` outside a multi is rejected, because
+//! ZooKeeper writes it to its log and then cannot read it back. ZooKeeper also writes a tree digest with each
+//! snapshot, and ignores it if it is empty. [`Database::digest`] computes the digest on demand instead of
+//! maintaining it.
 //!
 //! # Source
-//! Hunt, Konar, Junqueira, Reed: *ZooKeeper: Wait-free coordination for Internet-scale systems* (2010); ZooKeeper 3.9 (`DataTree`,
-//! `PrepRequestProcessor`, `FinalRequestProcessor`, `SessionTrackerImpl`, `WatchManager`). Rules by number: `specs/coordination.md`.
+//! Hunt, Konar, Junqueira, Reed: *ZooKeeper: Wait-free coordination for Internet-scale systems* (2010);
+//! ZooKeeper 3.9 (`DataTree`, `PrepRequestProcessor`, `FinalRequestProcessor`, `SessionTrackerImpl`,
+//! `WatchManager`). The numbered rules are in `specs/coordination.md`.
 
 mod acl;
 mod database;
@@ -62,8 +69,9 @@ pub use watch::Notice;
 
 use highwater_jute::Request;
 
-/// Whether a request becomes a transaction. All others are [read](Database::read) at the server that the client is connected to; but a `sync` is
-/// answered only once that server has applied what the leader had proposed when it heard of it.
+/// Whether a request becomes a transaction. All others are [read](Database::read) on the client's own server.
+/// A `sync` is answered only once that server has applied everything that the leader had proposed when it
+/// received the `sync`.
 pub const fn is_proposed(request: &Request) -> bool {
     matches!(
         request,

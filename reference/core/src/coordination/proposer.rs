@@ -1,8 +1,9 @@
-//! How a leader makes transactions of requests.
+//! Turns requests into transactions on the leader.
 //!
-//! A request is judged by the tree as it will be when it is its turn: the [`Database`] with all that has been proposed since. Of each node that
-//! a transaction under way changes, a [`Change`] tells what matters to later requests. It is dropped once the database
-//! itself knows. What one request changes is noted, so that a multi that fails half-way leaves no trace.
+//! A request is validated against the tree as it will be when its turn comes: the [`Database`] plus
+//! everything proposed since. For each node that a transaction in flight modifies, a [`Change`] holds what
+//! later requests need to know. It is dropped once the database has caught up. Each request's changes are
+//! journalled, so a multi that fails halfway leaves no trace.
 
 use alloc::collections::{BTreeSet, VecDeque};
 use alloc::string::String;
@@ -27,45 +28,48 @@ use super::tree::{Owner, TTL_MAX};
 use super::{ClosingSession, Database, is_valid_path, path};
 use crate::{Instant, ServerId, Zxid};
 
-/// How many bytes of identities `auth` may stand for in one transaction. Without this limit and the next, small requests could make a
-/// transaction that is too large to be read back from the log.
+/// The maximum bytes of identities that `auth` may expand to in one transaction. Without this limit and the
+/// next, small requests could produce a transaction too large to be read back from the log.
 const AUTH_BYTES_MAX: usize = 2 << 20;
 
-/// How many bytes of paths the end of a session lists. Whoever applies it finds the session's other nodes in the tree.
+/// The maximum bytes of paths listed in a session's close transaction. Servers that apply it find the
+/// session's other nodes in the tree.
 const CLOSED_BYTES_MAX: usize = 16 << 20;
 
-/// A request as the leader hears of it.
+/// A request as the leader receives it.
 #[derive(Debug, Clone)]
 pub struct Asked<'a> {
-    /// Whose.
+    /// The client's session.
     pub session: i64,
-    /// The client's number for it.
+    /// The client's request number.
     pub cxid: i32,
     /// The server that the client is connected to.
     pub via: ServerId,
-    /// All that the client is.
+    /// The client's identities.
     pub identities: &'a [Id],
-    /// One that [becomes a transaction](super::is_proposed).
+    /// A request that [becomes a transaction](super::is_proposed).
     pub request: Request,
 }
 
-/// What a leader knows beside its [`Database`]: transactions under way, and when each session was heard of.
+/// A leader's state besides its [`Database`]: transactions in flight, and when each session was last heard
+/// from.
 ///
-/// - What [`prepare`](Self::prepare) returns must be proposed, in this order, and applied to the database once it is committed.
-/// - A proposer outlives no leadership. The next one begins with all sessions anew, each with its full time-out.
+/// - Transactions returned by [`prepare`](Self::prepare) must be proposed in that order, and applied to the
+///   database once committed.
+/// - A proposer lasts for one leadership. The next one gives every session its full timeout again.
 #[derive(Debug, Clone)]
 pub struct Proposer {
-    /// By path: what the last transaction under way leaves of it.
+    /// Each path's state after the last transaction in flight that touches it.
     changes: HashMap<Arc<str>, Change, FixedState>,
-    /// Changes in the order of their transactions.
+    /// The changed paths, in transaction order.
     queue: VecDeque<(i64, Arc<str>)>,
-    /// What the request at hand has replaced.
+    /// The entries that the current request has replaced.
     undo: Vec<(Arc<str>, Option<Change>)>,
-    /// What the request at hand has left of [`AUTH_BYTES_MAX`].
+    /// How much of [`AUTH_BYTES_MAX`] the current request has left.
     auth_room: usize,
-    /// Nodes of sessions among the changes.
+    /// The ephemeral nodes in `changes`, by session.
     ephemerals: BTreeSet<(i64, Arc<str>)>,
-    /// Ends of sessions under way.
+    /// Session closes in flight.
     closing: VecDeque<(i64, i64)>,
     expiry: Expiry,
 }
@@ -73,11 +77,11 @@ pub struct Proposer {
 #[derive(Debug, Clone)]
 struct Change {
     zxid: i64,
-    /// None: it is deleted.
+    /// `None` if the node is deleted.
     node: Option<Known>,
 }
 
-/// What requests depend on.
+/// The node state that requests depend on.
 #[derive(Debug, Clone)]
 struct Known {
     version: i32,
@@ -88,7 +92,7 @@ struct Known {
     acl: Arc<[Acl]>,
 }
 
-/// A node that is asked for.
+/// A requested node.
 struct Child {
     path: String,
     acl: Vec<Acl>,
@@ -97,17 +101,17 @@ struct Child {
     is_container: bool,
 }
 
-/// A node that is granted.
+/// A node whose creation was accepted.
 struct Created {
-    /// With its number, if it has one.
+    /// The path, including any sequence number.
     path: String,
     acl: Vec<Acl>,
-    /// What the parent's `cversion` will be.
+    /// The parent's new `cversion`.
     parent_cversion: i32,
     ephemeral: bool,
 }
 
-/// Who asks, and which transaction it becomes.
+/// The requester, and the transaction that its request becomes.
 struct Turn<'a, 'd> {
     database: &'d Database,
     header: &'a TxnHeader,
@@ -116,9 +120,9 @@ struct Turn<'a, 'd> {
 }
 
 impl Proposer {
-    /// Begins a leadership. The database must have applied all that is in the leader's log.
+    /// Starts a leadership. The database must have applied the leader's whole log.
     ///
-    /// `tick` is ZooKeeper's `tickTime`: sessions end up to a tenth of it after their time-out.
+    /// `tick` is ZooKeeper's `tickTime`. Sessions expire up to a tenth of it after their timeout.
     pub fn new(database: &Database, tick: Duration, now: Instant) -> Self {
         let seed = database.settings.seed;
         let mut expiry = Expiry::new(tick, seed);
@@ -136,8 +140,9 @@ impl Proposer {
         }
     }
 
-    /// Makes the transaction `zxid` of a request, at `time_ms` (milliseconds since 1970). One that cannot be granted becomes an [error](Txn::Error): it takes its
-    /// turn like all others, so that the client is answered in order (`coordination/node/3`).
+    /// Turns a request into the transaction `zxid`, at `time_ms` (milliseconds since 1970). A rejected
+    /// request becomes an [error](Txn::Error) transaction, which is ordered like any other so that the client
+    /// gets its responses in order (`coordination/node/3`).
     pub fn prepare(
         &mut self,
         database: &Database,
@@ -167,7 +172,8 @@ impl Proposer {
         Transaction { header, txn, digest: None }
     }
 
-    /// Makes the transaction `zxid` of a write that cannot be read, or is refused for another reason than its own: the client is told `code`, in order.
+    /// Builds the error transaction `zxid` for a write that cannot be decoded, or is rejected for an external
+    /// reason. The client gets `code`, in order.
     pub fn refuse(session: i64, cxid: i32, code: ErrorCode, zxid: Zxid, time_ms: i64) -> Transaction {
         let txn = error(code);
         let op = txn.op().number();
@@ -175,7 +181,7 @@ impl Proposer {
         Transaction { header, txn, digest: None }
     }
 
-    /// Drops what the database knows by now.
+    /// Drops the changes that the database has applied by now.
     fn settle(&mut self, database: &Database) {
         let applied = i64::from(database.last_zxid());
         while self.queue.front().is_some_and(|(zxid, _)| *zxid <= applied) {
@@ -190,7 +196,7 @@ impl Proposer {
         }
     }
 
-    /// Puts `change` in the place of what was known, and returns that.
+    /// Replaces a path's change, and returns the previous one.
     fn replace(&mut self, path: Arc<str>, change: Option<Change>) -> Option<Change> {
         let session = |change: &Option<Change>| match change.as_ref()?.node.as_ref()?.owner {
             Owner::Session(session) => Some(session),
@@ -213,7 +219,7 @@ impl Proposer {
         before
     }
 
-    /// Notes what a transaction leaves of a node.
+    /// Records a node's state after a transaction.
     fn note(&mut self, zxid: i64, path: &str, node: Option<Known>) {
         let path = key(path);
         let path = self.changes.get_key_value(path).map_or_else(|| path.into(), |(path, _)| path.clone());
@@ -222,7 +228,7 @@ impl Proposer {
         self.undo.push((path, before));
     }
 
-    /// The node as it will be.
+    /// The node's state after all transactions in flight.
     fn find(&self, database: &Database, path: &str) -> Result<Known, ErrorCode> {
         let path = key(path);
         if let Some(change) = self.changes.get(path) {
@@ -245,7 +251,8 @@ impl Proposer {
         self.expiry.check(turn.header.session_id, turn.via, serve_closing)
     }
 
-    /// All operations one after the other, each upon what those before it leave; or errors (`coordination/multi/1`).
+    /// Prepares the operations in order, each seeing the effects of those before it. If one fails, all become
+    /// errors (`coordination/multi/1`).
     fn multi(&mut self, turn: &Turn<'_, '_>, requests: Vec<Request>) -> Txn {
         let queued = self.queue.len();
         let count = requests.len();
@@ -273,7 +280,8 @@ impl Proposer {
         Txn::Multi(MultiTxn { txns })
     }
 
-    /// The end of a session: with its nodes, those under way included (`coordination/session/4`).
+    /// Prepares a session's close, which deletes its ephemeral nodes, including those in flight
+    /// (`coordination/session/4`).
     fn close(&mut self, turn: &Turn<'_, '_>) -> Txn {
         let TxnHeader { session_id: session, zxid, .. } = *turn.header;
         let tree = &turn.database.tree;
@@ -295,7 +303,7 @@ impl Proposer {
         Txn::CloseSession(CloseSessionTxn { paths: Some(paths) })
     }
 
-    /// Notes that a node goes.
+    /// Records a node's deletion.
     fn delete(&mut self, database: &Database, zxid: i64, path: &str) {
         let (above, _) = path::split(path).expect("a node of the tree has a parent");
         if let Ok(mut parent) = self.find(database, above) {
@@ -305,7 +313,7 @@ impl Proposer {
         self.note(zxid, path, None);
     }
 
-    /// A single write.
+    /// Prepares a single write.
     fn write(&mut self, turn: &Turn<'_, '_>, request: Request) -> Result<Txn, ErrorCode> {
         let Turn { database, header, identities, .. } = *turn;
         let may = |node: &Known, wanted: i32| {
@@ -394,7 +402,7 @@ impl Proposer {
         Ok(CreateTxn { path, data, acl, ephemeral, parent_cversion })
     }
 
-    /// A new node (`coordination/node/4`, `coordination/node/5`).
+    /// Validates and records a new node (`coordination/node/4`, `coordination/node/5`).
     fn create(&mut self, turn: &Turn<'_, '_>, child: Child) -> Result<Created, ErrorCode> {
         let Turn { database, header, identities, .. } = *turn;
         let Child { mut path, acl, flags, ttl, is_container } = child;
@@ -409,7 +417,7 @@ impl Proposer {
             None if mode.has_ttl() => return Err(ErrorCode::BadArguments),
             None if is_container => Owner::Container,
             None if ephemeral => Owner::Session(header.session_id),
-            // A plain create that asks for a container gets a node that stays.
+            // A plain create with the container flag gets a persistent node.
             None => Owner::Nobody,
         };
         self.check_session(turn)?;
@@ -446,15 +454,17 @@ impl Proposer {
     }
 }
 
-/// Sessions, as the leader sees them.
+/// Session tracking on the leader.
 impl Proposer {
-    /// A server has heard of a session, whose time-out is as said. Whether the session goes on.
+    /// Extends a session that a server has heard from, using the given timeout. Returns whether the session
+    /// is still live.
     pub fn touch(&mut self, session: i64, timeout_ms: i32, now: Instant) -> bool {
         self.expiry.touch(session, timeout_ms, now)
     }
 
-    /// A client goes on with its session at the server `via`: what is under way from another server is refused from now on
-    /// (`coordination/session/6`). Whether there is still such a session.
+    /// Moves a session to the server `via`, where its client has resumed it. Requests in flight from other
+    /// servers are rejected from now on (`coordination/session/6`). Returns whether the session is still
+    /// live.
     pub fn adopt(&mut self, session: i64, timeout_ms: i32, via: ServerId, now: Instant) -> bool {
         let goes_on = self.touch(session, timeout_ms, now);
         if goes_on {
@@ -463,25 +473,25 @@ impl Proposer {
         goes_on
     }
 
-    /// The next session whose time is over: to be closed by a transaction of its own, asked for in its name. The driver takes as many at a time
-    /// as it likes, with other requests between them.
+    /// Takes the next expired session, which must be closed by its own transaction, requested on its behalf.
+    /// The driver may take any number at a time, interleaved with other requests.
     pub fn expire(&mut self, now: Instant) -> Option<i64> {
         self.expiry.expire(now)
     }
 
-    /// How many sessions are being closed: the ends are under way.
+    /// The number of session closes in flight.
     pub fn closing(&self, database: &Database) -> usize {
         let applied = i64::from(database.last_zxid());
         self.closing.len() - self.closing.partition_point(|(zxid, _)| *zxid <= applied)
     }
 
-    /// When [`expire`](Self::expire) may have something new.
+    /// When [`expire`](Self::expire) may next return a session.
     pub fn deadline(&self) -> Option<Instant> {
         self.expiry.deadline()
     }
 }
 
-/// A node has one name among the changes: the root has two elsewhere.
+/// Normalizes the root's two spellings to one key in `changes`.
 fn key(path: &str) -> &str {
     if path == "/" { "" } else { path }
 }
@@ -490,13 +500,14 @@ fn error(code: ErrorCode) -> Txn {
     Txn::Error(ErrorTxn { err: code.number() })
 }
 
-/// The parent of a node that may be deleted.
+/// Checks that a path may be deleted, and returns its parent.
 fn deletable(path: &str) -> Result<&str, ErrorCode> {
     let parent = path::split(path).filter(|_| !path.contains('\0') && !path::is_special(path));
     parent.map(|(above, _)| above).ok_or(ErrorCode::BadArguments)
 }
 
-/// The version after the next change, if the node has the version that was `expected` (−1: any). None is ever −1, since nobody could expect it.
+/// Checks the node's version against `expected` (−1 matches any), and returns the next version. It skips −1,
+/// which no client could match exactly.
 fn next_version(version: i32, expected: i32) -> Result<i32, ErrorCode> {
     if expected != -1 && expected != version {
         return Err(ErrorCode::BadVersion);

@@ -1,4 +1,4 @@
-//! Requests that a server answers by itself: reads, and all about watches.
+//! Requests that a server handles locally: reads and watch operations.
 
 use alloc::string::String;
 use alloc::vec::Vec;
@@ -16,30 +16,32 @@ use super::watch::{CHILD, DATA, PERSISTENT, RECURSIVE};
 use super::{Database, identity};
 use crate::Token;
 
-/// A multi-read is refused once its answer passes this size: a small request can name a large node many times.
+/// A multi-read is rejected once its response exceeds this size, since a small request can name a large node
+/// many times.
 const MULTI_READ_BYTES_MAX: usize = 64 << 20;
 
-/// A generous guess at the bytes that a child's name takes in an answer.
+/// A generous estimate of the bytes that a child's name takes in a response.
 const CHILD_BYTES: usize = 128;
 
-/// Who asks.
+/// The client that makes a request.
 #[derive(Debug, Clone, Copy)]
 pub struct Client<'a> {
-    /// The connection, by which its watches are known. Chosen by the driver, and not used again for another.
+    /// The connection, which identifies its watches. The driver chooses it and never reuses it.
     pub connection: Token,
     /// Its session.
     pub session: i64,
-    /// All that it is.
+    /// Its identities.
     pub identities: &'a [Id],
 }
 
 impl Database {
-    /// Appends the body of the answer to `request` to `out`, and sets or removes watches. What comes out is one moment's truth, and never older than
-    /// what the same client was told before (`coordination/watch/2`).
+    /// Appends the response body for `request` to `out`, and sets or removes watches. The response reflects a
+    /// single point in time, and is never older than earlier responses to the same client
+    /// (`coordination/watch/2`).
     ///
     /// # Errors
-    /// What the client is told instead, with no body. [`Unimplemented`](ErrorCode::Unimplemented) for what
-    /// [becomes a transaction](super::is_proposed) or is none of the tree's business.
+    /// The error to send instead, with no body. [`Unimplemented`](ErrorCode::Unimplemented) for a request
+    /// that [becomes a transaction](super::is_proposed) or does not concern the tree.
     pub fn read(
         &mut self,
         client: &Client<'_>,
@@ -56,7 +58,7 @@ impl Database {
                 if let Some(id) = id {
                     self.check(id, perms::READ, client)?;
                 }
-                // What is not there can be waited for.
+                // A missing node can be watched too.
                 if request.watch {
                     self.watches.add(client.connection, &request.path, DATA);
                 }
@@ -129,7 +131,7 @@ impl Database {
         Ok(())
     }
 
-    /// Roughly how many bytes the answer to a read would have now. Cheap, and sets no watch.
+    /// Estimates the current size of a read's response, in bytes. It is cheap, and sets no watch.
     pub fn estimate_answer(&self, request: &Request) -> usize {
         let node = |path: &str| self.tree.find(path).map(|id| self.tree.stat(id));
         match request {
@@ -164,7 +166,8 @@ impl Database {
         }
     }
 
-    /// Who may read a node sees who may do what with it, but of passwords only the hashes' owner does (`coordination/acl/4`).
+    /// Writes a node's ACL. Any client that may read the node can see it, but only its admins see the
+    /// password hashes (`coordination/acl/4`).
     fn write_acl(&self, path: &str, client: &Client<'_>, out: &mut Vec<u8>) -> Result<(), ErrorCode> {
         let id = self.tree.find(path).ok_or(ErrorCode::NoNode)?;
         self.check(id, perms::READ | perms::ADMIN, client)?;
@@ -181,7 +184,7 @@ impl Database {
         Ok(())
     }
 
-    /// All at one moment, each with its own error.
+    /// Performs all reads at one point in time, each with its own error.
     fn multi_read(
         &self,
         request: &MultiRequest,
@@ -214,8 +217,9 @@ impl Database {
         Ok(())
     }
 
-    /// Watches of a client that was connected elsewhere (`coordination/watch/5`): data, existence, children, persistent, recursive. What happened after
-    /// `relative`, it is told at once.
+    /// Restores the watches of a client that was connected elsewhere (`coordination/watch/5`). `paths` holds
+    /// the data, existence, child, persistent and recursive watches. Changes after `relative` trigger events
+    /// immediately.
     fn set_watches(&mut self, client: &Client<'_>, relative: i64, paths: [&[String]; 5]) {
         let connection = client.connection;
         let [data, exist, child, persistent, recursive] = paths;

@@ -1,31 +1,32 @@
-//! The rules of sessions that historic bugs broke.
+//! The session rules that historical bugs have broken.
 
 use crate::rules::rules;
 
 rules! {
-    /// What the coordination core keeps to. Each rule is a clause of `specs/coordination.md`, and each has a flaw that breaks it.
+    /// The coordination core's rules. Each is a clause of `specs/coordination.md`, and has a flaw that breaks
+    /// it.
     pub struct Rules {
-        /// Whether a session that was created while a server caught up is one for it too (`coordination/session/3`).
+        /// Whether a server tracks sessions that it learns of while catching up (`coordination/session/3`).
         synchronised_session: SynchronisedSession = SynchronisedSession::Tracked,
-        /// What a session may still do once its end has been proposed (`coordination/session/5`).
+        /// What a session may still do once its close has been proposed (`coordination/session/5`).
         closing_session: ClosingSession = ClosingSession::Refused,
     }
 }
 
-/// Sessions of transactions that a server learns of while it catches up.
+/// How a server treats sessions that it learns of while catching up.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub enum SynchronisedSession {
-    /// They are sessions like all others.
+    /// They are tracked like any other.
     Tracked,
-    /// Only their nodes are taken over: nobody will ever notice that such a session is over.
+    /// Only their nodes are kept, so such a session never expires.
     Forgotten,
 }
 
-/// Requests of a session whose end is under way.
+/// How requests from a closing session are treated.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub enum ClosingSession {
-    /// They are refused.
+    /// They are rejected.
     Refused,
-    /// They are taken until the end is committed: what they create stays behind.
+    /// They are accepted until the close is committed, so the nodes that they create are left behind.
     Served,
 }

@@ -1,8 +1,10 @@
-//! Snapshots: written in slices while transactions go on, and read back as they arrive (`coordination/snapshot/…`).
+//! Snapshots, which are written in slices while transactions continue, and loaded as they arrive
+//! (`coordination/snapshot/…`).
 //!
-//! A snapshot shows each node as it was when the walk came by: it is fuzzy. The transactions from its beginning on, applied again, make it
-//! right: each says what is afterwards, not by how much things change, and none minds being too late. Lists of who may do what are written first; a
-//! node that came to another one later refers to a number that says nothing yet, until its transaction comes by again.
+//! A snapshot is fuzzy: it shows each node as it was when the traversal reached it. Reapplying the
+//! transactions since its start makes it consistent, because each gives the resulting state rather than a
+//! delta, and tolerates being applied late. ACLs are written first. A node that got a new ACL later refers to
+//! an undefined id until its transaction is reapplied.
 
 use alloc::collections::BTreeMap;
 use alloc::string::String;
@@ -18,7 +20,7 @@ use super::tree::{NodeId, ROOT};
 use super::{Database, Settings};
 use crate::Zxid;
 
-/// A snapshot that is being written. To be [finished](Database::finish_snapshot), also if it is given up.
+/// A snapshot being written. It must be [finished](Database::finish_snapshot), even if it is abandoned.
 #[derive(Debug)]
 pub struct Snapshot {
     walker: u32,
@@ -27,20 +29,20 @@ pub struct Snapshot {
 }
 
 impl Snapshot {
-    /// The last transaction that is all in it: those after it are to be applied again.
+    /// The last transaction that is fully included. Later ones must be reapplied.
     pub const fn zxid(&self) -> Zxid {
         self.zxid
     }
 }
 
 impl Database {
-    /// Begins a snapshot. There can be several at a time.
+    /// Starts a snapshot. Several can be in progress at once.
     pub fn begin_snapshot(&mut self) -> Snapshot {
         Snapshot { walker: self.tree.walk(), zxid: self.zxid, has_begun: false }
     }
 
-    /// Appends the next piece, some `size` bytes, in ZooKeeper's own format: what follows the header of a file, and what a leader sends after a SNAP.
-    /// Whether there is more.
+    /// Appends the next piece, about `size` bytes, and returns whether there is more. The format is
+    /// ZooKeeper's, as found after a file's header or sent by a leader after a SNAP.
     pub fn write_snapshot(&mut self, snapshot: &mut Snapshot, size: usize, out: &mut Vec<u8>) -> bool {
         let end = out.len().saturating_add(size);
         if !core::mem::replace(&mut snapshot.has_begun, true) {
@@ -90,23 +92,23 @@ impl Database {
     }
 }
 
-/// How far a [`Loader`] has come.
+/// A [`Loader`]'s progress.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Progress {
-    /// Bytes that are done with. What is left is to be given again, with more after it.
+    /// The number of bytes consumed. Pass the rest again, with more data appended.
     pub used: usize,
-    /// Whether the snapshot has ended.
+    /// Whether the snapshot is complete.
     pub is_complete: bool,
 }
 
 /// Why a snapshot cannot be read.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum SnapshotError {
-    /// No such record.
+    /// A record is malformed.
     Record(DecodeError),
-    /// A number of sessions or lists below 0.
+    /// A negative count of sessions or ACLs.
     Count(i32),
-    /// A node stands before its parent.
+    /// A node appears before its parent.
     Orphan(String),
 }
 
@@ -127,7 +129,7 @@ impl core::error::Error for SnapshotError {}
 pub struct Loader {
     database: Database,
     stage: Stage,
-    /// Lists by their numbers in this snapshot.
+    /// The ACLs, by their ids in this snapshot.
     lists: BTreeMap<i64, Vec<Acl>>,
 }
 
@@ -142,15 +144,16 @@ enum Stage {
 }
 
 impl Loader {
-    /// Nothing is read yet.
+    /// Creates a loader that has read nothing yet.
     pub fn new(settings: Settings) -> Self {
         Self { database: Database::empty(settings), stage: Stage::SessionCount, lists: BTreeMap::new() }
     }
 
-    /// Reads all records that `input` has whole. If it has none, more is needed: it should not be more than the largest node.
+    /// Reads all complete records in `input`. If there are none, more input is needed, which should not
+    /// exceed the size of the largest node.
     ///
     /// # Errors
-    /// If this is no snapshot.
+    /// If the input is not a valid snapshot.
     pub fn read(&mut self, input: &[u8]) -> Result<Progress, SnapshotError> {
         let mut rest = input;
         while !matches!(self.stage, Stage::Complete) {
@@ -165,8 +168,8 @@ impl Loader {
         Ok(Progress { used: input.len() - rest.len(), is_complete })
     }
 
-    /// The database as of the snapshot, which was begun after `zxid`: transactions from there on are to be [applied](Database::catch_up).
-    /// `None` if the snapshot has not ended.
+    /// Returns the loaded database, or `None` if the snapshot is incomplete. The snapshot began after `zxid`,
+    /// and later transactions must be [applied](Database::catch_up).
     pub fn finish(mut self, zxid: Zxid) -> Option<Database> {
         self.database.zxid = zxid;
         matches!(self.stage, Stage::Complete).then_some(self.database)
@@ -211,7 +214,7 @@ impl Loader {
         let tree = &mut self.database.tree;
         let list: ListId = match self.lists.get(&node.acl) {
             Some(list) => tree.lists.share(list),
-            // Nobody may do anything, until a transaction says who may.
+            // Deny all access until a transaction supplies the ACL.
             None if node.acl != -1 => tree.lists.share(&[Acl::world(0)]),
             None => OPEN,
         };

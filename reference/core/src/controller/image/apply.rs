@@ -1,4 +1,4 @@
-//! Records into the image.
+//! Applies records to the image.
 
 use alloc::collections::BTreeMap;
 use alloc::string::String;
@@ -17,38 +17,38 @@ use crate::controller::record::{
 use crate::partition::{LeaderRecovery, PartitionState};
 use crate::{NodeId, Uuid};
 
-/// What a record changed: where a broker has to look.
+/// The part of the image that a record changed.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub enum Change {
-    /// Nothing (yet).
+    /// Nothing, at least not yet.
     Nothing,
-    /// A topic was created, so far without partitions.
+    /// A topic was created, with no partitions yet.
     TopicCreated(Uuid),
     /// A topic was deleted, with all its partitions and its configuration.
     TopicRemoved(Uuid, String),
     /// A partition was created or changed.
     Partition(Uuid, i32),
-    /// A broker registered, was fenced or unfenced, changed or was forgotten.
+    /// A broker was registered, fenced, unfenced, changed or unregistered.
     Broker(NodeId),
     /// A controller registered.
     Controller(NodeId),
-    /// Configuration of this resource changed.
+    /// This resource's configuration changed.
     Config(ConfigKey),
     /// A feature's level changed.
     Feature(String),
-    /// Producer ids were given away.
+    /// Producer ids were allocated.
     ProducerIds,
-    /// Several changes, in order: a transaction ended.
+    /// The changes of a completed transaction, in order.
     Several(Vec<Change>),
 }
 
 impl Image {
-    /// Applies the next record of the log and says what it changed. If it fails nothing has changed.
+    /// Applies the log's next record and returns what it changed. On an error the image is unchanged.
     pub fn apply(&mut self, record: &MetadataRecord) -> Result<Change, ApplyError> {
         self.step(record, &mut None)
     }
 
-    /// As [`Image::apply`], and notes what it takes to take it back.
+    /// Like [`Image::apply`], and records how to undo the change in `journal`.
     pub(in crate::controller) fn apply_noting(
         &mut self,
         record: &MetadataRecord,
@@ -57,7 +57,7 @@ impl Image {
         self.step(record, &mut Some(journal))
     }
 
-    /// Transactions stand around all the rest.
+    /// Handles transactions, which wrap all other records.
     fn step(&mut self, record: &MetadataRecord, journal: &mut Journal<'_>) -> Result<Change, ApplyError> {
         match record {
             MetadataRecord::BeginTransaction(_) if self.transaction.is_some() => {
@@ -284,7 +284,7 @@ fn registered_controller(record: &RegisterControllerRecord) -> ControllerRegistr
     }
 }
 
-/// The older records of fencing in the form of the newer one.
+/// Converts an old-style fencing record to the newer form.
 fn standing(broker: NodeId, broker_epoch: i64, fenced: i8) -> BrokerRegistrationChangeRecord {
     BrokerRegistrationChangeRecord {
         broker,
@@ -334,7 +334,8 @@ fn created(record: &PartitionRecord) -> Result<PartitionRegistration, ApplyError
     })
 }
 
-/// Every change makes a new partition epoch; one that names a leader, be it the same, a new leader epoch.
+/// Applies a change to a partition. Every change bumps the partition epoch. One that names a leader, even the
+/// same one, also bumps the leader epoch.
 fn merged(
     old: &PartitionRegistration,
     record: &PartitionChangeRecord,

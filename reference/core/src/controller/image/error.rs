@@ -1,11 +1,11 @@
-//! Records that do not fit the records before them.
+//! Errors for records that are inconsistent with earlier records.
 
 use alloc::string::String;
 use core::fmt;
 
 use crate::{NodeId, Uuid};
 
-/// Why a record cannot be applied: the log is not one that a controller wrote, or it is corrupt. The image is
+/// Why a record cannot be applied. The log is corrupt, or was not written by a controller. The image is
 /// unchanged.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub enum ApplyError {
@@ -15,36 +15,36 @@ pub enum ApplyError {
     UnknownTopicName(String),
     /// No such partition.
     UnknownPartition(Uuid, i32),
-    /// There is a topic of this name, or of this id, already.
+    /// A topic with this name or id already exists.
     TopicExists(String, Uuid),
     /// No such broker.
     UnknownBroker(NodeId),
-    /// The broker has another epoch.
+    /// The broker has a different epoch.
     BrokerEpoch {
-        /// Which broker.
+        /// The broker.
         broker: NodeId,
         /// The epoch in the record.
         found: i64,
-        /// Its epoch.
+        /// The broker's actual epoch.
         expected: i64,
     },
-    /// A number that stands for nothing.
+    /// A field has an undefined value.
     Meaningless {
         /// The field.
         field: &'static str,
         /// Its value.
         value: i64,
     },
-    /// An epoch would become larger than its type.
+    /// An epoch would overflow.
     Exhausted {
-        /// Which.
+        /// The field.
         field: &'static str,
     },
-    /// A level of `metadata.version` that is not known here.
+    /// An unknown level of `metadata.version`.
     MetadataVersion(i16),
-    /// A transaction begins in another.
+    /// A transaction begins inside another.
     NestedTransaction,
-    /// A transaction ends that never began.
+    /// A transaction ends without having begun.
     NoTransaction,
 }
 

@@ -1,4 +1,4 @@
-//! What the metadata log says, as of one offset: what controllers decide on and brokers act on.
+//! The metadata image: the state of the metadata log at one offset, which controllers and brokers work from.
 
 mod apply;
 mod error;
@@ -18,12 +18,12 @@ use super::record::{MetadataRecord, MetadataVersion};
 use crate::partition::PartitionState;
 use crate::{NodeId, Uuid};
 
-/// The state that metadata records add up to.
+/// The state that results from applying metadata records.
 ///
-/// - Two images to which the same records were applied are equal, and so are an image and one made of its
+/// - Applying the same records yields equal images. An image also equals one rebuilt from its
 ///   [`Image::records`].
-/// - What stands between BeginTransaction and EndTransaction shows only at the end.
-/// - `hosted` and `leaderless` say of the partitions of `topics` no more and no less than these do.
+/// - Records between BeginTransaction and EndTransaction become visible only at the end.
+/// - `hosted` and `leaderless` are indexes that exactly reflect the partitions in `topics`.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Default)]
 pub struct Image {
     topics: BTreeMap<Uuid, Topic>,
@@ -47,50 +47,50 @@ pub struct Topic {
     pub partitions: BTreeMap<i32, PartitionRegistration>,
 }
 
-/// A partition as the metadata log has it.
+/// A partition as recorded in the metadata log.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub struct PartitionRegistration {
     /// Replicas, leader, ISR and epochs.
     pub state: PartitionState,
-    /// The directory of each replica, in the order of the replicas; empty where the log does not say (KIP-858).
+    /// Each replica's directory, in replica order, or empty if the log does not record them (KIP-858).
     pub directories: Vec<Uuid>,
-    /// Replicas on their way in (KIP-455).
+    /// Replicas being added (KIP-455).
     pub adding: Vec<NodeId>,
-    /// Replicas on their way out (KIP-455).
+    /// Replicas being removed (KIP-455).
     pub removing: Vec<NodeId>,
 }
 
-/// A broker as it registered, and how it stands.
+/// A broker's registration and current state.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub struct BrokerRegistration {
-    /// Grows with each registration.
+    /// The broker epoch, which increases with each registration.
     pub epoch: i64,
     /// The identity of its process.
     pub incarnation: Uuid,
-    /// Where to reach it.
+    /// Its listeners.
     pub endpoints: Vec<Endpoint>,
     /// The feature levels that it supports, lowest and highest.
     pub features: BTreeMap<String, (i16, i16)>,
     /// `broker.rack`.
     pub rack: Option<String>,
-    /// It must not lead nor join an ISR.
+    /// Whether it is fenced, and so must not lead or join an ISR.
     pub fenced: bool,
-    /// It is about to stop: it must not become leader nor join an ISR (KIP-841).
+    /// Whether it is about to stop, and so must not become leader or join an ISR (KIP-841).
     pub in_controlled_shutdown: bool,
     /// Its log directories.
     pub directories: Vec<Uuid>,
-    /// Those that get no new replicas (KIP-1066), if it said.
+    /// The directories that get no new replicas (KIP-1066), if it has reported them.
     pub cordoned_directories: Option<Vec<Uuid>>,
-    /// It still runs with ZooKeeper. Only logs of Kafka before 4.0 say so.
+    /// Whether it still runs with ZooKeeper. Only logs from Kafka before 4.0 set this.
     pub is_migrating: bool,
 }
 
-/// A controller as it registered (KIP-919).
+/// A controller's registration (KIP-919).
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub struct ControllerRegistration {
     /// The identity of its process.
     pub incarnation: Uuid,
-    /// Where to reach it.
+    /// Its listeners.
     pub endpoints: Vec<Endpoint>,
     /// The feature levels that it supports, lowest and highest.
     pub features: BTreeMap<String, (i16, i16)>,
@@ -98,12 +98,12 @@ pub struct ControllerRegistration {
     pub is_ready_to_migrate: bool,
 }
 
-/// What configuration belongs to, as records name it: Kafka's number of the kind of resource, and a name.
+/// A configuration resource as records identify it, by Kafka's resource type number and a name.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct ConfigKey {
-    /// 2 for a topic, 4 for a broker; others are kept and mean nothing here.
+    /// 2 for a topic, 4 for a broker. Other types are stored but have no effect here.
     pub kind: i8,
-    /// The topic's name, or the broker's id; empty for all brokers.
+    /// The topic's name or the broker's id. Empty for all brokers.
     pub name: String,
 }
 
@@ -115,17 +115,17 @@ impl BrokerRegistration {
 }
 
 impl ConfigKey {
-    /// The kind of topics.
+    /// The resource type of topics.
     pub const TOPIC: i8 = 2;
-    /// The kind of brokers.
+    /// The resource type of brokers.
     pub const BROKER: i8 = 4;
 
-    /// Of a topic.
+    /// The key for a topic.
     pub fn topic(name: &str) -> Self {
         Self { kind: Self::TOPIC, name: name.into() }
     }
 
-    /// Of all brokers.
+    /// The key for all brokers.
     pub fn brokers() -> Self {
         Self { kind: Self::BROKER, name: String::new() }
     }
@@ -152,7 +152,7 @@ impl Image {
         self.topics.get(&topic)
     }
 
-    /// The id of the topic of this name.
+    /// The id of the topic with this name.
     pub fn topic_id(&self, name: &str) -> Option<Uuid> {
         self.names.get(name).copied()
     }
@@ -172,12 +172,12 @@ impl Image {
         self.registration(topic, partition).map(|registration| &registration.state)
     }
 
-    /// The partitions of which a broker is a replica, in the order of topic ids. Costs nothing for the others.
+    /// The partitions with a replica on this broker, in topic id order. Does not scan other partitions.
     pub fn hosted_by(&self, broker: NodeId) -> impl Iterator<Item = (Uuid, i32)> + '_ {
         self.hosted.get(&broker).into_iter().flatten().copied()
     }
 
-    /// The partitions without a leader, in the order of topic ids.
+    /// The partitions without a leader, in topic id order.
     pub fn leaderless(&self) -> impl Iterator<Item = (Uuid, i32)> + '_ {
         self.leaderless.iter().copied()
     }
@@ -197,38 +197,37 @@ impl Image {
         &self.controllers
     }
 
-    /// All configuration that was set.
+    /// All explicitly set configuration.
     pub fn configs(&self) -> &BTreeMap<ConfigKey, BTreeMap<String, String>> {
         &self.configs
     }
 
-    /// A value that was set on exactly this resource.
+    /// The value set on exactly this resource.
     pub fn config(&self, resource: &ConfigKey, key: &str) -> Option<&str> {
         self.configs.get(resource)?.get(key).map(String::as_str)
     }
 
-    /// A value that holds for a topic: its own, or that of all brokers. What a broker has in its own file does not
-    /// stand here.
+    /// A topic's own value, or else the cluster-wide default. Values in a broker's own file are not included.
     pub fn topic_config(&self, topic: &str, key: &str) -> Option<&str> {
         self.config(&ConfigKey::topic(topic), key).or_else(|| self.config(&ConfigKey::brokers(), key))
     }
 
-    /// Feature levels; none is 0.
+    /// Feature levels. A missing feature has level 0.
     pub fn features(&self) -> &BTreeMap<String, i16> {
         &self.features
     }
 
-    /// The level of `metadata.version`; `None` before the first records of a cluster.
+    /// The level of `metadata.version`, or `None` before the cluster is bootstrapped.
     pub fn metadata_version(&self) -> Option<MetadataVersion> {
         self.features.get(MetadataVersion::FEATURE).map(|&level| MetadataVersion(level))
     }
 
-    /// The first producer id that is still free.
+    /// The first unallocated producer id.
     pub fn next_producer_id(&self) -> i64 {
         self.next_producer_id
     }
 
-    /// Whether a transaction is open. No snapshot can be taken then.
+    /// Whether a transaction is open. If so, no snapshot can be taken.
     pub fn is_in_transaction(&self) -> bool {
         self.transaction.is_some()
     }

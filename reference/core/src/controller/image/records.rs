@@ -1,4 +1,4 @@
-//! A snapshot: the records that make an equal image.
+//! Converts an image to snapshot records that rebuild it.
 
 use alloc::collections::BTreeMap;
 use alloc::string::String;
@@ -12,10 +12,10 @@ use crate::controller::record::{
 use crate::{NodeId, Uuid};
 
 impl Image {
-    /// The records of a snapshot, in an order that depends on nothing but the image: features with `metadata.version`
-    /// first, brokers, controllers, topics each with its partitions, configuration, producer ids.
+    /// The records of a snapshot, in an order that depends only on the image: features (`metadata.version`
+    /// first), brokers, controllers, topics with their partitions, configuration, producer ids.
     ///
-    /// What an open transaction has so far is not in it: see [`Image::is_in_transaction`].
+    /// The records of an open transaction are not included. See [`Image::is_in_transaction`].
     pub fn records(&self) -> Vec<MetadataRecord> {
         let mut records = Vec::new();
         self.write_features(&mut records);
@@ -91,7 +91,7 @@ impl Image {
 }
 
 impl PartitionRegistration {
-    /// The record that creates this partition as it is.
+    /// The record that creates this partition in its current state.
     pub(in crate::controller) fn record(&self, topic: Uuid, partition: i32) -> PartitionRecord {
         let state = &self.state;
         let listed = |list: &Vec<NodeId>| (!list.is_empty()).then(|| list.clone());

@@ -1,5 +1,5 @@
-//! Taking back what was applied: an active controller applies its decisions before they are committed, and loses them
-//! with its leadership.
+//! Undoes applied records. An active controller applies its decisions before they are committed, and must
+//! roll them back if it loses leadership.
 
 use alloc::string::String;
 use alloc::vec::Vec;
@@ -8,7 +8,7 @@ use super::{BrokerRegistration, ConfigKey, ControllerRegistration, Image, Partit
 use crate::controller::record::MetadataRecord;
 use crate::{NodeId, Uuid};
 
-/// What a place of an image held before.
+/// The previous value of one entry in an image.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub(in crate::controller) enum Undo {
     Topic(Uuid, Option<Topic>),
@@ -19,14 +19,14 @@ pub(in crate::controller) enum Undo {
     Feature(String, Option<i16>),
     NextProducerId(i64),
     Transaction(Option<Vec<MetadataRecord>>),
-    /// The transaction was shorter by its last record.
+    /// A record was added to the open transaction.
     Buffered,
 }
 
-/// Where the image notes what its places held before, if anybody wants to know.
+/// An optional log of previous values.
 pub(super) type Journal<'a> = Option<&'a mut Vec<Undo>>;
 
-/// Notes what a place held.
+/// Records a previous value, if there is a journal.
 fn note(journal: &mut Journal<'_>, undo: impl FnOnce() -> Undo) {
     if let Some(journal) = journal {
         journal.push(undo());
@@ -34,7 +34,7 @@ fn note(journal: &mut Journal<'_>, undo: impl FnOnce() -> Undo) {
 }
 
 impl Image {
-    /// Takes back what `journal` noted, the newest first.
+    /// Undoes the changes in `journal`, newest first.
     pub(in crate::controller) fn undo(&mut self, journal: Vec<Undo>) {
         for undo in journal.into_iter().rev() {
             match undo {
@@ -78,7 +78,7 @@ impl Image {
         note(journal, || Undo::Topic(id, old));
     }
 
-    /// The topic must be there.
+    /// Sets or removes a partition. The topic must exist.
     pub(super) fn put_partition(
         &mut self,
         topic: Uuid,

@@ -1,4 +1,4 @@
-//! Kafka's flexible encoding (KIP-482): the types of which metadata records are made.
+//! Kafka's flexible encoding (KIP-482) for the types that make up metadata records.
 
 use alloc::string::String;
 use alloc::vec::Vec;
@@ -7,49 +7,49 @@ use core::fmt;
 use crate::controller::Endpoint;
 use crate::{NodeId, Uuid};
 
-/// Why bytes are not a metadata record that is known here.
+/// Why bytes cannot be decoded as a known metadata record.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub enum DecodeError {
-    /// They end in the middle of something.
+    /// The input ends in the middle of a value.
     Truncated {
-        /// In the middle of what.
+        /// The value being read.
         what: &'static str,
-        /// How many bytes that needs, at least.
+        /// The minimum number of bytes that it needs.
         needed: u64,
-        /// How many there are.
+        /// The number of bytes left.
         left: usize,
     },
     /// There are bytes after the record.
     Trailing {
-        /// How many.
+        /// The number of extra bytes.
         bytes: usize,
     },
-    /// A variable-length number does not fit 32 bits.
+    /// A varint does not fit in 32 bits.
     Varint,
-    /// The frame is of another version than 1.
+    /// The frame version is not 1.
     FrameVersion {
-        /// Which.
+        /// The version found.
         found: u32,
     },
-    /// The record is of a type that is not known here.
+    /// The record's type is unknown.
     UnknownRecord {
         /// Its number in Kafka's schemas.
         api_key: u32,
         /// Its version.
         version: u32,
     },
-    /// The record is of a version that is not known here.
+    /// The record's version is unknown.
     UnknownVersion {
         /// Its type's name.
         record: &'static str,
         /// Its version.
         version: u32,
-        /// The highest that is known.
+        /// The highest known version.
         highest: u16,
     },
-    /// What must not be null is.
+    /// A non-nullable value is null.
     Null {
-        /// What.
+        /// The value being read.
         what: &'static str,
     },
     /// A string is not UTF-8.
@@ -59,7 +59,7 @@ pub enum DecodeError {
         /// The tag that is out of order.
         tag: u32,
     },
-    /// A tagged field is not as long as it says.
+    /// A tagged field does not match its declared length.
     TagLength {
         /// Its tag.
         tag: u32,
@@ -91,7 +91,7 @@ impl fmt::Display for DecodeError {
 
 impl core::error::Error for DecodeError {}
 
-/// Bytes that are read from the front, and never beyond their end.
+/// A bounds-checked cursor over bytes.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Reader<'a> {
     bytes: &'a [u8],
@@ -132,7 +132,7 @@ impl<'a> Reader<'a> {
         Err(DecodeError::Varint)
     }
 
-    /// A compact length: `None` for null.
+    /// Reads a compact length, or `None` for null.
     fn length(&mut self, smallest: usize, what: &'static str) -> Result<Option<usize>, DecodeError> {
         let Some(count) = self.varint()?.checked_sub(1) else { return Ok(None) };
         let needed = u64::from(count) * smallest as u64;
@@ -151,24 +151,25 @@ pub(super) fn put_varint(mut value: u32, out: &mut Vec<u8>) {
     out.push(value as u8);
 }
 
-/// A compact length, one more than it is.
+/// Writes a compact length, which is stored as the length plus one.
 fn put_length(length: usize, out: &mut Vec<u8>) {
     put_varint(u32::try_from(length).unwrap_or(u32::MAX - 1).saturating_add(1), out);
 }
 
-/// A type of Kafka's schemas.
+/// A type in Kafka's schemas.
 pub(super) trait Wire: Sized {
-    /// The number of bytes that the shortest value takes: what bounds the count of an array before anything is
+    /// The minimum encoded size of a value, in bytes. It bounds an array's count before anything is
     /// allocated.
     const SHORTEST: usize;
 
-    /// What stands for a field in versions that do not have it; nothing, for types of fields that all versions have.
+    /// The value of a field in versions that lack it. `None` for types that are used only in fields that
+    /// every version has.
     const ABSENT: Option<Self> = None;
 
     fn put(&self, out: &mut Vec<u8>);
     fn read(reader: &mut Reader<'_>) -> Result<Self, DecodeError>;
 
-    /// Reads the field if it is there.
+    /// Reads the field if it is present.
     fn read_if(present: bool, reader: &mut Reader<'_>) -> Result<Self, DecodeError> {
         match Self::ABSENT {
             Some(absent) if !present => Ok(absent),
@@ -319,8 +320,8 @@ impl Wire for Endpoint {
     }
 }
 
-/// Reads tagged fields. `known` takes the value of a tag, or says that it does not know it; unknown ones are passed
-/// over, as KIP-482 wants it.
+/// Reads tagged fields. `known` reads a tag's value, or returns false for an unknown tag. Unknown tags are
+/// skipped, as KIP-482 requires.
 pub(super) fn tagged(
     reader: &mut Reader<'_>,
     mut known: impl FnMut(u32, &mut Reader<'_>) -> Result<bool, DecodeError>,

@@ -1,23 +1,23 @@
-//! Kafka's metadata records, in Kafka's own bytes.
+//! Kafka's metadata records, in Kafka's own encoding.
 //!
-//! The value of a record of `__cluster_metadata` is a frame: the frame's version (always 1), the record's type
-//! (`apiKey`) and the version of its schema, each a variable-length unsigned number, then the fields. All schemas are
-//! flexible (KIP-482): compact strings and arrays, and tagged fields at the end of each structure, which are written
-//! only where they differ from their default.
+//! The value of a `__cluster_metadata` record is a frame. It starts with three unsigned varints: the frame
+//! version (always 1), the record type (`apiKey`) and the schema version. The fields follow. All schemas are
+//! flexible (KIP-482), with compact strings and arrays, and tagged fields at the end of each structure. A
+//! tagged field is written only if it differs from its default.
 //!
-//! The schemas are those of Kafka 4.3 (`metadata/src/main/resources/common/metadata`), all versions that Kafka ever had
-//! of them. Which version is written follows `metadata.version` ([`MetadataVersion`]).
+//! The schemas are those of Kafka 4.3 (`metadata/src/main/resources/common/metadata`), in every version that
+//! Kafka has had. `metadata.version` determines the version written ([`MetadataVersion`]).
 //!
 //! # Invariants
-//! - [`MetadataRecord::decode`] takes any bytes: it neither panics nor hangs, and what it allocates is bounded by a
-//!   constant times their number, since a count is compared with the bytes that are left before anything is allocated.
-//! - What is encoded at the version that a record's `metadata.version` stands for decodes to an equal record.
-//! - A record of unknown type or version is an error that names both. A tagged field that is not known is passed over,
-//!   as KIP-482 wants it.
+//! - [`MetadataRecord::decode`] neither panics nor hangs on any input. It allocates at most a constant times
+//!   the input's size, since each count is checked against the remaining bytes first.
+//! - A record encoded at the version that its `metadata.version` selects decodes to an equal record.
+//! - An unknown record type or version is an error that names both. An unknown tagged field is skipped, as
+//!   KIP-482 requires.
 //!
 //! # Not implemented
-//! Access control (types 18 and 19), quotas (14), SCRAM credentials (11 and 22), delegation tokens (10 and 26) and the
-//! migration from ZooKeeper (21): a log that holds such records is refused.
+//! Access control (types 18 and 19), quotas (14), SCRAM credentials (11 and 22), delegation tokens (10
+//! and 26) and migration from ZooKeeper (21). A log that contains such records is rejected.
 
 mod codec;
 mod schema;
@@ -30,20 +30,19 @@ use codec::{Reader, put_varint};
 pub use schema::*;
 pub use version::MetadataVersion;
 
-/// In a [`PartitionChangeRecord`]: the leader stays, and so does the leader epoch.
+/// In a [`PartitionChangeRecord`], means that the leader and the leader epoch are unchanged.
 pub const NO_LEADER_CHANGE: i32 = -2;
 
-/// In a partition's records: nobody leads.
+/// In a partition's records, means that there is no leader.
 pub const NO_LEADER: i32 = -1;
 
-/// In a [`PartitionChangeRecord`]: the recovery state stays.
+/// In a [`PartitionChangeRecord`], means that the recovery state is unchanged.
 pub const NO_RECOVERY_CHANGE: i8 = -1;
 
 const FRAME_VERSION: u32 = 1;
 
 impl MetadataRecord {
-    /// Appends the record in its frame, at this version of its schema. Fields that the version does not have are left
-    /// out.
+    /// Appends the framed record at this schema version, omitting the fields that the version lacks.
     pub fn encode(&self, version: u16, out: &mut Vec<u8>) {
         put_varint(FRAME_VERSION, out);
         put_varint(self.api_key().into(), out);
@@ -51,7 +50,7 @@ impl MetadataRecord {
         self.put(version, out);
     }
 
-    /// The record in this frame, which must end where the bytes do.
+    /// Decodes a framed record, which must use all of `bytes`.
     pub fn decode(bytes: &[u8]) -> Result<Self, DecodeError> {
         let mut reader = Reader::new(bytes);
         let frame = reader.varint()?;

@@ -8,8 +8,8 @@ use super::{NO_LEADER_CHANGE, NO_RECOVERY_CHANGE};
 use crate::controller::Endpoint;
 use crate::{NodeId, Uuid};
 
-/// Declares record types. `field: type, since version` stands in the body, `tag number: field: type = default, since
-/// version` among the tagged fields, in ascending order of tags.
+/// Declares record types. Body fields are written `field: type, since version`. Tagged fields are written
+/// `tag number: field: type = default, since version`, in ascending tag order.
 macro_rules! records {
     ($(
         $(#[$meta:meta])*
@@ -72,17 +72,17 @@ macro_rules! records {
         }
 
         impl MetadataRecord {
-            /// The number of its type in Kafka's schemas.
+            /// Its type number in Kafka's schemas.
             pub fn api_key(&self) -> u16 {
                 match self { $(Self::$variant(_) => $key,)* }
             }
 
-            /// The name of its type in Kafka's schemas.
+            /// Its type name in Kafka's schemas.
             pub fn name(&self) -> &'static str {
                 match self { $(Self::$variant(_) => stringify!($name),)* }
             }
 
-            /// The highest version of its schema that is known here.
+            /// The highest known version of its schema.
             pub fn highest_version(&self) -> u16 {
                 match self { $(Self::$variant(_) => $highest,)* }
             }
@@ -105,34 +105,34 @@ macro_rules! records {
 records! {
     /// A broker registered (KIP-631).
     RegisterBroker / RegisterBrokerRecord, key 0, up to 4 {
-        /// Which.
+        /// The broker.
         broker: NodeId, since 0;
-        /// It still runs with ZooKeeper.
+        /// Whether it still runs with ZooKeeper.
         is_migrating: bool, since 2;
         /// The identity of its process.
         incarnation: Uuid, since 0;
         /// Its broker epoch.
         broker_epoch: i64, since 0;
-        /// Where to reach it.
+        /// Its listeners.
         endpoints: Vec<Endpoint>, since 0;
-        /// What it supports.
+        /// The features that it supports.
         features: Vec<SupportedFeature>, since 0;
         /// `broker.rack`.
         rack: Option<String>, since 0;
-        /// It is fenced.
+        /// Whether it is fenced.
         fenced: bool, since 0;
-        /// It is in controlled shutdown (KIP-841).
+        /// Whether it is in controlled shutdown (KIP-841).
         in_controlled_shutdown: bool, since 1;
     } tagged {
         /// Its log directories (KIP-858).
         0: directories: Vec<Uuid> = Vec::new(), since 3;
-        /// Those that get no new replicas (KIP-1066); `None` until the broker says.
+        /// The directories that get no new replicas (KIP-1066), or `None` until the broker reports them.
         1: cordoned_directories: Option<Vec<Uuid>> = None, since 4;
     }
 
-    /// A broker is forgotten.
+    /// A broker was unregistered.
     UnregisterBroker / UnregisterBrokerRecord, key 1, up to 0 {
-        /// Which.
+        /// The broker.
         broker: NodeId, since 0;
         /// Its broker epoch.
         broker_epoch: i64, since 0;
@@ -156,11 +156,11 @@ records! {
         replicas: Vec<NodeId>, since 0;
         /// The in-sync replicas.
         isr: Vec<NodeId>, since 0;
-        /// Replicas on their way out.
+        /// Replicas being removed.
         removing: Vec<NodeId>, since 0;
-        /// Replicas on their way in.
+        /// Replicas being added.
         adding: Vec<NodeId>, since 0;
-        /// Who leads, or [`NO_LEADER`](super::NO_LEADER).
+        /// The leader, or [`NO_LEADER`](super::NO_LEADER).
         leader: i32, since 0;
         /// Its leader epoch.
         leader_epoch: i32, since 0;
@@ -169,11 +169,11 @@ records! {
         /// The directory of each replica, in the order of `replicas`.
         directories: Vec<Uuid>, since 1;
     } tagged {
-        /// 1 while it recovers from an unclean election (KIP-704).
+        /// 1 while recovering from an unclean election (KIP-704).
         0: recovery: i8 = 0, since 0;
         /// The eligible leader replicas (KIP-966).
         1: elr: Option<Vec<NodeId>> = None, since 2;
-        /// The last known ones.
+        /// The last known eligible leader replicas.
         2: last_known_elr: Option<Vec<NodeId>> = None, since 2;
     }
 
@@ -181,15 +181,15 @@ records! {
     Config / ConfigRecord, key 4, up to 0 {
         /// 2 for a topic, 4 for a broker.
         resource_type: i8, since 0;
-        /// Which topic or broker; empty for all brokers.
+        /// The topic or broker. Empty for all brokers.
         resource_name: String, since 0;
         /// The key.
         key: String, since 0;
-        /// The value; `None` to delete it.
+        /// The value, or `None` to delete it.
         value: Option<String>, since 0;
     } tagged {}
 
-    /// A partition changed. `None`, [`NO_LEADER_CHANGE`] and [`NO_RECOVERY_CHANGE`] stand for what did not.
+    /// A partition changed. `None`, [`NO_LEADER_CHANGE`] and [`NO_RECOVERY_CHANGE`] mark unchanged fields.
     PartitionChange / PartitionChangeRecord, key 5, up to 2 {
         /// Its index.
         partition: i32, since 0;
@@ -198,35 +198,36 @@ records! {
     } tagged {
         /// The in-sync replicas.
         0: isr: Option<Vec<NodeId>> = None, since 0;
-        /// Who leads, or [`NO_LEADER`](super::NO_LEADER). Anything but [`NO_LEADER_CHANGE`] begins a new leader epoch.
+        /// The leader, or [`NO_LEADER`](super::NO_LEADER). Any value but [`NO_LEADER_CHANGE`] starts a new
+        /// leader epoch.
         1: leader: i32 = NO_LEADER_CHANGE, since 0;
         /// All replicas.
         2: replicas: Option<Vec<NodeId>> = None, since 0;
-        /// Replicas on their way out.
+        /// Replicas being removed.
         3: removing: Option<Vec<NodeId>> = None, since 0;
-        /// Replicas on their way in.
+        /// Replicas being added.
         4: adding: Option<Vec<NodeId>> = None, since 0;
-        /// 1 if it has to recover from an unclean election, 0 if it has (KIP-704).
+        /// 1 if it must recover from an unclean election, 0 if it has recovered (KIP-704).
         5: recovery: i8 = NO_RECOVERY_CHANGE, since 0;
         /// The eligible leader replicas (KIP-966).
         6: elr: Option<Vec<NodeId>> = None, since 2;
-        /// The last known ones.
+        /// The last known eligible leader replicas.
         7: last_known_elr: Option<Vec<NodeId>> = None, since 2;
         /// The directory of each replica.
         8: directories: Option<Vec<Uuid>> = None, since 1;
     }
 
-    /// A broker was fenced: the form before 3.3; now [`BrokerRegistrationChangeRecord`].
+    /// A broker was fenced. Kafka 3.3 and later use [`BrokerRegistrationChangeRecord`] instead.
     FenceBroker / FenceBrokerRecord, key 7, up to 0 {
-        /// Which.
+        /// The broker.
         broker: NodeId, since 0;
         /// Its broker epoch.
         broker_epoch: i64, since 0;
     } tagged {}
 
-    /// A broker was unfenced: the form before 3.3; now [`BrokerRegistrationChangeRecord`].
+    /// A broker was unfenced. Kafka 3.3 and later use [`BrokerRegistrationChangeRecord`] instead.
     UnfenceBroker / UnfenceBrokerRecord, key 8, up to 0 {
-        /// Which.
+        /// The broker.
         broker: NodeId, since 0;
         /// Its broker epoch.
         broker_epoch: i64, since 0;
@@ -234,80 +235,81 @@ records! {
 
     /// A topic was deleted, with all of its partitions.
     RemoveTopic / RemoveTopicRecord, key 9, up to 0 {
-        /// Which.
+        /// The topic's id.
         topic: Uuid, since 0;
     } tagged {}
 
     /// A feature's level changed (KIP-584).
     FeatureLevel / FeatureLevelRecord, key 12, up to 0 {
-        /// Which.
+        /// The feature's name.
         name: String, since 0;
-        /// Its level; 0 for off.
+        /// Its level, where 0 means off.
         level: i16, since 0;
     } tagged {}
 
-    /// A block of producer ids was given away.
+    /// A block of producer ids was allocated.
     ProducerIds / ProducerIdsRecord, key 15, up to 0 {
-        /// To whom.
+        /// The broker that received it.
         broker: NodeId, since 0;
         /// Its broker epoch.
         broker_epoch: i64, since 0;
-        /// The first that is still free.
+        /// The first id that is still unallocated.
         next: i64, since 0;
     } tagged {}
 
     /// A broker was fenced or unfenced, or wants to shut down (KIP-841), or its directories changed (KIP-858).
     BrokerRegistrationChange / BrokerRegistrationChangeRecord, key 17, up to 3 {
-        /// Which.
+        /// The broker.
         broker: NodeId, since 0;
         /// Its broker epoch.
         broker_epoch: i64, since 0;
     } tagged {
         /// 1 if it was fenced, -1 if it was unfenced, 0 if neither.
         0: fenced: i8 = 0, since 0;
-        /// 1 if it is in controlled shutdown from now on, 0 if that did not change.
+        /// 1 if it entered controlled shutdown, 0 if unchanged.
         1: in_controlled_shutdown: i8 = 0, since 1;
-        /// Its directories; empty if they did not change.
+        /// Its directories, or empty if unchanged.
         2: directories: Vec<Uuid> = Vec::new(), since 2;
-        /// Those that get no new replicas (KIP-1066); `None` if they did not change.
+        /// The directories that get no new replicas (KIP-1066), or `None` if unchanged.
         3: cordoned_directories: Option<Vec<Uuid>> = None, since 3;
     }
 
-    /// Says nothing: its being committed does.
+    /// Carries no data. Only the fact that it is committed matters.
     NoOp / NoOpRecord, key 20, up to 0 {} tagged {}
 
-    /// What follows counts only with [`EndTransactionRecord`] (KIP-868).
+    /// Begins a transaction. The following records take effect only at [`EndTransactionRecord`] (KIP-868).
     BeginTransaction / BeginTransactionRecord, key 23, up to 0 {} tagged {
-        /// What it is about.
+        /// The transaction's name.
         0: name: Option<String> = None, since 0;
     }
 
-    /// What was begun counts.
+    /// Commits the open transaction.
     EndTransaction / EndTransactionRecord, key 24, up to 0 {} tagged {}
 
-    /// What was begun does not count.
+    /// Aborts the open transaction.
     AbortTransaction / AbortTransactionRecord, key 25, up to 0 {} tagged {
-        /// Why.
+        /// The reason.
         0: reason: Option<String> = None, since 0;
     }
 
     /// A controller registered (KIP-919).
     RegisterController / RegisterControllerRecord, key 27, up to 0 {
-        /// Which.
+        /// The controller.
         controller: NodeId, since 0;
         /// The identity of its process.
         incarnation: Uuid, since 0;
         /// Whether it is ready to migrate from ZooKeeper.
         is_ready_to_migrate: bool, since 0;
-        /// Where to reach it.
+        /// Its listeners.
         endpoints: Vec<Endpoint>, since 0;
-        /// What it supports.
+        /// The features that it supports.
         features: Vec<SupportedFeature>, since 0;
     } tagged {}
 
-    /// All eligible leader replicas of a topic are forgotten: what `min.insync.replicas` means there changed (KIP-966).
+    /// Clears a topic's eligible leader replicas, because its effective `min.insync.replicas` changed
+    /// (KIP-966).
     ClearElr / ClearElrRecord, key 28, up to 0 {
-        /// Which; empty for all.
+        /// The topic's name, or empty for all topics.
         topic: String, since 0;
     } tagged {}
 }

@@ -4,7 +4,8 @@ use core::fmt;
 
 use super::MetadataRecord;
 
-/// A level of the feature `metadata.version`. Levels from 3.3-IV3 on are known, those that Kafka 4.3 can read.
+/// A level of the `metadata.version` feature. The known levels are those that Kafka 4.3 can read, from
+/// 3.3-IV3 on.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct MetadataVersion(pub i16);
 
@@ -15,7 +16,7 @@ impl MetadataVersion {
     pub const LOWEST: Self = Self(7);
     /// 4.3-IV0, the highest known.
     pub const HIGHEST: Self = Self(30);
-    /// 4.0-IV3, which every Kafka 4 reads.
+    /// 4.0-IV3, which every Kafka 4 release can read.
     pub const DEFAULT: Self = Self(25);
 
     const MIGRATION: Self = Self(8);
@@ -32,12 +33,12 @@ impl MetadataVersion {
         (Self::LOWEST..=Self::HIGHEST).contains(&self)
     }
 
-    /// Whether a shrinking ISR raises the leader epoch (before 3.6, KAFKA-15021).
+    /// Whether shrinking the ISR bumps the leader epoch (before 3.6, KAFKA-15021).
     pub fn bumps_epoch_on_shrink(self) -> bool {
         self < Self::NO_EPOCH_BUMP
     }
 
-    /// Whether records may stand in transactions (KIP-868).
+    /// Whether records may be grouped in transactions (KIP-868).
     pub fn has_transactions(self) -> bool {
         self >= Self::TRANSACTIONS
     }
@@ -71,7 +72,8 @@ impl MetadataVersion {
                     + u16::from(self.has_directories())
                     + u16::from(self >= Self::CORDONED_DIRECTORIES)
             }
-            // The lowest that has what the record says: the fields of newer ones are all tagged.
+            // Use the lowest version that can express the record, since newer versions add only tagged
+            // fields.
             MetadataRecord::BrokerRegistrationChange(change) => match change {
                 change if change.cordoned_directories.is_some() => 3,
                 change if !change.directories.is_empty() => 2,
