@@ -1,17 +1,17 @@
-//! What a core knows of a log: its bounds and where its leader epochs begin.
+//! A core's view of a log: its bounds and where its leader epochs begin.
 
 use alloc::vec::Vec;
 
 use crate::{Epoch, NO_EPOCH, Offset};
 
-/// A run of records of one leader epoch, `base` to `end`, which is exclusive. Never empty.
+/// A non-empty run of records from one leader epoch, from `base` to `end` (exclusive).
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Extent {
     /// The leader epoch in which they were appended.
     pub epoch: Epoch,
-    /// The offset of the first.
+    /// The offset of the first record.
     pub base: Offset,
-    /// The offset after the last.
+    /// The offset after the last record.
     pub end: Offset,
 }
 
@@ -24,10 +24,11 @@ pub struct EpochStart {
     pub start: Offset,
 }
 
-/// The end of a leader epoch in a log: what a leader answers to who diverged from it (KIP-279, KIP-595).
+/// The end of a leader epoch in a log. A leader returns this to a reader that has diverged (KIP-279,
+/// KIP-595).
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct EpochEnd {
-    /// The largest epoch of the log that is not above the one asked for; [`NO_EPOCH`] if there is none.
+    /// The log's largest epoch at or below the requested one, or [`NO_EPOCH`] if there is none.
     pub epoch: Epoch,
     /// The offset after its last record.
     pub end: Offset,
@@ -35,17 +36,17 @@ pub struct EpochEnd {
 
 /// The leader epochs of a log and where each begins.
 ///
-/// - Epochs and offsets both grow strictly from entry to entry.
-/// - Every record of the log from the first entry on belongs to the last entry at or before it.
+/// - Epochs and offsets are both strictly increasing.
+/// - From the first entry on, each record belongs to the last entry at or before its offset.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Default)]
 pub struct EpochCache {
     starts: Vec<EpochStart>,
 }
 
-/// Records that do not fit the end of a log.
+/// Records that cannot be appended at the end of a log.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct OutOfOrder {
-    /// What was to be appended.
+    /// The rejected records.
     pub extent: Extent,
     /// The end of the log.
     pub end: Offset,
@@ -56,8 +57,9 @@ pub struct OutOfOrder {
 /// The shape of a log, without its records.
 ///
 /// - `start <= flushed <= end`.
-/// - `epochs` begins at `start` and has no entry at or above `end`; it is empty if and only if the log is.
-/// - `base_epoch` is that of the record before `start`: [`NO_EPOCH`] where that is not known, or there never was one.
+/// - `epochs` begins at `start` and has no entry at or above `end`. It is empty if and only if the log is.
+/// - `base_epoch` is the epoch of the record before `start`, or [`NO_EPOCH`] if that is unknown or there was
+///   no such record.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub struct LogView {
     start: Offset,
@@ -74,7 +76,8 @@ impl Default for LogView {
 }
 
 impl EpochCache {
-    /// The cache of these entries, which must grow strictly in both; `None` if they do not.
+    /// Builds a cache from these entries. Returns `None` unless epochs and offsets are both strictly
+    /// increasing.
     pub fn from_starts(starts: Vec<EpochStart>) -> Option<Self> {
         let grows = |pair: &[EpochStart]| pair[0].epoch < pair[1].epoch && pair[0].start < pair[1].start;
         starts.windows(2).all(grows).then_some(Self { starts })
@@ -90,7 +93,8 @@ impl EpochCache {
         self.starts.last().map_or(NO_EPOCH, |last| last.epoch)
     }
 
-    /// The epoch of the record at `offset`, if the cache reaches back that far. Says nothing about the end of the log.
+    /// The epoch of the record at `offset`, if the cache reaches back that far. Does not check the end of the
+    /// log.
     pub fn epoch_at(&self, offset: Offset) -> Option<Epoch> {
         let after = self.starts.partition_point(|entry| entry.start <= offset);
         after.checked_sub(1).map(|index| self.starts[index].epoch)
@@ -98,7 +102,8 @@ impl EpochCache {
 
     /// The largest epoch at or below `epoch`, and its end in a log that ends at `log_end`.
     ///
-    /// [`NO_EPOCH`] with the start of the first known epoch (or the log's end, if none is known) where all epochs are above.
+    /// If all epochs are larger, returns [`NO_EPOCH`] with the start of the first known epoch, or with the
+    /// log's end if none is known.
     pub fn end_of(&self, epoch: Epoch, log_end: Offset) -> EpochEnd {
         let after = self.starts.partition_point(|entry| entry.epoch <= epoch);
         let end = self.starts.get(after).map_or(log_end, |next| next.start);
@@ -117,7 +122,7 @@ impl EpochCache {
         self.starts.truncate(kept);
     }
 
-    /// Forgets epochs that ended at or before `start`; the one that holds `start` begins there from now on.
+    /// Drops epochs that ended at or before `start`, and makes the epoch containing `start` begin there.
     fn forget_before(&mut self, start: Offset) {
         let after = self.starts.partition_point(|entry| entry.start <= start);
         if let Some(holding) = after.checked_sub(1) {
@@ -128,15 +133,16 @@ impl EpochCache {
 }
 
 impl LogView {
-    /// The view of an empty log that goes on at `start`, after a record of `base_epoch` (a snapshot's last).
+    /// The view of an empty log that continues at `start`, after a record of `base_epoch` (a snapshot's last
+    /// record).
     pub fn empty_from(start: Offset, base_epoch: Epoch) -> Self {
         Self { start, end: start, flushed: start, base_epoch, epochs: EpochCache::default() }
     }
 
-    /// The view of a recovered log, all of it flushed; `None` where the parts contradict one another.
+    /// The view of a recovered, fully flushed log, or `None` if the arguments are inconsistent.
     ///
-    /// `base_epoch` as in [`LogView::base_epoch`]. Entries of epochs that ended before the start are dropped, as by
-    /// [`LogView::forget_before`]; the one that holds the record before the start says `base_epoch` better.
+    /// See [`LogView::base_epoch`] for `base_epoch`. Epochs that ended before the start are dropped, as by
+    /// [`LogView::forget_before`]. An entry that covers the record before the start overrides `base_epoch`.
     pub fn recovered(start: Offset, end: Offset, base_epoch: Epoch, epochs: EpochCache) -> Option<Self> {
         let mut epochs = epochs;
         let base_epoch = epochs.epoch_at(start.saturating_sub(1)).unwrap_or(base_epoch);
@@ -156,12 +162,12 @@ impl LogView {
         self.start
     }
 
-    /// The log end offset (LEO): that of the next record.
+    /// The log end offset (LEO), which the next record will get.
     pub fn end(&self) -> Offset {
         self.end
     }
 
-    /// Records below survive a crash of the machine.
+    /// The offset below which records survive a machine crash.
     pub fn flushed(&self) -> Offset {
         self.flushed
     }
@@ -176,12 +182,12 @@ impl LogView {
         self.base_epoch
     }
 
-    /// The epoch of the last record, also where only a snapshot is left of it, or [`NO_EPOCH`].
+    /// The epoch of the last record, even if it survives only in a snapshot, or [`NO_EPOCH`].
     pub fn last_epoch(&self) -> Epoch {
         self.epochs.last_epoch().max(self.base_epoch)
     }
 
-    /// See [`EpochCache::end_of`]; the epoch before the start counts as one that ends there.
+    /// Like [`EpochCache::end_of`], but treats the base epoch as ending at the log's start.
     pub fn end_of(&self, epoch: Epoch) -> EpochEnd {
         let known = self.epochs.end_of(epoch, self.end);
         if known.epoch == NO_EPOCH && self.base_epoch != NO_EPOCH && self.base_epoch <= epoch {
@@ -190,7 +196,7 @@ impl LogView {
         known
     }
 
-    /// Whether a log whose last record before `offset` is of `last_epoch` has the same records below `offset` as this one.
+    /// Whether this log matches, below `offset`, a log whose last record before `offset` has `last_epoch`.
     pub fn holds(&self, offset: Offset, last_epoch: Epoch) -> bool {
         if offset < self.start || offset > self.end {
             return false;
@@ -201,7 +207,7 @@ impl LogView {
         self.epochs.epoch_at(offset - 1) == Some(last_epoch)
     }
 
-    /// The records from `from` to `to`, as far as the log has them, an extent for each epoch.
+    /// The log's records between `from` and `to`, as one extent per epoch.
     pub fn extents(&self, from: Offset, to: Offset) -> Vec<Extent> {
         let starts = &self.epochs.starts;
         let (mut base, to) = (from.max(self.start), to.min(self.end));
@@ -216,7 +222,7 @@ impl LogView {
         extents
     }
 
-    /// Appends records, whose epoch must not be below the last and whose base must be the end.
+    /// Appends records. Their base must be the log's end, and their epoch must not be below the last epoch.
     pub fn append(&mut self, extent: Extent) -> Result<(), OutOfOrder> {
         let last_epoch = self.last_epoch();
         if extent.base != self.end || extent.end <= extent.base || extent.epoch < last_epoch.max(0) {
@@ -227,7 +233,7 @@ impl LogView {
         Ok(())
     }
 
-    /// Cuts what is at and after `end`; nothing if the log is no longer than that.
+    /// Removes the records at and after `end`, if there are any.
     pub fn truncate_to(&mut self, end: Offset) {
         if end < self.end {
             self.end = end.max(self.start);
@@ -236,7 +242,7 @@ impl LogView {
         }
     }
 
-    /// Forgets what is before `start` (retention, snapshots), which must not be beyond the end.
+    /// Drops the records before `start` (for retention or a snapshot), which must not be beyond the end.
     pub fn forget_before(&mut self, start: Offset) {
         if start > self.start {
             self.start = start.min(self.end);
@@ -247,12 +253,12 @@ impl LogView {
         }
     }
 
-    /// Of a log that was just recovered: notes that what is behind `through` may not be flushed.
+    /// Marks the records from `through` on as possibly unflushed. For a log that was just recovered.
     pub fn flushed_only_to(&mut self, through: Offset) {
         self.flushed = self.flushed.min(through.max(self.start));
     }
 
-    /// Notes that everything below `through` is flushed.
+    /// Marks everything below `through` as flushed.
     pub fn flush_to(&mut self, through: Offset) {
         self.flushed = self.flushed.max(through.min(self.end));
     }

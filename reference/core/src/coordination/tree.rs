@@ -1,11 +1,13 @@
-//! Nodes, and where they are.
+//! The tree of znodes, with lookup by path.
 //!
-//! A node takes 128 bytes, its name and its data. It knows its parent, its first child, and its neighbours among its siblings: no path is stored, and
-//! no set of children. One table finds a node by the hash of its path; that it is the right one is seen by comparing names from the
-//! node upwards, where all but the last are in the cache. The table keeps hashes, so that it grows without a look at the nodes; and it is many small ones, so
-//! that no client waits while a large one grows.
+//! A node takes 128 bytes plus its name and data. It links to its parent, its first child and its adjacent
+//! siblings, so neither paths nor sets of children are stored. A hash table maps a path to its node. A match
+//! is confirmed by comparing names from the node up to the root, where all but the last name are in cache.
+//! The table stores hashes so that it can grow without touching the nodes, and it is split into many small
+//! tables so that no client waits for a large resize.
 //!
-//! A new child is put before its siblings, so that who walks the tree while it changes (a [snapshot](super::snapshot)) meets no path twice.
+//! A new child is inserted before its siblings, so a traversal of a changing tree (a
+//! [snapshot](super::snapshot)) never visits a path twice.
 
 use alloc::boxed::Box;
 use alloc::collections::BTreeSet;
@@ -22,7 +24,7 @@ use highwater_jute::{Acl, Stat};
 use super::acl::{self, ListId, Lists};
 use super::path;
 
-/// Names a node; the number of one that was deleted is used again.
+/// Identifies a node. The ids of deleted nodes are reused.
 pub(super) type NodeId = u32;
 
 /// No node.
@@ -32,31 +34,31 @@ pub(super) const ROOT: NodeId = 0;
 
 /// `ephemeralOwner` of a container.
 pub(super) const CONTAINER: i64 = i64::MIN;
-/// The upper byte of the `ephemeralOwner` of a node with a time to live.
+/// The top byte of a TTL node's `ephemeralOwner`.
 const TTL_MARK: i64 = 0xff_i64 << 56;
-/// The longest time to live, in milliseconds: 40 bits, some 34 years.
+/// The maximum TTL in milliseconds: 40 bits, about 34 years.
 pub(super) const TTL_MAX: i64 = (1 << 40) - 1;
 
-/// Nodes are allocated so many at a time: none is ever moved.
+/// Nodes are allocated in chunks of this size, so they never move.
 const CHUNK: usize = 1024;
-/// Tables in which nodes are found, each by the lowest byte of its hash.
+/// Number of hash tables. The lowest byte of a path's hash selects one.
 const TABLES: usize = 256;
 
-/// What decides how long a node stays.
+/// What determines a node's lifetime.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Owner {
-    /// Nothing: it stays until it is deleted.
+    /// The node persists until it is deleted.
     Nobody,
     /// A session.
     Session(i64),
-    /// It goes some time after its last child.
+    /// The node is removed some time after its last child.
     Container,
-    /// It goes when it has been childless and unchanged for so many milliseconds.
+    /// The node is removed once it has been childless and unchanged for this many milliseconds.
     Ttl(i64),
 }
 
 impl Owner {
-    /// As a stat has it. Where there are no nodes with a time to live, their numbers are sessions of the server 255.
+    /// Decodes a stat's `ephemeralOwner`. With TTL nodes disabled, TTL values are session ids of server 255.
     pub(super) const fn of(number: i64, ttl_nodes: bool) -> Self {
         match number {
             0 => Self::Nobody,
@@ -66,7 +68,7 @@ impl Owner {
         }
     }
 
-    /// The number in a stat.
+    /// Encodes the owner as a stat's `ephemeralOwner`.
     pub(super) const fn number(self) -> i64 {
         match self {
             Self::Nobody => 0,
@@ -83,18 +85,19 @@ pub(super) struct Node {
     pub(super) data: Option<Box<[u8]>>,
     pub(super) stat: Times,
     pub(super) acl: ListId,
-    /// How many children.
+    /// Number of children.
     pub(super) children: u32,
-    /// How many nodes are below it. Each that comes or goes is counted by all above it: they are few, and were just looked at to find its place.
+    /// Number of descendants. Each insert and removal updates all ancestors, which are few and were just
+    /// visited by the lookup.
     below: u32,
     parent: NodeId,
-    /// Of a free slot: the next one.
+    /// In a free slot, the next free slot.
     first_child: NodeId,
     next: NodeId,
     previous: NodeId,
 }
 
-/// What a snapshot keeps of a stat.
+/// The part of a stat that a snapshot stores.
 pub(super) type Times = StatPersisted;
 
 #[derive(Debug, Clone, Copy)]
@@ -104,7 +107,7 @@ struct Entry {
 }
 
 impl Entry {
-    /// The table looks at the upper bits and at the lower ones.
+    /// Widens the hash, because the table uses both its high and its low bits.
     const fn spread(hash: u32) -> u64 {
         (hash as u64).wrapping_mul(0x9e37_79b9_7f4a_7c15)
     }
@@ -118,20 +121,20 @@ pub(super) struct Tree {
     tables: Vec<HashTable<Entry>>,
     hasher: FixedState,
     ttl_nodes: bool,
-    /// Which lists nodes have.
+    /// The ACLs that nodes refer to.
     pub(super) lists: Lists,
-    /// Sessions and their nodes.
+    /// Ephemeral nodes by session.
     ephemerals: BTreeSet<(i64, NodeId)>,
-    /// Containers, and nodes with a time to live.
+    /// Container and TTL nodes.
     mortals: BTreeSet<NodeId>,
-    /// Bytes of paths and data.
+    /// Total size of paths and data in bytes.
     bytes: u64,
-    /// Who walks the tree, and which node each comes to next.
+    /// Traversals in progress, each with the next node it will visit.
     walkers: Vec<(u32, NodeId)>,
 }
 
 impl Tree {
-    /// The root alone.
+    /// Creates a tree with only the root.
     pub(super) fn new(seed: u64, ttl_nodes: bool) -> Self {
         let mut tree = Self {
             nodes: Vec::new(),
@@ -169,7 +172,7 @@ impl Tree {
         &mut self.nodes[id as usize / CHUNK][id as usize % CHUNK]
     }
 
-    /// Who may do what with a node.
+    /// A node's ACL.
     pub(super) fn list(&self, id: NodeId) -> &Arc<[Acl]> {
         self.lists.get(self.node(id).acl)
     }
@@ -204,9 +207,9 @@ impl Tree {
         if matches!(path, "" | "/") { Some(ROOT) } else { self.find_hashed(path, self.hash(path)) }
     }
 
-    /// The parent of what is, or will be, at `path`; and the parent's own path.
+    /// Returns the parent of `path` and the parent's path. The node at `path` need not exist.
     pub(super) fn parent<'a>(&self, path: &'a str) -> Option<(NodeId, &'a str)> {
-        // The root's other name is no beginning of a path: `//a` would be `/a`.
+        // Reject `/` as a prefix, or `//a` would resolve to `/a`.
         let (above, _) = path::split(path).filter(|(above, _)| *above != "/")?;
         Some((self.find(above)?, above))
     }
@@ -229,7 +232,7 @@ impl Tree {
         rest.is_empty()
     }
 
-    /// Puts a node below `parent`, where none of this name is.
+    /// Inserts a node under `parent`, which must not have a child of that name.
     pub(super) fn insert(
         &mut self,
         parent: NodeId,
@@ -274,7 +277,8 @@ impl Tree {
         id
     }
 
-    /// Takes the node at `path` away, and all that is below it: that is nothing, but for the time after a fuzzy snapshot.
+    /// Removes the node at `path` and its descendants. It can have descendants only just after a fuzzy
+    /// snapshot.
     pub(super) fn remove(&mut self, id: NodeId, path: &str) {
         let mut at = id;
         loop {
@@ -326,7 +330,7 @@ impl Tree {
         self.count -= 1;
     }
 
-    /// Tells all nodes above one that there is one more below them, or one less.
+    /// Adds `change` to the descendant count of each of a node's ancestors.
     fn count_above(&mut self, id: NodeId, change: i32) {
         let mut above = self.node(id).parent;
         while above != NONE {
@@ -346,11 +350,11 @@ impl Tree {
         self.bytes = self.bytes + added - removed;
     }
 
-    /// Appends the path of a node; nothing for the root.
+    /// Appends a node's path, which is empty for the root.
     pub(super) fn write_path(&self, id: NodeId, out: &mut Vec<u8>) {
         let above = |id| core::iter::successors(Some(id), |id| Some(self.node(*id).parent));
         let names = || above(id).take_while(|id| *id != ROOT).map(|id| self.node(id).name.as_bytes());
-        // From the end, where the node itself is.
+        // Fill in backwards, starting with the node's own name.
         let mut end = out.len() + names().map(|name| name.len() + 1).sum::<usize>();
         out.resize(end, b'/');
         for name in names() {
@@ -359,14 +363,14 @@ impl Tree {
         }
     }
 
-    /// The path of a node; nothing for the root.
+    /// A node's path, which is empty for the root.
     pub(super) fn path(&self, id: NodeId) -> String {
         let mut path = Vec::new();
         self.write_path(id, &mut path);
         String::from_utf8(path).expect("names are UTF-8")
     }
 
-    /// What clients are told of a node (`coordination/node/6`).
+    /// A node's stat as clients see it (`coordination/node/6`).
     pub(super) fn stat(&self, id: NodeId) -> Stat {
         let node = self.node(id);
         let stat = node.stat;
@@ -380,7 +384,7 @@ impl Tree {
             ctime: stat.ctime,
             mtime: stat.mtime,
             version: stat.version,
-            // Each create counts once, and each deletion: of those created, all but the children still there were deleted.
+            // Count both creates and deletes. Deletes are the creates minus the remaining children.
             cversion: stat.cversion.wrapping_mul(2).wrapping_sub(node.children as i32),
             aversion: stat.aversion,
             ephemeral_owner: session,
@@ -404,27 +408,27 @@ impl Tree {
         })
     }
 
-    /// The nodes of a session.
+    /// A session's ephemeral nodes.
     pub(super) fn ephemerals(&self, session: i64) -> impl Iterator<Item = NodeId> {
         self.ephemerals.range((session, 0)..=(session, NONE)).map(|(_, id)| *id)
     }
 
-    /// All nodes of sessions, by session.
+    /// All ephemeral nodes, ordered by session.
     pub(super) fn all_ephemerals(&self) -> impl ExactSizeIterator<Item = (i64, NodeId)> {
         self.ephemerals.iter().copied()
     }
 
-    /// Containers and nodes with a time to live.
+    /// Container and TTL nodes.
     pub(super) fn mortals(&self) -> impl Iterator<Item = NodeId> {
         self.mortals.iter().copied()
     }
 
-    /// How many nodes there are, the root included.
+    /// The number of nodes, including the root.
     pub(super) const fn len(&self) -> usize {
         self.count
     }
 
-    /// Bytes of paths and data.
+    /// Total size of paths and data in bytes.
     pub(super) const fn bytes(&self) -> u64 {
         self.bytes
     }
@@ -434,18 +438,18 @@ impl Tree {
         core::iter::successors(Some(ROOT), |id| Some(self.following(*id)).filter(|next| *next != NONE))
     }
 
-    /// How many nodes are below one.
+    /// The number of descendants of a node.
     pub(super) fn count_below(&self, id: NodeId) -> u32 {
         self.node(id).below
     }
 
-    /// The node after this one when parents come before their children; [`NONE`] after the last.
+    /// The next node in pre-order, or [`NONE`] after the last.
     fn following(&self, id: NodeId) -> NodeId {
         let child = self.node(id).first_child;
         if child == NONE { self.after(id) } else { child }
     }
 
-    /// The first node that comes after this one and all below it.
+    /// The first node after this node's subtree.
     fn after(&self, mut id: NodeId) -> NodeId {
         while id != ROOT {
             let node = self.node(id);
@@ -457,14 +461,15 @@ impl Tree {
         NONE
     }
 
-    /// Begins a walk from the root through all nodes. It goes on while the tree changes; [`stop`](Self::stop) ends it.
+    /// Starts a traversal from the root. It stays valid while the tree changes, until [`stop`](Self::stop)
+    /// ends it.
     pub(super) fn walk(&mut self) -> u32 {
         let walker = self.walkers.last().map_or(0, |(walker, _)| walker + 1);
         self.walkers.push((walker, ROOT));
         walker
     }
 
-    /// The next node of a walk.
+    /// Returns the next node of a traversal.
     pub(super) fn step(&mut self, walker: u32) -> Option<NodeId> {
         let index = self.walkers.iter().position(|(other, _)| *other == walker)?;
         let id = self.walkers[index].1;

@@ -1,8 +1,9 @@
-//! Watches of this server's clients (`coordination/watch/…`).
+//! Watches set by this server's clients (`coordination/watch/…`).
 //!
-//! A watch belongs to a connection and names a path, whether a node is there or not. Each path that is watched has a number; one ordered table
-//! has who watches it, another what each client watches. So a change that nobody watches costs a look at the paths, ten thousand clients
-//! on one path are no worse than ten thousand paths, and a connection that ends is cleared without a search.
+//! A watch belongs to a connection and names a path, whether or not a node exists there. Each watched path
+//! has a number. One ordered table maps paths to their watchers, and another maps clients to their paths. So
+//! an unwatched change costs only a path lookup, ten thousand clients on one path are no worse than ten
+//! thousand paths, and a closed connection is cleaned up without a scan.
 
 use alloc::collections::{BTreeMap, BTreeSet, VecDeque};
 use alloc::string::String;
@@ -19,39 +20,39 @@ use highwater_jute::{Acl, Id, Record};
 use super::{acl, path};
 use crate::Token;
 
-/// Ways in which one client watches one path, as bits.
+/// Bit set of the modes in which a client watches a path.
 type Modes = u8;
-/// Once: creation, deletion, change of data.
+/// One-shot. Fires on creation, deletion or a data change.
 pub(super) const DATA: Modes = 1;
-/// Once: children come and go, deletion.
+/// One-shot. Fires when a child is added or removed, or on deletion.
 pub(super) const CHILD: Modes = 2;
-/// Both of these, until it is removed.
+/// Fires on both sets of events until the watch is removed.
 pub(super) const PERSISTENT: Modes = 4;
-/// Creation, deletion and change of data here and below, until it is removed.
+/// Fires on creation, deletion or a data change anywhere in the subtree, until the watch is removed.
 pub(super) const RECURSIVE: Modes = 8;
 
-/// Something that clients watched has happened.
+/// A watch notification.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Notice {
-    /// Connections to tell, in ascending order.
+    /// Connections to notify, in ascending order.
     pub clients: Vec<Token>,
     /// One of [`event`].
     pub kind: i32,
-    /// The node.
+    /// The node's path.
     pub path: String,
-    /// The transaction that did it; −1 if it happened before the client asked again.
+    /// The transaction that caused the event, or −1 if it happened before the client re-registered the watch.
     pub zxid: i64,
-    /// Who may do what with the node. None if that does not matter.
+    /// The node's ACL, or `None` if no check is needed.
     acl: Option<Arc<[Acl]>>,
 }
 
 impl Notice {
-    /// Whether a client may be told: who cannot read a node does not hear of it either (`coordination/watch/7`).
+    /// Whether a client may be notified, which requires read permission on the node (`coordination/watch/7`).
     pub fn is_for(&self, identities: &[Id]) -> bool {
         self.acl.as_ref().is_none_or(|acl| acl::allows(acl, perms::READ, identities))
     }
 
-    /// Appends header and event, the same for all clients.
+    /// Appends the header and the event, which are the same for all clients.
     pub fn write(&self, out: &mut Vec<u8>) {
         xid::NOTIFICATION.write(out);
         self.zxid.write(out);
@@ -75,7 +76,7 @@ pub(super) struct Watches {
     free: Vec<u32>,
     by_path: BTreeMap<(u32, Token), Modes>,
     by_client: BTreeSet<(Token, u32)>,
-    /// How many watches are [`RECURSIVE`]: without any, nobody looks at the nodes above.
+    /// Number of [`RECURSIVE`] watches. While it is zero, ancestors are not checked.
     recursive: usize,
     notices: VecDeque<Notice>,
 }
@@ -93,12 +94,12 @@ impl Watches {
         }
     }
 
-    /// Watches, one for each client and path.
+    /// The number of watches, counting one per client and path.
     pub(super) fn len(&self) -> usize {
         self.by_path.len()
     }
 
-    /// Clients and what they watch, by client.
+    /// Clients and their watched paths, ordered by client.
     pub(super) fn iter(&self) -> impl Iterator<Item = (Token, &str)> {
         self.by_client.iter().map(|(client, number)| (*client, &*self.paths[*number as usize].path))
     }
@@ -132,7 +133,7 @@ impl Watches {
         *mine |= modes;
     }
 
-    /// What `kind` of [`watcher`] stands for.
+    /// The modes that a [`watcher`] kind covers.
     const fn modes(kind: i32) -> Modes {
         match kind {
             watcher::CHILDREN => CHILD,
@@ -150,7 +151,7 @@ impl Watches {
         mine.is_some_and(|mine| mine & Self::modes(kind) != 0)
     }
 
-    /// Whether there was any.
+    /// Removes matching watches and returns whether there were any.
     pub(super) fn remove(&mut self, client: Token, path: &str, kind: i32) -> bool {
         let found = self.has(client, path, kind);
         if found {
@@ -160,7 +161,7 @@ impl Watches {
         found
     }
 
-    /// The connection has ended.
+    /// Removes all watches of a closed connection.
     pub(super) fn forget(&mut self, client: Token) {
         while let Some(&(_, number)) = self.by_client.range((client, 0)..=(client, u32::MAX)).next() {
             self.clear(number, client, Modes::MAX);
@@ -185,23 +186,24 @@ impl Watches {
         }
     }
 
-    /// The node was created, or its data replaced.
+    /// Fires watches for a node that was created or had its data replaced.
     pub(super) fn changed(&mut self, kind: i32, path: &str, zxid: i64, acl: &Arc<[Acl]>) {
         self.trigger(kind, path, DATA, DATA | PERSISTENT | RECURSIVE, zxid, acl);
     }
 
-    /// The node was deleted.
+    /// Fires watches for a deleted node.
     pub(super) fn deleted(&mut self, path: &str, zxid: i64, acl: &Arc<[Acl]>) {
         self.trigger(event::NODE_DELETED, path, DATA | CHILD, Modes::MAX, zxid, acl);
     }
 
-    /// A child of the node was created or deleted.
+    /// Fires watches for a node whose child was created or deleted.
     pub(super) fn children_changed(&mut self, path: &str, zxid: i64, acl: &Arc<[Acl]>) {
         let path = if path.is_empty() { "/" } else { path };
         self.trigger(event::NODE_CHILDREN_CHANGED, path, CHILD, CHILD | PERSISTENT, zxid, acl);
     }
 
-    /// Tells all who watch `path` in one of the ways `told`, and those who watch all that is below a node above it. Watches `spent` are over.
+    /// Notifies clients that watch `path` in one of the `told` modes, and those with a recursive watch on an
+    /// ancestor. Clears the `spent` modes.
     fn trigger(&mut self, kind: i32, path: &str, spent: Modes, told: Modes, zxid: i64, acl: &Arc<[Acl]>) {
         if self.by_path.is_empty() {
             return;
@@ -235,7 +237,7 @@ impl Watches {
         }
     }
 
-    /// Tells one client of what it has missed.
+    /// Notifies one client of an event it missed.
     pub(super) fn tell(&mut self, client: Token, kind: i32, path: String) {
         self.notices.push_back(Notice { clients: [client].into(), kind, path, zxid: -1, acl: None });
     }

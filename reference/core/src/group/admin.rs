@@ -42,7 +42,7 @@ pub(super) fn list(groups: &BTreeMap<Arc<str>, Group>, request: &ListGroups) -> 
     GroupResponse::List(ListGroupsResponse { error: None, groups })
 }
 
-/// DeleteGroups: those that can be are, in one write.
+/// Handles DeleteGroups. All groups that can be deleted are deleted in one write.
 pub(super) fn delete(
     groups: &mut BTreeMap<Arc<str>, Group>,
     desk: &mut Desk,

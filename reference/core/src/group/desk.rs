@@ -1,4 +1,4 @@
-//! What all groups of a coordinator share: configuration, effects, and the writes that are under way.
+//! State shared by all of a coordinator's groups: configuration, effects and in-flight writes.
 
 use alloc::collections::{BTreeMap, VecDeque};
 use alloc::format;
@@ -11,23 +11,24 @@ use super::record::{GroupRecord, OffsetCommitKey};
 use super::{Config, Effect};
 use crate::{Dice, Instant, Token};
 
-/// What all groups share.
+/// State shared by all groups.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub(super) struct Desk {
     pub(super) config: Config,
     dice: Dice,
     pub(super) effects: VecDeque<Effect>,
-    /// Under way, in the order in which they are appended.
+    /// In-flight writes, in append order.
     pub(super) writes: BTreeMap<u64, Write>,
-    /// In the log, and not known to be committed: nobody waits for them any more, but their offsets and deletions may not be taken for
-    /// done, nor for undone. They are done when a later write is.
+    /// Writes that are in the log but not known to be committed. No request waits for them any more, but
+    /// their offsets and deletions cannot be treated as either applied or discarded. They take effect when a
+    /// later write commits.
     pub(super) doubtful: BTreeMap<u64, Doubt>,
     next_write: u64,
-    /// A moment, and what the clock on the wall showed then, in milliseconds since 1970.
+    /// An instant and the wall-clock time at that instant, in milliseconds since 1970.
     pub(super) clock: (Instant, i64),
 }
 
-/// Records that are under way, and what is to be done when it is known what came of them.
+/// An in-flight write, and what to do once its outcome is known.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Default)]
 pub(super) struct Write {
     /// The offsets that it changes.
@@ -37,35 +38,35 @@ pub(super) struct Write {
     pub(super) then: Then,
 }
 
-/// What a write in doubt changes.
+/// The changes made by an in-doubt write.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub(super) struct Doubt {
     pub(super) offsets: Vec<OffsetCommitKey>,
     pub(super) deletes: Vec<String>,
 }
 
-/// What is to be done then.
+/// The action to take when a write completes.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Default)]
 pub(super) enum Then {
     /// Nothing.
     #[default]
     Nothing,
-    /// Answer.
+    /// Send a response.
     Reply { token: Token, response: GroupResponse },
-    /// Give out the assignments of a generation.
+    /// Hand out a generation's assignments.
     Assign { group: String, generation: i32, assignments: BTreeMap<String, Blob> },
-    /// A static member's new process has its place.
+    /// Complete the join of a static member's new process.
     Replaced(Replaced),
 }
 
-/// A static member's new process, which waits until the log says that it has the old one's place.
+/// A static member's new process, waiting for the log to record that it replaces the old one.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub(super) struct Replaced {
     pub(super) group: String,
     pub(super) token: Token,
     /// Its member id.
     pub(super) member: String,
-    /// Who led before.
+    /// The previous leader.
     pub(super) old_leader: String,
     pub(super) skips: bool,
 }
@@ -87,7 +88,7 @@ impl Desk {
         self.effects.push_back(Effect::Reply { token, response });
     }
 
-    /// What the clock on the wall shows now.
+    /// The current wall-clock time.
     pub(super) fn wall(&self, now: Instant) -> i64 {
         let (then, wall) = self.clock;
         let passed = i64::try_from(now.since(then).as_millis()).unwrap_or(i64::MAX);
@@ -108,8 +109,8 @@ impl Desk {
         number
     }
 
-    /// Deletes a group once more if of its deletion, which is this write, it is not known whether it is committed, unless that is under way.
-    /// Nothing else may ever be written that would tell.
+    /// Writes a group's deletion again if the first deletion, `write`, is in doubt and no other is in flight.
+    /// Otherwise there might never be a later write to resolve the doubt.
     pub(super) fn delete_again(&mut self, now: Instant, id: &str, write: u64) {
         let deletes = |write: &Write| write.deletes.iter().any(|deleted| deleted == id);
         if self.doubtful.contains_key(&write) && !self.writes.values().any(deletes) {
@@ -118,7 +119,7 @@ impl Desk {
         }
     }
 
-    /// A member id as Kafka makes them: what the client calls itself, and a random UUID (version 4).
+    /// Generates a member id as Kafka does: the client's name followed by a random (version 4) UUID.
     pub(super) fn member_id(&mut self, name: &str) -> String {
         let (high, low) = (self.dice.roll(), self.dice.roll());
         let (high, low) = (high & !0xf000 | 0x4000, low & !(0b11 << 62) | 0b10 << 62);
@@ -134,7 +135,7 @@ impl Desk {
 }
 
 impl GroupResponse {
-    /// In the place of this answer, one of the same kind that refuses the request as a whole.
+    /// Converts this response into one of the same kind that rejects the whole request.
     pub(super) fn refused(self, error: GroupError) -> Self {
         match self {
             Self::Leave(mut response) => {

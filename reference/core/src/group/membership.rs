@@ -14,8 +14,8 @@ use super::state::{Completing, Group, Initial, Member, Preparing, Stable, State,
 use crate::collect::CollectTree;
 use crate::{Instant, Token};
 
-/// How long the first join of a member waits at most: it has no member id that it could send heartbeats with, so that nobody
-/// notices if it is gone (KAFKA-7610). As long as in Kafka.
+/// The longest a member's first join may wait. It has no member id to send heartbeats with, so nothing else
+/// would detect that it is gone (KAFKA-7610). Same value as in Kafka.
 const NEW_MEMBER_JOIN_TIMEOUT: Duration = Duration::from_secs(300);
 
 impl Group {
@@ -52,12 +52,12 @@ impl Group {
         let is_same =
             self.members.get(&member_id).is_some_and(|member| member.protocols == request.protocols);
         match self.state {
-            // Its answer was lost: it is told again what came of the join.
+            // The response was lost, so send the result of the join again.
             State::CompletingRebalance(_) if is_same => {
                 desk.reply(token, GroupResponse::Join(self.joined(&member_id)));
             }
-            // Whether a follower lost its answer, or joins for no reason: it may get its assignment again. The leader may join because it
-            // wants to assign anew.
+            // A follower either lost the response or is rejoining needlessly, and can fetch its assignment
+            // again. The leader may be rejoining in order to reassign.
             State::Stable(_) if is_same && !self.is_leader(&member_id) => {
                 desk.reply(token, GroupResponse::Join(self.joined(&member_id)));
             }
@@ -72,14 +72,14 @@ impl Group {
         }
     }
 
-    /// Whether one more may join, or this one join again (`group.max.size`).
+    /// Whether there is room for this member to join or rejoin (`group.max.size`).
     fn has_room(&self, desk: &Desk, member_id: &str) -> bool {
         let limit = desk.config.group_max_size;
         match self.state {
             State::Empty | State::Dead { .. } => true,
             State::PreparingRebalance(_) => {
-                // Counted are those who came, and static members, who need not come to stay: so, where there are too many, the last ones
-                // do not get in.
+                // Count members that have rejoined, and static members, which stay even without rejoining. If
+                // the group is too large, the last to arrive are rejected.
                 let stays = |member: &Member| member.joining.is_some() || member.instance_id.is_some();
                 let others =
                     self.members.iter().filter(|(id, member)| *id != member_id && stays(member)).count();
@@ -91,7 +91,7 @@ impl Group {
         }
     }
 
-    /// Somebody without member id joins.
+    /// Handles a join without a member id.
     fn join_first(&mut self, desk: &mut Desk, now: Instant, token: Token, request: JoinGroup) {
         let name = request.group_instance_id.as_ref().unwrap_or(&request.client_id);
         let new = desk.member_id(name);
@@ -108,7 +108,7 @@ impl Group {
         }
     }
 
-    /// Somebody becomes a member.
+    /// Adds a new member.
     fn join_as(&mut self, desk: &mut Desk, now: Instant, token: Token, id: String, request: JoinGroup) {
         if let State::PreparingRebalance(Preparing { initial: Some(initial), .. }) = &mut self.state {
             let Initial { member_added, .. } = initial;
@@ -122,8 +122,8 @@ impl Group {
         self.rebalance(desk, now);
     }
 
-    /// A static member's new process joins (KIP-345). In a stable group, where it changes nothing, it takes the old one's place without
-    /// a rebalance, as soon as that is in the log.
+    /// Handles the join of a static member's new process (KIP-345). If the group is stable and the join
+    /// changes nothing, it replaces the old process without a rebalance once that is in the log.
     fn join_in_place_of(
         &mut self,
         desk: &mut Desk,
@@ -152,7 +152,8 @@ impl Group {
                 let then = Then::Replaced(replaced);
                 desk.append(now, vec![record], Write { then, ..Write::default() });
             }
-            // The leader may know the old member id by now, and would assign to that: so everybody joins again.
+            // The leader may already have the old member id and would assign to it, so all members must
+            // rejoin.
             State::Stable(_) | State::CompletingRebalance(_) | State::PreparingRebalance(_) => {
                 self.rebalance(desk, now);
             }
@@ -160,7 +161,7 @@ impl Group {
         }
     }
 
-    /// What came of the write of a static member's new process.
+    /// Handles the outcome of the write that replaces a static member.
     pub(super) fn replaced(
         &mut self,
         desk: &mut Desk,
@@ -172,11 +173,12 @@ impl Group {
         let is_stable = matches!(self.state, State::Stable(_));
         let Some(new) = self.members.get_mut(&member).filter(|new| is_stable && new.joining == Some(token))
         else {
-            // It was answered otherwise, or a rebalance began meanwhile, and will answer it.
+            // The join was already answered, or a rebalance has started and will answer it.
             return;
         };
         if error.is_some() {
-            // The log does not say what is so here. It does with the next generation, for which the new process waits.
+            // The log no longer matches the state in memory. The next generation fixes that, and the new
+            // process waits for it.
             self.prepare(desk, now);
             return;
         }
@@ -186,7 +188,7 @@ impl Group {
         if replaced.skips {
             response.skip_assignment = self.is_leader(&member);
         } else {
-            // It must not take itself for the leader, and assign: nobody would ask for that.
+            // It must not think it is the leader and compute an assignment that no member would fetch.
             response.leader = replaced.old_leader;
             response.members.clear();
         }
@@ -207,8 +209,8 @@ impl Group {
                     let response = SyncGroupResponse::refused(GroupError::RebalanceInProgress);
                     desk.reply(earlier, GroupResponse::Sync(response));
                 }
-                // A leader that brings assignments again does so because its first request got lost on the way back: the first ones
-                // are under way to the log, and count.
+                // A leader resends assignments only because the response to its first request was lost. The
+                // first set is already being written, and stands.
                 if is_leader && storing.is_none() {
                     *storing = Some(desk.next_write());
                     self.store(desk, now, request);
@@ -253,8 +255,8 @@ impl Group {
         }
     }
 
-    /// Writes the assignments. Nobody learns of them before they are in the log: else a coordinator that takes over could let others
-    /// read the same partitions in the same generation.
+    /// Writes the assignments. Members see them only once they are in the log. Otherwise a new coordinator
+    /// could give the same partitions to other members in the same generation.
     fn store(&mut self, desk: &mut Desk, now: Instant, request: SyncGroup) {
         let mut assignments: BTreeMap<String, Blob> = request.assignments.into_iter().collect_tree();
         assignments.retain(|id, _| self.members.contains_key(id));
@@ -264,7 +266,7 @@ impl Group {
         desk.append(now, vec![record], Write { then, ..Write::default() });
     }
 
-    /// What came of the write of a generation's assignments.
+    /// Handles the outcome of writing a generation's assignments.
     pub(super) fn assigned(
         &mut self,
         desk: &mut Desk,
@@ -302,7 +304,7 @@ impl Group {
         self.enter(State::Stable(stable), desk.wall(now));
     }
 
-    /// Heartbeat: why not.
+    /// Handles Heartbeat and returns the error, if any.
     pub(super) fn heartbeat(&mut self, now: Instant, request: &Heartbeat) -> Option<GroupError> {
         self.hear(now, request).err()
     }
@@ -322,7 +324,7 @@ impl Group {
         }
     }
 
-    /// A member was heard of.
+    /// Renews a member's session.
     pub(super) fn keep_session(&mut self, now: Instant, member_id: &str) {
         if let Some(member) = self.members.get_mut(member_id) {
             member.heard(now);
@@ -353,14 +355,14 @@ impl Group {
             State::Stable(_) | State::CompletingRebalance(_) if is_smaller => self.prepare(desk, now),
             _ => None,
         };
-        // Who left last is answered when the log says that the group is empty.
+        // The last member to leave gets its response once the log records that the group is empty.
         match emptied.and_then(|write| desk.writes.get_mut(&write)) {
             Some(write) => write.then = Then::Reply { token, response },
             None => desk.reply(token, response),
         }
     }
 
-    /// The member id of who leaves.
+    /// Resolves the id of the leaving member.
     fn leaving(&self, member_id: &str, instance: Option<&str>) -> Result<String, GroupError> {
         if member_id.is_empty() {
             let found = instance.and_then(|instance| self.static_member(instance));

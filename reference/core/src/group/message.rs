@@ -1,6 +1,7 @@
-//! What clients ask of a group coordinator and what it answers: the fields of Kafka's schemas, whatever their version.
+//! Group coordinator requests and responses, with the fields of Kafka's schemas across all versions.
 //!
-//! Where versions of a request differ in what they mean, and not only in what they carry, a field says which is meant.
+//! Where versions of a request differ in meaning, and not only in their fields, a field selects the
+//! behaviour.
 
 use alloc::string::String;
 use alloc::sync::Arc;
@@ -9,26 +10,26 @@ use core::fmt;
 
 use crate::{Offset, Uuid};
 
-/// Bytes that the coordinator carries and does not look into: subscriptions, assignments. Shared, never copied.
+/// Bytes that are opaque to the coordinator: subscriptions and assignments. Shared, never copied.
 pub type Blob = Arc<[u8]>;
 
-/// The generation of who is no member: a consumer that assigns its partitions itself, or an administrator.
+/// The generation used by non-members: a consumer that assigns its own partitions, or an administrator.
 pub const NO_GENERATION: i32 = -1;
 
 /// No offset is committed.
 pub const NO_OFFSET: Offset = -1;
 
-/// Partitions, and for each why not.
+/// Partitions, each with its error, if any.
 pub type PartitionResults = Vec<(i32, Option<GroupError>)>;
 
-/// A request to the coordinator of its group.
+/// A request to a group's coordinator.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub enum GroupRequest {
-    /// Join a group, or join it again.
+    /// Join or rejoin a group.
     Join(JoinGroup),
-    /// Bring the assignments, if the leader; get one's own.
+    /// Fetch the member's assignment. The leader also submits all assignments.
     Sync(SyncGroup),
-    /// Say that one is there.
+    /// Keep the member's session alive.
     Heartbeat(Heartbeat),
     /// Leave a group, or remove static members from it.
     Leave(LeaveGroup),
@@ -36,125 +37,125 @@ pub enum GroupRequest {
     OffsetCommit(OffsetCommit),
     /// Read committed offsets.
     OffsetFetch(OffsetFetch),
-    /// Say what these groups are like.
+    /// Describe these groups.
     Describe(Vec<String>),
-    /// Which groups are there?
+    /// List groups.
     List(ListGroups),
-    /// Delete these groups, which must be empty, with their offsets.
+    /// Delete these groups and their offsets. The groups must be empty.
     Delete(Vec<String>),
     /// Delete offsets (KIP-496).
     OffsetDelete(OffsetDelete),
 }
 
-/// The answer to the [`GroupRequest`] of the same name.
+/// The response to the [`GroupRequest`] of the same name.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub enum GroupResponse {
-    /// To JoinGroup.
+    /// JoinGroup response.
     Join(JoinGroupResponse),
-    /// To SyncGroup.
+    /// SyncGroup response.
     Sync(SyncGroupResponse),
-    /// To Heartbeat: why not.
+    /// Heartbeat response: the error, if any.
     Heartbeat(Option<GroupError>),
-    /// To LeaveGroup.
+    /// LeaveGroup response.
     Leave(LeaveGroupResponse),
-    /// To OffsetCommit.
+    /// OffsetCommit response.
     OffsetCommit(Vec<OffsetCommitResponseTopic>),
-    /// To OffsetFetch.
+    /// OffsetFetch response.
     OffsetFetch(OffsetFetchResponse),
-    /// To DescribeGroups, in the order asked for.
+    /// DescribeGroups response, in request order.
     Describe(Vec<DescribedGroup>),
-    /// To ListGroups, in the order of ids.
+    /// ListGroups response, sorted by id.
     List(ListGroupsResponse),
-    /// To DeleteGroups: each group, and why not, in the order asked for.
+    /// DeleteGroups response: each group with its error, if any, in request order.
     Delete(Vec<(String, Option<GroupError>)>),
-    /// To OffsetDelete.
+    /// OffsetDelete response.
     OffsetDelete(OffsetDeleteResponse),
 }
 
 /// JoinGroup.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Default)]
 pub struct JoinGroup {
-    /// Which group.
+    /// The group id.
     pub group_id: String,
-    /// For how long the member may be silent, in milliseconds.
+    /// How long the member may be silent, in milliseconds.
     pub session_timeout_ms: i32,
-    /// For how long a rebalance waits for the member, in milliseconds; as long as the session in version 0.
+    /// How long a rebalance waits for the member, in milliseconds. In version 0, the session timeout.
     pub rebalance_timeout_ms: i32,
-    /// Who joins; empty for who has no member id yet.
+    /// The member id, or empty if it has none yet.
     pub member_id: String,
     /// `group.instance.id` of a static member (KIP-345).
     pub group_instance_id: Option<String>,
-    /// `consumer` for consumers; others use groups, too.
+    /// `consumer` for consumers. Other kinds of client use groups too.
     pub protocol_type: String,
-    /// The protocols that the member supports, the preferred first, each with what the leader must know of the member.
+    /// The protocols the member supports, in order of preference, each with its metadata for the leader.
     pub protocols: Vec<(String, Blob)>,
-    /// Why it joins (KIP-800), for people.
+    /// A human-readable reason for joining (KIP-800).
     pub reason: Option<String>,
-    /// `client.id` of the request's header.
+    /// `client.id` from the request header.
     pub client_id: String,
-    /// Whence the request came, as Kafka writes addresses: `/127.0.0.1`.
+    /// The client's address in Kafka's format: `/127.0.0.1`.
     pub client_host: String,
-    /// Whether a member must first be given its id, and join again with it (KIP-394): from version 4 on.
+    /// Whether a new member must first get an id and then rejoin with it (KIP-394). Since version 4.
     pub requires_known_member_id: bool,
-    /// Whether the leader can be told not to assign anything (KIP-814): from version 9 on.
+    /// Whether the leader can be told to skip assignment (KIP-814). Since version 9.
     pub supports_skipping_assignment: bool,
 }
 
-/// The answer to [`JoinGroup`].
+/// The response to [`JoinGroup`].
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub struct JoinGroupResponse {
-    /// Why not.
+    /// The error, if any.
     pub error: Option<GroupError>,
-    /// The generation that the member is in; [`NO_GENERATION`] with an error.
+    /// The member's generation, or [`NO_GENERATION`] on error.
     pub generation_id: i32,
     /// The group's protocol type.
     pub protocol_type: Option<String>,
-    /// The protocol that was chosen.
+    /// The selected protocol.
     pub protocol_name: Option<String>,
-    /// Who assigns; empty with an error.
+    /// The leader's member id, or empty on error.
     pub leader: String,
-    /// The leader must not assign anything: everybody has what it had (KIP-814).
+    /// Whether the leader must skip assignment, so that all members keep what they have (KIP-814).
     pub skip_assignment: bool,
     /// The member's id.
     pub member_id: String,
-    /// For the leader: everybody, in the order of ids.
+    /// All members, sorted by id. Sent only to the leader.
     pub members: Vec<JoinGroupResponseMember>,
 }
 
-/// A member, as its leader learns of it.
+/// A member as reported to the leader.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub struct JoinGroupResponseMember {
     /// Its id.
     pub member_id: String,
     /// `group.instance.id`.
     pub group_instance_id: Option<String>,
-    /// What it said for the protocol that was chosen.
+    /// Its metadata for the selected protocol.
     pub metadata: Blob,
 }
 
 /// SyncGroup.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Default)]
 pub struct SyncGroup {
-    /// Which group.
+    /// The group id.
     pub group_id: String,
     /// The member's generation.
     pub generation_id: i32,
-    /// Who asks.
+    /// The member id.
     pub member_id: String,
     /// `group.instance.id`.
     pub group_instance_id: Option<String>,
-    /// What the member takes for the group's protocol type, from version 5 on.
+    /// The protocol type the member expects. Since version 5.
     pub protocol_type: Option<String>,
-    /// What the member takes for the group's protocol, from version 5 on.
+    /// The protocol the member expects. Since version 5.
     pub protocol_name: Option<String>,
-    /// From the leader: each member's assignment.
+    /// Each member's assignment. Sent only by the leader.
     pub assignments: Vec<(String, Blob)>,
 }
 
-/// The answer to [`SyncGroup`].
+/// The response to [`SyncGroup`].
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub struct SyncGroupResponse {
-    /// Why not.
+    /// The error, if any.
     pub error: Option<GroupError>,
     /// The group's protocol type.
     pub protocol_type: Option<String>,
@@ -167,76 +168,77 @@ pub struct SyncGroupResponse {
 /// Heartbeat.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Default)]
 pub struct Heartbeat {
-    /// Which group.
+    /// The group id.
     pub group_id: String,
     /// The member's generation.
     pub generation_id: i32,
-    /// Who is there.
+    /// The member id.
     pub member_id: String,
     /// `group.instance.id`.
     pub group_instance_id: Option<String>,
 }
 
-/// LeaveGroup. Before version 3, one member.
+/// LeaveGroup. Before version 3 it names a single member.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Default)]
 pub struct LeaveGroup {
-    /// Which group.
+    /// The group id.
     pub group_id: String,
-    /// Who leaves.
+    /// The leaving members.
     pub members: Vec<LeavingMember>,
 }
 
-/// Who leaves.
+/// A member that is leaving.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Default)]
 pub struct LeavingMember {
-    /// The member's id; empty where an administrator removes a static member.
+    /// The member id, or empty when an administrator removes a static member.
     pub member_id: String,
     /// `group.instance.id`.
     pub group_instance_id: Option<String>,
-    /// Why (KIP-800), for people.
+    /// A human-readable reason for leaving (KIP-800).
     pub reason: Option<String>,
 }
 
-/// The answer to [`LeaveGroup`].
+/// The response to [`LeaveGroup`].
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub struct LeaveGroupResponse {
-    /// Why nobody left.
+    /// The error for the whole request, if any.
     pub error: Option<GroupError>,
-    /// Each who wanted to, in the order asked for.
+    /// The result for each member, in request order.
     pub members: Vec<LeftMember>,
 }
 
-/// Who left, or why not. Before version 3, its error is that of the whole answer.
+/// The result for one leaving member. Before version 3, its error is the top-level error.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub struct LeftMember {
     /// As in the request.
     pub member_id: String,
     /// As in the request.
     pub group_instance_id: Option<String>,
-    /// Why not.
+    /// The error, if any.
     pub error: Option<GroupError>,
 }
 
 /// OffsetCommit.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub struct OffsetCommit {
-    /// Which group.
+    /// The group id.
     pub group_id: String,
     /// The member's generation, or [`NO_GENERATION`].
     pub generation_id: i32,
-    /// The member, or empty.
+    /// The member id, or empty.
     pub member_id: String,
     /// `group.instance.id`.
     pub group_instance_id: Option<String>,
-    /// How long to keep the offsets, in milliseconds (versions 2 to 4); -1 for as long as the coordinator does.
+    /// How long to keep the offsets, in milliseconds (versions 2 to 4), or -1 for the coordinator's default.
     pub retention_time_ms: i64,
-    /// Whether a group that is not there is named as such (from version 9 on) or by the generation that is wrong.
+    /// Whether a missing group is reported as not found (since version 9) rather than as an illegal
+    /// generation.
     pub names_missing_group: bool,
-    /// What to commit.
+    /// The offsets to commit.
     pub topics: Vec<OffsetCommitTopic>,
 }
 
-/// The offsets of a topic to commit.
+/// The offsets to commit for a topic.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Default)]
 pub struct OffsetCommitTopic {
     /// Its name.
@@ -247,20 +249,20 @@ pub struct OffsetCommitTopic {
     pub partitions: Vec<OffsetCommitPartition>,
 }
 
-/// The offset of a partition to commit.
+/// The offset to commit for a partition.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub struct OffsetCommitPartition {
-    /// Which.
+    /// The partition index.
     pub partition_index: i32,
     /// The next record to be read.
     pub committed_offset: Offset,
     /// The leader epoch of the last record read, or -1.
     pub committed_leader_epoch: i32,
-    /// Whatever the consumer wants to find again.
+    /// Arbitrary metadata that the consumer stores with the offset.
     pub committed_metadata: Option<String>,
 }
 
-/// The answer for a topic: each partition, and why not.
+/// The result for a topic: each partition with its error, if any.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub struct OffsetCommitResponseTopic {
     /// Its name.
@@ -274,33 +276,33 @@ pub struct OffsetCommitResponseTopic {
 /// OffsetFetch, for one group.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Default)]
 pub struct OffsetFetch {
-    /// Which group.
+    /// The group id.
     pub group_id: String,
-    /// Which offsets; all with `None`.
+    /// The offsets to fetch, or `None` for all.
     pub topics: Option<Vec<OffsetFetchTopic>>,
-    /// Wait for what is about to be committed (KIP-447).
+    /// Whether to wait for pending commits (KIP-447).
     pub require_stable: bool,
 }
 
-/// A topic whose offsets are wanted.
+/// A topic to fetch offsets for.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Default)]
 pub struct OffsetFetchTopic {
     /// Its name.
     pub name: String,
-    /// Its id, or zero: offsets that were committed to another topic of this name are not found.
+    /// Its id, or zero. Offsets committed to a different topic of the same name are not returned.
     pub topic_id: Uuid,
-    /// Which partitions.
+    /// The partition indexes.
     pub partition_indexes: Vec<i32>,
 }
 
-/// The answer to [`OffsetFetch`].
+/// The response to [`OffsetFetch`].
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub struct OffsetFetchResponse {
     /// As in the request.
     pub group_id: String,
-    /// Why not. Before version 2 there is no such field, and each partition says so.
+    /// The error, if any. Before version 2 this field does not exist, and each partition carries the error.
     pub error: Option<GroupError>,
-    /// Offsets, in the order asked for; if all were, in the order of names.
+    /// Offsets in request order, or sorted by topic name if all were requested.
     pub topics: Vec<OffsetFetchResponseTopic>,
 }
 
@@ -309,7 +311,7 @@ pub struct OffsetFetchResponse {
 pub struct OffsetFetchResponseTopic {
     /// Its name.
     pub name: String,
-    /// Its id, as in the request; where all offsets were asked for, as committed.
+    /// Its id, as in the request. If all offsets were requested, the id they were committed with.
     pub topic_id: Uuid,
     /// Its partitions.
     pub partitions: Vec<OffsetFetchResponsePartition>,
@@ -318,29 +320,29 @@ pub struct OffsetFetchResponseTopic {
 /// The offset of a partition.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub struct OffsetFetchResponsePartition {
-    /// Which.
+    /// The partition index.
     pub partition_index: i32,
     /// The offset, or [`NO_OFFSET`].
     pub committed_offset: Offset,
     /// The leader epoch of the last record read, or -1.
     pub committed_leader_epoch: i32,
-    /// What the consumer wrote beside it.
+    /// The metadata that the consumer stored with the offset.
     pub metadata: String,
 }
 
 /// ListGroups.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Default)]
 pub struct ListGroups {
-    /// In these states only (KIP-518), in upper or lower case; all if empty.
+    /// The states to list (KIP-518), case-insensitive. Empty means all.
     pub states_filter: Vec<String>,
-    /// Of these types only (KIP-848), in upper or lower case; all if empty. All groups here are `classic`.
+    /// The types to list (KIP-848), case-insensitive. Empty means all. Every group here is `classic`.
     pub types_filter: Vec<String>,
 }
 
-/// The answer to [`ListGroups`].
+/// The response to [`ListGroups`].
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub struct ListGroupsResponse {
-    /// Why there are none.
+    /// The error, if any.
     pub error: Option<GroupError>,
     /// The groups.
     pub groups: Vec<ListedGroup>,
@@ -351,31 +353,31 @@ pub struct ListGroupsResponse {
 pub struct ListedGroup {
     /// Its id.
     pub group_id: String,
-    /// `consumer` and the like; empty if it never had members.
+    /// Its protocol type, such as `consumer`. Empty if it never had members.
     pub protocol_type: String,
     /// Its state, in Kafka's spelling.
     pub group_state: &'static str,
 }
 
-/// A group, described.
+/// A group's description.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub struct DescribedGroup {
-    /// Why not. That the group is not there ([`GroupError::GroupIdNotFound`]) is an error from version 6 on (KIP-1043); before, its state
-    /// `Dead` says so.
+    /// The error, if any. A missing group ([`GroupError::GroupIdNotFound`]) is an error since version 6
+    /// (KIP-1043). Earlier versions report it through the state `Dead`.
     pub error: Option<GroupError>,
     /// Its id.
     pub group_id: String,
     /// Its state, in Kafka's spelling.
     pub group_state: &'static str,
-    /// `consumer` and the like.
+    /// Its protocol type, such as `consumer`.
     pub protocol_type: String,
-    /// The protocol that was chosen, if the group is stable.
+    /// The selected protocol, if the group is stable.
     pub protocol_data: String,
     /// Its members.
     pub members: Vec<DescribedMember>,
 }
 
-/// A member, described.
+/// A member's description.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub struct DescribedMember {
     /// Its id.
@@ -386,7 +388,7 @@ pub struct DescribedMember {
     pub client_id: String,
     /// Its address.
     pub client_host: String,
-    /// What it said for the protocol that was chosen; empty unless the group is stable.
+    /// Its metadata for the selected protocol. Empty unless the group is stable.
     pub member_metadata: Blob,
     /// Its assignment; empty unless the group is stable.
     pub member_assignment: Blob,
@@ -395,48 +397,49 @@ pub struct DescribedMember {
 /// OffsetDelete.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Default)]
 pub struct OffsetDelete {
-    /// Of which group.
+    /// The group id.
     pub group_id: String,
     /// Topics, each with partitions.
     pub topics: Vec<(String, Vec<i32>)>,
 }
 
-/// The answer to [`OffsetDelete`].
+/// The response to [`OffsetDelete`].
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub struct OffsetDeleteResponse {
-    /// Why nothing was deleted.
+    /// The error for the whole request, if any.
     pub error: Option<GroupError>,
-    /// Topics, each with partitions and why not.
+    /// Topics, each with its per-partition results.
     pub topics: Vec<(String, PartitionResults)>,
 }
 
-/// Kafka's errors about groups. The numbers are the protocol's.
+/// Kafka's group errors, with their protocol error codes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 #[repr(i16)]
 pub enum GroupError {
-    /// Something that should not happen: a record is larger than the log takes.
+    /// An unexpected failure: a record is too large for the log.
     UnknownServerError = -1,
     /// No such topic or partition.
     UnknownTopicOrPartition = 3,
-    /// What a consumer wrote beside its offset is longer than `offset.metadata.max.bytes`.
+    /// An offset's metadata is longer than `offset.metadata.max.bytes`.
     OffsetMetadataTooLarge = 12,
-    /// The coordinator still reads its partition.
+    /// The coordinator is still loading its partition.
     CoordinatorLoadInProgress = 14,
-    /// The coordinator cannot serve the group now: it is being deleted, or its log takes no records.
+    /// The coordinator cannot serve the group now, because the group is being deleted or the log is not
+    /// accepting records.
     CoordinatorNotAvailable = 15,
     /// The receiver does not coordinate this group.
     NotCoordinator = 16,
-    /// The member is of another generation.
+    /// The member's generation is not the current one.
     IllegalGeneration = 22,
-    /// The protocols are none that all members know, or not those of the group.
+    /// The protocols do not match the group's, or none is supported by all members.
     InconsistentGroupProtocol = 23,
-    /// A group id that may not be.
+    /// The group id is invalid.
     InvalidGroupId = 24,
     /// No such member.
     UnknownMemberId = 25,
     /// The session timeout is not between `group.min.session.timeout.ms` and `group.max.session.timeout.ms`.
     InvalidSessionTimeout = 26,
-    /// A rebalance is under way: join again.
+    /// A rebalance is in progress. The member must rejoin.
     RebalanceInProgress = 27,
     /// A field is longer than a record can hold.
     InvalidRequest = 42,
@@ -444,18 +447,18 @@ pub enum GroupError {
     NonEmptyGroup = 68,
     /// No such group.
     GroupIdNotFound = 69,
-    /// Join again, with the member id that comes with this error.
+    /// The member must rejoin with the member id returned with this error.
     MemberIdRequired = 79,
     /// The group has `group.max.size` members.
     GroupMaxSizeReached = 81,
-    /// Another process is the static member of this name.
+    /// Another process holds this static member's instance id.
     FencedInstanceId = 82,
     /// A member consumes the topic.
     GroupSubscribedToTopic = 86,
 }
 
 impl GroupError {
-    /// The number in the protocol.
+    /// The protocol error code.
     pub fn code(self) -> i16 {
         self as i16
     }
@@ -468,7 +471,7 @@ impl fmt::Display for GroupError {
 }
 
 impl JoinGroupResponse {
-    /// The answer that refuses.
+    /// Builds an error response.
     pub fn refused(error: GroupError, member_id: &str) -> Self {
         Self {
             error: Some(error),
@@ -484,14 +487,14 @@ impl JoinGroupResponse {
 }
 
 impl SyncGroupResponse {
-    /// The answer that refuses.
+    /// Builds an error response.
     pub fn refused(error: GroupError) -> Self {
         Self { error: Some(error), protocol_type: None, protocol_name: None, assignment: Blob::from([]) }
     }
 }
 
 impl DescribedGroup {
-    /// The answer that refuses. The state is `Dead` where the group is not there, and empty otherwise.
+    /// Builds an error response. The state is `Dead` if the group does not exist, and empty otherwise.
     pub fn refused(error: GroupError, group_id: &str) -> Self {
         Self {
             error: Some(error),
@@ -505,7 +508,7 @@ impl DescribedGroup {
 }
 
 impl OffsetFetchResponsePartition {
-    /// No offset is committed.
+    /// The result for a partition with no committed offset.
     pub fn none(partition_index: i32) -> Self {
         Self {
             partition_index,
@@ -517,7 +520,7 @@ impl OffsetFetchResponsePartition {
 }
 
 impl OffsetCommit {
-    /// The answer that says the same of all partitions.
+    /// Builds a response with the same result for every partition.
     pub fn answered(&self, error: Option<GroupError>) -> Vec<OffsetCommitResponseTopic> {
         let topic = |topic: &OffsetCommitTopic| OffsetCommitResponseTopic {
             name: topic.name.clone(),
@@ -529,7 +532,7 @@ impl OffsetCommit {
 }
 
 impl GroupRequest {
-    /// The answer that refuses this request as a whole.
+    /// Builds the response that rejects this whole request.
     pub fn refused(&self, error: GroupError) -> GroupResponse {
         match self {
             Self::Join(request) => GroupResponse::Join(JoinGroupResponse::refused(error, &request.member_id)),

@@ -1,91 +1,100 @@
-//! The group core: the coordinator of classic consumer groups, for one partition of `__consumer_offsets`.
+//! The group core: the coordinator of classic consumer groups for one partition of `__consumer_offsets`.
 //!
-//! Consumers that share a **group** share out the partitions that they read. Who coordinates a group is the leader of the partition of
-//! `__consumer_offsets` that its id falls in ([`partition_of`]). A **rebalance** makes a new **generation** of the group: all members
-//! join (JoinGroup), the coordinator chooses a protocol that all know and one member as **leader**, the leader
-//! assigns, and everybody gets its assignment from the coordinator (SyncGroup). Members that are silent for longer than their
-//! session, that leave, come or change their mind begin the next. What a group has read, its members commit (OffsetCommit) and find
-//! again (OffsetFetch).
+//! The consumers in a **group** divide the partitions they read among themselves. A group's coordinator is
+//! the leader of the `__consumer_offsets` partition that its id maps to ([`partition_of`]). A **rebalance**
+//! starts a new **generation** of the group. All members join (JoinGroup), the coordinator picks a protocol
+//! they all support and one member as **leader**, the leader computes the assignments, and each member
+//! fetches its own from the coordinator (SyncGroup). The next rebalance starts when a member's session times
+//! out, or when a member joins, leaves or changes its metadata. Members commit their progress (OffsetCommit)
+//! and read it back (OffsetFetch).
 //!
-//! The core is **event-sourced**: what must outlive it are records, in Kafka's own schemas ([`GroupRecord`]). It asks for them to be
-//! appended ([`Effect::Append`]) and is told what came of it ([`Groups::written`]). A core that takes over loads what the last one
-//! appended.
+//! The core is **event-sourced**. Its durable state is a series of records in Kafka's own schemas
+//! ([`GroupRecord`]). It requests appends ([`Effect::Append`]) and is given their outcome
+//! ([`Groups::written`]). A core that takes over loads what its predecessor appended.
 //!
 //! # Roles
 //! | role | on | becomes | and |
 //! |---|---|---|---|
 //! | standby | [`begin_load`](Groups::begin_load) | loading | |
-//! | standby | [`handle`](Groups::handle) | the same | answers NotCoordinator |
-//! | standby, loading | [`load`](Groups::load) | the same | applies what the log says |
-//! | loading | [`handle`](Groups::handle) | the same | answers CoordinatorLoadInProgress; heartbeats: well |
-//! | standby, loading | [`lead`](Groups::lead) | leading | every member's session begins anew |
-//! | any | [`unlead`](Groups::unlead) | standby | who waits is answered NotCoordinator; everything is forgotten |
+//! | standby | [`handle`](Groups::handle) | unchanged | responds with NotCoordinator |
+//! | standby, loading | [`load`](Groups::load) | unchanged | applies the log's records |
+//! | loading | [`handle`](Groups::handle) | unchanged | responds with CoordinatorLoadInProgress, but heartbeats succeed |
+//! | standby, loading | [`lead`](Groups::lead) | leading | restarts every member's session |
+//! | any | [`unlead`](Groups::unlead) | standby | fails pending requests with NotCoordinator and drops all state |
 //!
 //! # A group's states
 //! | state | on | becomes |
 //! |---|---|---|
-//! | Empty | a member joins | PreparingRebalance, for `group.initial.rebalance.delay.ms`, prolonged while others come (KIP-134) |
-//! | Empty | it is deleted, or nobody used its offsets for too long | Dead |
-//! | PreparingRebalance | all members have joined (not if it was empty before), or time is up | CompletingRebalance; members that have not joined are dropped, static ones are not |
-//! | PreparingRebalance | the same, and nobody is left | Empty, with a new generation |
-//! | PreparingRebalance | the same, and only static members are left that have not joined | PreparingRebalance, for another timeout |
+//! | Empty | a member joins | PreparingRebalance, for `group.initial.rebalance.delay.ms`, extended while more members arrive (KIP-134) |
+//! | Empty | it is deleted, or its offsets expire | Dead |
+//! | PreparingRebalance | all members have joined (except during the initial delay), or the timeout expires | CompletingRebalance; members that have not joined are dropped unless they are static |
+//! | PreparingRebalance | the same, with no members left | Empty, with a new generation |
+//! | PreparingRebalance | the same, with only static members left and none of them joined | PreparingRebalance, for another timeout |
 //! | CompletingRebalance | the leader's assignments are in the log | Stable |
 //! | CompletingRebalance | the leader's assignments could not be written | PreparingRebalance |
-//! | CompletingRebalance, Stable | a member joins for the first time, or with other metadata; a session ends; a member leaves | PreparingRebalance |
-//! | CompletingRebalance, Stable | a member has not asked for its assignment within the rebalance timeout | PreparingRebalance, without it |
+//! | CompletingRebalance, Stable | a member joins for the first time or with different metadata; a session expires; a member leaves | PreparingRebalance |
+//! | CompletingRebalance, Stable | a member has not fetched its assignment within the rebalance timeout | PreparingRebalance, without that member |
 //! | CompletingRebalance | a static member's new process joins | PreparingRebalance |
-//! | Stable | the leader joins again | PreparingRebalance |
-//! | Stable | a static member's new process joins, and the protocol stays | Stable; it has the old one's assignment (KIP-345) |
-//! | Stable | that a static member's new process has its place could not be written | PreparingRebalance |
-//! | Dead | the tombstone is in the log | is gone |
+//! | Stable | the leader rejoins | PreparingRebalance |
+//! | Stable | a static member's new process joins, and the protocol is unchanged | Stable; it inherits the old process's assignment (KIP-345) |
+//! | Stable | the replacement of a static member could not be written | PreparingRebalance |
+//! | Dead | the tombstone is in the log | removed |
 //! | Dead | the tombstone could not be written | Empty |
-//! | Dead | the tombstone timed out | Dead; it is written again with the next check for old offsets |
+//! | Dead | the tombstone timed out | Dead; the write is retried at the next check for expired offsets |
 //!
 //! # Durability
-//! - An assignment is given out only when it is in the log. An offset is acknowledged, and can be read, only when it is.
-//! - That a group is empty, and that it has a member of a new id in a static member's place, is answered only when it is in the log.
-//! - Everything else (who has joined, sessions, generations without assignments) is not in the log. After a take-over the group is in its
-//!   last generation that had assignments, or is empty; members of a later one are told so (IllegalGeneration,
-//!   UnknownMemberId), and join again.
-//! - Of a write that is in the log, but not known to be committed (it timed out), who waits is told to try again. Its offsets and deletions
-//!   are done when a later write is; till then, offsets are read as they were, and its groups stay Dead. Of a write that is not in the log,
-//!   nothing is left.
+//! - An assignment is handed out only once it is in the log. An offset is acknowledged, and becomes readable,
+//!   only once it is in the log.
+//! - A request that empties a group or gives a static member a new id is answered only once that change is in
+//!   the log.
+//! - Nothing else is logged (joins, sessions, generations without assignments). After a failover the group is
+//!   in its last generation that had assignments, or is empty. Members of a later generation get an error
+//!   (IllegalGeneration, UnknownMemberId) and rejoin.
+//! - If a write is in the log but not known to be committed (it timed out), the waiting client is told to
+//!   retry. Its offsets and deletions take effect when a later write commits. Until then reads return the old
+//!   offsets, and the groups it deletes stay Dead. A write that is not in the log leaves no trace.
 //!
 //! # Invariants
-//! - A generation has one leader, and everybody in it gets the assignments of that leader or none.
+//! - A generation has one leader, and each of its members gets that leader's assignment or none.
 //! - Every request is answered exactly once.
-//! - What the groups' offsets and generations are after loading all appended records is what they were.
-//! - Work is in proportion to what changes: heartbeats and commits do not look at other members.
+//! - Loading all appended records reproduces the groups' offsets and generations.
+//! - Work is proportional to what changes. Heartbeats and commits do not touch other members.
 //!
 //! # Time
-//! Sessions, rebalances and retention follow the driver's time. What is written in records is the time of the day
-//! ([`Groups::set_clock`]), in milliseconds since 1970; retention compares those.
+//! Sessions, rebalances and retention checks run on the driver's time. Records carry wall-clock time
+//! ([`Groups::set_clock`]) in milliseconds since 1970, and retention compares those timestamps.
 //!
 //! # Sources
-//! KIP-62 (rebalance timeout), 134 (initial delay), 345 (static members), 394 (a member id first), 211 (retention of
-//! offsets), 229 (DeleteGroups), 496 (OffsetDelete), 518 (states filter), 447 (stable offsets), 800 (reasons), 814 (skipped
-//! assignments), 1043 (a group that is not there); Kafka's group coordinator, version 4, as published.
+//! KIP-62 (rebalance timeout), 134 (initial delay), 345 (static members), 394 (member id required), 211
+//! (offset retention), 229 (DeleteGroups), 496 (OffsetDelete), 518 (states filter), 447 (stable offsets), 800
+//! (reasons), 814 (skipped assignments), 1043 (missing groups), and Kafka's published group coordinator,
+//! version 4.
 //!
 //! # Where it differs from Kafka 4.3
-//! - A group of which nothing is in the log yet is forgotten when its last pending member is. Kafka writes a record for every group id
-//!   that somebody asks to join with.
-//! - A request that its sender repeats before it is answered is answered RebalanceInProgress when the repetition takes its place, and who
-//!   leaves while it waits for its assignment, UnknownMemberId. Kafka answers neither.
-//! - A leader that brings assignments twice in a generation is heard the first time.
-//! - A pending member that leaves does not begin a rebalance; one whose time is up does not end the initial delay.
-//! - Members, and what ties between protocols and leaders come down to, are in the order of ids; in Kafka, of a hash table.
-//! - Where a static member's new process cannot be written into the log, a rebalance begins. Kafka gives the old process its place back,
-//!   which is not what the log says if another such write is under way.
-//! - `group.max.size` counts static members that have not joined yet, too, and never keeps a static member's new process from its place.
-//! - While a group is being deleted it is Dead, and not as it was.
-//! - Names longer than a record's strings can be (32,767 bytes) are refused as invalid; in Kafka they are an unknown error.
+//! - A group with nothing in the log yet is dropped along with its last pending member. Kafka writes a record
+//!   for every group id that a client tries to join.
+//! - A pending request that is superseded by a retry gets RebalanceInProgress, and a member that leaves while
+//!   waiting for its assignment gets UnknownMemberId. Kafka responds to neither.
+//! - If a leader submits assignments twice in a generation, the first set wins.
+//! - A pending member that leaves does not start a rebalance, and one that times out does not end the initial
+//!   delay.
+//! - Members are listed, and ties between protocols or leaders are broken, in id order. Kafka uses hash table
+//!   order.
+//! - If the replacement of a static member cannot be written to the log, a rebalance starts. Kafka reinstates
+//!   the old process, which disagrees with the log if another such write is in flight.
+//! - `group.max.size` also counts static members that have not joined yet, and never stops a static member's
+//!   new process from replacing the old one.
+//! - While a group is being deleted it is Dead, rather than in its previous state.
+//! - Names too long for a record's strings (32,767 bytes) are rejected as invalid. Kafka returns an unknown
+//!   error.
 //!
 //! # Not implemented
-//! - The consumer protocol of KIP-848, share groups (KIP-932), streams groups (KIP-1071): their records are passed over, and counted, when a
-//!   log is loaded. Groups are not converted.
-//! - Transactions: TxnOffsetCommit, and offsets of a transaction in a log, which count at once.
-//! - Group configuration (KIP-848) and quotas. Names that mean nothing (empty group ids) can commit and fetch offsets, as in Kafka.
-//! - Topics and their ids are taken as they come: whether they exist is the server's to check.
+//! - The consumer protocol of KIP-848, share groups (KIP-932) and streams groups (KIP-1071). Their records
+//!   are skipped and counted when a log is loaded. Groups are not converted.
+//! - Transactions. There is no TxnOffsetCommit, and transactional offsets found in a log take effect
+//!   immediately.
+//! - Group configuration (KIP-848) and quotas. An empty group id can commit and fetch offsets, as in Kafka.
+//! - Validation of topics and their ids. The server must check that they exist.
 
 mod admin;
 pub mod assign;
@@ -120,7 +129,7 @@ use crate::{Dice, Epoch, Instant, Token};
 /// The longest string that a record can hold, in bytes.
 const STRING_MAX: usize = i16::MAX as usize;
 
-/// How a coordinator is set up.
+/// Coordinator configuration.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub struct Config {
     /// `group.initial.rebalance.delay.ms`.
@@ -129,7 +138,7 @@ pub struct Config {
     pub session_timeout_min: Duration,
     /// `group.max.session.timeout.ms`.
     pub session_timeout_max: Duration,
-    /// `group.max.size`: the most members of a group.
+    /// `group.max.size`: the maximum number of members in a group.
     pub group_max_size: usize,
     /// `offset.metadata.max.bytes`, which Kafka counts in UTF-16 units.
     pub offset_metadata_max: usize,
@@ -137,12 +146,12 @@ pub struct Config {
     pub offsets_retention: Duration,
     /// `offsets.retention.check.interval.ms`.
     pub offsets_retention_check_interval: Duration,
-    /// The most tombstones in one [`Effect::Append`] where they need not be one batch.
+    /// The maximum number of tombstones per [`Effect::Append`], where they need not be in one batch.
     pub records_per_write_max: usize,
 }
 
 impl Default for Config {
-    /// Kafka's.
+    /// Kafka's defaults.
     fn default() -> Self {
         Self {
             initial_rebalance_delay: Duration::from_secs(3),
@@ -157,40 +166,40 @@ impl Default for Config {
     }
 }
 
-/// What the core wants done, in order.
+/// An action for the driver to perform, in order.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub enum Effect {
-    /// Append these records as one batch, with acks=all, and say [`Groups::written`] when it is known what came of it.
+    /// Append these records as one batch with acks=all, and call [`Groups::written`] with the outcome.
     Append {
-        /// Names the write. Numbers only grow.
+        /// Identifies the write. These numbers only increase.
         write: u64,
-        /// The time of day for the records, in milliseconds since 1970.
+        /// The records' wall-clock timestamp, in milliseconds since 1970.
         timestamp: i64,
         /// The records.
         records: Vec<GroupRecord>,
     },
-    /// Answer a request.
+    /// Respond to a request.
     Reply {
-        /// Which.
+        /// Identifies the request.
         token: Token,
-        /// What.
+        /// The response.
         response: GroupResponse,
     },
 }
 
-/// What was read of a log.
+/// Counts of the records loaded from a log.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Default)]
 pub struct Loaded {
     /// How many records were applied.
     pub applied: u64,
-    /// How many were passed over because their type is not known here, by the number of that type.
+    /// How many were skipped because their type is unknown, by type number.
     pub passed_over: BTreeMap<i16, u64>,
 }
 
-/// A record of the log is none that a coordinator wrote.
+/// A record in the log is not a valid coordinator record.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub struct LoadError {
-    /// Which of those that were given, counted from 0. Those before it are applied.
+    /// Its zero-based index among the records passed in. Earlier records were applied.
     pub index: u64,
     /// What is wrong with it.
     pub error: DecodeError,
@@ -204,14 +213,14 @@ impl fmt::Display for LoadError {
 
 impl core::error::Error for LoadError {}
 
-/// What a coordinator is at.
+/// The coordinator's current role.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 enum Role {
     Standby,
     Loading,
     Leading {
         epoch: Epoch,
-        /// When offsets are next looked through for old ones.
+        /// When the next check for expired offsets is due.
         retention: Instant,
     },
 }
@@ -222,14 +231,15 @@ pub struct Groups {
     desk: Desk,
     role: Role,
     groups: BTreeMap<Arc<str>, Group>,
-    /// When groups want to be looked at: each group's `wake`.
+    /// Timer queue with each group's `wake` time.
     wakes: BTreeSet<(Instant, Arc<str>)>,
-    /// Fetches that wait for offsets under way, each with the last write that it waits for.
+    /// Fetches waiting for in-flight offsets, each with the last write it waits for.
     fetches: VecDeque<(u64, Token, OffsetFetch)>,
 }
 
 impl Groups {
-    /// A coordinator that stands by and knows nothing. The dice make member ids: their seed must be no other coordinator's.
+    /// Creates an empty coordinator in standby. The RNG generates member ids, so no two coordinators may
+    /// share a seed.
     pub fn open(config: Config, dice: Dice, now: Instant) -> Self {
         Self {
             desk: Desk::new(config, dice, now),
@@ -240,31 +250,32 @@ impl Groups {
         }
     }
 
-    /// The clock on the wall shows this, in milliseconds since 1970; to be said at first, and again now and then. Between, it is
-    /// taken to run as the driver's time does.
+    /// Sets the wall-clock time, in milliseconds since 1970. Call it at the start and then periodically.
+    /// Between calls the clock is assumed to advance with the driver's time.
     pub fn set_clock(&mut self, now: Instant, millis: i64) {
         self.desk.clock = (now, millis);
     }
 
-    /// The configuration changed. What already waits for a time waits for that.
+    /// Replaces the configuration. Deadlines that are already set do not change.
     pub fn set_config(&mut self, config: Config) {
         self.desk.config = config;
     }
 
-    /// The partition has become this broker's to lead, and its log is being read: clients are told to be patient.
+    /// Call when this broker becomes the partition's leader and starts reading its log. Clients are told to
+    /// retry.
     pub fn begin_load(&mut self, now: Instant) {
         self.unlead(now);
         self.role = Role::Loading;
     }
 
-    /// Applies records of the partition, in order, keys and values: all of them, from the start of the log to its end, in as many calls as
-    /// are convenient. Control batches are left out.
+    /// Applies the partition's records, as keys and values. Pass the whole log in order, in any number of
+    /// calls, without control batches.
     ///
     /// # Errors
-    /// If a record is not sound, or of a version that is not known. Nothing is wrong with one of an unknown type: it is counted.
+    /// If a record is malformed or has an unknown version. A record of an unknown type is only counted.
     ///
     /// # Panics
-    /// If this coordinator leads: it knows what it wrote.
+    /// If this coordinator is leading, since it already knows what it wrote.
     pub fn load<'a>(
         &mut self,
         records: impl IntoIterator<Item = (Option<&'a [u8]>, Option<&'a [u8]>)>,
@@ -310,7 +321,8 @@ impl Groups {
         }
     }
 
-    /// Everything is loaded, and this broker leads the partition in this epoch: from now on requests are served.
+    /// Starts serving requests. Call once the log is fully loaded and this broker leads the partition in
+    /// `epoch`.
     pub fn lead(&mut self, now: Instant, epoch: Epoch) {
         self.role =
             Role::Leading { epoch, retention: now + self.desk.config.offsets_retention_check_interval };
@@ -326,8 +338,8 @@ impl Groups {
         }
     }
 
-    /// This broker does not lead the partition any more. Who waits is told so, and everything is forgotten: the log of the next leader
-    /// may not be what this one knew.
+    /// Call when this broker stops leading the partition. Fails pending requests and drops all state, because
+    /// the next leader's log may differ from this one.
     pub fn unlead(&mut self, _now: Instant) {
         self.role = Role::Standby;
         self.wakes.clear();
@@ -344,7 +356,7 @@ impl Groups {
         }
         desk.doubtful.clear();
         for write in core::mem::take(&mut desk.writes).into_values() {
-            // Who waits for the other kinds was a member.
+            // The other kinds of write belong to members, which were answered above.
             if let Then::Reply { token, response } = write.then {
                 desk.reply(token, response.refused(error));
             }
@@ -367,17 +379,17 @@ impl Groups {
         }
     }
 
-    /// How many groups there are.
+    /// The number of groups.
     pub fn len(&self) -> usize {
         self.groups.len()
     }
 
-    /// Whether there are none.
+    /// Whether there are no groups.
     pub fn is_empty(&self) -> bool {
         self.groups.is_empty()
     }
 
-    /// A topic was deleted: nobody needs the offsets that were committed for it.
+    /// Deletes the offsets committed for a deleted topic.
     pub fn forget_topic(&mut self, now: Instant, name: &str) {
         if self.is_leading() {
             for group in self.groups.values_mut().filter(|group| !matches!(group.state, State::Dead { .. })) {
@@ -386,19 +398,19 @@ impl Groups {
         }
     }
 
-    /// What is to be done next.
+    /// Returns the next effect.
     pub fn poll(&mut self) -> Option<Effect> {
         self.desk.effects.pop_front()
     }
 
-    /// When [`Groups::elapse`] wants to be called, at the latest.
+    /// The latest time by which [`Groups::elapse`] must be called.
     pub fn deadline(&self) -> Option<Instant> {
         let Role::Leading { retention, .. } = self.role else { return None };
         let wake = self.wakes.first().map(|(wake, _)| *wake);
         Some(wake.map_or(retention, |wake| wake.min(retention)))
     }
 
-    /// Time has passed.
+    /// Handles the timers that are due.
     pub fn elapse(&mut self, now: Instant) {
         let Role::Leading { retention, .. } = &mut self.role else { return };
         let is_due = *retention <= now;
@@ -409,7 +421,8 @@ impl Groups {
             }
             self.delete_doubtful(now);
         }
-        // Only what is due now: a group that at once wants to be looked at again has its turn with the next call.
+        // Only timers that are due now. A group that immediately needs another wake-up gets it on the next
+        // call.
         let due: Vec<Arc<str>> =
             self.wakes.iter().take_while(|(wake, _)| *wake <= now).map(|(_, id)| id.clone()).collect();
         for id in due {
@@ -423,7 +436,7 @@ impl Groups {
         }
     }
 
-    /// After a group changed: it is forgotten if it is nothing, or looked at when it wants to be.
+    /// After a group changes, drops it if it holds no state, or else schedules its next wake-up.
     fn settle(&mut self, id: &str) {
         let Some(group) = self.groups.get(id) else { return };
         if group.is_forgettable() {
@@ -434,7 +447,7 @@ impl Groups {
         }
     }
 
-    /// The group wants to be looked at by then. That it need not be any earlier is found out when it is.
+    /// Schedules a wake-up by `deadline`. An earlier wake-up is kept, even if it turns out to be unnecessary.
     fn arm(&mut self, id: &str, deadline: Option<Instant>) {
         let Some(group) = self.groups.get_mut(id) else { return };
         let Some(deadline) = deadline else { return };
@@ -455,7 +468,7 @@ impl Groups {
     }
 }
 
-/// The group of this id, made if it is not there.
+/// Returns the group with this id, creating it if needed.
 fn entry<'a>(groups: &'a mut BTreeMap<Arc<str>, Group>, id: &str) -> &'a mut Group {
     let id: Arc<str> = id.into();
     groups.entry(id.clone()).or_insert_with(|| Group::new(id))

@@ -1,4 +1,4 @@
-//! Committed offsets: what is in the log, and what is on its way there.
+//! Committed offsets, both in the log and in flight.
 
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::string::String;
@@ -23,11 +23,11 @@ pub(super) struct Offsets {
     topics: BTreeMap<String, BTreeMap<i32, Entry>>,
 }
 
-/// An offset. Who reads sees what is committed; who deletes, what is on its way, too.
+/// One partition's offset. Reads see only the committed value. Deletes also see in-flight values.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Default)]
 struct Entry {
     committed: Option<OffsetCommitValue>,
-    /// Under way: the write, and what it makes of the offset. In the order of writes.
+    /// In-flight writes and the value each one sets, in write order.
     pending: Vec<(u64, Option<OffsetCommitValue>)>,
 }
 
@@ -36,7 +36,7 @@ impl Offsets {
         self.topics.is_empty()
     }
 
-    /// The log says so.
+    /// Applies an offset read from the log.
     pub(super) fn load(&mut self, topic: String, partition: i32, value: Option<OffsetCommitValue>) {
         let entry = self.topics.entry(topic.clone()).or_default().entry(partition).or_default();
         entry.committed = value;
@@ -48,7 +48,8 @@ impl Offsets {
         partitions.entry(key.partition).or_default().pending.push((write, value));
     }
 
-    /// What came of a write. What was under way before it and has not been heard of stands before it in the log, if anywhere.
+    /// Applies the outcome of a write. Earlier writes that are still unresolved precede it in the log, if
+    /// they are there at all.
     pub(super) fn resolve(&mut self, key: &OffsetCommitKey, write: u64, is_written: bool) {
         let entry = self.topics.get_mut(&key.topic).and_then(|partitions| partitions.get_mut(&key.partition));
         let Some(entry) = entry else { return };
@@ -61,7 +62,7 @@ impl Offsets {
         self.tidy(&key.topic, key.partition);
     }
 
-    /// Forgets an entry that says nothing.
+    /// Removes an entry if it is empty.
     fn tidy(&mut self, topic: &str, partition: i32) {
         let Some(partitions) = self.topics.get_mut(topic) else { return };
         if partitions
@@ -79,12 +80,12 @@ impl Offsets {
         self.topics.get(topic)?.get(&partition)
     }
 
-    /// The last write that is under way to any offset.
+    /// The last in-flight write to any offset.
     pub(super) fn last_write(&self) -> Option<u64> {
         self.entries().filter_map(|(_, _, entry)| entry.pending.last().map(|(write, _)| *write)).max()
     }
 
-    /// Where there is, or may be, an offset: a tombstone that is under way may fail.
+    /// The partitions that have or may have an offset, since an in-flight tombstone can fail.
     pub(super) fn keys(&self) -> impl Iterator<Item = (&str, i32)> {
         self.entries().map(|(topic, index, _)| (topic, index))
     }
@@ -95,7 +96,7 @@ impl Offsets {
         })
     }
 
-    /// Everything that is committed.
+    /// All committed offsets.
     fn fetch_all(&self) -> Vec<OffsetFetchResponseTopic> {
         let mut topics = Vec::new();
         for (name, entries) in &self.topics {
@@ -111,7 +112,7 @@ impl Offsets {
     }
 
     fn fetch(&self, topic: &OffsetFetchTopic) -> OffsetFetchResponseTopic {
-        // Offsets of a topic that was deleted say nothing of another of its name.
+        // A deleted topic's offsets do not apply to a new topic with the same name.
         let is_same = |value: &&OffsetCommitValue| {
             value.topic_id == topic.topic_id || value.topic_id == Uuid::ZERO || topic.topic_id == Uuid::ZERO
         };
@@ -139,7 +140,7 @@ fn answer(partition_index: i32, value: OffsetCommitValue) -> OffsetFetchResponse
     }
 }
 
-/// OffsetFetch of a group, which may be none.
+/// Handles OffsetFetch. The group may not exist.
 pub(super) fn fetch(group: Option<&Group>, request: &OffsetFetch) -> GroupResponse {
     let nothing = Offsets::default();
     let offsets = group.map_or(&nothing, |group| &group.offsets);
@@ -232,7 +233,7 @@ impl Group {
             return Err(GroupError::IllegalGeneration);
         }
         match self.state {
-            // It knows of the generation, but has nothing assigned in it.
+            // The member knows the generation but has no assignment in it yet.
             State::CompletingRebalance(_) => Err(GroupError::RebalanceInProgress),
             _ => Ok(()),
         }
@@ -249,7 +250,7 @@ impl Group {
         let error = match self.state {
             State::Dead { .. } => Some(GroupError::GroupIdNotFound),
             State::Empty => None,
-            // What members of other protocol types read is not known here.
+            // The coordinator cannot tell what members of other protocol types read.
             _ if !self.is_consumer() => Some(GroupError::NonEmptyGroup),
             _ => None,
         };
@@ -265,7 +266,7 @@ impl Group {
                 (!is_empty && self.is_subscribed(&name)).then_some(GroupError::GroupSubscribedToTopic);
             if error.is_none() {
                 let is_there = |index: &&i32| self.offsets.get(&name, **index).is_some();
-                // A set: one tombstone an offset, however often it is asked for.
+                // A set, so that each offset gets one tombstone however often the request lists it.
                 let found: BTreeSet<i32> = indexes.iter().filter(is_there).copied().collect_tree();
                 keys.extend(found.into_iter().map(|partition| self.key(&name, partition)));
             }
@@ -280,7 +281,7 @@ impl Group {
         OffsetCommitKey { group: (*self.id).into(), topic: topic.into(), partition }
     }
 
-    /// Tombstones for offsets, which are under way with this write.
+    /// Builds tombstones for these offsets and marks them as in flight with `write`.
     fn bury(&mut self, write: u64, keys: &[OffsetCommitKey]) -> Vec<GroupRecord> {
         let tombstone = |key: &OffsetCommitKey| {
             self.offsets.push(key, write, None);
@@ -289,7 +290,7 @@ impl Group {
         keys.iter().map(tombstone).collect()
     }
 
-    /// The records that delete the group and all of its offsets with this write.
+    /// Builds the records with which `write` deletes the group and all its offsets.
     pub(super) fn bury_all(&mut self, write: u64) -> (Vec<GroupRecord>, Vec<OffsetCommitKey>) {
         let keys: Vec<OffsetCommitKey> =
             self.offsets.keys().map(|(topic, partition)| self.key(topic, partition)).collect();
@@ -300,7 +301,7 @@ impl Group {
         (records, keys)
     }
 
-    /// Deletes the offsets of a topic that is no more.
+    /// Deletes the offsets of a deleted topic.
     pub(super) fn forget_topic(&mut self, desk: &mut Desk, now: Instant, name: &str) {
         let keys: Vec<OffsetCommitKey> = self
             .offsets
@@ -311,7 +312,7 @@ impl Group {
         self.expire_offsets(desk, now, &keys);
     }
 
-    /// Deletes these offsets, as many at once as a batch may hold.
+    /// Deletes these offsets in batches of the maximum size.
     fn expire_offsets(&mut self, desk: &mut Desk, now: Instant, keys: &[OffsetCommitKey]) {
         for keys in keys.chunks(desk.config.records_per_write_max.max(1)) {
             let records = self.bury(desk.next_write(), keys);
@@ -319,13 +320,13 @@ impl Group {
         }
     }
 
-    /// Deletes offsets that nobody has used for too long (KIP-211), and the group if it is left with none.
+    /// Deletes expired offsets (KIP-211), and the group itself if none remain.
     pub(super) fn retain(&mut self, desk: &mut Desk, now: Instant) {
         let wall = desk.wall(now);
         let retention = i64::try_from(desk.config.offsets_retention.as_millis()).unwrap_or(i64::MAX);
         let is_empty = matches!(self.state, State::Empty) && self.pending.is_empty();
         let is_stable = matches!(self.state, State::Stable(_));
-        // From when on an offset ages: of a group that had members, from when the last left.
+        // When offsets start to age. For a group that had members, that is when the last one left.
         let since_empty = match (&self.protocol_type, self.is_consumer() && self.subscribed.is_some()) {
             (Some(_), _) if is_empty => self.since,
             (Some(_), true) if is_stable => None,
@@ -357,13 +358,13 @@ impl Group {
                 Write { offsets, deletes: vec![(*self.id).into()], then: Then::Nothing },
             );
         } else {
-            // The group itself follows when it is looked at next.
+            // The group itself is deleted at the next check.
             self.expire_offsets(desk, now, &expired);
         }
     }
 }
 
-/// Appends, and answers when that is done; at once if there is nothing to append.
+/// Appends the records and responds when the write completes, or immediately if there are none.
 fn finish(
     desk: &mut Desk,
     now: Instant,
@@ -380,7 +381,7 @@ fn finish(
     }
 }
 
-/// Whether a commit of a group that is not there makes it: of a consumer without group management.
+/// Checks whether a commit may create a missing group. Only a consumer without group management may.
 pub(super) fn may_create(request: &OffsetCommit) -> Result<(), GroupError> {
     if request.generation_id <= NO_GENERATION {
         Ok(())

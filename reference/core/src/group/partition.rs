@@ -1,7 +1,7 @@
-//! Which partition of `__consumer_offsets` a group belongs to, and so which broker coordinates it.
+//! Maps a group to its partition of `__consumer_offsets`, and thus to its coordinator.
 
-/// The partition of a group id among `partitions`, as Kafka computes it: Java's `String.hashCode` over UTF-16 units, its
-/// absolute value (0 for the one that has none), modulo.
+/// Computes a group id's partition as Kafka does: the absolute value of Java's `String.hashCode` over UTF-16
+/// units (0 for `i32::MIN`), modulo `partitions`.
 ///
 /// # Panics
 /// If there are no partitions.

@@ -1,4 +1,4 @@
-//! How a group comes from one generation to the next, and what time does to it.
+//! Rebalances and group timers.
 
 use alloc::string::String;
 use alloc::vec;
@@ -12,8 +12,8 @@ use crate::Instant;
 use crate::collect::CollectTree;
 
 impl Group {
-    /// Somebody came, changed or went: a rebalance begins, or ends if this was the last that it waited for. The write of
-    /// the group's record, if it is empty now.
+    /// Handles a member joining, changing or leaving. Starts a rebalance, or completes one that was waiting
+    /// only for this member. Returns the write of the group's record if the group is now empty.
     pub(super) fn rebalance(&mut self, desk: &mut Desk, now: Instant) -> Option<u64> {
         match self.state {
             State::Empty | State::CompletingRebalance(_) | State::Stable(_) => self.prepare(desk, now),
@@ -39,7 +39,7 @@ impl Group {
         self.complete_if_joined(desk, now)
     }
 
-    /// Ends the wait for members if nobody is missing, unless it is the first, which ends with its time.
+    /// Ends the join phase if all members have joined. The initial delay ends only on its timer.
     pub(super) fn complete_if_joined(&mut self, desk: &mut Desk, now: Instant) -> Option<u64> {
         match &self.state {
             State::PreparingRebalance(Preparing { initial: None, .. }) if self.all_joined() => {
@@ -49,7 +49,7 @@ impl Group {
         }
     }
 
-    /// Ends the wait for members: those who came are the next generation. Static members need not have come.
+    /// Ends the join phase. The next generation consists of the members that joined and all static members.
     pub(super) fn complete_join(&mut self, desk: &mut Desk, now: Instant) -> Option<u64> {
         let is_absent =
             |member: &super::state::Member| member.joining.is_none() && member.instance_id.is_none();
@@ -59,7 +59,7 @@ impl Group {
             self.remove(desk, &id);
         }
         if !self.elect_joined_leader() && !self.members.is_empty() {
-            // Only static members are left, none of whom came. Their sessions end, or they come.
+            // Only static members remain, and none has joined. Wait until they join or their sessions expire.
             let deadline = now + self.rebalance_timeout().max(LEADERLESS_WAIT_MIN);
             self.state = State::PreparingRebalance(Preparing { deadline, initial: None });
             return None;
@@ -92,7 +92,7 @@ impl Group {
         None
     }
 
-    /// Sees to it that the leader is one who joined; whether there is one.
+    /// Ensures that the leader is a member that has joined. Returns whether there is such a member.
     fn elect_joined_leader(&mut self) -> bool {
         let has_joined = |id: &String| self.members.get(id).is_some_and(|member| member.joining.is_some());
         if self.leader.as_ref().is_some_and(has_joined) {
@@ -107,7 +107,7 @@ impl Group {
         false
     }
 
-    /// Nobody has an assignment any more, and who waits for one is told why.
+    /// Clears all assignments and fails pending syncs with `error`.
     pub(super) fn take_assignments_back(&mut self, desk: &mut Desk, now: Instant, error: GroupError) {
         for member in self.members.values_mut() {
             member.assignment = Blob::from([]);
@@ -118,7 +118,7 @@ impl Group {
         }
     }
 
-    /// Does what is due.
+    /// Handles the timers that are due.
     pub(super) fn elapse(&mut self, desk: &mut Desk, now: Instant) {
         let due = |deadline: &Instant| *deadline <= now;
         let pending = self.pending.len();
@@ -165,16 +165,16 @@ impl Group {
         }
     }
 
-    /// A member's session may be over.
+    /// Removes a member if its session has expired.
     fn expire(&mut self, desk: &mut Desk, now: Instant, id: &str) {
         let Some(member) = self.members.get_mut(id) else { return };
         let expires = member.expires.filter(|expires| *expires <= now);
         if expires.is_none() {
-            // Something that was due before began a new session.
+            // An earlier timer renewed the session.
             return;
         }
         if !member.is_new && (member.joining.is_some() || member.syncing.is_some()) {
-            // The coordinator owes it an answer. Its session goes on with that.
+            // The member is waiting for a response. Its session resumes when that is sent.
             member.expires = None;
             return;
         }
@@ -183,6 +183,6 @@ impl Group {
     }
 }
 
-/// How long a rebalance is put off at least if only static members that have not come are left: a timeout of zero must not
-/// become a loop without end.
+/// The minimum time a rebalance is postponed when only static members remain and none has joined. Keeps a
+/// zero timeout from causing an endless loop.
 const LEADERLESS_WAIT_MIN: Duration = Duration::from_secs(1);

@@ -1,4 +1,4 @@
-//! Requests, as far as their groups do not matter.
+//! Request validation and dispatch that does not depend on a group's state.
 
 use alloc::vec::Vec;
 
@@ -7,15 +7,15 @@ use super::state::millis;
 use super::{Groups, Role, STRING_MAX, admin, entry, offsets};
 use crate::{Instant, Token};
 
-/// What a member id has behind its name: a dash and a UUID.
+/// Length of the suffix that a member id adds to the name: a dash and a UUID.
 const MEMBER_ID_SUFFIX: usize = 37;
 
 impl Groups {
-    /// A request came. The answer will carry the token, perhaps much later.
+    /// Handles a request. The response carries the same token and may come much later.
     pub fn handle(&mut self, now: Instant, token: Token, request: GroupRequest) {
         let error = match (&self.role, &request) {
             (Role::Leading { .. }, _) => self.check(&request).err(),
-            // A member whose coordinator is new should not take it for a reason to join again.
+            // A change of coordinator should not make members rejoin.
             (Role::Loading, GroupRequest::Heartbeat(_)) => {
                 return self.desk.reply(token, GroupResponse::Heartbeat(None));
             }
@@ -28,7 +28,7 @@ impl Groups {
         }
     }
 
-    /// What of a request can be checked without knowing its group.
+    /// Performs the checks that do not need the request's group.
     fn check(&self, request: &GroupRequest) -> Result<(), GroupError> {
         let is_long = |name: &str| name.len() > STRING_MAX;
         let (group, must_be_named) = match request {
@@ -36,7 +36,7 @@ impl Groups {
             GroupRequest::Sync(request) => (&request.group_id, true),
             GroupRequest::Heartbeat(request) => (&request.group_id, true),
             GroupRequest::Leave(request) => (&request.group_id, true),
-            // Consumers may commit without a group's name (KIP-289 only advises against it).
+            // Consumers may commit with an empty group id (KIP-289 only discourages it).
             GroupRequest::OffsetCommit(request) => (&request.group_id, false),
             GroupRequest::OffsetDelete(request) => (&request.group_id, true),
             GroupRequest::OffsetFetch(_)
@@ -156,7 +156,8 @@ impl Groups {
         }
     }
 
-    /// OffsetFetch: what is committed; if it is to be stable, once nothing that may change it is under way.
+    /// Handles OffsetFetch. If stable offsets are required, first waits for in-flight writes that could
+    /// change them.
     fn fetch(&mut self, token: Token, request: OffsetFetch) {
         let group = self.groups.get(request.group_id.as_str());
         let last = group.filter(|_| request.require_stable).and_then(|group| group.offsets.last_write());

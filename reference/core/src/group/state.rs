@@ -1,4 +1,4 @@
-//! A group: its members, its state, and what changes them.
+//! A group's members and state, and the operations on them.
 
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::string::String;
@@ -19,18 +19,18 @@ use crate::{Instant, Token};
 /// The protocol type of consumers, whose subscriptions the coordinator can read.
 pub(super) const CONSUMER: &str = "consumer";
 
-/// What a group is at. The table of transitions is in the essay of [`crate::group`].
+/// A group's state. The transitions are tabulated in the docs of [`crate::group`].
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub(super) enum State {
-    /// It has no members, perhaps offsets.
+    /// No members, though it may have offsets.
     Empty,
-    /// Members are to join (again).
+    /// Waiting for members to join or rejoin.
     PreparingRebalance(Preparing),
-    /// All have joined; the leader is to bring the assignments.
+    /// All members have joined. Waiting for the leader's assignments.
     CompletingRebalance(Completing),
-    /// Everybody can have its assignment.
+    /// Members can fetch their assignments.
     Stable(Stable),
-    /// It is being deleted: its tombstone is on its way.
+    /// Being deleted, with its tombstone in flight.
     Dead {
         /// The write of the tombstone.
         write: u64,
@@ -40,53 +40,55 @@ pub(super) enum State {
 /// A rebalance that waits for members.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub(super) struct Preparing {
-    /// Until when.
+    /// When the wait ends.
     pub(super) deadline: Instant,
-    /// That of a group that was empty, which ends with its time and not when all have joined: more may come (KIP-134).
+    /// Set if the group was empty. The wait then ends only on its timer, because more members may arrive
+    /// (KIP-134).
     pub(super) initial: Option<Initial>,
 }
 
 /// The first rebalance of a group.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub(super) struct Initial {
-    /// How long the present delay is.
+    /// The length of the current delay.
     pub(super) delay: Duration,
-    /// By how much it may still be prolonged.
+    /// How much further it may be extended.
     pub(super) remaining: Duration,
-    /// Somebody joined during the present delay, so that it is prolonged.
+    /// Whether a member joined during the current delay, which extends it.
     pub(super) member_added: bool,
 }
 
 /// A rebalance that waits for assignments.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub(super) struct Completing {
-    /// Who has not asked for its assignment yet.
+    /// Members that have not requested their assignment yet.
     pub(super) unsynced: BTreeSet<String>,
-    /// When those are dropped.
+    /// When those members are dropped.
     pub(super) deadline: Option<Instant>,
-    /// The leader has brought the assignments: the write of them.
+    /// The write of the assignments, once the leader has submitted them.
     pub(super) storing: Option<u64>,
 }
 
-/// A generation at work.
+/// An active generation.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub(super) struct Stable {
-    /// Who has not asked for its assignment yet.
+    /// Members that have not requested their assignment yet.
     pub(super) unsynced: BTreeSet<String>,
-    /// When those are dropped.
+    /// When those members are dropped.
     pub(super) deadline: Option<Instant>,
 }
 
 /// A group.
 ///
-/// - `members` is empty in the states Empty and Dead, and in no other but PreparingRebalance.
+/// - `members` is empty in the states Empty and Dead. PreparingRebalance is the only other state in which it
+///   can be.
 /// - `leader` is a member if there are any.
 /// - A member id is either in `members` or in `pending`, never in both.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub(super) struct Group {
     pub(super) id: Arc<str>,
     pub(super) state: State,
-    /// Since when it is in that state, in milliseconds since 1970.
+    /// When it entered that state, in milliseconds since 1970.
     pub(super) since: Option<i64>,
     pub(super) generation: i32,
     pub(super) protocol_type: Option<String>,
@@ -95,16 +97,16 @@ pub(super) struct Group {
     pub(super) members: BTreeMap<String, Member>,
     /// Member ids of static members by `group.instance.id`.
     statics: BTreeMap<String, String>,
-    /// How many members know each protocol.
+    /// How many members support each protocol.
     supported: BTreeMap<String, usize>,
-    /// Who was given a member id and has not joined with it yet (KIP-394), each with when that ends.
+    /// Member ids that were handed out but have not joined yet (KIP-394), each with its expiry time.
     pub(super) pending: BTreeMap<String, Instant>,
-    /// What the consumers of the generation read, as far as that can be told.
+    /// The topics that the generation's consumers subscribe to, if known.
     pub(super) subscribed: Option<BTreeSet<String>>,
     pub(super) offsets: Offsets,
-    /// The log has, or will have, a record of the group itself.
+    /// Whether the log has, or will have, a record of the group itself.
     pub(super) logged: bool,
-    /// When the group wants to be looked at; never later than the first of its deadlines.
+    /// The group's next wake-up. Never later than its earliest deadline.
     pub(super) wake: Option<Instant>,
 }
 
@@ -118,17 +120,17 @@ pub(super) struct Member {
     pub(super) session_timeout_ms: i32,
     pub(super) protocols: Vec<(String, Blob)>,
     pub(super) assignment: Blob,
-    /// It has not got an answer to its first join yet, and so cannot send heartbeats.
+    /// Whether its first join is still unanswered, so that it cannot send heartbeats yet.
     pub(super) is_new: bool,
-    /// The join that waits for the rebalance.
+    /// Its pending JoinGroup, waiting for the rebalance.
     pub(super) joining: Option<Token>,
-    /// The sync that waits for the leader.
+    /// Its pending SyncGroup, waiting for the leader.
     pub(super) syncing: Option<Token>,
-    /// When its session ends; `None` while it waits for an answer, and the session with it.
+    /// When its session expires. `None` while the session is suspended because the member awaits a response.
     pub(super) expires: Option<Instant>,
 }
 
-/// A timeout as clients state it; none below zero.
+/// Converts a client's timeout, treating negative values as zero.
 pub(super) fn millis(timeout_ms: i32) -> Duration {
     Duration::from_millis(u64::try_from(timeout_ms).unwrap_or(0))
 }
@@ -150,13 +152,13 @@ impl Member {
         }
     }
 
-    /// What it said for a protocol.
+    /// Its metadata for a protocol.
     pub(super) fn metadata(&self, protocol: &str) -> Blob {
         let found = self.protocols.iter().find(|(name, _)| name == protocol);
         found.map_or_else(|| Blob::from([]), |(_, metadata)| metadata.clone())
     }
 
-    /// A session begins anew.
+    /// Renews its session.
     pub(super) fn heard(&mut self, now: Instant) {
         self.expires = Some(now + millis(self.session_timeout_ms));
     }
@@ -194,7 +196,7 @@ impl Group {
         }
     }
 
-    /// Nothing of it need be remembered.
+    /// Whether the group holds no state worth keeping.
     pub(super) fn is_forgettable(&self) -> bool {
         matches!(self.state, State::Empty)
             && self.pending.is_empty()
@@ -215,12 +217,13 @@ impl Group {
         self.protocol_type.as_deref() == Some(CONSUMER)
     }
 
-    /// Whether members (may) read the topic. A group of consumers of which that cannot be told may read any.
+    /// Whether members may be reading the topic. A consumer group with unknown subscriptions may be reading
+    /// any.
     pub(super) fn is_subscribed(&self, topic: &str) -> bool {
         self.subscribed.as_ref().map_or_else(|| self.is_consumer(), |topics| topics.contains(topic))
     }
 
-    /// Checks who a request says it is from.
+    /// Validates the member id and instance id of a request.
     pub(super) fn check_member(&self, member: &str, instance: Option<&str>) -> Result<(), GroupError> {
         if let Some(instance) = instance {
             match self.static_member(instance) {
@@ -232,7 +235,8 @@ impl Group {
         if self.members.contains_key(member) { Ok(()) } else { Err(GroupError::UnknownMemberId) }
     }
 
-    /// Whether somebody with these protocols may join: of the group's type, and with a protocol that all members know.
+    /// Whether a member with these protocols may join. It needs the group's protocol type and a protocol that
+    /// all members support.
     pub(super) fn supports(&self, protocol_type: &str, protocols: &[(String, Blob)]) -> bool {
         if matches!(self.state, State::Empty) {
             return !protocol_type.is_empty() && !protocols.is_empty();
@@ -256,7 +260,7 @@ impl Group {
         self.members.insert(id, member);
     }
 
-    /// A member is no member any more. What it waits for is answered.
+    /// Removes a member and fails its pending requests.
     pub(super) fn remove(&mut self, desk: &mut Desk, id: &str) {
         if let Some(member) = self.members.remove(id) {
             self.count(&member.protocols, false);
@@ -285,8 +289,8 @@ impl Group {
         }
     }
 
-    /// A new process takes the place of a static member, under a new member id (KIP-345). The old one, if it waits, is
-    /// told that it is fenced.
+    /// Replaces a static member with a new process under a new member id (KIP-345). The old process's pending
+    /// requests fail as fenced.
     pub(super) fn replace(&mut self, desk: &mut Desk, instance: &str, old: &str, new: String) {
         let Some(mut member) = self.members.remove(old) else { return };
         if let Some(token) = member.joining.take() {
@@ -311,7 +315,7 @@ impl Group {
         self.members.insert(new, member);
     }
 
-    /// A member joins again: what it says now counts.
+    /// Updates a rejoining member's protocols, timeouts and pending join.
     pub(super) fn update(
         &mut self,
         desk: &mut Desk,
@@ -332,7 +336,7 @@ impl Group {
     }
 
     fn count(&mut self, protocols: &[(String, Blob)], joins: bool) {
-        // A name counts once a member, however often it is said.
+        // Count each name once per member, even if it is listed several times.
         let names: BTreeSet<&String> = protocols.iter().map(|(name, _)| name).collect_tree();
         for name in names {
             if joins {
@@ -346,7 +350,8 @@ impl Group {
         }
     }
 
-    /// The protocol that most members prefer among those that all know; of several, the first by name.
+    /// Picks the protocol that most members prefer among those they all support. Ties go to the first by
+    /// name.
     pub(super) fn select_protocol(&self) -> Option<String> {
         let mut votes: BTreeMap<&str, usize> = BTreeMap::new();
         for member in self.members.values() {
@@ -359,12 +364,12 @@ impl Group {
         votes.iter().find(|(_, count)| *count == most).map(|(name, _)| String::from(*name))
     }
 
-    /// Whether a rebalance need not wait for anybody.
+    /// Whether a rebalance has no members left to wait for.
     pub(super) fn all_joined(&self) -> bool {
         self.pending.is_empty() && self.members.values().all(|member| member.joining.is_some())
     }
 
-    /// How long a rebalance waits: as long as the most patient member wants.
+    /// The longest rebalance timeout among the members.
     pub(super) fn rebalance_timeout(&self) -> Duration {
         millis(self.members.values().map(|member| member.rebalance_timeout_ms).max().unwrap_or(0))
     }
@@ -374,7 +379,7 @@ impl Group {
         self.since = Some(wall);
     }
 
-    /// What the members of the generation read.
+    /// Recomputes the topics that the generation's members subscribe to.
     pub(super) fn note_subscriptions(&mut self) {
         self.subscribed = None;
         if !self.is_consumer() {
@@ -387,7 +392,8 @@ impl Group {
             for member in self.members.values() {
                 match subscription::topics(&member.metadata(protocol)) {
                     Ok(named) => topics.extend(named),
-                    // Whatever the leader makes of such a subscription, it is not known here which topics are read.
+                    // The leader may be able to parse this subscription, but the coordinator cannot tell
+                    // which topics are read.
                     Err(_) => return,
                 }
             }
@@ -395,7 +401,7 @@ impl Group {
         }
     }
 
-    /// The members, as their leader learns of them.
+    /// The member list to send to the leader.
     pub(super) fn members_for_leader(&self) -> Vec<JoinGroupResponseMember> {
         let protocol = self.protocol.as_deref().unwrap_or_default();
         let tell = |(id, member): (&String, &Member)| JoinGroupResponseMember {
@@ -406,7 +412,7 @@ impl Group {
         self.members.iter().map(tell).collect()
     }
 
-    /// What a member is told of the generation.
+    /// Builds a member's JoinGroup response for the current generation.
     pub(super) fn joined(&self, id: &str) -> JoinGroupResponse {
         JoinGroupResponse {
             error: None,
@@ -420,7 +426,7 @@ impl Group {
         }
     }
 
-    /// The record of the group as it is, with these assignments.
+    /// Builds a record of the group's current state with these assignments.
     pub(super) fn record(&self, assignment: impl Fn(&str, &Member) -> Blob) -> GroupRecord {
         let protocol = self.protocol.as_deref().unwrap_or_default();
         let tell = |(id, member): (&String, &Member)| MemberMetadata {
@@ -446,7 +452,7 @@ impl Group {
         }
     }
 
-    /// What the log says of the group takes the place of what it said before. Sessions begin with [`Group::start_sessions`].
+    /// Replaces the group's state with a record from the log. Sessions start with [`Group::start_sessions`].
     pub(super) fn restore(&mut self, value: GroupMetadataValue) {
         let protocol = value.protocol.clone().unwrap_or_default();
         let offsets = core::mem::take(&mut self.offsets);
@@ -460,7 +466,8 @@ impl Group {
                 -1 => member.session_timeout,
                 timeout => timeout,
             };
-            // What no coordinator writes must not break what is built on it: the later of two of a name counts.
+            // No coordinator writes duplicate names, but they must not break the invariants. The later entry
+            // wins.
             let named = member.group_instance_id.as_deref().and_then(|name| self.static_member(name));
             for old in [named.map(String::from), Some(member.member_id.clone())].into_iter().flatten() {
                 if let Some(old) = self.members.remove(&old) {
@@ -493,12 +500,12 @@ impl Group {
         self.note_subscriptions();
     }
 
-    /// The coordinator leads from now on: every member has a whole session to be heard.
+    /// Gives every member a full session timeout when the coordinator starts leading.
     pub(super) fn start_sessions(&mut self, now: Instant) {
         self.members.values_mut().for_each(|member| member.heard(now));
     }
 
-    /// The first of the group's deadlines.
+    /// The group's earliest deadline.
     pub(super) fn deadline(&self) -> Option<Instant> {
         let of_state = match &self.state {
             State::PreparingRebalance(preparing) => Some(preparing.deadline),

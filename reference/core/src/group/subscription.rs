@@ -1,4 +1,5 @@
-//! What the coordinator reads of a consumer's subscription: the topics. All versions begin alike.
+//! Parses the topics out of a consumer's subscription. The coordinator needs nothing else, and all versions
+//! start the same way.
 
 use alloc::string::String;
 use alloc::vec::Vec;

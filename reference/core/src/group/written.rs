@@ -1,4 +1,4 @@
-//! What came of writes.
+//! Handling of write outcomes.
 
 use alloc::collections::BTreeSet;
 use alloc::string::String;
@@ -10,26 +10,26 @@ use super::{Groups, offsets};
 use crate::partition::PartitionError;
 use crate::{Instant, Offset};
 
-/// What came of a write.
+/// The outcome of a write.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Fate {
     /// It is committed.
     Committed,
-    /// It is in the log of this leader, which never cuts it. Another leader may not have it.
+    /// It is in this leader's log, which this leader never truncates. Another leader may not have it.
     Appended,
     /// It is not in the log.
     Refused,
 }
 
 impl Groups {
-    /// What came of the write of an [`Effect::Append`](super::Effect::Append): the offset of the first record, or why it is not known to be
-    /// committed. To be said once for each, in any order. With an error that means that this broker does not lead any more,
-    /// [`Groups::unlead`] follows.
+    /// Reports the outcome of an [`Effect::Append`](super::Effect::Append): the offset of the first record,
+    /// or why the write is not known to be committed. Call once per write, in any order. An error that means
+    /// this broker is no longer the leader must be followed by [`Groups::unlead`].
     pub fn written(&mut self, now: Instant, write: u64, result: Result<Offset, PartitionError>) {
-        // Of a write before the last `unlead`, nobody wants to know any more.
+        // Ignore writes from before the last `unlead`.
         let Some(what) = self.desk.writes.remove(&write) else { return };
         let fate = match result {
-            // With the second, the high watermark is past it, only the ISR has become small.
+            // With this error the high watermark has passed the write, and the ISR has merely shrunk.
             Ok(_) | Err(PartitionError::NotEnoughReplicasAfterAppend) => Fate::Committed,
             Err(PartitionError::RequestTimedOut) => Fate::Appended,
             Err(_) => Fate::Refused,
@@ -39,7 +39,7 @@ impl Groups {
         let doubt = Doubt { offsets: what.offsets, deletes: what.deletes };
         match fate {
             Fate::Committed => {
-                // What stands before it in the log is committed with it.
+                // This also commits everything before it in the log.
                 let later = self.desk.doubtful.split_off(&write);
                 for (write, doubt) in core::mem::replace(&mut self.desk.doubtful, later) {
                     self.resolve(write, doubt, true, &mut touched);
@@ -80,7 +80,7 @@ impl Groups {
         self.answer_fetches();
     }
 
-    /// The offsets that a write changes, and the groups that it deletes, are what it says, or what they were.
+    /// Applies or rolls back a write's offset changes and group deletions.
     fn resolve(&mut self, write: u64, doubt: Doubt, is_written: bool, touched: &mut BTreeSet<String>) {
         for key in doubt.offsets {
             if let Some(group) = self.groups.get_mut(key.group.as_str()) {
@@ -101,7 +101,7 @@ impl Groups {
         }
     }
 
-    /// Deletes once more the groups of whose deletion it is not known whether it is committed, though nobody asks for them.
+    /// Retries in-doubt group deletions, even if no request refers to those groups.
     pub(super) fn delete_doubtful(&mut self, now: Instant) {
         for group in self.groups.values() {
             if let State::Dead { write } = group.state {
@@ -110,7 +110,7 @@ impl Groups {
         }
     }
 
-    /// Answers fetches that waited for writes of which none is under way any more.
+    /// Answers the fetches whose awaited writes are no longer in flight.
     fn answer_fetches(&mut self) {
         let oldest = self.desk.writes.keys().next().copied().unwrap_or(u64::MAX);
         for (last, token, request) in core::mem::take(&mut self.fetches) {
@@ -124,7 +124,7 @@ impl Groups {
     }
 }
 
-/// What clients are told of a write that failed: whether to try again here, or elsewhere.
+/// Maps a write failure to the error that tells a client whether to retry here or elsewhere.
 fn error_of_write(error: PartitionError) -> GroupError {
     match error {
         PartitionError::NotLeaderOrFollower

@@ -1,4 +1,4 @@
-//! Historic bugs of Kafka's replication that a broker alone can have, as changes to the rules. Each has a page in
+//! Historic broker-side bugs in Kafka's replication, expressed as changes to the rules. Each has a page in
 //! `specs/flaws` under the same id.
 
 use super::{
@@ -7,7 +7,7 @@ use super::{
 };
 use crate::Flaw;
 
-/// The flaws, in the order of their ids.
+/// The flaws, sorted by id.
 pub const FLAWS: &[Flaw<Rules>] = &[
     Flaw {
         id: "B01",

@@ -1,4 +1,4 @@
-//! The follower: what it asks, and what it takes.
+//! The follower role: building fetches and handling their responses.
 
 use super::replica::Replica;
 use super::{Comparison, Fence, PartitionFetch, PartitionFetched, Truncation};
@@ -8,12 +8,12 @@ use crate::{NO_EPOCH, NodeId};
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub(super) struct Follower {
     pub(super) leader: NodeId,
-    /// Its log needs no comparison with the leader's. Always false by the rules.
+    /// Whether it skips comparing its log with the leader's. Always false under the correct rules.
     pub(super) trusting: bool,
 }
 
 impl Follower {
-    /// Begins to follow; `previous` is whom this replica followed until now.
+    /// Starts following `leader`. `previous` is the leader this replica followed before.
     pub(super) fn new(replica: &mut Replica, leader: NodeId, previous: Option<NodeId>) -> Self {
         if replica.rules.truncation() == Truncation::ToHighWatermark {
             replica.truncate_to(replica.high_watermark);
@@ -22,7 +22,7 @@ impl Follower {
         Self { leader, trusting: same && replica.rules.comparison() == Comparison::NewLeaderOnly }
     }
 
-    /// What it asks next: the log's end, and the epoch of the record before it.
+    /// The next fetch: the log's end and the epoch of the record before it.
     pub(super) fn position(&self, replica: &Replica) -> PartitionFetch {
         let compared = !self.trusting && replica.rules.truncation() == Truncation::ByEpoch;
         PartitionFetch {
@@ -32,10 +32,10 @@ impl Follower {
         }
     }
 
-    /// Takes an answer, if it is to what would be asked now.
+    /// Handles a response if its request matches the current position.
     ///
-    /// The whole position counts. After a truncation the log may have grown to the same offset again with other records, of
-    /// which a late answer knows nothing.
+    /// The whole position must match. After a truncation the log may have grown back to the same offset with
+    /// different records, which a late response knows nothing about.
     pub(super) fn fetched(
         &self,
         replica: &mut Replica,
@@ -44,7 +44,7 @@ impl Follower {
         answer: &PartitionFetched,
     ) {
         let epoch = replica.state.leader_epoch;
-        // An error states no epoch. Nor could an answer that nothing fenced.
+        // Error responses carry no epoch, and with fencing off the epoch is not checked.
         let answered_in_it = answer.error.is_some()
             || answer.leader_epoch == epoch
             || replica.rules.fetch_fence() == Fence::Open;

@@ -1,4 +1,4 @@
-//! The leader: what it knows of its followers, how it commits, and which ISR it asks for.
+//! The leader role: tracking followers, committing records and proposing ISR changes.
 
 use alloc::vec::Vec;
 
@@ -12,12 +12,12 @@ use super::{
 };
 use crate::{EpochEnd, Extent, Instant, NodeId, Offset, Token};
 
-/// Leads in one leader epoch.
+/// A leader's state for one leader epoch.
 ///
-/// - `epoch_start <= log end`: nothing at or above it is of an older epoch.
-/// - `followers` are the replicas but this one, in their order.
-/// - `produces` are in the order of their ends, all above the high watermark.
-/// - While there is a proposal, no other is made.
+/// - `epoch_start <= log end`, and no record at or above `epoch_start` is from an older epoch.
+/// - `followers` are the other replicas, in replica order.
+/// - `produces` are sorted by end offset, and all end above the high watermark.
+/// - At most one proposal is open at a time.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub(super) struct Leader {
     pub(super) epoch_start: Offset,
@@ -28,28 +28,28 @@ pub(super) struct Leader {
     held_until: Option<Instant>,
 }
 
-/// What a leader knows of a follower.
+/// A leader's view of one follower.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub(super) struct Progress {
     pub(super) id: NodeId,
-    /// Nothing until it has fetched in this leader epoch (isr/commit/3).
+    /// `None` until it has fetched in this leader epoch (isr/commit/3).
     pub(super) fetched: Option<Fetched>,
     pub(super) pace: Pace,
 }
 
 impl Progress {
-    /// Its log end as far as known.
+    /// Its last known log end.
     fn end(&self) -> Offset {
         self.fetched.map_or(0, |fetched| fetched.end)
     }
 }
 
-/// What the last fetch of a follower said that counts.
+/// The state reported by a follower's last counted fetch.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub(super) struct Fetched {
     /// Its log end.
     pub(super) end: Offset,
-    /// Its broker epoch then; -1 if it did not say.
+    /// Its broker epoch at the time, or -1 if it sent none.
     pub(super) broker_epoch: i64,
 }
 
@@ -70,7 +70,8 @@ impl Leader {
         leader
     }
 
-    /// Takes over what the metadata (or the answer to AlterPartition) say in this leader epoch: any proposal is over.
+    /// Applies new state for this leader epoch, from metadata or an AlterPartition response. Closes any open
+    /// proposal.
     pub(super) fn adopt(&mut self, replica: &mut Replica, now: Instant) {
         self.proposal = None;
         let known = core::mem::take(&mut self.followers);
@@ -89,7 +90,7 @@ impl Leader {
         }
     }
 
-    /// Ends the reign: who waits for an acknowledgement will not get one here.
+    /// Stops leading and fails all pending produce requests.
     pub(super) fn resign(self, replica: &mut Replica) {
         for waiting in self.produces.iter() {
             let result = Err(PartitionError::NotLeaderOrFollower);
@@ -110,7 +111,7 @@ impl Leader {
         Ok(())
     }
 
-    /// Answers or remembers a producer whose records are in the log already.
+    /// Answers or queues a produce request whose records are already in the log.
     pub(super) fn repeat(&mut self, replica: &mut Replica, acks: Acks, waiting: WaitingProduce) {
         match acks {
             Acks::None => {}
@@ -124,7 +125,7 @@ impl Leader {
         }
     }
 
-    /// Appends, and answers or remembers the producer.
+    /// Appends records, then answers or queues the produce request.
     pub(super) fn produce(
         &mut self,
         replica: &mut Replica,
@@ -149,7 +150,8 @@ impl Leader {
         Ok(extent)
     }
 
-    /// Moves the high watermark to the least log end of the maximal ISR, never back, and answers the producers below it.
+    /// Advances the high watermark to the smallest log end in the maximal ISR, and answers the produce
+    /// requests below it. Never moves it back.
     pub(super) fn advance_high_watermark(&mut self, replica: &mut Replica, now: Instant) {
         self.held_until = None;
         let gated = replica.rules.high_watermark_gate() == HighWatermarkGate::MinIsr
@@ -170,14 +172,14 @@ impl Leader {
         }
     }
 
-    /// Whether the high watermark never passes a follower's log end.
+    /// Whether this follower's log end bounds the high watermark.
     fn counts(&self, replica: &Replica, id: NodeId) -> bool {
         let proposed = replica.rules.high_watermark_over() == HighWatermarkOver::MaximalIsr
             && self.proposal.as_ref().is_some_and(|proposal| proposal.contains(id));
         proposed || replica.in_isr(id)
     }
 
-    /// Holds the high watermark back, for a time, where a follower is about to join the ISR.
+    /// Temporarily holds the high watermark back for a follower that is about to join the ISR.
     fn wait_for_joining(&mut self, replica: &Replica, now: Instant, mut end: Offset) -> Offset {
         let lag_max = replica.config.replica_lag_max;
         for progress in &self.followers {
@@ -208,7 +210,7 @@ impl Leader {
         replica.state.isr.len() + proposed
     }
 
-    /// Committed and proposed ISR together.
+    /// The union of the committed and proposed ISRs.
     pub(super) fn maximal_isr(&self, replica: &Replica) -> Vec<NodeId> {
         let mut maximal = replica.state.isr.clone();
         if let Some(proposal) = &self.proposal {
@@ -218,7 +220,7 @@ impl Leader {
         maximal
     }
 
-    /// The producer is answered that it took too long.
+    /// Fails the produce requests that are `due` with a timeout.
     fn time_out(&mut self, replica: &mut Replica, due: impl Fn(&WaitingProduce) -> bool) {
         self.produces.retain(|waiting| {
             let due = due(waiting);
@@ -241,7 +243,7 @@ impl Leader {
         replica.serve(fetch, limit)
     }
 
-    /// Answers a follower, and counts what it says that it has.
+    /// Answers a follower and records its progress.
     pub(super) fn fetch(
         &mut self,
         replica: &mut Replica,
@@ -255,7 +257,7 @@ impl Leader {
             return replica.answer(error);
         }
         let Some(index) = self.followers.iter().position(|progress| progress.id == id) else {
-            // Metadata that this leader has not seen yet may have added it: it is to try again.
+            // It may have been added by metadata that this leader has not seen yet, so it should retry.
             let unknown = fetch.leader_epoch >= 0;
             return replica.answer(Some(if unknown {
                 PartitionError::UnknownLeaderEpoch
@@ -270,7 +272,7 @@ impl Leader {
         }
         let position = replica.locate(fetch);
         let counted = match position {
-            // Who does not say its leader epoch may have been told to truncate in another one since.
+            // A follower that sends no leader epoch may since have been told to truncate in another epoch.
             Position::Confirmed => fetch.leader_epoch >= 0 || replica.rules.fetch_fence() == Fence::Open,
             Position::Diverging(_) => replica.rules.diverging_fetch() == DivergingFetch::Counted,
             Position::OutOfRange => false,
@@ -296,7 +298,7 @@ impl Leader {
         answer
     }
 
-    /// The last fetch of a follower held until then.
+    /// Records that a follower's last fetch position still held at `at`.
     pub(super) fn followed_until(&mut self, id: NodeId, at: Instant) {
         let follower = self.followers.iter_mut().find(|progress| progress.id == id);
         if let Some(progress) = follower
@@ -308,7 +310,7 @@ impl Leader {
 
     // ---- the ISR ----
 
-    /// Asks for a follower to join, once it has caught up.
+    /// Proposes adding a follower to the ISR once it has caught up.
     fn maybe_expand(&mut self, replica: &mut Replica, index: usize) {
         let progress = &self.followers[index];
         let Some(fetched) = progress.fetched else { return };
@@ -323,7 +325,7 @@ impl Leader {
         }
     }
 
-    /// Asks to drop those members that have not reached the log's end for too long.
+    /// Proposes removing members that have been behind the log's end for too long.
     fn shrink(&mut self, replica: &mut Replica, due: impl Fn(&Progress) -> bool) {
         let lags =
             |id: &NodeId| self.members_behind(replica).any(|progress| progress.id == *id && due(progress));
@@ -348,8 +350,9 @@ impl Leader {
         self.proposal = Some(Proposal { request, standing: Standing::InFlight });
     }
 
-    /// The broker epoch that a member last fetched with (KIP-903). A member that has not fetched in this leader epoch was
-    /// admitted by somebody else: if it has failed since, the partition has changed, and the request is refused for that.
+    /// The broker epoch that a member last fetched with (KIP-903). A member that has not fetched in this
+    /// leader epoch was not admitted by this leader. If it has failed since, the partition has changed, and
+    /// that gets the request rejected.
     fn stated_epoch(&self, replica: &Replica, id: NodeId) -> i64 {
         if id == replica.config.me {
             return replica.config.broker_epoch;
@@ -361,7 +364,8 @@ impl Leader {
         progress.and_then(|progress| progress.fetched).map_or(-1, |fetched| fetched.broker_epoch)
     }
 
-    /// Takes what came of a proposal, if it is the one that is open. `Some` is the partition as the controller has it now.
+    /// Handles the outcome of a proposal, if it is the open one. `Some` is the controller's current state of
+    /// the partition.
     pub(super) fn altered(
         &mut self,
         replica: &mut Replica,
@@ -375,8 +379,8 @@ impl Leader {
         };
         match result {
             Some(Ok(state)) if known(&state) => return Some(with_replicas(state, &replica.state)),
-            // It says that the partition epoch was right, and that it is used up: the ISR was not changed, nor will a copy of this
-            // proposal change it (isr/isr/7). The committed ISR is the ISR.
+            // This error means the partition epoch was correct and has been consumed. The ISR did not change,
+            // and no duplicate of this proposal can change it (isr/isr/7), so only the committed ISR counts.
             Some(Err(PartitionError::IneligibleReplica)) if !replica.is_recovering() => {
                 self.proposal = None;
                 self.advance_high_watermark(replica, now);
@@ -394,7 +398,8 @@ impl Leader {
             ) if replica.rules.refusal() == Refusal::AwaitsMetadata => {
                 proposal.standing = Standing::AwaitsMetadata
             }
-            // Refused for what it is based on, it stays so, whatever comes of its other copies.
+            // A proposal rejected for stale state keeps waiting for metadata, whatever happens to its
+            // duplicates.
             Some(_) | None if matches!(proposal.standing, Standing::AwaitsMetadata) => {}
             Some(_) | None => {
                 proposal.standing = Standing::Retrying(now + replica.config.alter_retry);
@@ -412,7 +417,7 @@ impl Leader {
 
     // ---- time ----
 
-    /// When anything is due.
+    /// The earliest deadline, if any.
     pub(super) fn deadline(&self, replica: &Replica) -> Option<Instant> {
         let produce = self.produces.deadline();
         let alter = match &self.proposal {
@@ -429,7 +434,7 @@ impl Leader {
         self.followers.iter().filter(|progress| replica.in_isr(progress.id) && is_behind(replica, progress))
     }
 
-    /// Does what is due.
+    /// Handles the timers that are due.
     pub(super) fn elapse(&mut self, replica: &mut Replica, now: Instant) {
         self.time_out(replica, |waiting| waiting.deadline <= now);
         if self.proposal.as_ref().and_then(Proposal::retries_at).is_some_and(|at| at <= now) {
@@ -442,7 +447,7 @@ impl Leader {
         self.shrink(replica, |progress| progress.pace.lags_from(lag_max) <= now);
     }
 
-    /// What could run out, whatever the time.
+    /// The timers that could fire, regardless of the time.
     pub(super) fn timers(&self, replica: &Replica) -> Vec<Timer> {
         let mut timers: Vec<Timer> =
             self.produces.iter().map(|waiting| Timer::Produce(waiting.token)).collect();
@@ -454,7 +459,7 @@ impl Leader {
         timers
     }
 
-    /// Lets a timer run out.
+    /// Fires a timer.
     pub(super) fn expire(&mut self, replica: &mut Replica, timer: Timer) {
         match timer {
             Timer::Produce(token) => self.time_out(replica, |waiting| waiting.token == token),
@@ -468,8 +473,8 @@ impl Leader {
     }
 }
 
-/// Whether a follower may join the ISR: its broker is neither fenced nor shutting down by the metadata, and the fetch that
-/// counts is of its newest incarnation.
+/// Whether a follower may join the ISR. The metadata must show its broker as neither fenced nor shutting
+/// down, and its last counted fetch must come from its newest incarnation.
 fn may_join(replica: &Replica, progress: &Progress) -> bool {
     let Some(fetched) = progress.fetched else { return false };
     let Some(broker) = replica.broker(progress.id) else { return false };
@@ -479,8 +484,9 @@ fn may_join(replica: &Replica, progress: &Progress) -> bool {
     current && (broker.may_join || replica.rules.fenced_member() == Fence::Open)
 }
 
-/// The partition as the controller answers that it is. On the wire an answer says nothing of the replicas and the ELR, which then stay as
-/// they are: replicas of a partition do not change, and the ELR is the controller's.
+/// Completes the partition state from a controller's response. On the wire the response omits the replicas
+/// and the ELR, so the known values are kept. A partition's replicas do not change, and the ELR is the
+/// controller's concern.
 fn with_replicas(answered: PartitionState, known: &PartitionState) -> PartitionState {
     if !answered.replicas.is_empty() {
         return answered;
@@ -497,7 +503,7 @@ fn is_behind(replica: &Replica, progress: &Progress) -> bool {
     progress.fetched.is_none_or(|fetched| fetched.end != replica.log.end())
 }
 
-/// Whether a newer incarnation of the broker is known, by metadata or by a fetch of its own (KIP-903).
+/// Whether a newer incarnation of the broker is known, from metadata or from one of its fetches (KIP-903).
 fn is_older_incarnation(replica: &Replica, progress: &Progress, broker_epoch: i64) -> bool {
     let registered = replica.broker(progress.id).map_or(-1, |broker| broker.epoch);
     let seen = progress.fetched.map_or(-1, |fetched| fetched.broker_epoch);

@@ -1,101 +1,103 @@
-//! What goes into the partition core and what comes out of it.
+//! The partition core's inputs and outputs.
 
 use alloc::vec::Vec;
 
 use crate::{Epoch, EpochEnd, Extent, NodeId, Offset, Token};
 
-/// A partition as the controller decided it: what a broker learns from the metadata log (`PartitionRecord`).
+/// A partition's state as set by the controller. Brokers learn it from the metadata log (`PartitionRecord`).
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub struct PartitionState {
     /// All replicas, the preferred leader first.
     pub replicas: Vec<NodeId>,
     /// The in-sync replicas.
     pub isr: Vec<NodeId>,
-    /// The eligible leader replicas (KIP-966); empty where that is off.
+    /// The eligible leader replicas (KIP-966). Empty if that feature is off.
     pub elr: Vec<NodeId>,
-    /// Those last in the ELR before it was emptied by an unclean shutdown (KIP-966).
+    /// The last members of the ELR before an unclean shutdown emptied it (KIP-966).
     pub last_known_elr: Vec<NodeId>,
-    /// Who leads, if anybody.
+    /// The leader, if any.
     pub leader: Option<NodeId>,
-    /// Grows with each change of leader.
+    /// Increases with each change of leader.
     pub leader_epoch: Epoch,
-    /// Grows with each change.
+    /// Increases with each change.
     pub partition_epoch: i32,
     /// Whether the leader was elected uncleanly and has not yet recovered (KIP-704).
     pub recovery: LeaderRecovery,
 }
 
-/// KIP-704.
+/// The leader recovery state of KIP-704.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default)]
 #[repr(i8)]
 pub enum LeaderRecovery {
     /// Nothing to recover.
     #[default]
     Recovered = 0,
-    /// Elected uncleanly; the ISR is the leader alone until it has recovered.
+    /// Elected uncleanly. The leader is the only ISR member until it has recovered.
     Recovering = 1,
 }
 
 /// How many replicas must have a record before its producer is answered.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Acks {
-    /// None: the producer is not answered.
+    /// The producer gets no response.
     None,
-    /// The leader's log.
+    /// Only the leader.
     Leader,
     /// All of the ISR, which must not be smaller than `min.insync.replicas`.
     All,
 }
 
-/// Who reads, and with which rights.
+/// The kind of reader, which determines how far it may read.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Reader {
-    /// A follower, which reads up to the log end and thereby says what it has.
+    /// A follower. It reads up to the log end, and its fetch offset reports its progress.
     Replica {
         /// `node.id`.
         id: NodeId,
-        /// Its broker epoch (KIP-903); -1 if it does not say.
+        /// Its broker epoch (KIP-903), or -1 if not given.
         broker_epoch: i64,
     },
     /// A consumer, which reads up to the high watermark.
     Consumer,
-    /// Whoever wants to see all that a replica has, in whatever role, and is no replica itself.
+    /// A non-replica that reads a replica's whole log, whatever that replica's role.
     Debug,
 }
 
 /// A fetch of one partition.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct PartitionFetch {
-    /// The leader epoch that the reader believes in (KIP-320); [`NO_EPOCH`](crate::NO_EPOCH) if it does not say.
+    /// The reader's current leader epoch (KIP-320), or [`NO_EPOCH`](crate::NO_EPOCH) if not given.
     pub leader_epoch: Epoch,
-    /// From where on.
+    /// The offset to read from.
     pub offset: Offset,
-    /// The epoch of the reader's last record before `offset` (KIP-595); [`NO_EPOCH`](crate::NO_EPOCH) if it does not say.
+    /// The epoch of the reader's last record before `offset` (KIP-595), or [`NO_EPOCH`](crate::NO_EPOCH) if
+    /// not given.
     pub last_epoch: Epoch,
 }
 
-/// The answer to a [`PartitionFetch`].
+/// The response to a [`PartitionFetch`].
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct PartitionFetched {
-    /// Why there are no records.
+    /// The error, if any.
     pub error: Option<PartitionError>,
-    /// The leader epoch of who answers.
+    /// The responder's leader epoch.
     pub leader_epoch: Epoch,
-    /// The high watermark of who answers.
+    /// The responder's high watermark.
     pub high_watermark: Offset,
-    /// Where its log starts.
+    /// The responder's log start offset.
     pub log_start: Offset,
-    /// Where the reader has to truncate instead.
+    /// Where to truncate, if the reader's log has diverged.
     pub diverging: Option<EpochEnd>,
-    /// The records. Leaving the core: those that may be sent, of which the driver sends as many from the front as it wants (whole
-    /// batches) and says so here. Entering the core: those that came, checked.
+    /// The records. In an outgoing response, these are the records that may be sent. The driver sends any
+    /// prefix of whole batches and updates this field to match. In an incoming response, they are the records
+    /// received, already validated.
     pub records: Vec<Extent>,
 }
 
-/// A change of ISR that a leader asks its controller for (`AlterPartition`, version 3).
+/// A leader's request to the controller to change the ISR (`AlterPartition`, version 3).
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct AlterPartition {
-    /// Who asks.
+    /// The requesting leader.
     pub leader: NodeId,
     /// Its broker epoch.
     pub broker_epoch: i64,
@@ -103,34 +105,34 @@ pub struct AlterPartition {
     pub leader_epoch: Epoch,
     /// The partition epoch that it knows.
     pub partition_epoch: i32,
-    /// The ISR that it wants, each with the broker epoch that it fetched with (KIP-903).
+    /// The proposed ISR, each member with the broker epoch it fetched with (KIP-903).
     pub isr: Vec<(NodeId, i64)>,
     /// Whether it has recovered.
     pub recovery: LeaderRecovery,
 }
 
-/// The answer to [`AlterPartition`]: the partition as it is now, or why not.
+/// The response to [`AlterPartition`]: the partition's current state, or an error.
 pub type AlterPartitionResult = Result<PartitionState, PartitionError>;
 
-/// Kafka's errors about partitions. The numbers are the protocol's.
+/// Kafka's partition errors, with their protocol error codes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 #[repr(i16)]
 pub enum PartitionError {
     /// The offset is not in the log.
     OffsetOutOfRange = 1,
-    /// Batches that are not sound.
+    /// A batch is corrupt.
     CorruptMessage = 2,
-    /// No such topic or partition (here).
+    /// The topic or partition is unknown to the receiver.
     UnknownTopicOrPartition = 3,
-    /// It has no leader now.
+    /// The partition currently has no leader.
     LeaderNotAvailable = 5,
-    /// The receiver does not lead it.
+    /// The receiver is not the partition's leader.
     NotLeaderOrFollower = 6,
-    /// It took too long. Whether the records are committed is not known.
+    /// The request timed out. The records may or may not be committed.
     RequestTimedOut = 7,
     /// A batch is larger than `message.max.bytes`.
     MessageTooLarge = 10,
-    /// The name of a topic that clients may not use so.
+    /// Clients may not use this topic name in this way.
     InvalidTopic = 17,
     /// The ISR is too small; nothing was appended.
     NotEnoughReplicas = 19,
@@ -142,81 +144,81 @@ pub enum PartitionError {
     NotController = 41,
     /// A field contradicts another.
     InvalidRequest = 42,
-    /// Records in a format that is not kept any more.
+    /// The records are in a format that is no longer supported.
     UnsupportedForMessageFormat = 43,
     /// The configuration forbids it.
     PolicyViolation = 44,
-    /// The first sequence number of a batch is not the one that follows (KIP-98).
+    /// A batch's first sequence number is not the expected one (KIP-98).
     OutOfOrderSequenceNumber = 45,
     /// A batch that was appended long ago.
     DuplicateSequenceNumber = 46,
     /// A newer incarnation of the producer is known (KIP-98).
     InvalidProducerEpoch = 47,
-    /// The request is one of a transaction, which are not supported.
+    /// The request is transactional, and transactions are not supported.
     InvalidTxnState = 48,
     /// The log cannot be read or written.
     StorageError = 56,
-    /// The partition knows nothing of the producer (any more).
+    /// The partition has no state for the producer, or no longer has.
     UnknownProducerId = 59,
     /// The sender's leader epoch is behind.
     FencedLeaderEpoch = 74,
     /// The sender's leader epoch is ahead.
     UnknownLeaderEpoch = 75,
-    /// Records are compressed by a codec that is not known, or too new for the version of the request.
+    /// The compression codec is unknown, or too new for the request's version.
     UnsupportedCompressionType = 76,
     /// The sender's broker epoch is not its newest.
     StaleBrokerEpoch = 77,
-    /// A new leader does not know yet how far records are committed.
+    /// A new leader does not know the committed offset yet.
     OffsetNotAvailable = 78,
     /// A record that may not be appended.
     InvalidRecord = 87,
-    /// The partition changed meanwhile.
+    /// The partition has changed in the meantime.
     InvalidUpdateVersion = 95,
     /// No topic has this id.
     UnknownTopicId = 100,
-    /// Somebody in the ISR asked for may not join it.
+    /// A replica in the proposed ISR is not eligible to join.
     IneligibleReplica = 107,
-    /// The leadership moved on while AlterPartition was decided.
+    /// Leadership changed while the AlterPartition was being processed.
     NewLeaderElected = 108,
 }
 
-/// What the core wants done, in order.
+/// An action for the driver to perform, in order.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub enum Effect {
-    /// Cut the log at this offset, before any later effect.
+    /// Truncate the log at this offset, before any later effect.
     Truncate {
         /// The new end.
         end: Offset,
     },
-    /// Drop the whole log; it goes on at `start`: the leader's begins beyond this replica's end.
+    /// Drop the whole log and continue at `start`, because the leader's log begins beyond this replica's end.
     Restart {
-        /// The new start, and end.
+        /// The new start and end.
         start: Offset,
     },
-    /// Append the records that came with the answer that is being handled, from their `from` on.
+    /// Append the records of the response being handled, starting at `from`.
     AppendFetched {
-        /// Records below are there already.
+        /// Records below this offset are already in the log.
         from: Offset,
-        /// The end of the log after that.
+        /// The end of the log after the append.
         end: Offset,
     },
-    /// Delete records below; the leader has.
+    /// Delete the records below `start`, as the leader has done.
     ForgetBefore {
         /// The new start.
         start: Offset,
     },
-    /// Ask the controller.
+    /// Send this request to the controller.
     AlterPartition(AlterPartition),
-    /// Answer a producer.
+    /// Respond to a produce request.
     Produced {
-        /// Which.
+        /// Identifies the request.
         token: Token,
-        /// The offset of its first record, or why not.
+        /// The offset of its first record, or the error.
         result: Result<Offset, PartitionError>,
     },
-    /// Look again at a fetch that waits: there is something to answer now.
+    /// Retry a waiting fetch, which can now be answered.
     Wake {
-        /// Which.
+        /// Identifies the fetch.
         token: Token,
     },
     /// The high watermark moved.

@@ -1,81 +1,91 @@
 //! The partition core: one replica of one partition, as leader or follower.
 //!
-//! A partition has a leader, which takes what producers send, and followers, which **fetch**: a fetch says where the follower's
-//! log ends, and is thereby the acknowledgement of all below. The in-sync replicas (**ISR**) are those that a record must
-//! have reached before it is committed; the **high watermark** says how far that is. The controller chooses the leader among
-//! the ISR, and the leader asks the controller (AlterPartition) to change the ISR. Everybody learns from metadata what was decided.
+//! A partition has a leader, which accepts records from producers, and followers, which **fetch** them. A
+//! fetch states where the follower's log ends and so acknowledges everything below. A record is committed
+//! once it has reached all in-sync replicas (**ISR**), and the **high watermark** marks how far records are
+//! committed. The controller picks the leader from the ISR, and the leader asks the controller to change the
+//! ISR (AlterPartition). All replicas learn these decisions from metadata.
 //!
 //! # A replica's roles
 //! | role | on | becomes |
 //! |---|---|---|
 //! | unassigned | metadata: it is a replica | leader, follower or leaderless |
-//! | leaderless | metadata: somebody leads | leader or follower |
-//! | follower | metadata: it leads | leader: its epoch starts at its log's end, followers are unknown |
-//! | follower | metadata: a newer leader epoch, of whomever | follower: logs are compared anew |
-//! | follower | answer of its epoch to its position: records | follower: appends; high watermark = the lesser of the leader's and its own log end |
-//! | follower | answer that its log diverges | follower: truncates, asks again |
-//! | follower | answer that its offset is out of range | follower: begins anew where the leader's log starts, or truncates to its end |
-//! | leader | fetch of its epoch, from a position of its log | leader: follower noted; may ask for it to join the ISR; may commit |
-//! | leader | fetch that diverges, is of another epoch or of an older incarnation | leader: answers so, and counts nothing |
-//! | leader | a member of the ISR is behind for too long | leader: asks for an ISR without it |
-//! | leader | metadata: a newer partition epoch of its leader epoch | leader: committed ISR replaced, proposal over |
-//! | leader | metadata: a newer leader epoch of its own | leader: followers are unknown; who waits, waits on |
-//! | leader | metadata: another leads, or nobody | follower or leaderless: who waits is told so |
-//! | any | metadata: it is no replica any more | unassigned |
+//! | leaderless | metadata: there is a leader | leader or follower |
+//! | follower | metadata: it is the leader | leader: its epoch starts at its log's end, and followers' progress is unknown |
+//! | follower | metadata: a newer leader epoch, under any leader | follower: logs are compared again |
+//! | follower | records, in a response that matches its epoch and position | follower: appends; high watermark = the minimum of the leader's and its own log end |
+//! | follower | response: its log diverges | follower: truncates and fetches again |
+//! | follower | response: its offset is out of range | follower: restarts at the leader's log start, or truncates to the leader's log end |
+//! | leader | fetch in its epoch, from a position in its log | leader: records the follower's progress; may propose adding it to the ISR; may commit |
+//! | leader | fetch that diverges, or is from another epoch or an older incarnation | leader: responds accordingly and records no progress |
+//! | leader | an ISR member lags for too long | leader: proposes an ISR without it |
+//! | leader | metadata: a newer partition epoch in its leader epoch | leader: replaces the committed ISR and closes the proposal |
+//! | leader | metadata: it leads in a newer leader epoch | leader: followers' progress is reset; pending produce requests keep waiting |
+//! | leader | metadata: another leader, or none | follower or leaderless: pending requests fail |
+//! | any | metadata: it is no longer a replica | unassigned |
 //!
-//! # What came of a proposal
-//! | answer to AlterPartition | the proposal |
+//! # The outcome of a proposal
+//! | AlterPartition response | the proposal |
 //! |---|---|
-//! | the partition as it is now | is over: that is the committed state |
-//! | `IneligibleReplica` | is over: the ISR is as it was, and no copy of the proposal is granted any more (isr/isr/7); the next fetch may propose again |
-//! | `InvalidUpdateVersion`, `FencedLeaderEpoch`, `NewLeaderElected`, `InvalidRequest`, `UnknownTopicOrPartition`, `UnknownTopicId` | stays until newer metadata comes: it may have been accepted. It is not asked again |
-//! | anything else, or none | stays, and is asked again after a while, as it was |
+//! | the partition's current state | is closed, and that state is the committed one |
+//! | `IneligibleReplica` | is closed. The ISR is unchanged, and no duplicate of the proposal can be accepted (isr/isr/7). The next fetch may trigger a new one |
+//! | `InvalidUpdateVersion`, `FencedLeaderEpoch`, `NewLeaderElected`, `InvalidRequest`, `UnknownTopicOrPartition`, `UnknownTopicId` | stays open until newer metadata arrives, since it may have been accepted. It is not retried |
+//! | anything else, or no response | stays open, and is retried unchanged after a delay |
 //!
-//! As long as a proposal may have been accepted, the high watermark waits for the members of both ISRs, the *maximal* ISR.
-//! One proposal is open at a time.
+//! While a proposal may have been accepted, the high watermark waits for the members of both ISRs, called the
+//! *maximal* ISR. Only one proposal is open at a time.
 //!
 //! # Invariants
-//! - `log start <= high watermark <= log end`. A leader's high watermark never falls.
-//! - No leader truncates its log. No follower does so but for what its leader said in the leader epoch that it follows in.
-//! - What a leader commits, all of the ISR have, as the controller has it now or may have it soon (isr/safety/1).
-//! - A record that a producer was told to be committed was below the high watermark of a leader whose ISR had
+//! - `log start <= high watermark <= log end`. A leader's high watermark never decreases.
+//! - A leader never truncates its log. A follower truncates only as directed by its leader in the current
+//!   leader epoch.
+//! - Every record a leader commits is on all members of the ISR, both as the controller has it now and as it
+//!   may soon have it (isr/safety/1).
+//! - A record acknowledged to a producer as committed was below the high watermark of a leader whose ISR had
 //!   `min.insync.replicas` members.
-//! - A follower's high watermark covers only what it has in common with its leader (isr/read/2).
-//! - Whoever waits is answered at the latest when the role ends; a producer also when its time is up.
+//! - A follower's high watermark covers only records that it shares with its leader (isr/read/2).
+//! - A pending request is answered no later than the end of the role, and a produce request no later than its
+//!   timeout.
 //!
-//! What is acknowledged is in the logs of the ISR, not necessarily on their disks: see `specs/isr.md`.
+//! Acknowledged records are in the logs of the ISR, but not necessarily on disk. See `specs/isr.md`.
 //!
 //! # Time
-//! Time decides three things, none of them for safety: when a member that lags is dropped ([`Timer::Lag`]), when
-//! a producer has waited long enough ([`Timer::Produce`]), and when a proposal of unknown outcome is asked again
-//! ([`Timer::AlterPartition`]). [`Partition::expire`] lets any of them run out whatever the time, and what was noted of times for
-//! the first is no part of equality. So a checker can keep the time at 0.
+//! There are three timers, and safety depends on none of them. They drop a lagging member ([`Timer::Lag`]),
+//! time out a produce request ([`Timer::Produce`]), and retry a proposal whose outcome is unknown
+//! ([`Timer::AlterPartition`]). [`Partition::expire`] fires any of them regardless of the time, and the
+//! timestamps kept for the first are excluded from equality. A checker can therefore keep the time at 0.
 //!
 //! # Sources
-//! The clauses `isr/...` of `specs/isr.md`; KIP-101, 279, 320, 595 (leader epochs, divergence, fencing), 392 (reads from followers),
-//! 497 (AlterPartition), 704 (recovery), 841 and 903 (who may join), 966 (the high watermark below `min.insync.replicas`);
-//! Kafka's `Partition` and `Replica` as published, version 4.0 under way. As there, that gate is always on: it is all
-//! that eligible leader replicas ask of a leader, the rest is the controller's.
+//! The `isr/...` clauses of `specs/isr.md`. KIP-101, 279, 320, 595 (leader epochs, divergence, fencing), 392
+//! (reads from followers), 497 (AlterPartition), 704 (recovery), 841 and 903 (ISR eligibility), 966 (the high
+//! watermark below `min.insync.replicas`). Kafka's `Partition` and `Replica` as published during the
+//! development of 4.0. As in Kafka, that high watermark gate is always on. It is all that eligible leader
+//! replicas require of a leader, and the controller does the rest.
 //!
 //! # Where it differs from Kafka
-//! - A leader elected again knows nothing of its followers (isr/commit/3); Kafka keeps what it knew if it did not
-//!   see somebody else lead in between.
-//! - Metadata of the partition epoch that is known already, from the answer to AlterPartition, change nothing. Kafka takes them,
-//!   and with them drops a proposal that it has made since.
-//! - The offset of a follower that is past the leader's end is answered with that end beside `OffsetOutOfRange`, where Kafka's
-//!   follower asks for it (ListOffsets).
-//! - A leader elected uncleanly says at once that it has recovered, and lets nobody into the ISR before that is committed. Kafka
-//!   takes itself for recovered and says so with the next change.
-//! - A follower's fetch that states no leader epoch is served, and not counted (isr/fetch/1); Kafka counts it, for followers older
-//!   than KIP-320.
-//! - An older incarnation of a broker is told by the fetches seen too, not by metadata alone (isr/fetch/3).
+//! - A re-elected leader forgets its followers' progress (isr/commit/3). Kafka keeps it unless it saw another
+//!   leader in between.
+//! - Metadata for a partition epoch already known from an AlterPartition response is ignored. Kafka applies
+//!   it, which drops any proposal made since.
+//! - A follower that fetches past the leader's end gets that end along with `OffsetOutOfRange`. Kafka's
+//!   follower has to request it (ListOffsets).
+//! - An uncleanly elected leader reports immediately that it has recovered, and adds no replica to the ISR
+//!   until that is committed. Kafka considers itself recovered and reports it with the next change.
+//! - A follower's fetch without a leader epoch is served but not counted (isr/fetch/1). Kafka counts it, to
+//!   support followers that predate KIP-320.
+//! - An older incarnation of a broker is detected from fetches as well as from metadata (isr/fetch/3).
 //!
 //! # What is not implemented
-//! - Reassignment as such (adding and removing replicas, KIP-455): the replicas are those of the metadata.
-//! - OffsetsForLeaderEpoch as a request of its own: fetches say all that followers need (KIP-595). Who asks for it is answered from the log's view.
-//! - The low watermark of DeleteRecords: whoever drives the core keeps where followers' logs start; tiered storage (KIP-405); moves between directories (KIP-113, 858).
-//! - Transactions: the last stable offset. Quotas. Share groups. Idempotent producers are known to [`producer`](crate::producer), not here.
-//! - Minimum bytes of a fetch: one that waits is woken by the first record, and may wait again from there.
+//! - Reassignment itself (adding and removing replicas, KIP-455). The replicas are whatever the metadata
+//!   lists.
+//! - OffsetsForLeaderEpoch as a core request. Followers get all they need from fetches (KIP-595), and the
+//!   request is answered from the log's view.
+//! - The low watermark of DeleteRecords (the driver tracks followers' log start offsets), tiered storage
+//!   (KIP-405), and moves between directories (KIP-113, 858).
+//! - Transactions (the last stable offset), quotas and share groups. Idempotent producers are handled by
+//!   [`producer`](crate::producer).
+//! - A fetch's minimum bytes. A waiting fetch is woken by the first record and may then wait again from
+//!   there.
 
 #[cfg(feature = "flaws")]
 mod flaws;
@@ -105,22 +115,23 @@ use pace::Pace;
 use produces::{Produces, WaitingProduce};
 use replica::{Broker, Replica, WaitingFetch};
 
-/// What a replica is told once.
+/// A replica's configuration.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub struct Config {
     /// This broker.
     pub me: NodeId,
-    /// Its broker epoch: that of its registration.
+    /// The broker epoch of its registration.
     pub broker_epoch: i64,
     /// `min.insync.replicas` of the topic.
     pub min_isr: usize,
     /// `replica.lag.time.max.ms`.
     pub replica_lag_max: Duration,
-    /// How long after an AlterPartition of unknown outcome it is asked again.
+    /// The delay before retrying an AlterPartition whose outcome is unknown.
     pub alter_retry: Duration,
-    /// Whether the high watermark also waits for a follower that is about to join the ISR: eligible, and caught up no longer ago
-    /// than `replica_lag_max`. Kafka does; without it a follower hardly ever reaches the high watermark of a leader that is
-    /// alone and never idle. Not part of the abstract protocol, and by the time: off under the checker.
+    /// Whether the high watermark also waits for a follower that is about to join the ISR, meaning one that
+    /// is eligible and was caught up within the last `replica_lag_max`. Kafka does this. Without it, a
+    /// follower would rarely reach the high watermark of a busy leader that is alone in the ISR. It depends
+    /// on time and is not part of the abstract protocol, so it is off under the checker.
     pub wait_for_joining: bool,
 }
 
@@ -131,7 +142,7 @@ pub struct Partition {
     role: Current,
 }
 
-/// The role, with what is known in it only.
+/// The current role and its role-specific state.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 enum Current {
     Unassigned,
@@ -140,35 +151,36 @@ enum Current {
     Leader(Leader),
 }
 
-/// What a replica is by its metadata.
+/// A replica's role according to its metadata.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Role {
-    /// No replica, or not told yet.
+    /// Not a replica, or no metadata yet.
     Unassigned,
-    /// A replica of a partition that nobody leads.
+    /// A replica of a partition with no leader.
     Leaderless,
-    /// Follows.
+    /// A follower.
     Follower {
-        /// Whom.
+        /// The leader it follows.
         leader: NodeId,
     },
-    /// Leads.
+    /// The leader.
     Leader,
 }
 
-/// What may run out by time.
+/// A timer that can fire.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Timer {
-    /// A producer has waited long enough.
+    /// A produce request times out.
     Produce(Token),
     /// A member of the ISR has been behind for too long.
     Lag(NodeId),
-    /// An AlterPartition of unknown outcome is asked again.
+    /// An AlterPartition whose outcome is unknown is retried.
     AlterPartition,
 }
 
 impl Partition {
-    /// A replica over a recovered log; `high_watermark` is the checkpoint, which may be older than what is true, or missing (0).
+    /// Opens a replica over a recovered log. `high_watermark` is the checkpointed value, which may be stale
+    /// or missing (0).
     pub fn open(config: Config, rules: Rules, log: LogView, high_watermark: Offset, _now: Instant) -> Self {
         let high_watermark = high_watermark.clamp(log.start(), log.end());
         let state = PartitionState {
@@ -195,11 +207,10 @@ impl Partition {
         Self { replica, role: Current::Unassigned }
     }
 
-    /// Takes metadata. What is not newer than what is known, by partition epoch, or goes back to an older leader epoch, changes
-    /// nothing.
+    /// Applies metadata. Ignores it unless its partition epoch is newer and its leader epoch is not older.
     ///
-    /// A broker that starts must not be told of metadata from before its registration: it would go on in a leader epoch that it
-    /// led before it stopped, with another log (isr/broker/1).
+    /// A starting broker must not be given metadata from before its registration. It would resume a leader
+    /// epoch that it led before it stopped, but with a different log (isr/broker/1).
     pub fn assign(&mut self, now: Instant, state: &PartitionState) {
         let known = &self.replica.state;
         if state.partition_epoch > known.partition_epoch && state.leader_epoch >= known.leader_epoch {
@@ -207,7 +218,7 @@ impl Partition {
         }
     }
 
-    /// Takes the partition as the controller has it now.
+    /// Adopts the controller's current state of the partition.
     fn adopt(&mut self, now: Instant, state: PartitionState) {
         let before = core::mem::replace(&mut self.replica.state, state);
         let me = self.replica.config.me;
@@ -250,13 +261,13 @@ impl Partition {
         };
     }
 
-    /// The partition is no more (its topic was deleted, or this broker stops): whoever waits is told so.
+    /// Drops the partition because its topic was deleted or this broker is stopping. Pending requests fail.
     pub fn unassign(&mut self) {
         let role = core::mem::replace(&mut self.role, Current::Unassigned);
         self.leave(role);
     }
 
-    /// Ends a role: whoever waits in it looks again.
+    /// Ends a role and wakes its waiting requests.
     fn leave(&mut self, role: Current) {
         if let Current::Leader(leader) = role {
             leader.resign(&mut self.replica);
@@ -264,8 +275,9 @@ impl Partition {
         self.replica.wake(|_| true);
     }
 
-    /// Takes what metadata says of brokers: id, broker epoch, and whether it may join an ISR (registered, neither fenced nor
-    /// shutting down). Replaces what was known; only its replicas matter. Of one batch of metadata this comes before [`Partition::assign`].
+    /// Replaces the broker metadata. Each entry has an id, a broker epoch, and whether the broker may join an
+    /// ISR (registered, and neither fenced nor shutting down). Only this partition's replicas matter. Within
+    /// one batch of metadata, call this before [`Partition::assign`].
     pub fn set_brokers(&mut self, brokers: &[(NodeId, i64, bool)]) {
         let known = &mut self.replica.brokers;
         known.clear();
@@ -273,12 +285,12 @@ impl Partition {
         known.sort_unstable_by_key(|broker| broker.id);
     }
 
-    /// Takes the broker epoch of a new registration of this very process.
+    /// Sets the broker epoch after this same process registers again.
     pub fn set_broker_epoch(&mut self, broker_epoch: i64) {
         self.replica.config.broker_epoch = broker_epoch;
     }
 
-    /// Takes a new `min.insync.replicas`.
+    /// Sets `min.insync.replicas`.
     pub fn set_min_isr(&mut self, now: Instant, min_isr: usize) {
         self.replica.config.min_isr = min_isr;
         if let Current::Leader(leader) = &mut self.role {
@@ -286,11 +298,12 @@ impl Partition {
         }
     }
 
-    /// Appends `count` records of a producer. The driver appends them at the extent, then takes effects.
+    /// Appends `count` records from a producer. The driver writes them at the returned extent, then polls for
+    /// effects.
     ///
     /// # Errors
-    /// Nothing is appended: `NotLeaderOrFollower`; `NotEnoughReplicas` for [`Acks::All`] with too small an ISR;
-    /// `InvalidRequest` without records.
+    /// `NotLeaderOrFollower`, `NotEnoughReplicas` for [`Acks::All`] if the ISR is too small, or
+    /// `InvalidRequest` if there are no records. Nothing is appended on an error.
     pub fn produce(
         &mut self,
         now: Instant,
@@ -305,7 +318,8 @@ impl Partition {
         }
     }
 
-    /// Whether producers may append now, with these acks; else why not, as [`Partition::produce`] would say.
+    /// Checks whether a produce with these acks is allowed now. Returns the same error as
+    /// [`Partition::produce`] would.
     pub fn admit(&self, acks: Acks) -> Result<(), PartitionError> {
         match &self.role {
             Current::Leader(_) => Leader::admit(&self.replica, acks),
@@ -313,11 +327,12 @@ impl Partition {
         }
     }
 
-    /// Answers a producer whose records stand in the log already, from `base` to before `end`, as [`Partition::produce`] does the first time: at
-    /// once, or once they are committed. Nothing is appended.
+    /// Answers a produce request whose records are already in the log, from `base` to `end` (exclusive),
+    /// without appending. As with [`Partition::produce`], the response comes immediately or once the records
+    /// are committed.
     ///
     /// # Errors
-    /// As [`Partition::admit`].
+    /// As for [`Partition::admit`].
     pub fn repeat(
         &mut self,
         token: Token,
@@ -332,7 +347,7 @@ impl Partition {
         Ok(())
     }
 
-    /// Answers a fetch with what there is now.
+    /// Answers a fetch with the records available now.
     pub fn fetch(&mut self, now: Instant, reader: Reader, fetch: &PartitionFetch) -> PartitionFetched {
         let replica = &mut self.replica;
         match (&mut self.role, reader) {
@@ -354,26 +369,28 @@ impl Partition {
         }
     }
 
-    /// A follower that had all that this leader has, by its last fetch, has gone on fetching until `at` without saying so again (KIP-227): until
-    /// then it had all. To be told of a time at which the log was as it was at that fetch, before it is asked what is due.
+    /// Records that a follower that was caught up at its last fetch stayed caught up until `at`, because it
+    /// kept fetching without restating its position (KIP-227). The log must not have changed between that
+    /// fetch and `at`. Call this before checking for due timers.
     pub fn followed_until(&mut self, id: NodeId, at: Instant) {
         if let Current::Leader(leader) = &mut self.role {
             leader.followed_until(id, at);
         }
     }
 
-    /// Keeps a fetch to which [`Partition::fetch`] had nothing to say: [`Effect::Wake`] tells once it has, and forgets it.
+    /// Parks a fetch for which [`Partition::fetch`] had nothing to return. Once it does, the core emits
+    /// [`Effect::Wake`] and drops the fetch.
     pub fn wait(&mut self, token: Token, reader: Reader, fetch: &PartitionFetch) {
         let leads = matches!(self.role, Current::Leader(_));
         self.replica.wait(WaitingFetch { token, reader, fetch: *fetch }, leads);
     }
 
-    /// Nobody waits for this fetch any more.
+    /// Cancels a waiting fetch.
     pub fn forget(&mut self, token: Token) {
         self.replica.waiting.retain(|waiting| waiting.token != token);
     }
 
-    /// What a follower asks next, of whom.
+    /// A follower's next fetch and the leader to send it to.
     pub fn position(&self) -> Option<(NodeId, PartitionFetch)> {
         match &self.role {
             Current::Follower(follower) => Some((follower.leader, follower.position(&self.replica))),
@@ -381,7 +398,7 @@ impl Partition {
         }
     }
 
-    /// Takes the answer to a fetch. One that is not to what would be asked now changes nothing.
+    /// Handles a fetch response. Ignores it unless the request matches the current position.
     pub fn fetched(
         &mut self,
         _now: Instant,
@@ -395,8 +412,8 @@ impl Partition {
         }
     }
 
-    /// Takes what came of an AlterPartition; `None` if nobody knows. The driver says this of each, in time, also where no
-    /// answer comes: until then nothing else is proposed.
+    /// Handles the outcome of an AlterPartition, or `None` if it is unknown. The driver must eventually call
+    /// this for every request, even if no response arrives, because nothing else is proposed until then.
     pub fn altered(&mut self, now: Instant, asked: &AlterPartition, result: Option<AlterPartitionResult>) {
         if let Current::Leader(leader) = &mut self.role
             && let Some(state) = leader.altered(&mut self.replica, now, asked, result)
@@ -405,22 +422,22 @@ impl Partition {
         }
     }
 
-    /// The log is flushed below `through`.
+    /// Reports that the log is flushed below `through`.
     pub fn flushed(&mut self, through: Offset) {
         self.replica.log.flush_to(through);
     }
 
-    /// Retention deletes records before `start`, as far as they are below the high watermark.
+    /// Deletes records before `start` for retention, but only those below the high watermark.
     pub fn forget_before(&mut self, start: Offset) {
         self.replica.forget_before(start);
     }
 
-    /// The oldest effect not yet taken.
+    /// Returns the next effect.
     pub fn poll(&mut self) -> Option<Effect> {
         self.replica.effects.pop_front()
     }
 
-    /// When [`Partition::elapse`] has something to do.
+    /// When [`Partition::elapse`] next has something to do.
     pub fn deadline(&self) -> Option<Instant> {
         match &self.role {
             Current::Leader(leader) => leader.deadline(&self.replica),
@@ -428,14 +445,14 @@ impl Partition {
         }
     }
 
-    /// Does what is due by now.
+    /// Handles the timers that are due.
     pub fn elapse(&mut self, now: Instant) {
         if let Current::Leader(leader) = &mut self.role {
             leader.elapse(&mut self.replica, now);
         }
     }
 
-    /// What could run out, whatever the time.
+    /// The timers that could fire, regardless of the time.
     pub fn timers(&self) -> impl Iterator<Item = Timer> {
         let timers = match &self.role {
             Current::Leader(leader) => leader.timers(&self.replica),
@@ -444,7 +461,7 @@ impl Partition {
         timers.into_iter()
     }
 
-    /// Lets a timer run out, whatever the time.
+    /// Fires a timer, regardless of the time.
     pub fn expire(&mut self, _now: Instant, timer: Timer) {
         if let Current::Leader(leader) = &mut self.role {
             leader.expire(&mut self.replica, timer);
@@ -453,7 +470,7 @@ impl Partition {
 
     // ---- views ----
 
-    /// What it was told once.
+    /// Its configuration.
     pub fn config(&self) -> &Config {
         &self.replica.config
     }
@@ -468,7 +485,7 @@ impl Partition {
         }
     }
 
-    /// The newest metadata that it took.
+    /// The newest metadata it has applied.
     pub fn state(&self) -> &PartitionState {
         &self.replica.state
     }
@@ -493,7 +510,7 @@ impl Partition {
         &self.replica.state.isr
     }
 
-    /// A leader's committed and proposed ISR together; else the committed one.
+    /// On a leader, the union of the committed and proposed ISRs. Otherwise the committed ISR.
     pub fn maximal_isr(&self) -> Vec<NodeId> {
         match &self.role {
             Current::Leader(leader) => leader.maximal_isr(&self.replica),
@@ -517,7 +534,7 @@ impl Partition {
         }
     }
 
-    /// What a leader knows of a follower's log end and broker epoch, from its last fetch that counts.
+    /// On a leader, a follower's log end and broker epoch from its last counted fetch.
     pub fn follower(&self, id: NodeId) -> Option<(Offset, i64)> {
         let Current::Leader(leader) = &self.role else { return None };
         let progress = leader.followers.iter().find(|progress| progress.id == id)?;

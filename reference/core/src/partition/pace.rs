@@ -1,17 +1,18 @@
-//! How far behind a follower is in time.
+//! Tracks how long a follower has been lagging.
 
 use core::hash::{Hash, Hasher};
 use core::time::Duration;
 
 use crate::{Instant, Offset};
 
-/// When a follower last had all that its leader had.
+/// When a follower was last caught up with its leader.
 ///
-/// It decides *when* a leader asks for a smaller ISR (and, where so configured, waits for one that is about to join), never what
-/// is safe. So it is left out of equality: two cores that differ in nothing else are the same state of the protocol.
+/// This only affects *when* a leader proposes a smaller ISR (and, if so configured, waits for a follower that
+/// is about to join), never safety. It is therefore excluded from equality: two cores that differ only here
+/// are in the same protocol state.
 #[derive(Debug, Clone, Copy, Default)]
 pub(super) struct Pace {
-    /// Nothing where it was not since it became known.
+    /// `None` if it has not been caught up since tracking began.
     caught_up: Option<Instant>,
     last_fetch: Option<Instant>,
     /// The leader's log end at that fetch.
@@ -20,19 +21,19 @@ pub(super) struct Pace {
 }
 
 impl Pace {
-    /// Notes a fetch from `offset` while the leader's log ended at `end`.
+    /// Records a fetch from `offset` while the leader's log ended at `end`.
     pub(super) fn fetched(&mut self, offset: Offset, end: Offset, now: Instant) {
         if offset >= end {
             self.caught_up = self.caught_up.max(Some(now));
         } else if offset >= self.end_then {
-            // It has by now what there was when it fetched before: then it was behind by no more than that.
+            // It has everything the leader had at its previous fetch, so it was caught up as of that fetch.
             self.caught_up = self.caught_up.max(self.last_fetch);
         }
         self.last_fetch = Some(now);
         self.end_then = end;
     }
 
-    /// Notes that the last fetch, which was from `offset`, would have been the same until `at`.
+    /// Records that the last fetch, from `offset`, still held until `at`.
     pub(super) fn repeated(&mut self, offset: Offset, at: Instant) {
         if offset >= self.end_then {
             self.caught_up = self.caught_up.max(Some(at));
@@ -40,7 +41,7 @@ impl Pace {
         }
     }
 
-    /// Who joins the ISR, or is in it when a reign begins, has the full time to show that it follows.
+    /// Gives a follower the full lag time when it joins the ISR, or is in it at the start of a leader epoch.
     pub(super) fn joined_isr(&mut self, in_isr: bool, now: Instant) {
         if in_isr && !self.in_isr {
             self.caught_up = self.caught_up.max(Some(now));
@@ -48,12 +49,12 @@ impl Pace {
         self.in_isr = in_isr;
     }
 
-    /// From when on it counts as out of sync, unless it has reached the log's end.
+    /// When it starts to count as out of sync, unless it has reached the log's end.
     pub(super) fn lags_from(&self, lag_max: Duration) -> Instant {
         self.caught_up.map_or(Instant(0), |at| at + lag_max)
     }
 
-    /// Whether it had all not longer ago than this.
+    /// Whether it was caught up within the last `lag_max`.
     pub(super) fn is_within(&self, lag_max: Duration, now: Instant) -> bool {
         self.caught_up.is_some_and(|at| now.since(at) < lag_max)
     }

@@ -1,23 +1,23 @@
-//! A change of ISR that is not decided yet.
+//! A pending ISR change.
 
 use super::AlterPartition;
 use crate::{Instant, NodeId};
 
-/// A proposal, and how it stands.
+/// A proposal and its status.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub(super) struct Proposal {
     pub(super) request: AlterPartition,
     pub(super) standing: Standing,
 }
 
-/// How a proposal stands. As long as it may have been accepted, the high watermark waits for its members too.
+/// A proposal's status. While it may have been accepted, the high watermark also waits for its members.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub(super) enum Standing {
-    /// The controller has been asked.
+    /// The request has been sent to the controller.
     InFlight,
-    /// Nobody knows what became of it; it is asked again at this time.
+    /// The outcome is unknown. The request is retried at this time.
     Retrying(Instant),
-    /// It was refused in a way that says that there is newer metadata, which will tell.
+    /// It was rejected with an error that implies newer metadata, which will show the outcome.
     AwaitsMetadata,
 }
 

@@ -1,4 +1,4 @@
-//! What a replica has in every role: its log, its high watermark, the metadata, and what waits for it.
+//! State that a replica has in every role: its log, high watermark, metadata and waiting fetches.
 
 use alloc::collections::VecDeque;
 use alloc::vec::Vec;
@@ -18,17 +18,17 @@ pub(super) struct Replica {
     pub(super) rules: Rules,
     pub(super) log: LogView,
     pub(super) high_watermark: Offset,
-    /// The newest metadata; its ISR is the committed one.
+    /// The newest metadata. Its ISR is the committed one.
     pub(super) state: PartitionState,
-    /// Brokers of the cluster, by id.
+    /// The cluster's brokers, sorted by id.
     pub(super) brokers: Vec<Broker>,
     pub(super) waiting: Vec<WaitingFetch>,
-    /// What it knew of its followers when it last led. Empty by the rules.
+    /// Its followers' progress from when it last led. Always empty under the correct rules.
     pub(super) former: Vec<Progress>,
     pub(super) effects: VecDeque<Effect>,
 }
 
-/// What metadata says of a broker.
+/// A broker's metadata.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub(super) struct Broker {
     pub(super) id: NodeId,
@@ -36,7 +36,7 @@ pub(super) struct Broker {
     pub(super) may_join: bool,
 }
 
-/// A fetch with nothing to answer yet.
+/// A fetch waiting for records.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub(super) struct WaitingFetch {
     pub(super) token: Token,
@@ -44,17 +44,17 @@ pub(super) struct WaitingFetch {
     pub(super) fetch: PartitionFetch,
 }
 
-/// Where a fetch stands against a log.
+/// How a fetch position compares with a log.
 pub(super) enum Position {
-    /// What is below its offset is the same here.
+    /// The logs match below the fetch offset.
     Confirmed,
-    /// It is not; truncate by this.
+    /// The logs diverge, and the reader must truncate to this epoch end.
     Diverging(EpochEnd),
     /// The offset is not in the log.
     OutOfRange,
 }
 
-/// Without what never changes: equal replicas still have equal hashes, and a search hashes less.
+/// Skips fields that never change. Equal replicas still have equal hashes, and a search has less to hash.
 impl Hash for Replica {
     fn hash<H: Hasher>(&self, state: &mut H) {
         self.config.me.hash(state);
@@ -77,7 +77,7 @@ impl Replica {
         self.brokers.binary_search_by_key(&id, |broker| broker.id).ok().map(|index| &self.brokers[index])
     }
 
-    /// `min.insync.replicas`, though never more than there are replicas.
+    /// `min.insync.replicas`, capped at the number of replicas.
     pub(super) fn min_isr(&self) -> usize {
         self.config.min_isr.min(self.state.replicas.len())
     }
@@ -86,7 +86,7 @@ impl Replica {
         self.effects.push_back(effect);
     }
 
-    /// Sets the high watermark, within the log.
+    /// Sets the high watermark, clamped to the log's bounds.
     pub(super) fn set_high_watermark(&mut self, to: Offset) {
         let to = to.clamp(self.log.start(), self.log.end());
         if to != self.high_watermark {
@@ -96,7 +96,7 @@ impl Replica {
         }
     }
 
-    /// An answer without records.
+    /// Builds a response without records.
     pub(super) fn answer(&self, error: Option<PartitionError>) -> PartitionFetched {
         PartitionFetched {
             error,
@@ -108,7 +108,7 @@ impl Replica {
         }
     }
 
-    /// The check of the reader's leader epoch (KIP-320).
+    /// Validates the reader's leader epoch (KIP-320).
     pub(super) fn check_epoch(&self, epoch: Epoch) -> Option<PartitionError> {
         if epoch < 0 || epoch == self.state.leader_epoch {
             None
@@ -135,7 +135,7 @@ impl Replica {
 
     /// Compares a reader's position with the log (KIP-279, KIP-595).
     pub(super) fn locate(&self, fetch: &PartitionFetch) -> Position {
-        // An epoch that was not yet: there is nothing that it could be compared with (as in Kafka's epoch cache).
+        // A future epoch has nothing to be compared with (as in Kafka's epoch cache).
         let is_ahead = fetch.last_epoch > self.state.leader_epoch;
         let compares = self.rules.divergence() == Divergence::EpochAndEnd;
         if fetch.offset < self.log.start() || is_ahead && compares {
@@ -151,14 +151,14 @@ impl Replica {
 
     fn diverging(&self, fetch: &PartitionFetch) -> Option<EpochEnd> {
         let mut end = self.log.end_of(fetch.last_epoch);
-        // The epoch of a leader is known to it, though it may have no records yet (as in Kafka's epoch cache).
+        // A leader knows its own epoch even if it has no records in it yet (as in Kafka's epoch cache).
         if fetch.last_epoch == self.state.leader_epoch && self.state.leader == Some(self.config.me) {
             end = EpochEnd { epoch: fetch.last_epoch, end: self.log.end() };
         }
         match self.rules.divergence() {
             Divergence::EpochAndEnd => {
-                // What the reader's last epoch was here, nobody knows any more: the records are deleted. Then what is left
-                // to compare is where the first known epoch begins (as in Kafka's epoch cache).
+                // Any records of the reader's last epoch have been deleted here, so the only thing left to
+                // compare with is the start of the first known epoch (as in Kafka's epoch cache).
                 let forgotten = self.log.start() > 0 && self.log.base_epoch() == NO_EPOCH;
                 if end.epoch == NO_EPOCH && forgotten {
                     end.epoch = fetch.last_epoch;
@@ -172,9 +172,9 @@ impl Replica {
         }
     }
 
-    // ---- fetches that wait ----
+    // ---- waiting fetches ----
 
-    /// Keeps a fetch, or wakes it at once if there is something to say already.
+    /// Parks a fetch, or wakes it immediately if records are already available.
     pub(super) fn wait(&mut self, waiting: WaitingFetch, leads: bool) {
         let limit = match waiting.reader {
             Reader::Debug => self.log.end(),
@@ -207,7 +207,7 @@ impl Replica {
         self.wake(|waiting| waiting.reader == Reader::Consumer && waiting.fetch.offset < high_watermark);
     }
 
-    /// Wakes the followers, and others who read up to the log's end, that wait for records.
+    /// Wakes the waiting followers and other readers that read up to the log's end.
     pub(super) fn wake_to_log_end(&mut self) {
         let end = self.log.end();
         self.wake(|waiting| waiting.reader != Reader::Consumer && waiting.fetch.offset < end);
@@ -215,14 +215,15 @@ impl Replica {
 
     // ---- following ----
 
-    /// Takes the answer of a leader to a fetch from the log's end.
+    /// Handles a leader's response to a fetch from the log's end.
     pub(super) fn take_answer(&mut self, answer: &PartitionFetched) {
         if self.rules.follower_high_watermark() == FollowerHighWatermark::AnyResponse {
             self.set_high_watermark(answer.high_watermark);
         }
         match (answer.error, answer.diverging) {
             (None, None) => self.take_records(answer),
-            // Only deleted records diverge, so there is nothing to cut, and the next fetch would be the same for ever.
+            // Only deleted records diverge. There is nothing to truncate, so the same fetch would repeat
+            // forever.
             (None, Some(end)) if self.diverges_before_start(end) => {
                 self.restart_at(answer.log_start.clamp(0, self.log.start()));
             }
@@ -246,7 +247,8 @@ impl Replica {
         }
     }
 
-    /// Appends what is new of an extent; not if it leaves a gap, or its epoch cannot be of this leader.
+    /// Appends the new part of an extent. Fails if it would leave a gap, or if its epoch cannot come from
+    /// this leader.
     fn take_extent(&mut self, extent: Extent) -> bool {
         let end = self.log.end();
         if extent.base > end || extent.epoch > self.state.leader_epoch {
@@ -260,14 +262,15 @@ impl Replica {
         log.start() == log.end() && log.end() <= diverging.end && diverging.epoch < log.base_epoch()
     }
 
-    /// Cuts the log where it parts from the leader's: at the leader's end of that epoch or the own one, whichever is less.
+    /// Truncates the log where it diverges from the leader's: at the smaller of the two logs' ends for that
+    /// epoch.
     fn truncate_by(&mut self, diverging: EpochEnd) {
         let own = self.log.end_of(diverging.epoch).end;
         self.truncate_to(diverging.end.min(own));
     }
 
-    /// The leader's log does not have the offset. It begins later; or it ends before, and the leader says where (a follower that
-    /// states the epoch of its last record is told that it diverges instead).
+    /// Handles an offset outside the leader's log. That log either starts later, or ends earlier and the
+    /// response says where. A follower that sends the epoch of its last record gets a divergence instead.
     fn take_out_of_range(&mut self, answer: &PartitionFetched, end: Option<EpochEnd>) {
         if answer.log_start > self.log.end() {
             self.restart_at(answer.log_start);
@@ -293,7 +296,7 @@ impl Replica {
         self.set_high_watermark(start);
     }
 
-    /// Deletes what is before `start`, though nothing that is not below the high watermark.
+    /// Deletes the records before `start`, but only those below the high watermark.
     pub(super) fn forget_before(&mut self, start: Offset) {
         let start = start.min(self.high_watermark);
         if start > self.log.start() {
@@ -303,7 +306,7 @@ impl Replica {
         }
     }
 
-    /// Takes an answer that nobody waits for any more. By the rules that is to ignore it.
+    /// Handles a response that is no longer expected. The correct rules ignore it.
     pub(super) fn take_late(&mut self, asked: &PartitionFetch, answer: &PartitionFetched) {
         if self.rules.response_fence() == Fence::Open
             && asked.offset == self.log.end()

@@ -3,11 +3,11 @@
 use crate::rules::rules;
 
 rules! {
-    /// What a replica keeps to. Each rule is a clause of `specs/isr.md`, and each has a flaw that breaks it.
+    /// The rules a replica follows. Each is a clause of `specs/isr.md`, and each has a flaw that breaks it.
     pub struct Rules {
-        /// Over whose log ends the high watermark is the minimum (`isr/commit/1`).
+        /// Which replicas' log ends bound the high watermark (`isr/commit/1`).
         high_watermark_over: HighWatermarkOver = HighWatermarkOver::MaximalIsr,
-        /// Whether the high watermark rests while the ISR is below `min.insync.replicas` (`isr/commit/2`).
+        /// Whether the high watermark stops while the ISR is below `min.insync.replicas` (`isr/commit/2`).
         high_watermark_gate: HighWatermarkGate = HighWatermarkGate::MinIsr,
         /// What a new leader knows of its followers (`isr/commit/3`).
         follower_state: FollowerState = FollowerState::Reset,
@@ -15,29 +15,30 @@ rules! {
         read_limit: ReadLimit = ReadLimit::HighWatermark,
         /// What moves a follower's high watermark (`isr/read/2`).
         follower_high_watermark: FollowerHighWatermark = FollowerHighWatermark::Confirmed,
-        /// Whether a leader refuses fetches of another epoch (`isr/fetch/1`).
+        /// Whether a leader rejects fetches from another epoch (`isr/fetch/1`).
         fetch_fence: Fence = Fence::Checked,
-        /// Whether a follower ignores answers of another epoch, or to another position (`isr/fetch/2`).
+        /// Whether a follower ignores responses from another epoch or for another position (`isr/fetch/2`).
         response_fence: Fence = Fence::Checked,
-        /// Whether a leader drops the fetches of an older incarnation of a broker (`isr/fetch/3`).
+        /// Whether a leader rejects fetches from an older incarnation of a broker (`isr/fetch/3`).
         incarnation_fence: Fence = Fence::Checked,
-        /// Whether a fetch that diverges says how much its sender holds (`isr/fetch/4`).
+        /// Whether a diverging fetch counts as the follower's progress (`isr/fetch/4`).
         diverging_fetch: DivergingFetch = DivergingFetch::Ignored,
         /// How a follower finds where to truncate (`isr/truncate/1`).
         truncation: Truncation = Truncation::ByEpoch,
-        /// What a leader says about a log that diverged (`isr/truncate/2`).
+        /// What a leader reports about a diverged log (`isr/truncate/2`).
         divergence: Divergence = Divergence::EpochAndEnd,
-        /// When a follower has its log compared with the leader's (`isr/truncate/3`).
+        /// When a follower's log is compared with the leader's (`isr/truncate/3`).
         comparison: Comparison = Comparison::EveryEpoch,
         /// When a follower may join the ISR (`isr/isr/1`).
         expansion: Expansion = Expansion::HighWatermarkAndEpochStart,
-        /// Which broker epoch a leader states for a member of the ISR it asks for (`isr/isr/3`).
+        /// Which broker epoch a leader sends for each member of a proposed ISR (`isr/isr/3`).
         member_epoch: MemberEpoch = MemberEpoch::Fetched,
-        /// Whether a leader asks only for members that may join by its metadata (`isr/isr/4`, the leader's side).
+        /// Whether a leader proposes only members that its metadata shows as eligible (`isr/isr/4`, the
+        /// leader's side).
         fenced_member: Fence = Fence::Checked,
-        /// What a leader does about a proposal that was refused for what it is based on (`isr/isr/9`; not in the model).
+        /// How a leader handles a proposal rejected for stale state (`isr/isr/9`; not in the model).
         refusal: Refusal = Refusal::AwaitsMetadata,
-        /// Whether an uncleanly elected leader stays alone until it has recovered (`isr/elect/3`).
+        /// Whether an uncleanly elected leader stays alone in the ISR until it has recovered (`isr/elect/3`).
         recovery: Recovery = Recovery::Alone,
     }
 }
@@ -45,7 +46,7 @@ rules! {
 /// The set whose log ends bound the high watermark.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub enum HighWatermarkOver {
-    /// Committed and proposed ISR together.
+    /// The union of the committed and proposed ISRs.
     MaximalIsr,
     /// The committed ISR alone.
     CommittedIsr,
@@ -81,18 +82,18 @@ pub enum ReadLimit {
 /// A follower's own high watermark.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub enum FollowerHighWatermark {
-    /// Moves only with an answer that confirms the follower's log.
+    /// Moves only with a response that confirms the follower's log.
     Confirmed,
-    /// Moves with every answer, up to the log end.
+    /// Moves with every response, up to the log end.
     AnyResponse,
 }
 
 /// Whether a condition is checked.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub enum Fence {
-    /// It is.
+    /// The check is made.
     Checked,
-    /// It is not.
+    /// The check is skipped.
     Open,
 }
 
@@ -108,16 +109,16 @@ pub enum DivergingFetch {
 /// How a follower truncates.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub enum Truncation {
-    /// By leader epoch, as the leader answers (KIP-101, KIP-595).
+    /// By leader epoch, as the leader directs (KIP-101, KIP-595).
     ByEpoch,
-    /// To its own high watermark, on becoming follower.
+    /// To its own high watermark, on becoming a follower.
     ToHighWatermark,
 }
 
-/// What a leader answers to a diverging fetch.
+/// What a leader returns for a diverging fetch.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub enum Divergence {
-    /// The largest epoch up to the one asked for, and its end offset (KIP-279).
+    /// The largest epoch at or below the requested one, and its end offset (KIP-279).
     EpochAndEnd,
     /// Only the offset where the first larger epoch starts (KIP-101).
     EndOnly,
@@ -128,41 +129,41 @@ pub enum Divergence {
 pub enum Comparison {
     /// In every leader epoch.
     EveryEpoch,
-    /// Only when the leader is another broker than before.
+    /// Only when the leader is a different broker.
     NewLeaderOnly,
 }
 
 /// When the ISR grows.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub enum Expansion {
-    /// At the high watermark and at the start of the leader's epoch.
+    /// When the follower has reached both the high watermark and the start of the leader's epoch.
     HighWatermarkAndEpochStart,
-    /// At the high watermark.
+    /// When the follower has reached the high watermark.
     HighWatermark,
 }
 
-/// The broker epoch that a leader states for a member.
+/// The broker epoch that a leader sends for a member.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub enum MemberEpoch {
     /// The one that the member last fetched with.
     Fetched,
-    /// None, upon which the controller cannot check it.
+    /// None, so the controller cannot check it.
     Unstated,
 }
 
-/// What a leader does about a proposal that the controller refuses because there is newer metadata.
+/// How a leader handles a proposal that the controller rejects because there is newer metadata.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub enum Refusal {
-    /// It waits for that metadata, which will tell whether the proposal was taken.
+    /// It waits for that metadata, which shows whether the proposal was accepted.
     AwaitsMetadata,
-    /// It asks for the same again, as if nobody had answered (flaw E43).
+    /// It retries the same request, as if there had been no response (flaw E43).
     Repeated,
 }
 
 /// What an uncleanly elected leader may do before it has recovered.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub enum Recovery {
-    /// Nothing but say that it has: the ISR is the leader alone.
+    /// Only report that it has recovered. The leader stays alone in the ISR.
     Alone,
     /// Expand the ISR.
     Open,

@@ -1,31 +1,36 @@
-//! What a group's leader computes: who of the members reads which partitions. Pure functions, for clients; the coordinator does not call them.
+//! Partition assignors, run by a group's leader. These are pure functions for clients, and the coordinator
+//! does not call them.
 //!
-//! | assignor | name | each topic's partitions | over all topics |
+//! | assignor | name | each topic's partitions | across topics |
 //! |---|---|---|---|
-//! | [`range`] | `range` | in order, in ranges that differ by one at most | the first members may get more |
-//! | [`round_robin`] | `roundrobin` | one after the other, to each subscriber in turn | even, if all subscribe alike |
-//! | [`sticky`] | `sticky` | to whoever had them, if that is even | even, and as much stays as can |
+//! | [`range`] | `range` | in order, in ranges whose sizes differ by at most one | the first members may get more |
+//! | [`round_robin`] | `roundrobin` | one at a time, to each subscriber in turn | balanced if all subscriptions match |
+//! | [`sticky`] | `sticky` | to their previous owners, where balance allows | balanced, with as few moves as possible |
 //!
-//! Beside them the [`Subscription`] and [`Assignment`] that members and leaders send each other through the coordinator
-//! (`ConsumerProtocolSubscription` and `ConsumerProtocolAssignment`, versions 0 to 3).
+//! The module also has the [`Subscription`] and [`Assignment`] that members and leaders exchange through the
+//! coordinator (`ConsumerProtocolSubscription` and `ConsumerProtocolAssignment`, versions 0 to 3).
 //!
 //! # Invariants
-//! - Every partition of a topic that somebody subscribes to has one reader, who subscribes to that topic.
-//! - The result depends on nothing but the arguments, and not on their order: members go by `group.instance.id`, or else by member id.
+//! - Every partition of a subscribed topic is assigned to exactly one member, which subscribes to that topic.
+//! - The result depends only on the arguments, and not on their order. Members are sorted by
+//!   `group.instance.id`, or else by member id.
 //!
 //! # Sources
-//! KIP-54 (sticky), 341 (a generation with what one had), 345 (static members in the order of their names), 429 (owned partitions), 792 (generation in the
-//! subscription); Kafka's `RangeAssignor` and `RoundRobinAssignor`, whose results these are.
+//! KIP-54 (sticky), 341 (a generation with the previous assignment), 345 (static members sorted by name), 429
+//! (owned partitions), 792 (generation in the subscription). Results match Kafka's `RangeAssignor` and
+//! `RoundRobinAssignor`.
 //!
 //! # Where it differs from Kafka
-//! - Sticky: as even and as sticky where all subscribe to the same topics; which partitions move may differ. Where subscriptions differ, Kafka may find
-//!   an evener assignment by chains of moves; here one partition moves at a time.
-//! - Racks (KIP-881) are carried and not minded.
+//! - Sticky: equally balanced and sticky when all members subscribe to the same topics, though different
+//!   partitions may move. When subscriptions differ, Kafka may find a better balance through chains of moves,
+//!   whereas this moves one partition at a time.
+//! - Racks (KIP-881) are passed along but ignored.
 //!
 //! # Not implemented
 //! Cooperative rebalancing (KIP-429).
 //!
-//! Only clients run the assignors. They are `#[inline]` so that they are compiled there and not with the broker.
+//! Only clients run the assignors. They are `#[inline]` so that they are compiled with the client and not
+//! with the broker.
 
 mod protocol;
 mod sticky;
@@ -40,7 +45,7 @@ pub use sticky::{StickyMember, sticky};
 /// A partition of a topic.
 pub type Partition = (String, i32);
 
-/// A member that wants partitions.
+/// A member to assign partitions to.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Default)]
 pub struct Member {
     /// Its member id.
@@ -51,10 +56,10 @@ pub struct Member {
     pub topics: BTreeSet<String>,
 }
 
-/// What each member is to read, by member id. Everybody is in it.
+/// Assigned partitions by member id. Every member has an entry.
 pub type Assigned = BTreeMap<String, Vec<Partition>>;
 
-/// Members in order: static ones first, by name; the others by id.
+/// Sorts static members first, by name, and then the others by id.
 fn in_order<'a>(members: impl IntoIterator<Item = &'a Member>) -> Vec<&'a Member> {
     let mut ordered: Vec<&Member> = members.into_iter().collect();
     ordered.sort_by(|one, other| {
@@ -71,8 +76,8 @@ fn nobody_yet<'a>(members: impl IntoIterator<Item = &'a Member>) -> Assigned {
     members.into_iter().map(|member| (member.member_id.clone(), Vec::new())).collect()
 }
 
-/// Each topic's partitions, in order, in as many ranges as it has subscribers; the first of them are longer by one where
-/// it does not come out even. `partitions` says how many partitions each topic has.
+/// Splits each topic's partitions into one contiguous range per subscriber. If they do not divide evenly, the
+/// first ranges are one longer. `partitions` gives each topic's partition count.
 #[inline]
 pub fn range(members: &[Member], partitions: &BTreeMap<String, i32>) -> Assigned {
     let mut assigned = nobody_yet(members);
@@ -91,7 +96,7 @@ pub fn range(members: &[Member], partitions: &BTreeMap<String, i32>) -> Assigned
     assigned
 }
 
-/// All partitions in order, each to the next member in turn that subscribes to its topic.
+/// Assigns the partitions in order, each to the next member in turn that subscribes to its topic.
 #[inline]
 pub fn round_robin(members: &[Member], partitions: &BTreeMap<String, i32>) -> Assigned {
     let mut assigned = nobody_yet(members);

@@ -1,5 +1,6 @@
-//! What consumers and their leader tell each other through the coordinator: `ConsumerProtocolSubscription` and
-//! `ConsumerProtocolAssignment`, and what Kafka's sticky assignor puts into the former.
+//! The payloads that consumers and their leader exchange through the coordinator:
+//! `ConsumerProtocolSubscription`, `ConsumerProtocolAssignment`, and the subscription user data of Kafka's
+//! sticky assignor.
 
 use alloc::string::String;
 use alloc::vec::Vec;
@@ -8,7 +9,7 @@ use super::Partition;
 use crate::group::message::Blob;
 use crate::group::record::{DecodeError, Reader, Writer};
 
-/// The highest version of both.
+/// The highest version of both messages.
 const HIGHEST: i16 = 3;
 
 /// Partitions of a topic.
@@ -20,18 +21,18 @@ pub struct TopicPartitions {
     pub partitions: Vec<i32>,
 }
 
-/// What a member wants, and had.
+/// A member's subscription and the partitions it owns.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub struct Subscription {
     /// The topics.
     pub topics: Vec<String>,
-    /// Whatever the assignor wants to know.
+    /// Assignor-specific data.
     pub user_data: Option<Blob>,
-    /// What the member reads now; from version 1 on (KIP-429).
+    /// The partitions the member currently owns. Since version 1 (KIP-429).
     pub owned_partitions: Vec<TopicPartitions>,
-    /// The generation in which it was told so, or -1; from version 2 on (KIP-792).
+    /// The generation in which they were assigned, or -1. Since version 2 (KIP-792).
     pub generation_id: i32,
-    /// `client.rack`; from version 3 on (KIP-881).
+    /// `client.rack`. Since version 3 (KIP-881).
     pub rack_id: Option<String>,
 }
 
@@ -47,17 +48,17 @@ impl Default for Subscription {
     }
 }
 
-/// What a member is to read.
+/// The partitions assigned to a member.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Default)]
 pub struct Assignment {
     /// The partitions.
     pub assigned_partitions: Vec<TopicPartitions>,
-    /// Whatever the assignor wants to say.
+    /// Assignor-specific data.
     pub user_data: Option<Blob>,
 }
 
 impl Subscription {
-    /// The bytes, at a version from 0 to 3.
+    /// Encodes the subscription at a version from 0 to 3.
     ///
     /// # Panics
     /// If a topic's name is longer than 32,767 bytes.
@@ -79,10 +80,10 @@ impl Subscription {
         writer.into_bytes()
     }
 
-    /// Reads one, of any version: what versions past 3 add comes last, and is passed over.
+    /// Decodes a subscription of any version. Trailing fields added after version 3 are skipped.
     ///
     /// # Errors
-    /// If the bytes end too early, or are no such thing.
+    /// If the input is truncated or malformed.
     pub fn decode(bytes: &[u8]) -> Result<Self, DecodeError> {
         let mut reader = Reader::new(bytes);
         let version = reader.i16("a subscription's version")?;
@@ -107,7 +108,7 @@ impl Subscription {
 }
 
 impl Assignment {
-    /// The bytes, at a version from 0 to 3, which all are the same but for their number.
+    /// Encodes the assignment at a version from 0 to 3. These differ only in the version number.
     ///
     /// # Panics
     /// If a topic's name is longer than 32,767 bytes.
@@ -119,10 +120,11 @@ impl Assignment {
         writer.into_bytes()
     }
 
-    /// Reads one, of any version. No bytes at all are an assignment of nothing: who the leader left out gets those.
+    /// Decodes an assignment of any version. Empty input, which a member gets if the leader left it out, is
+    /// an empty assignment.
     ///
     /// # Errors
-    /// If the bytes end too early, or are no such thing.
+    /// If the input is truncated or malformed.
     pub fn decode(bytes: &[u8]) -> Result<Self, DecodeError> {
         if bytes.is_empty() {
             return Ok(Self::default());
@@ -139,11 +141,11 @@ impl Assignment {
     }
 }
 
-/// What Kafka's sticky assignor has in a subscription's `user_data`: what the member had, and in which generation, -1 if it does not say
-/// (clients before KIP-341).
+/// Decodes the subscription `user_data` of Kafka's sticky assignor: the member's previous partitions and
+/// their generation. The generation is -1 if absent (clients before KIP-341).
 ///
 /// # Errors
-/// If the bytes end too early, or are no such thing.
+/// If the input is truncated or malformed.
 pub fn decode_sticky(bytes: &[u8]) -> Result<(Vec<TopicPartitions>, i32), DecodeError> {
     let mut reader = Reader::new(bytes);
     let owned = read_partitions(&mut reader)?;
@@ -152,7 +154,7 @@ pub fn decode_sticky(bytes: &[u8]) -> Result<(Vec<TopicPartitions>, i32), Decode
     Ok((owned, generation))
 }
 
-/// The bytes that [`decode_sticky`] reads.
+/// The inverse of [`decode_sticky`].
 pub fn encode_sticky(owned: &[TopicPartitions], generation: i32) -> Vec<u8> {
     let mut writer = Writer::default();
     put_partitions(owned, &mut writer);
@@ -160,7 +162,7 @@ pub fn encode_sticky(owned: &[TopicPartitions], generation: i32) -> Vec<u8> {
     writer.into_bytes()
 }
 
-/// Partitions by topic, each topic once, in order.
+/// Sorts partitions and groups them by topic.
 pub fn by_topic(partitions: &[Partition]) -> Vec<TopicPartitions> {
     let mut sorted: Vec<&Partition> = partitions.iter().collect();
     sorted.sort();

@@ -1,4 +1,4 @@
-//! Sticky assignment: even first, then as it was.
+//! Sticky assignment. Balance comes first, then keeping the previous assignment.
 
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::string::String;
@@ -6,19 +6,19 @@ use alloc::vec::Vec;
 
 use super::{Assigned, Member, Partition};
 
-/// A member, and what it had.
+/// A member and its previous assignment.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Default)]
 pub struct StickyMember {
-    /// Who it is, and what it wants.
+    /// The member and its subscription.
     pub member: Member,
-    /// What it says that it had.
+    /// The partitions it claims to have owned.
     pub owned: Vec<Partition>,
-    /// In which generation; -1 for none. Of two who say that they had a partition, the later is right.
+    /// The generation of that claim, or -1. If two members claim a partition, the later generation wins.
     pub generation: i32,
 }
 
-/// An assignment in which nobody could take a partition from somebody who has two more than itself, and that leaves as much as it can with who
-/// had it.
+/// Computes an assignment in which no member could take a partition from one that has two more than it does,
+/// while leaving as many partitions as possible with their previous owners.
 #[inline]
 pub fn sticky(members: &[StickyMember], partitions: &BTreeMap<String, i32>) -> Assigned {
     let mut plan = Plan::new(members, partitions);
@@ -29,10 +29,10 @@ pub fn sticky(members: &[StickyMember], partitions: &BTreeMap<String, i32>) -> A
 }
 
 struct Plan<'a> {
-    /// Who subscribes to a topic, by member id.
+    /// Each topic's subscribers, sorted by member id.
     readers: BTreeMap<&'a str, Vec<&'a str>>,
     lists: BTreeMap<&'a str, BTreeSet<Partition>>,
-    /// Whose partition it was, as far as it is wanted and there.
+    /// The previous owner of each partition that still exists and whose owner still subscribes to it.
     had: BTreeMap<Partition, &'a str>,
 }
 
@@ -52,7 +52,8 @@ impl<'a> Plan<'a> {
         }
     }
 
-    /// Everybody keeps what it had, if it still wants it and nobody had it later.
+    /// Lets each member keep the partitions that it still subscribes to and that no member claims in a later
+    /// generation.
     #[inline]
     fn keep(&mut self, members: &'a [StickyMember], partitions: &BTreeMap<String, i32>) {
         let mut latest: BTreeMap<&Partition, i32> = BTreeMap::new();
@@ -66,7 +67,7 @@ impl<'a> Plan<'a> {
                 let id = member.member.member_id.as_str();
                 match latest.get(partition) {
                     Some(generation) if *generation > member.generation => {}
-                    // Two say so of one generation: neither is believed.
+                    // Two claims from the same generation: trust neither.
                     Some(generation) if *generation == member.generation && owners[partition] != Some(id) => {
                         owners.insert(partition, None);
                     }
@@ -90,7 +91,8 @@ impl<'a> Plan<'a> {
         self.lists.get(member).map_or(0, BTreeSet::len)
     }
 
-    /// Partitions without a reader go to whoever has least; topics with few subscribers first, since they have the least choice.
+    /// Gives each unassigned partition to the least loaded subscriber. Topics with few subscribers go first,
+    /// since they have the fewest options.
     #[inline]
     fn fill(&mut self, partitions: &BTreeMap<String, i32>) {
         let mut topics: Vec<(&String, &i32)> = partitions.iter().collect();
@@ -110,8 +112,8 @@ impl<'a> Plan<'a> {
         }
     }
 
-    /// Moves one partition at a time from somebody to who has at least two fewer. Each move makes the sum of squares of the
-    /// loads smaller, so it ends.
+    /// Moves one partition at a time to a member that has at least two fewer. This terminates because each
+    /// move reduces the sum of the squared loads.
     #[inline]
     fn even_out(&mut self) {
         while let Some((from, to, partition)) = self.next_move() {
@@ -124,7 +126,8 @@ impl<'a> Plan<'a> {
         }
     }
 
-    /// The move from who has most; of what that has, first what it did not have before, and what its receiver had.
+    /// Picks a move from the most loaded member that has one. Prefers the least loaded receiver, then a
+    /// partition that the giver did not own before.
     #[inline]
     fn next_move(&self) -> Option<(&'a str, &'a str, Partition)> {
         let mut givers: Vec<&'a str> = self.lists.keys().copied().collect();

@@ -6,38 +6,38 @@ use core::fmt;
 
 use crate::group::Blob;
 
-/// Why the bytes are no record of `__consumer_offsets`.
+/// Why the bytes are not a valid `__consumer_offsets` record.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub enum DecodeError {
-    /// The bytes end too early, or a length or a count is more than there can be.
+    /// The input is truncated, or a length or count is impossibly large.
     Truncated {
-        /// What should have been there.
+        /// The expected field.
         what: &'static str,
     },
-    /// There are bytes behind.
+    /// There are trailing bytes.
     Trailing {
-        /// Behind what.
+        /// The structure they follow.
         what: &'static str,
-        /// How many.
+        /// The number of trailing bytes.
         bytes: usize,
     },
-    /// What must not be null is.
+    /// A non-nullable field is null.
     Null {
-        /// What.
+        /// The field.
         what: &'static str,
     },
     /// A string is not UTF-8.
     Utf8 {
-        /// Which.
+        /// The field.
         what: &'static str,
     },
-    /// The value is of a version that is not known here.
+    /// The value has an unknown version.
     UnknownVersion {
-        /// Of what type.
+        /// The value's type.
         what: &'static str,
-        /// Which.
+        /// The version found.
         version: i16,
-        /// The highest that is known.
+        /// The highest known version.
         highest: i16,
     },
     /// The record has no key.
@@ -61,11 +61,11 @@ impl fmt::Display for DecodeError {
 
 impl core::error::Error for DecodeError {}
 
-/// Reads from the front of bytes. Nothing is allocated by a count or a length that was not checked.
+/// Reads from the front of a byte slice. Counts and lengths are checked before anything is allocated.
 #[derive(Debug, Clone, Copy)]
 pub(in crate::group) struct Reader<'a> {
     bytes: &'a [u8],
-    /// Lengths are variable-length numbers, one more than they are, and structures end in tagged fields.
+    /// Whether lengths are varints holding the length plus one, and structures end in tagged fields.
     flexible: bool,
 }
 
@@ -126,7 +126,8 @@ impl<'a> Reader<'a> {
         Err(DecodeError::Truncated { what })
     }
 
-    /// A length of something each of whose elements takes at least `smallest` bytes; `None` for null.
+    /// Reads the length of a sequence whose elements take at least `smallest` bytes each. Returns `None` for
+    /// null.
     fn length(
         &mut self,
         wide: bool,
@@ -172,7 +173,7 @@ impl<'a> Reader<'a> {
         self.nullable_blob(what)?.ok_or(DecodeError::Null { what })
     }
 
-    /// The count of an array whose elements take at least `smallest` bytes.
+    /// Reads the count of an array whose elements take at least `smallest` bytes each.
     pub(in crate::group) fn count(
         &mut self,
         smallest: usize,
@@ -181,7 +182,8 @@ impl<'a> Reader<'a> {
         self.length(true, smallest, what)?.ok_or(DecodeError::Null { what })
     }
 
-    /// Tagged fields, if there are any in this version. `known` is given each; what it does not know it leaves alone (KIP-482).
+    /// Reads tagged fields, if this version has them. Calls `known` for each, which ignores unknown tags
+    /// (KIP-482).
     pub(in crate::group) fn tagged(
         &mut self,
         mut known: impl FnMut(u32, &mut Reader<'a>) -> Result<(), DecodeError>,
@@ -280,7 +282,7 @@ impl Writer {
         self.length(true, Some(count));
     }
 
-    /// Tagged fields, ascending, if there are any in this version.
+    /// Writes tagged fields, given in ascending order, if this version has them.
     pub(in crate::group) fn tagged(&mut self, fields: &[(u32, &[u8])]) {
         if self.flexible {
             self.varint(fields.len() as u32);

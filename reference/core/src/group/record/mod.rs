@@ -1,13 +1,14 @@
 //! The records of `__consumer_offsets`, in Kafka's own schemas.
 //!
-//! A key starts with the number of its type, which is its version, too; a value with its version. A record without value is a
-//! tombstone: what its key names is gone. The partition is compacted, so what stands last for a key is all that need be there.
+//! A key starts with its type number, which doubles as its version. A value starts with its version. A record
+//! without a value is a tombstone and deletes its key. The partition is compacted, so only the last record
+//! for each key needs to survive.
 //!
-//! | key | names | value | written at |
+//! | key | identifies | value | version written |
 //! |---|---|---|---|
-//! | 0, 1 | group, topic, partition | `OffsetCommitValue` 0 to 4 | 4; 1 if the client said how long to keep it |
+//! | 0, 1 | group, topic, partition | `OffsetCommitValue` 0 to 4 | 4, or 1 if the client set a retention time |
 //! | 2 | group | `GroupMetadataValue` 0 to 4 | 3 |
-//! | 3 and higher | what of consumer, share and streams groups | not known here | never |
+//! | 3 and higher | state of consumer, share and streams groups | unsupported | never |
 //!
 //! These are the versions that Kafka 4.3 writes.
 
@@ -23,16 +24,16 @@ use super::STRING_MAX;
 use super::message::Blob;
 use crate::{Offset, Uuid};
 
-/// The highest key of an offset.
+/// The highest key version of an offset.
 const OFFSET_COMMIT_KEY: i16 = 1;
 
-/// The key of a group.
+/// The key version of a group.
 const GROUP_METADATA_KEY: i16 = 2;
 
 /// The highest version of both values.
 const VALUE_HIGHEST: i16 = 4;
 
-/// The version of both values from which on they are flexible.
+/// The first flexible version of both values.
 const VALUE_FLEXIBLE: i16 = 4;
 
 /// A record of `__consumer_offsets`.
@@ -40,21 +41,21 @@ const VALUE_FLEXIBLE: i16 = 4;
 pub enum GroupRecord {
     /// An offset was committed, or deleted.
     OffsetCommit {
-        /// Whose.
+        /// The group and partition.
         key: OffsetCommitKey,
         /// The offset; `None` if it is deleted.
         value: Option<OffsetCommitValue>,
     },
-    /// A group got a generation, or was deleted.
+    /// A group has a new generation, or was deleted.
     GroupMetadata {
-        /// Which.
+        /// The group id.
         group: String,
         /// The group; `None` if it is deleted.
         value: Option<GroupMetadataValue>,
     },
 }
 
-/// Where an offset belongs.
+/// The key of a committed offset.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct OffsetCommitKey {
     /// The group.
@@ -70,32 +71,32 @@ pub struct OffsetCommitKey {
 pub struct OffsetCommitValue {
     /// The next record to be read.
     pub offset: Offset,
-    /// The leader epoch of the last record read, or -1; from version 3 on.
+    /// The leader epoch of the last record read, or -1. Since version 3.
     pub leader_epoch: i32,
-    /// What the consumer wrote beside it.
+    /// The metadata that the consumer stored with the offset.
     pub metadata: String,
     /// When it was committed, in milliseconds since 1970.
     pub commit_timestamp: i64,
-    /// Until when to keep it, in milliseconds since 1970, or -1; in version 1 only.
+    /// When it expires, in milliseconds since 1970, or -1. Version 1 only.
     pub expire_timestamp: i64,
-    /// The topic's id, or zero; from version 4 on.
+    /// The topic's id, or zero. Since version 4.
     pub topic_id: Uuid,
 }
 
-/// A group: a generation with its assignments, or the end of the last.
+/// A group's state: a generation with its assignments, or an empty group.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub struct GroupMetadataValue {
-    /// `consumer` and the like; empty for none.
+    /// The protocol type, such as `consumer`. Empty if there is none.
     pub protocol_type: String,
     /// The generation.
     pub generation: i32,
-    /// The protocol that was chosen.
+    /// The selected protocol.
     pub protocol: Option<String>,
-    /// Who leads.
+    /// The leader's member id.
     pub leader: Option<String>,
-    /// Since when the group is in its state, in milliseconds since 1970, or -1; from version 2 on.
+    /// When the group entered its state, in milliseconds since 1970, or -1. Since version 2.
     pub current_state_timestamp: i64,
-    /// The members; nobody if the group is empty.
+    /// The members, if any.
     pub members: Vec<MemberMetadata>,
 }
 
@@ -104,37 +105,37 @@ pub struct GroupMetadataValue {
 pub struct MemberMetadata {
     /// Its id.
     pub member_id: String,
-    /// `group.instance.id`; from version 3 on.
+    /// `group.instance.id`. Since version 3.
     pub group_instance_id: Option<String>,
     /// `client.id`.
     pub client_id: String,
     /// Its address.
     pub client_host: String,
-    /// In milliseconds, or -1; from version 1 on.
+    /// In milliseconds, or -1. Since version 1.
     pub rebalance_timeout: i32,
     /// In milliseconds.
     pub session_timeout: i32,
-    /// What it said for the protocol that was chosen.
+    /// Its metadata for the selected protocol.
     pub subscription: Blob,
-    /// What it was assigned.
+    /// Its assignment.
     pub assignment: Blob,
 }
 
-/// A record with the versions that it was written at.
+/// A decoded record with the versions it was written at.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub enum Decoded {
-    /// One that is known.
+    /// A record of a known type.
     Known {
-        /// The number of its type.
+        /// Its type number.
         key_version: i16,
         /// The version of its value, unless it is a tombstone.
         value_version: Option<i16>,
         /// The record.
         record: GroupRecord,
     },
-    /// One of a type that is not known here.
+    /// A record of an unknown type.
     Unknown {
-        /// The number of its type.
+        /// Its type number.
         key_version: i16,
     },
 }
@@ -172,7 +173,7 @@ impl GroupRecord {
         Ok(Decoded::Known { key_version, value_version, record })
     }
 
-    /// The key's bytes.
+    /// Encodes the key.
     pub fn encode_key(&self) -> Vec<u8> {
         let mut writer = Writer::default();
         match self {
@@ -190,8 +191,9 @@ impl GroupRecord {
         writer.into_bytes()
     }
 
-    /// The value's bytes, at the version that Kafka 4.3 writes; `None` of a tombstone. Where a string is too long for that version (no
-    /// request brings one, but a log may), at the version that can hold it.
+    /// Encodes the value at the version that Kafka 4.3 writes, or returns `None` for a tombstone. If a string
+    /// is too long for that version, uses one that can hold it. Such strings can come from a log but not from
+    /// a request.
     pub fn encode_value(&self) -> Option<Vec<u8>> {
         match self {
             Self::OffsetCommit { value, .. } => {
@@ -211,7 +213,7 @@ fn second<T>(value: Option<(i16, T)>) -> Option<T> {
     value.map(|(_, value)| value)
 }
 
-/// The version that a value starts with.
+/// Reads the version at the start of a value.
 fn version(reader: &mut Reader<'_>, what: &'static str) -> Result<i16, DecodeError> {
     let version = reader.i16(what)?;
     if !(0..=VALUE_HIGHEST).contains(&version) {
@@ -243,10 +245,10 @@ impl OffsetCommitValue {
         Ok((version, value))
     }
 
-    /// The bytes at a version from 0 to 4. What the version does not have is left out.
+    /// Encodes the value at a version from 0 to 4, omitting fields that the version lacks.
     ///
     /// # Panics
-    /// Below version 4, if the metadata are longer than 32,767 bytes.
+    /// Below version 4, if the metadata is longer than 32,767 bytes.
     pub fn encode(&self, version: i16) -> Vec<u8> {
         let mut writer = Writer::default();
         writer.i16(version);
@@ -299,7 +301,7 @@ impl GroupMetadataValue {
         of_group.into_iter().chain(of_members).flatten().any(|text| text.len() > STRING_MAX)
     }
 
-    /// The bytes at a version from 0 to 4. What the version does not have is left out.
+    /// Encodes the value at a version from 0 to 4, omitting fields that the version lacks.
     ///
     /// # Panics
     /// Below version 4, if a string is longer than 32,767 bytes.
@@ -324,7 +326,8 @@ impl GroupMetadataValue {
 }
 
 impl MemberMetadata {
-    /// The bytes of the shortest: five lengths of one byte, a timeout, tagged fields. More without flexible lengths.
+    /// The minimum encoded size: five one-byte lengths, a timeout and tagged fields. Non-flexible versions
+    /// are larger.
     const SHORTEST: usize = 10;
 
     fn decode(reader: &mut Reader<'_>, version: i16) -> Result<Self, DecodeError> {
