@@ -1,4 +1,4 @@
-//! What a leader says to what a producer sends.
+//! A leader's validation of a producer's batches.
 
 use core::fmt;
 
@@ -8,49 +8,49 @@ use super::state::{
 use crate::batch::BatchHeader;
 use crate::partition::PartitionError;
 
-/// What is to be done with what was sent.
+/// What to do with a producer's batches.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub enum Verdict {
-    /// Append it.
+    /// Append them.
     Append,
-    /// It is in the log already: answer with this.
+    /// The batch is already in the log. Respond with the original.
     Duplicate(Appended),
 }
 
-/// Why a batch is refused.
+/// Why a batch is rejected.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub enum ProducerError {
     /// The sequence does not follow the last one.
     OutOfOrderSequence {
-        /// Who sent it.
+        /// The sender.
         producer_id: i64,
         /// The sequence of the first record sent.
         found: i32,
-        /// The one that would follow.
+        /// The expected sequence.
         expected: i32,
     },
     /// A newer epoch of this producer is known.
     InvalidProducerEpoch {
-        /// Who sent it.
+        /// The sender.
         producer_id: i64,
-        /// Its epoch.
+        /// The batch's epoch.
         found: i16,
-        /// The newer one.
+        /// The newer epoch.
         known: i16,
     },
-    /// It is part of a transaction, or its producer has one open: transactions are not supported.
+    /// The batch is transactional, or its producer has an open transaction. Transactions are not supported.
     InvalidTxnState {
-        /// Who sent it.
+        /// The sender.
         producer_id: i64,
     },
     /// A batch with a producer id has no sequence.
     NoSequence {
-        /// Who sent it.
+        /// The sender.
         producer_id: i64,
     },
-    /// A batch with a producer id is not the only one of its request for its partition.
+    /// A batch with a producer id is not its request's only batch for the partition.
     NotAlone {
-        /// Who sent it.
+        /// The sender.
         producer_id: i64,
     },
 }
@@ -67,10 +67,11 @@ impl From<ProducerError> for PartitionError {
 }
 
 impl Producers {
-    /// Judges the batches that a client sent in one request for this partition. Only a leader may, and before it appends anything.
+    /// Validates the batches that a client sent for this partition in one request. Only a leader may call
+    /// this, before appending.
     ///
     /// # Errors
-    /// Nothing may be appended. See the [module](super) for which error means what.
+    /// If nothing may be appended. The [module docs](super) list the errors.
     pub fn check(&self, batches: impl IntoIterator<Item = BatchHeader>) -> Result<Verdict, ProducerError> {
         let (mut count, mut named) = (0_usize, None);
         for batch in batches {
@@ -89,7 +90,7 @@ impl Producers {
         }
     }
 
-    /// Judges the one batch of a producer.
+    /// Validates a producer's single batch.
     fn check_batch(&self, batch: &BatchHeader) -> Result<Verdict, ProducerError> {
         let producer_id = batch.producer_id;
         if batch.base_sequence < 0 {
@@ -108,7 +109,7 @@ impl Producers {
             let (found, known) = (batch.producer_epoch, epoch);
             return Err(ProducerError::InvalidProducerEpoch { producer_id, found, known });
         }
-        // A newer epoch begins at 0, like the first one after a transaction was ended.
+        // A newer epoch starts at sequence 0, as does the first batch after a transaction ends.
         let last = if batch.producer_epoch == epoch { last } else { NO_SEQUENCE };
         let expected = if last == i32::MAX { 0 } else { last + 1 };
         if epoch != NO_PRODUCER_EPOCH && batch.base_sequence != expected {
@@ -124,7 +125,7 @@ impl Producer {
         (self.epoch(), self.last_sequence())
     }
 
-    /// The batch that this one repeats, if that is remembered.
+    /// The original of this batch, if it is a duplicate of a remembered one.
     fn duplicate(&self, batch: &BatchHeader) -> Option<Appended> {
         if self.epoch() != batch.producer_epoch {
             return None;

@@ -1,63 +1,72 @@
-//! Producer state: what a replica remembers of the idempotent producers of its partition.
+//! Producer state: what a replica tracks about its partition's idempotent producers.
 //!
-//! A producer that wants no duplicates asks for a **producer id** and an **epoch**, and numbers its records: each batch names id, epoch
-//! and the **sequence** of its first record. The leader takes a batch only if its sequence follows the last one. So a batch that is sent
-//! again, because its answer was lost, is known by its number and answered as the first time; and one that comes where another is
-//! missing is refused. A newer epoch of the same id ends the older one: who still writes with that is fenced.
+//! An idempotent producer requests a **producer id** and an **epoch**, and numbers its records. Each batch
+//! carries the id, the epoch and the **sequence** of its first record. The leader accepts a batch only if its
+//! sequence follows the last one. A batch that is retried after a lost response is recognised by its sequence
+//! and gets the original response, and a batch that would leave a gap is rejected. A newer epoch of the same
+//! id fences any producer still using the older one.
 //!
-//! Every replica keeps this state, from the headers of what is appended to its log. So it is there when the leader fails, and a batch that is
-//! sent again to the next leader is recognised there.
+//! Every replica builds this state from the headers of the batches appended to its log. It therefore survives
+//! a leader failure, and the next leader recognises a retried batch.
 //!
-//! # What a leader says to a batch ([`Producers::check`])
-//! | batch | answer |
+//! # How a leader handles a batch ([`Producers::check`])
+//! | batch | result |
 //! |---|---|
 //! | has no producer id | appended |
-//! | has one, and no sequence; or is not alone in its request | `InvalidRecord` |
-//! | same epoch, and first and last sequence of one of the last five | [`Verdict::Duplicate`]: nothing is appended, the original is the answer |
-//! | is part of a transaction, or its producer has one open | `InvalidTxnState` |
+//! | has one, but has no sequence or is not alone in its request | `InvalidRecord` |
+//! | same epoch, and the same first and last sequence as one of the last five | [`Verdict::Duplicate`]: nothing is appended, and the original is returned |
+//! | is transactional, or its producer has an open transaction | `InvalidTxnState` |
 //! | epoch below the known one | `InvalidProducerEpoch` |
-//! | producer is not known | appended, whatever its sequence |
+//! | unknown producer | appended, whatever its sequence |
 //! | epoch above the known one | appended if the sequence is 0, else `OutOfOrderSequence` |
 //! | same epoch | appended if the sequence follows the last one, else `OutOfOrderSequence` |
 //!
-//! Sequences are counted for each partition alone, and wrap from 2^31 - 1 to 0 ([`sequence_after`]).
+//! Sequences are per partition, and wrap from 2^31 - 1 to 0 ([`sequence_after`]).
 //!
-//! That an unknown producer may begin anywhere is Kafka's answer since KIP-360 to retention: where all of a producer's records were
-//! deleted, nobody knows its sequence any more, and it must be able to go on. It trusts in order on the way: as long as a producer has a batch
-//! under way that nobody has answered, it may send others only over the same connection, behind it.
+//! Since KIP-360, Kafka lets an unknown producer start at any sequence because of retention. Once all of a
+//! producer's records are deleted its sequence is lost, but it must be able to continue. This relies on
+//! in-order delivery: while a producer has an unanswered batch in flight, it may send later batches only on
+//! the same connection.
 //!
 //! # Where the state comes from
-//! It is the sum of a [`Snapshot`] and of the batches behind it: [`Producers::append`] takes the bytes that were appended, on a leader
-//! as on a follower, and does not judge them; the leader did. When the log is cut, the state is made anew from the newest snapshot at or
-//! below the new end, and the log from there on. When records are deleted at the log's start, the state is kept. A snapshot that
-//! is older than the log's start is of no use: batches behind it are gone, and a sequence that is too low would
-//! refuse those that follow.
+//! The state is a [`Snapshot`] plus the batches after it. [`Producers::append`] takes the appended bytes, on
+//! leaders and followers alike, and does not validate them, because the leader already has. After a
+//! truncation, the state is rebuilt from the newest snapshot at or below the new end and the log after it.
+//! Deleting records from the start of the log leaves the state unchanged. A snapshot older than the log's
+//! start is useless: some of the batches after it are gone, so its sequences would be too low and later
+//! batches would be rejected.
 //!
 //! # Invariants
-//! - As long as its producer is known in its epoch, a batch is appended once, however often and late it comes.
-//! - The sequences of a producer's epoch in a log follow one another without a gap from the first that is known on.
-//! - [`Producers::end`] is the end of the log that the state was made of.
-//! - What a leader accepted, every replica that appends it takes: [`Producers::append`] cannot fail.
+//! - While its producer is known at its epoch, a batch is appended only once, however often and however late
+//!   it arrives.
+//! - Within a log, the sequences of a producer's epoch have no gaps from the first known one on.
+//! - [`Producers::end`] is the end of the log that the state was built from.
+//! - Every replica accepts what a leader accepted, so [`Producers::append`] cannot fail.
 //!
 //! # Time
-//! [`Producers::expire`] forgets who has been silent for long (`producer.id.expiration.ms`, 1 day), by the timestamps of its batches, as
-//! in Kafka. Without it the state only grows.
+//! [`Producers::expire`] drops idle producers (`producer.id.expiration.ms`, 1 day) based on their batches'
+//! timestamps, as Kafka does. Without it the state only grows.
 //!
 //! # Sources
-//! KIP-98 (idempotence, the snapshot), KIP-360 (unknown producers), KIP-447 and 890 where they touch epochs; Kafka's `ProducerStateManager`,
-//! `ProducerAppendInfo` and `ProducerStateEntry` as published, version 4.3.
+//! KIP-98 (idempotence, the snapshot), KIP-360 (unknown producers), and KIP-447 and 890 where they concern
+//! epochs. Kafka's published `ProducerStateManager`, `ProducerAppendInfo` and `ProducerStateEntry`, version
+//! 4.3.
 //!
 //! # Where it differs from Kafka
-//! - A snapshot at the log's start is used; Kafka deletes it when it starts.
-//! - A snapshot in which a producer stands twice, or a number is impossible, is refused like one with a wrong checksum; Kafka takes it.
-//! - A control batch whose record is no end of a transaction is passed over; Kafka stops.
-//! - No answer is `UnknownProducerId` (59): Kafka has given none since version 2.5, but still knows the number.
+//! - A snapshot at the log's start is used. Kafka deletes it at startup.
+//! - A snapshot with a duplicate producer or an impossible value is rejected like one with a bad checksum.
+//!   Kafka accepts it.
+//! - A control batch that is not a transaction end marker is skipped. Kafka stops.
+//! - `UnknownProducerId` (59) is never returned. Kafka has not returned it since version 2.5, but still
+//!   defines the code.
 //!
 //! # What is not implemented
-//! - Transactions: [`Producers::check`] refuses every batch of one. In logs that Kafka wrote they are followed, so that epochs and sequences
-//!   behind them are right: where a transaction is open, which coordinator ended the last. The last stable offset, the index of aborted
-//!   transactions and their verification (KIP-890) are not there.
-//! - A bound on the number of producers of a partition. Each costs a record in the log, and is forgotten a day later.
+//! - Transactions. [`Producers::check`] rejects every transactional batch. In logs written by Kafka, open
+//!   transactions and the coordinator that ended the last one are tracked, so that later epochs and sequences
+//!   are correct. There is no last stable offset, no index of aborted transactions and no transaction
+//!   verification (KIP-890).
+//! - A limit on the number of producers per partition. Each costs a record in the log and expires a day
+//!   later.
 
 mod check;
 mod snapshot;

@@ -1,10 +1,10 @@
-//! A producer state as bytes: Kafka's `.snapshot` files, version 1.
+//! Serialised producer state, in the format of Kafka's `.snapshot` files, version 1.
 //!
-//! | bytes | what |
+//! | bytes | content |
 //! |---|---|
 //! | 0 to 1 | the version, 1 |
-//! | 2 to 5 | CRC-32C of all that follows |
-//! | 6 to 9 | how many producers there are |
+//! | 2 to 5 | CRC-32C of everything that follows |
+//! | 6 to 9 | the number of producers |
 //! | 46 each | id (8), epoch (2), last sequence (4), last offset (8; -1 for no batch), offset delta (4), timestamp (8), coordinator epoch (4), first offset of the open transaction (8; -1 for none) |
 
 use alloc::collections::BTreeMap;
@@ -16,50 +16,50 @@ use crate::batch::crc32c;
 use crate::batch::wire::Reader;
 use crate::collect::CollectTree;
 
-/// The only version there is.
+/// The only snapshot version.
 pub const SNAPSHOT_VERSION: i16 = 1;
 
-/// The checksum is of what is behind these bytes.
+/// The checksum covers everything from this position on.
 const CRC_FROM: usize = 6;
-/// How many bytes a producer takes.
+/// The encoded size of one producer, in bytes.
 const PRODUCER_SIZE: usize = 46;
 
-/// The producers of a partition as they are saved: of each the newest batch alone.
+/// A partition's producers as saved, each with only its newest batch.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Snapshot {
     producers: BTreeMap<i64, Producer>,
 }
 
-/// Why bytes are no snapshot.
+/// Why the bytes are not a valid snapshot.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum SnapshotError {
-    /// They end before the first producer.
+    /// The input ends before the first producer.
     Truncated {
-        /// How many there are.
+        /// Its length in bytes.
         found: usize,
     },
-    /// Another version.
+    /// The version is not supported.
     Version {
-        /// Which.
+        /// The version found.
         found: i16,
     },
-    /// The checksum is not that of the bytes.
+    /// The checksum does not match.
     Checksum {
-        /// The one that stands there.
+        /// The stored checksum.
         found: u32,
-        /// The one of the bytes.
+        /// The computed checksum.
         computed: u32,
     },
-    /// The count of producers does not fit the bytes.
+    /// The producer count does not match the length.
     Count {
         /// The count.
         found: i32,
-        /// How many bytes of producers there are.
+        /// The length of the producer entries, in bytes.
         bytes: usize,
     },
-    /// A producer that cannot be, or that stands there twice.
+    /// A producer entry is invalid or duplicated.
     Producer {
-        /// Its place, from 0 on.
+        /// Its zero-based index.
         index: usize,
         /// Its id.
         producer_id: i64,
@@ -74,7 +74,7 @@ impl Snapshot {
                 producer.coordinator_epoch(),
                 producer.last_timestamp(),
                 producer.transaction_start(),
-                // There is room for one timestamp alone, the producer's.
+                // The format has room for only one timestamp, the producer's.
                 producer.newest().map(|batch| Appended { timestamp: producer.last_timestamp(), ..*batch }),
             )
         };
@@ -90,12 +90,12 @@ impl Snapshot {
         self.producers.iter().map(|(id, producer)| (*id, producer))
     }
 
-    /// Whether there are none.
+    /// Whether there are no producers.
     pub fn is_empty(&self) -> bool {
         self.producers.is_empty()
     }
 
-    /// The bytes of the file.
+    /// Encodes the snapshot file.
     pub fn encode(&self) -> Vec<u8> {
         let count = self.producers.len();
         let mut bytes = Vec::with_capacity(CRC_FROM + 4 + count * PRODUCER_SIZE);
@@ -118,10 +118,11 @@ impl Snapshot {
         bytes
     }
 
-    /// Reads the bytes of a file.
+    /// Decodes a snapshot file.
     ///
     /// # Errors
-    /// If they are none of version 1, or damaged. Whoever has an older snapshot, or the log from its start, needs this one not.
+    /// If it is corrupt or not a version 1 snapshot. The caller can fall back to an older snapshot, or replay
+    /// the log from its start.
     pub fn decode(bytes: &[u8]) -> Result<Self, SnapshotError> {
         let truncated = SnapshotError::Truncated { found: bytes.len() };
         let mut reader = Reader::new(bytes);
@@ -156,7 +157,7 @@ impl Snapshot {
     }
 }
 
-/// What follows the id of a producer; none if it cannot be.
+/// Reads the fields after a producer's id. Returns `None` if they are invalid.
 fn producer(reader: &mut Reader<'_>) -> Option<Producer> {
     let epoch = reader.i16()?;
     let (last_sequence, last_offset, offset_delta) = (reader.i32()?, reader.i64()?, reader.i32()?);

@@ -1,4 +1,4 @@
-//! What is remembered, and how it grows with the log.
+//! The tracked producer state, and how appends update it.
 
 use alloc::collections::BTreeMap;
 
@@ -6,16 +6,17 @@ use super::Snapshot;
 use crate::Offset;
 use crate::batch::{BatchHeader, ControlRecord, HEADER_SIZE, Records};
 
-/// How many batches of a producer are remembered: as many as it may have under way (`max.in.flight.requests.per.connection`).
+/// How many batches are remembered per producer: as many as it may have in flight
+/// (`max.in.flight.requests.per.connection`).
 pub const BATCHES_MAX: usize = 5;
 
 /// The sequence of a batch that has none.
 pub const NO_SEQUENCE: i32 = -1;
 
-/// The epoch of a producer of which no epoch is known.
+/// The epoch of a producer whose epoch is unknown.
 pub(super) const NO_PRODUCER_EPOCH: i16 = -1;
 
-/// The coordinator epoch where no transaction was ended yet.
+/// The coordinator epoch before any transaction has ended.
 const NO_COORDINATOR_EPOCH: i32 = -1;
 
 /// The producers of one partition, by id.
@@ -27,15 +28,15 @@ pub struct Producers {
 
 /// One producer.
 ///
-/// - All remembered batches are of `epoch`.
-/// - They are in the order in which they were appended.
+/// - All remembered batches belong to `epoch`.
+/// - They are in append order.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub struct Producer {
     epoch: i16,
     coordinator_epoch: i32,
     last_timestamp: i64,
     transaction_start: Option<Offset>,
-    /// Oldest first; what is behind `count` means nothing, and is all zero.
+    /// Oldest first. Entries from `count` on are unused and zeroed.
     batches: [Appended; BATCHES_MAX],
     count: u8,
 }
@@ -47,14 +48,14 @@ pub struct Appended {
     pub last_sequence: i32,
     /// The offset of its last record.
     pub last_offset: Offset,
-    /// Last offset less first; and last sequence less first. Never negative.
+    /// The last offset minus the first, which is also the last sequence minus the first. Never negative.
     pub offset_delta: i32,
     /// Its largest timestamp, in milliseconds since 1970.
     pub timestamp: i64,
 }
 
 impl Appended {
-    /// What is remembered of this batch.
+    /// Builds the entry for a batch.
     pub fn of(header: &BatchHeader) -> Self {
         Self {
             last_sequence: last_sequence(header),
@@ -79,12 +80,12 @@ impl Appended {
         if self.last_sequence < 0 {
             return NO_SEQUENCE;
         }
-        // All sequences are below 2^31, so that the difference taken modulo that is the one before.
+        // Sequences are below 2^31, so subtracting modulo 2^31 gives the earlier sequence.
         self.last_sequence.wrapping_sub(self.offset_delta) & i32::MAX
     }
 }
 
-/// The sequence that is `delta` (0 or more) after another: behind 2^31 - 1 comes 0.
+/// The sequence `delta` (0 or more) after `sequence`, wrapping from 2^31 - 1 to 0.
 pub fn sequence_after(sequence: i32, delta: i32) -> i32 {
     sequence.wrapping_add(delta) & i32::MAX
 }
@@ -98,24 +99,24 @@ pub(super) fn last_sequence(header: &BatchHeader) -> i32 {
     }
 }
 
-/// Whether a batch names its producer.
+/// Whether a batch has a producer id.
 pub(super) fn has_producer(header: &BatchHeader) -> bool {
     header.producer_id >= 0
 }
 
 impl Producers {
-    /// No producers, at the end of a log that begins or goes on there.
+    /// An empty state for a log that starts or continues at `end`.
     pub fn new(end: Offset) -> Self {
         Self { producers: BTreeMap::new(), end }
     }
 
-    /// The state that a snapshot at this offset holds.
+    /// Restores the state from a snapshot taken at `end`.
     pub fn load(snapshot: Snapshot, end: Offset) -> Self {
         Self { producers: snapshot.into_producers(), end }
     }
 
-    /// Takes batches that were appended to the log: whole, checked, with their offsets. What is below [`Producers::end`] is passed over, and
-    /// bytes that are no batch end it.
+    /// Applies batches that were appended to the log. They must be whole, validated and have their offsets
+    /// assigned. Skips batches below [`Producers::end`], and stops at bytes that are not a valid batch.
     pub fn append(&mut self, batches: &[u8]) {
         let mut rest = batches;
         while let Ok(header) = BatchHeader::parse(rest) {
@@ -125,7 +126,7 @@ impl Producers {
         }
     }
 
-    /// The same of those that end at or below an offset.
+    /// Like `append`, but only for batches that end at or below `end`.
     pub fn append_below(&mut self, batches: &[u8], end: Offset) {
         let mut size = 0;
         while let Ok(header) = BatchHeader::parse(batches.get(size..).unwrap_or_default())
@@ -136,7 +137,7 @@ impl Producers {
         self.append(batches.get(..size).unwrap_or(batches));
     }
 
-    /// The same of one batch; its payload is looked at only if it is a control batch.
+    /// Applies one batch. The payload is read only if it is a control batch.
     pub fn append_batch(&mut self, header: &BatchHeader, payload: &[u8]) {
         if header.end_offset() <= self.end {
             return;
@@ -153,7 +154,7 @@ impl Producers {
     }
 
     fn end_transaction(&mut self, header: &BatchHeader, payload: &[u8]) {
-        // Of a marker that compaction emptied nothing is known but that there was one.
+        // A marker that compaction has emptied carries no information.
         let Some(Ok(record)) = Records::new(header, payload).next() else { return };
         let coordinator_epoch = match ControlRecord::decode(&record) {
             Ok(ControlRecord::Abort { coordinator_epoch } | ControlRecord::Commit { coordinator_epoch }) => {
@@ -168,15 +169,15 @@ impl Producers {
         producer.last_timestamp = record.timestamp;
     }
 
-    /// Says that the log ends there, though nothing was appended: a log that is empty goes on at another offset.
+    /// Moves the end forward without an append, for an empty log that continues at another offset.
     ///
-    /// A snapshot is taken of the state at the end.
+    /// Snapshots are taken at this end.
     pub fn advance(&mut self, end: Offset) {
         self.end = self.end.max(end);
     }
 
-    /// Forgets producers whose newest batch is `expiration_ms` old, or older, at `now_ms` (milliseconds since 1970), but for those with an open
-    /// transaction.
+    /// Drops producers whose newest batch is at least `expiration_ms` old at `now_ms` (milliseconds since
+    /// 1970), unless they have an open transaction.
     pub fn expire(&mut self, now_ms: i64, expiration_ms: u64) {
         self.producers.retain(|_, producer| {
             let silent = i128::from(now_ms) - i128::from(producer.last_timestamp);
@@ -184,39 +185,39 @@ impl Producers {
         });
     }
 
-    /// A snapshot of the state: of each producer its newest batch alone, as in Kafka.
+    /// Takes a snapshot. As in Kafka, it holds only each producer's newest batch.
     pub fn snapshot(&self) -> Snapshot {
         Snapshot::of(&self.producers)
     }
 
-    /// The end of the log that this was made of.
+    /// The end of the log that this state was built from.
     pub fn end(&self) -> Offset {
         self.end
     }
 
-    /// What is known of a producer.
+    /// A producer's state.
     pub fn get(&self, id: i64) -> Option<&Producer> {
         self.producers.get(&id)
     }
 
-    /// All that are known, by id.
+    /// All known producers, sorted by id.
     pub fn iter(&self) -> impl Iterator<Item = (i64, &Producer)> {
         self.producers.iter().map(|(id, producer)| (*id, producer))
     }
 
-    /// How many are known.
+    /// The number of known producers.
     pub fn len(&self) -> usize {
         self.producers.len()
     }
 
-    /// Whether none is known.
+    /// Whether no producers are known.
     pub fn is_empty(&self) -> bool {
         self.producers.is_empty()
     }
 }
 
 impl Default for Producer {
-    /// A producer of which nothing is known.
+    /// A producer with no known state.
     fn default() -> Self {
         Self {
             epoch: NO_PRODUCER_EPOCH,
@@ -254,7 +255,8 @@ impl Producer {
         }
     }
 
-    /// Another epoch counts its sequences anew. It need not be a larger one: what the leader took is taken.
+    /// Switches epoch, which resets the sequences. The epoch need not be larger, since whatever the leader
+    /// accepted is applied.
     fn enter(&mut self, epoch: i16) {
         if self.epoch != epoch {
             self.epoch = epoch;
@@ -274,17 +276,17 @@ impl Producer {
         }
     }
 
-    /// Its epoch; -1 if none is known.
+    /// Its epoch, or -1 if unknown.
     pub fn epoch(&self) -> i16 {
         self.epoch
     }
 
-    /// The epoch of the coordinator that ended its last transaction; -1 if there was none.
+    /// The epoch of the coordinator that ended its last transaction, or -1 if there was none.
     pub fn coordinator_epoch(&self) -> i32 {
         self.coordinator_epoch
     }
 
-    /// The timestamp of what it wrote last, in milliseconds since 1970.
+    /// The timestamp of its last write, in milliseconds since 1970.
     pub fn last_timestamp(&self) -> i64 {
         self.last_timestamp
     }
@@ -299,12 +301,12 @@ impl Producer {
         &self.batches[..usize::from(self.count)]
     }
 
-    /// Its newest batch, if one is known of its epoch.
+    /// Its newest batch in its current epoch, if known.
     pub fn newest(&self) -> Option<&Appended> {
         self.batches().last()
     }
 
-    /// The sequence of its last record; -1 if none is known of its epoch.
+    /// The sequence of its last record in its current epoch, or -1 if unknown.
     pub fn last_sequence(&self) -> i32 {
         self.newest().map_or(NO_SEQUENCE, |batch| batch.last_sequence)
     }

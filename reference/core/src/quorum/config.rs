@@ -1,4 +1,4 @@
-//! What a quorum core is told once: who it is, who votes, how patient it is.
+//! A quorum core's configuration: its identity, the voters and the timeouts.
 
 use alloc::vec::Vec;
 use core::fmt;
@@ -12,32 +12,36 @@ use crate::{Epoch, NodeId, Offset};
 pub struct Config {
     /// This node, and the directory that holds its log.
     pub me: ReplicaKey,
-    /// The voters (`controller.quorum.voters`). A directory of [`Uuid::ZERO`](crate::Uuid::ZERO) stands for any.
+    /// The voters (`controller.quorum.voters`). A directory of [`Uuid::ZERO`](crate::Uuid::ZERO) matches any
+    /// directory.
     pub voters: Vec<ReplicaKey>,
-    /// How long a voter without a leader waits before it campaigns (`controller.quorum.election.timeout.ms`), at least;
-    /// chance adds up to as much again.
+    /// The minimum time a voter without a leader waits before it campaigns
+    /// (`controller.quorum.election.timeout.ms`). Random jitter adds up to the same amount again.
     pub election_timeout: Duration,
-    /// How long a voter waits at most that starts and knows of no leader, by chance; with pre-vote only. `None`, as in Kafka, stands for the election
-    /// timeout. To ask at once is harmless: who follows a leader promises nothing, and promises bind nobody (KIP-996).
+    /// The maximum random wait of a voter that starts without a known leader. Applies only with pre-vote.
+    /// `None` means the election timeout, as in Kafka. Asking immediately is harmless, because a node that
+    /// follows a leader grants no pre-vote, and pre-votes are not binding (KIP-996).
     pub first_election_timeout_max: Option<Duration>,
-    /// How long a follower goes unanswered before it campaigns (`controller.quorum.fetch.timeout.ms`). A leader that
-    /// has not heard of a majority for half as much again resigns, and repeats itself to the silent every half of it.
+    /// How long a follower goes without a response before it campaigns
+    /// (`controller.quorum.fetch.timeout.ms`). A leader resigns if it has not heard from a majority for 1.5
+    /// times this long, and re-announces itself to silent voters at half this interval.
     pub fetch_timeout: Duration,
-    /// How long who lost an election waits at most before the next (`controller.quorum.election.backoff.max.ms`).
+    /// The maximum backoff after a lost election (`controller.quorum.election.backoff.max.ms`).
     pub election_backoff_max: Duration,
-    /// How long a request may go unanswered before it is sent again (`controller.quorum.request.timeout.ms`); a fetch, half the fetch
-    /// timeout if that is less. No leader is asked to hold a fetch for longer than three quarters of it.
+    /// How long a request may go unanswered before it is retried (`controller.quorum.request.timeout.ms`). A
+    /// fetch uses half the fetch timeout if that is less. A leader is never asked to hold a fetch for more
+    /// than three quarters of that time.
     pub request_timeout: Duration,
-    /// How long to wait before a request that failed is sent again (`controller.quorum.retry.backoff.ms`).
+    /// The delay before a failed request is retried (`controller.quorum.retry.backoff.ms`).
     pub retry_backoff: Duration,
-    /// How long a leader may hold a fetch of ours that has nothing to bring, in milliseconds.
+    /// How long a leader may hold this node's fetch when it has nothing to return, in milliseconds.
     pub fetch_max_wait_ms: u32,
-    /// Whether to ask for the promise of votes before campaigning (KIP-996).
+    /// Whether to run a pre-vote before campaigning (KIP-996).
     pub pre_vote: bool,
 }
 
 impl Config {
-    /// Kafka's own settings.
+    /// Kafka's defaults.
     pub fn new(me: ReplicaKey, voters: Vec<ReplicaKey>) -> Self {
         Self {
             me,
@@ -53,8 +57,9 @@ impl Config {
         }
     }
 
-    /// Settings under which time is no part of the state, for a driver whose `now` never moves and who decides by
-    /// [`Quorum::expire`](super::Quorum::expire) alone when a timer runs out: nothing is measured, and no dice are rolled.
+    /// Settings that keep time out of the state, for a driver whose `now` never advances and that fires
+    /// timers only through [`Quorum::expire`](super::Quorum::expire). Nothing is measured, and the RNG is not
+    /// used.
     pub fn timeless(me: ReplicaKey, voters: Vec<ReplicaKey>) -> Self {
         Self {
             election_timeout: Duration::ZERO,
@@ -67,81 +72,82 @@ impl Config {
     }
 }
 
-/// What runs out. A core has at most one of each.
+/// A core's timers. It has at most one of each.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Timer {
-    /// Of a voter without a leader, of a round of votes, of a resigned leader: campaign.
+    /// A voter without a leader, a node in a round of voting, or a resigned leader campaigns.
     Election,
-    /// Of a follower or an observer: its leader has not answered for too long.
+    /// A follower's or observer's leader has not responded for too long.
     Fetch,
-    /// Of a request that was not answered, or is put off: send it (again).
+    /// An unanswered or postponed request is sent or retried.
     Retry,
-    /// Of a leader: resign, unless a majority has fetched since.
+    /// A leader resigns unless a majority has fetched in the meantime.
     CheckQuorum,
-    /// Of a leader: say BeginQuorumEpoch to voters that have been silent.
+    /// A leader sends BeginQuorumEpoch to voters that have been silent.
     Beat,
-    /// Of a leader: answer the held fetch that has waited longest, although there is nothing to say.
+    /// A leader answers its longest-held fetch, even though there is nothing new.
     Hold,
 }
 
-/// Records are refused: this node does not lead the epoch they were meant for.
+/// Records were rejected because this node does not lead the epoch they were meant for.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct NotLeader {
-    /// The epoch that this node is in.
+    /// This node's current epoch.
     pub epoch: Epoch,
-    /// Its leader, as far as known.
+    /// That epoch's leader, if known.
     pub leader: Option<NodeId>,
 }
 
-/// What was found does not make sense together: the node must not start, and nothing has been changed.
+/// The configuration and stored state are inconsistent. The node must not start, and nothing has been
+/// changed.
 ///
-/// Shown, it says what was found, what was expected, and what to do.
+/// The message says what was found, what was expected, and what to do.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum OpenError {
     /// No voters are configured.
     NoVoters,
     /// More voters are configured than a quorum can have.
     TooManyVoters {
-        /// How many.
+        /// The number configured.
         found: usize,
     },
     /// A voter is configured twice.
     DuplicateVoter(NodeId),
     /// The saved epoch is negative.
     NegativeEpoch(Epoch),
-    /// The saved leader is no voter.
+    /// The saved leader is not a voter.
     UnknownLeader {
         /// The leader that was saved.
         found: NodeId,
         /// The voters.
         voters: Vec<NodeId>,
     },
-    /// The saved vote went to nobody that is a voter.
+    /// The saved vote is for a node that is not a voter.
     UnknownCandidate {
         /// The candidate that was saved.
         found: ReplicaKey,
         /// The voters.
         voters: Vec<NodeId>,
     },
-    /// The saved vote names this node, but another directory: the state belongs to another disk.
+    /// The saved vote names this node with another directory, so the state belongs to another disk.
     ForeignVote {
         /// The candidate that was saved.
         found: ReplicaKey,
         /// This node.
         expected: ReplicaKey,
     },
-    /// The saved state says that this node led or voted for itself, but it is no voter.
+    /// The saved state says that this node led or voted for itself, but it is not a voter.
     NotAVoter {
         /// This node.
         me: NodeId,
         /// The voters.
         voters: Vec<NodeId>,
     },
-    /// The log starts later than at 0, and no snapshot holds what is before.
+    /// The log starts after offset 0, and no snapshot covers the records before that.
     MissingSnapshot {
         /// Where the log starts.
         log_start: Offset,
-        /// The end of the latest snapshot, if there is any.
+        /// The end of the latest snapshot, if there is one.
         snapshot_end: Option<Offset>,
     },
 }
@@ -212,7 +218,7 @@ impl fmt::Display for OpenError {
 
 impl core::error::Error for OpenError {}
 
-/// Ids, with commas between them.
+/// Displays ids separated by commas.
 struct Ids<'a>(&'a [NodeId]);
 
 impl fmt::Display for Ids<'_> {

@@ -1,4 +1,4 @@
-//! Votes, and the beginning and end of a leader's time.
+//! Elections, and the start and end of a leader's epoch.
 
 use alloc::vec::Vec;
 
@@ -72,7 +72,7 @@ impl Quorum {
         (request.epoch < self.epoch).then_some(QuorumError::FencedLeaderEpoch)
     }
 
-    /// Whether to vote, or promise to, for this candidate of our own epoch.
+    /// Whether to grant a vote or pre-vote to this candidate in the current epoch.
     fn grants(&self, request: &VoteRequest) -> bool {
         let free = if request.pre_vote { self.would_vote(request) } else { self.may_vote(request.candidate) };
         if request.pre_vote && !self.reconfig_rules().pre_vote_log_check() {
@@ -93,7 +93,7 @@ impl Quorum {
         (if is_known { self.log.last_epoch() } else { self.log.last_epoch().min(0) }, self.log.end())
     }
 
-    /// One vote an epoch, and none once its leader is known.
+    /// One vote per epoch, and none once the epoch's leader is known.
     fn may_vote(&self, candidate: ReplicaKey) -> bool {
         match &self.role {
             Role::Unattached(_) => true,
@@ -109,8 +109,8 @@ impl Quorum {
         }
     }
 
-    /// A promise binds nobody, so all that speaks against it is a leader that is known to be there. Whoever was the
-    /// leader and asks is not.
+    /// A pre-vote is not binding, so the only reason to refuse is a leader known to be alive. If that leader
+    /// is itself the one asking, it no longer leads.
     fn would_vote(&self, request: &VoteRequest) -> bool {
         match &self.role {
             Role::Follower(follower) => {
@@ -176,7 +176,7 @@ impl Quorum {
         EpochResponse { error, epoch: self.epoch, leader: self.leader() }
     }
 
-    /// Why what a leader says of its epoch is not to be heard.
+    /// Validates a leader's announcement about its epoch, and returns the error, if any.
     fn check_leader(&self, epoch: Epoch, leader: NodeId) -> Option<QuorumError> {
         if epoch < self.epoch {
             return Some(QuorumError::FencedLeaderEpoch);
@@ -188,8 +188,8 @@ impl Quorum {
         (other || leader == self.me().id).then_some(QuorumError::InvalidRequest)
     }
 
-    /// The first successor campaigns at once, the others give it time, twice as much from one to the next; whoever
-    /// is none of them waits as long as chance will have it.
+    /// The first successor campaigns immediately. The others wait, each twice as long as the one before. A
+    /// node that is not a successor waits a random time.
     fn backoff_of_successor(&mut self, successors: &[NodeId]) -> Duration {
         let most = self.config().election_backoff_max;
         match successors.iter().position(|&successor| successor == self.me().id) {
@@ -204,7 +204,7 @@ impl Quorum {
 
 /// Campaigns.
 impl Quorum {
-    /// The time of an election has come: asks whether it would win it, or campaigns.
+    /// Starts a pre-vote or a campaign when the election timer fires.
     pub(super) fn stand(&mut self, now: Instant) {
         if !self.may_campaign() {
             return self.ask_around(now);
@@ -212,7 +212,7 @@ impl Quorum {
         if !self.config().pre_vote || !self.reconfig_rules().pre_vote() {
             return self.campaign(now);
         }
-        // What is flushed by the time the answers are there need not be waited for.
+        // Start flushing now, so that there is less to wait for when the responses arrive.
         self.flush();
         let (me, own) = (self.me(), self.own());
         let deadline = now + self.election_timeout();
@@ -237,8 +237,8 @@ impl Quorum {
         self.count(now, ballots);
     }
 
-    /// Asks for votes in a new epoch, once all of the log is flushed: a vote that arrives must still be deserved after
-    /// a crash (E09).
+    /// Requests votes in a new epoch once the whole log is flushed. The log that earns a vote must survive a
+    /// crash (E09).
     fn campaign(&mut self, now: Instant) {
         if self.rules().candidate_flush() && self.flush() {
             if let Some(patience) = self.patience_mut() {
@@ -247,7 +247,7 @@ impl Quorum {
             return;
         }
         let Some(epoch) = self.epoch.checked_add(1) else {
-            // There is none left. Nobody gets here in earnest, but it must not be tried again at once.
+            // Epochs are exhausted. This never happens in practice, but must not cause an immediate retry.
             let patience = Patience::Until(now + self.election_timeout());
             self.patience_mut().into_iter().for_each(|left| *left = patience);
             return;
@@ -299,7 +299,7 @@ impl Quorum {
         }
     }
 
-    /// Asks every voter that has not answered.
+    /// Sends a vote request to every voter that has not responded.
     pub(super) fn request_votes(&mut self) {
         let (ballots, pre_vote) = match &self.role {
             Role::Prospective(prospective) => (prospective.ballots, true),
@@ -345,7 +345,7 @@ impl Quorum {
         self.count(now, ballots);
     }
 
-    /// What follows from the votes that are there. Whether they suffice.
+    /// Acts on the votes received so far, and returns whether they suffice.
     fn count(&mut self, now: Instant, ballots: Ballots) -> bool {
         let voters = self.voters().count();
         let (granted, needed) = self.tally(ballots);
@@ -370,7 +370,7 @@ impl Quorum {
         false
     }
 
-    /// How many votes count, and how many it takes.
+    /// Returns the number of votes that count and the number needed.
     fn tally(&self, ballots: Ballots) -> (usize, usize) {
         if !self.reconfig_rules().elect_by_latest_set()
             && let Some(old) = self.last_set_below(self.committed_end())
@@ -393,7 +393,7 @@ impl Quorum {
         }
     }
 
-    /// A prospective that would not win goes back to what it was.
+    /// Returns a prospective candidate that would not win to its previous role.
     pub(super) fn give_up(&mut self, now: Instant) {
         let me = self.me().id;
         let fetch = now + self.config().fetch_timeout;
@@ -410,14 +410,14 @@ impl Quorum {
         self.pull(now);
     }
 
-    /// A search that begins with the next voter but this node, a little later.
+    /// A leader search that starts after a short backoff with the voter after this node.
     pub(super) fn search_from(&self, now: Instant) -> Search {
         let next = self.own().map_or(0, |own| (own + 1) % self.voters().count());
         Search { next, retry: now + self.config().retry_backoff }
     }
 }
 
-/// Leading, its beginning and end.
+/// The start and end of leadership.
 impl Quorum {
     fn win(&mut self, now: Instant) {
         let Role::Candidate(candidate) = &self.role else { return };
@@ -447,7 +447,7 @@ impl Quorum {
         }
     }
 
-    /// A leader that restarts as one (A23).
+    /// Resumes leading after a restart (A23).
     pub(super) fn resume_leading(&self, now: Instant) -> Role {
         let start = self.log.end_of(self.epoch - 1).end;
         let mut leader = Leader::restarted(start, self.voters().count());
@@ -455,7 +455,7 @@ impl Quorum {
         Role::Leader(leader)
     }
 
-    /// Tells the voters that have not been heard of who leads.
+    /// Announces this leader to the voters it has not heard from.
     pub(super) fn announce(&mut self) {
         let Role::Leader(leader) = &mut self.role else { return };
         let heard = core::mem::take(&mut leader.heard);
@@ -484,7 +484,7 @@ impl Quorum {
         }
     }
 
-    /// Stops to lead, if leading, and says so.
+    /// Resigns if this node leads, and notifies the voters.
     pub(super) fn resign(&mut self, now: Instant) {
         let patience = Patience::Until(now + self.election_timeout());
         let retry = now + self.config().request_timeout;
@@ -497,7 +497,7 @@ impl Quorum {
         self.say_resigned();
     }
 
-    /// The other voters, the one that has got furthest first.
+    /// The other voters, most up to date first.
     fn successors(&self, leader: &Leader) -> Vec<NodeId> {
         let mut others: Vec<usize> =
             (0..self.voters().count()).filter(|&index| Some(index) != self.own()).collect();
@@ -505,7 +505,7 @@ impl Quorum {
         others.into_iter().map(|index| self.voters().keys()[index].id).collect()
     }
 
-    /// Says EndQuorumEpoch to whoever has not heard it.
+    /// Sends EndQuorumEpoch to the voters that have not acknowledged it.
     pub(super) fn say_resigned(&mut self) {
         let Role::Resigned(resigned) = &self.role else { return };
         let (told, epoch, leader) = (resigned.told, self.epoch, self.me().id);

@@ -1,4 +1,4 @@
-//! The follower's side of replication, which an observer's is as well.
+//! Replication as a follower or an observer.
 
 use core::time::Duration;
 
@@ -9,10 +9,10 @@ use super::{
 };
 use crate::{Epoch, EpochEnd, Extent, Instant, LogView, NodeId, Offset};
 
-/// No log gets this far by records; what claims to would leave no room to append.
+/// No real log grows this far, and accepting such an offset would leave no room to append.
 const OFFSET_MAX: Offset = Offset::MAX / 2;
 
-/// Answers.
+/// Responses.
 impl Quorum {
     pub(super) fn handle_response(
         &mut self,
@@ -26,9 +26,10 @@ impl Quorum {
             return;
         }
         let (epoch, leader) = response.epoch_and_leader();
-        // Whoever grants a vote says thereby that the leader it knew, if any, is no obstacle.
+        // Granting a vote implies that the leader the voter knew, if any, is not an obstacle.
         let is_grant = matches!(&response, Response::Vote(vote) if vote.granted);
-        // A node outside the voter set names a dead leader for ever. That must not end every pre-vote round against that leader.
+        // A node outside the voter set keeps naming a dead leader forever. That must not abort every pre-vote
+        // round against that leader.
         let is_doubted = self.is_dynamic()
             && epoch == self.epoch
             && matches!(&self.role, Role::Prospective(prospective) if prospective.leader == leader);
@@ -49,12 +50,13 @@ impl Quorum {
             (Request::FetchSnapshot(request), Response::FetchSnapshot(response), _) => {
                 self.handle_snapshot_part(now, from, request, &response);
             }
-            // An answer to something else than was asked is none.
+            // Ignore a response of a different kind than the request.
             _ => {}
         }
     }
 
-    /// Nobody will answer: what was outstanding is asked again in a while.
+    /// Handles a request that will get no response. If it was still outstanding, it is retried after a
+    /// backoff.
     pub(super) fn handle_failed(&mut self, now: Instant, to: NodeId, request: &Request) {
         let retry = now + self.config().retry_backoff;
         let is_awaited = match request {
@@ -62,7 +64,7 @@ impl Quorum {
             Request::EndQuorumEpoch(request) => request.epoch == self.epoch,
             Request::Fetch(request) => self.is_outstanding(to, request),
             Request::FetchSnapshot(request) => self.is_outstanding_part(to, request),
-            // The next beat repeats it.
+            // The next beat resends it.
             Request::BeginQuorumEpoch(_) => false,
         };
         if let Request::Fetch(request) = request {
@@ -90,10 +92,10 @@ impl Quorum {
         let is_outstanding = self.is_outstanding(from, request);
         if response.error.is_some() {
             if self.is_dynamic() {
-                // Many of those asked may be former voters, or this node itself.
+                // Many of the nodes asked may be former voters, or this node itself.
                 self.search_on(now, request);
             }
-            // What another fetch took the place of leaves that outstanding.
+            // A fetch that was superseded by a newer one leaves the newer one outstanding.
             if is_outstanding && response.error != Some(QuorumError::RequestTimedOut) {
                 self.handle_refusal(now, response.error, response.epoch);
             }
@@ -118,7 +120,7 @@ impl Quorum {
         }
     }
 
-    /// Whether this is the fetch whose answer is awaited.
+    /// Whether this is the outstanding fetch.
     fn is_outstanding(&self, from: NodeId, request: &FetchRequest) -> bool {
         self.pull_of().is_some_and(|(leader, pull)| {
             pull.asked == Asked::Records
@@ -147,7 +149,7 @@ impl Quorum {
         }
     }
 
-    /// The leader that is followed, and what is asked of it.
+    /// The leader being followed, and the state of the request to it.
     fn pull_of(&self) -> Option<(NodeId, &Pull)> {
         match &self.role {
             Role::Follower(Follower { leader, pull, .. })
@@ -165,10 +167,10 @@ impl Quorum {
         }
     }
 
-    /// The leader that was asked does not answer as one.
+    /// Handles an error response from the presumed leader.
     fn handle_refusal(&mut self, now: Instant, error: Option<QuorumError>, epoch: Epoch) {
         if matches!(self.role, Role::Observer(_)) && epoch > self.epoch {
-            // It has heard of an epoch whose leader it does not know.
+            // The observer has heard of a newer epoch but does not know its leader.
             return self.miss_leader(now);
         }
         let frees = self.rules().resignation_frees();
@@ -176,13 +178,13 @@ impl Quorum {
             && error == Some(QuorumError::NotLeaderOrFollower)
             && frees
         {
-            // It has resigned: whoever wants to be elected is not to be hindered on its account.
+            // The leader has resigned, so it is no longer a reason to refuse candidates.
             follower.heard = false;
         }
         self.put_off_pull(now);
     }
 
-    /// The leader is there: only its silence counts from now on.
+    /// Records that the leader is alive, and restarts the fetch timeout.
     fn note_answer(&mut self, now: Instant) {
         let silence = now + self.config().fetch_timeout;
         match &mut self.role {
@@ -206,17 +208,19 @@ impl Quorum {
         }
     }
 
-    /// Cuts what the leader does not have. Whether there was any.
+    /// Truncates the records that the leader does not have, and returns whether there were any.
     fn truncate(&mut self, response: &FetchResponse, diverging: EpochEnd) -> bool {
         if self.rules().follower_high_watermark() == FollowerHighWatermark::LogEnd {
             self.learn_high_watermark(response.high_watermark);
         }
-        // The leader's end of that epoch, unless ours came earlier: then we have records after it that it has not.
+        // Use the leader's end of that epoch, or ours if it is earlier, since the leader lacks our records
+        // after it.
         let end = self.log.end_of(diverging.epoch).end.min(diverging.end).max(self.log.start());
         if end >= self.log.end() {
             return false;
         }
-        // No leader can ask for what is committed to be cut. Where a rule is broken on purpose, it shows.
+        // No leader can ask to truncate committed records. If a rule is broken on purpose, let the damage
+        // show.
         if self.rules() == Rules::default() && end < self.committed_end() {
             return false;
         }
@@ -229,7 +233,8 @@ impl Quorum {
         true
     }
 
-    /// Takes records as far as they are what comes next; what is behind is dropped. Whether all were taken.
+    /// Appends records up to the first that does not continue the log, and drops the rest. Returns whether
+    /// all were appended.
     fn append_fetched(&mut self, records: &[Extent]) -> bool {
         let from = self.log.end();
         let sound = records.iter().all(|extent| self.append_extent(*extent));
@@ -243,7 +248,8 @@ impl Quorum {
         sound
     }
 
-    /// Appends one extent; not if it leaves a gap, or is of an epoch that no leader of the fetch's epoch can have written.
+    /// Appends one extent. Fails if it would leave a gap, or if no leader of the fetch's epoch could have
+    /// written its epoch.
     fn append_extent(&mut self, extent: Extent) -> bool {
         let (end, epoch) = (self.log.end(), self.log.last_epoch().max(0));
         let fits = extent.base == end && end < extent.end && extent.end <= OFFSET_MAX;
@@ -251,7 +257,7 @@ impl Quorum {
         fits && extent.epoch >= epoch && !is_later && self.log.append(extent).is_ok()
     }
 
-    /// A follower's high watermark is the leader's, as far as its own log goes, and never goes back.
+    /// A follower's high watermark is the leader's, capped at its own log end, and never moves back.
     fn learn_high_watermark(&mut self, leader: Option<Offset>) {
         let high_watermark = leader.unwrap_or(0).min(self.log.end());
         if high_watermark > self.committed_end() {
@@ -260,7 +266,7 @@ impl Quorum {
         }
     }
 
-    /// Asks the leader for what comes next, once all that is there is flushed: the fetch acknowledges it (KAFKA-10533).
+    /// Sends the next fetch once the log is fully flushed, because the fetch acknowledges it (KAFKA-10533).
     pub(super) fn pull(&mut self, now: Instant) {
         let must_flush =
             self.may_be_counted() && self.rules().follower_flush() && self.log.flushed() < self.log.end();
@@ -269,7 +275,7 @@ impl Quorum {
         if let Role::Follower(follower) = &mut self.role
             && follower.resigned
         {
-            // Its leader is gone: there is nobody to ask, so there is no time at which to ask again.
+            // The leader is gone, so there is no one to fetch from and no retry to schedule.
             follower.pull.retry = None;
             return;
         }
@@ -289,23 +295,24 @@ impl Quorum {
         }
     }
 
-    /// A fetch that got lost must not cost the leader its office: it is sent again in time.
+    /// The timeout for retrying a fetch, short enough that one lost fetch does not depose the leader.
     fn fetch_patience(&self) -> Duration {
         self.config().request_timeout.min(self.config().fetch_timeout / 2)
     }
 
-    /// How long the leader may hold a fetch: what it holds until the follower asks again looks like silence, and an idle cluster would elect.
+    /// How long the leader may hold a fetch. A fetch held until the follower retries looks like silence, and
+    /// would cause elections in an idle cluster.
     fn fetch_wait_ms(&self) -> u32 {
         let config = self.config();
         if config.fetch_timeout.is_zero() {
-            // Whoever has no time lets timers run out as it likes.
+            // A driver without time fires timers whenever it likes.
             return config.fetch_max_wait_ms;
         }
         let patience_ms = u32::try_from(self.fetch_patience().as_millis()).unwrap_or(u32::MAX);
         config.fetch_max_wait_ms.min(patience_ms / 4 * 3)
     }
 
-    /// What was asked was not answered: asks again.
+    /// Resends the current fetch or snapshot request.
     pub(super) fn pull_again(&mut self, now: Instant) {
         match self.pull_mut().map(|pull| pull.asked) {
             Some(Asked::Snapshot { snapshot, position }) => self.ask_for_part(now, snapshot, position),
@@ -322,7 +329,7 @@ impl Quorum {
 
 /// Snapshots.
 impl Quorum {
-    /// The log is behind the leader's start.
+    /// Starts fetching a snapshot because the log ends before the leader's start.
     fn begin_snapshot(&mut self, snapshot: SnapshotId) -> bool {
         let is_later = self.committed_end() < snapshot.end && snapshot.end <= OFFSET_MAX;
         if !is_later || snapshot.epoch > self.epoch || snapshot.epoch < 0 {
@@ -381,7 +388,8 @@ impl Quorum {
         }
     }
 
-    /// A snapshot is there: one that was fetched replaces the log, one of the own state machine lets its start move.
+    /// Handles a completed snapshot. A fetched one replaces the log, and one from the local state machine
+    /// lets the log's start advance.
     pub(super) fn handle_snapshot(&mut self, now: Instant, snapshot: SnapshotId) {
         let was_fetched = self.pull_of().is_some_and(|(_, pull)| pull.asked == Asked::Durability(snapshot));
         if was_fetched {

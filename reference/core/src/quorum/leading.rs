@@ -10,16 +10,16 @@ use super::{
 use crate::{Epoch, EpochEnd, Extent, Instant, Offset, Token};
 use core::time::Duration;
 
-/// How many fetches a leader holds at most; any more are answered at once.
+/// The maximum number of fetches a leader holds. Any more are answered immediately.
 const HELD_MAX: usize = 1024;
 
-/// What a position says of the log that ends there.
+/// How a log that ends at a fetch position compares with the leader's.
 enum Position {
-    /// It is the log of the leader up to there.
+    /// It matches the leader's log up to that position.
     Valid,
-    /// It is another, from this end on at the latest.
+    /// It diverges, at this epoch end or earlier.
     Diverging(EpochEnd),
-    /// It is from before the start of the leader's log.
+    /// It ends before the start of the leader's log.
     Before(SnapshotId),
 }
 
@@ -71,7 +71,7 @@ impl Quorum {
         self.reply(token, Response::Fetch(response));
     }
 
-    /// Takes what was served for what has arrived (E45).
+    /// Counts records as replicated as soon as they are served (E45).
     fn count_served(&mut self, voter: Option<usize>, response: &FetchResponse) {
         if self.rules().fetch_count() == FetchCount::WhenServed
             && let (Some(voter), Some(last), Role::Leader(leader)) =
@@ -82,7 +82,7 @@ impl Quorum {
         }
     }
 
-    /// Why this is not the place to fetch from in that epoch.
+    /// The error to return if this node cannot serve a fetch in that epoch.
     fn check_fetch(&self, epoch: Epoch) -> Option<QuorumError> {
         if self.rules().fetch_request_fence() {
             if epoch < self.epoch {
@@ -95,7 +95,7 @@ impl Quorum {
         (!matches!(self.role, Role::Leader(_))).then_some(QuorumError::NotLeaderOrFollower)
     }
 
-    /// Takes note that a replica fetches. Its index, if it is a voter.
+    /// Records a fetch from a replica. Returns its index if it is a voter.
     fn note_contact(&mut self, now: Instant, replica: ReplicaKey) -> Option<usize> {
         let voter = self.fetches_as(replica)?;
         let patience = self.config().fetch_timeout * 3 / 2;
@@ -136,7 +136,7 @@ impl Quorum {
         if !self.rules().divergence_check() || log.holds(offset, last_epoch) {
             return Position::Valid;
         }
-        // What is before the start is committed: who differs there has nothing that is worth to be compared.
+        // Everything before the start is committed, so a log that differs there has nothing worth comparing.
         let is_before = offset <= log.start() || last_epoch < log.base_epoch();
         if let Some(snapshot) = self.snapshot.filter(|_| log.start() > 0 && is_before) {
             return Position::Before(snapshot);
@@ -172,7 +172,7 @@ impl Quorum {
         self.reply(token, Response::Fetch(response));
     }
 
-    /// Up to where a leader serves: also what it is still writing.
+    /// The offset up to which a leader serves records, including those it is still writing.
     fn served_end(&self) -> Offset {
         match self.rules().leader_flush() {
             LeaderFlush::BeforeServing => self.log.flushed(),
@@ -184,7 +184,7 @@ impl Quorum {
         held.offset < self.served_end() || held.high_watermark.unwrap_or(0) < self.committed_end()
     }
 
-    /// Answers the held fetches that there is something to say to.
+    /// Answers the held fetches that have something new to receive.
     pub(super) fn answer_held(&mut self) {
         let mut index = 0;
         while let Role::Leader(leader) = &self.role
@@ -212,8 +212,9 @@ impl Quorum {
         }
     }
 
-    /// A replica fetches again: it has given up on what it asked before. Were that answered like any other, it would be
-    /// taken for the answer to the later fetch of the same position, and each would call forth the next, for ever.
+    /// Fails a replica's held fetch when it fetches again, since it has given up on the earlier one. A normal
+    /// response would be mistaken for the response to the later fetch at the same position, and each would
+    /// trigger the next forever.
     fn release_held(&mut self, replica: ReplicaKey) {
         if let Role::Leader(leader) = &mut self.role
             && let Some(index) = leader.held.iter().position(|held| held.replica == replica)
@@ -233,7 +234,7 @@ impl Quorum {
         self.reply(held.token, Response::Fetch(response));
     }
 
-    /// Before a leader takes another role: stops its state machine, and takes the fetches that it holds.
+    /// Stops the state machine and takes the held fetches, before a leader changes role.
     pub(super) fn leave_lead(&mut self) -> Vec<Held> {
         if self.is_active() {
             self.effects.push_back(Effect::Unlead { epoch: self.epoch });
@@ -244,14 +245,14 @@ impl Quorum {
         }
     }
 
-    /// Answers fetches that a leader held, which is none any more.
+    /// Fails the fetches that a former leader held.
     pub(super) fn refuse_held(&mut self, held: Vec<Held>) {
         for held in held {
             self.refuse_fetch(held.token, QuorumError::NotLeaderOrFollower);
         }
     }
 
-    /// Moves the leader's high watermark as far as its view of the others admits.
+    /// Advances the leader's high watermark as far as the voters' known progress allows.
     pub(super) fn advance(&mut self) {
         let Role::Leader(leader) = &self.role else { return };
         let (start, end) = (leader.start, self.log.end());

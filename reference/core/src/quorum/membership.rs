@@ -1,7 +1,9 @@
-//! Voters that change (KIP-853). The voter set is the last VotersRecord of the log, committed or not (`kraft/voters/2`).
+//! Dynamic voters (KIP-853). The voter set is the log's last VotersRecord, committed or not
+//! (`kraft/voters/2`).
 //!
-//! A core sees no records, so its driver reports the VotersRecords that it finds: [`Membership::history`] at the start,
-//! [`Quorum::voters_fetched`] and [`Quorum::voters_restored`] later. Truncation needs no report.
+//! A core sees no records, so its driver reports the VotersRecords it finds: through [`Membership::history`]
+//! at startup, and through [`Quorum::voters_fetched`] and [`Quorum::voters_restored`] later. Truncation needs
+//! no report.
 
 use alloc::vec::Vec;
 use core::fmt;
@@ -12,24 +14,27 @@ use super::{Candidates, Effect, OpenError, Quorum, ReplicaKey, Request, reconfig
 use crate::batch::Voter;
 use crate::{Extent, Instant, NodeId, Offset, Uuid};
 
-/// What a core needs beside its [`Config`](super::Config) where voters can change. The default is a static quorum.
+/// What a core needs in addition to its [`Config`](super::Config) when voters can change. The default is a
+/// static quorum.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 #[non_exhaustive]
 pub struct Membership {
-    /// The voter sets of the latest snapshot and of the log after it, with their offsets, oldest first. That of a snapshot counts as
-    /// its last record, so the initial voters are at -1.
+    /// The voter sets in the latest snapshot and the log after it, with their offsets, oldest first. A
+    /// snapshot's set has the offset of its last record, so the initial voters are at -1.
     pub history: Vec<(Offset, Vec<Voter>)>,
-    /// Whom to ask for the leader, beside the voters. The driver may invent ids for addresses.
+    /// Nodes other than the voters to ask for the leader. The driver may make up ids for addresses.
     pub contacts: Vec<NodeId>,
     /// Whether the node stays an observer whatever the voter set says, as a broker does.
     pub never_votes: bool,
-    /// Whether a static quorum may have been upgraded while this node was away, so that its voters can name a leader that it does not know.
+    /// Whether a static quorum may have been upgraded while this node was away, in which case its voters can
+    /// name a leader that it does not know.
     pub may_be_upgraded: bool,
-    /// The rules of voter changes, snapshots and pre-vote. Without the feature `flaws` there are only the correct ones.
+    /// The rules for voter changes, snapshots and pre-vote. Without the `flaws` feature they are always the
+    /// correct ones.
     pub rules: reconfig::Rules,
 }
 
-/// A change of the voter set.
+/// A change to the voter set.
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum VoterChange {
@@ -37,17 +42,17 @@ pub enum VoterChange {
     Add(Voter),
     /// RemoveRaftVoter.
     Remove(ReplicaKey),
-    /// UpdateRaftVoter: other endpoints or supported versions for a voter.
+    /// UpdateRaftVoter: new endpoints or supported versions for a voter.
     Update(Voter),
     /// From `kraft.version` 0 to 1: the static voters, with their directory ids.
     Upgrade(Vec<Voter>),
 }
 
-/// Why a change of the voter set was refused. Nothing was appended.
+/// Why a change to the voter set was rejected. Nothing was appended.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum ChangeError {
-    /// This node does not lead.
+    /// This node is not the leader.
     NotLeader,
     /// The leader has not committed a record of its epoch yet.
     EpochNotCommitted,
@@ -55,21 +60,21 @@ pub enum ChangeError {
     Pending,
     /// The voters are static.
     Static,
-    /// The voters are in the log already.
+    /// The voters are already in the log.
     Upgraded,
-    /// A voter has this node id.
+    /// A voter already has this node id.
     Duplicate(NodeId),
     /// No voter has this node id and directory id.
     NotFound,
     /// It is the only voter.
     LastVoter,
-    /// The quorum is at its largest.
+    /// The quorum is at its maximum size.
     TooMany,
     /// The node id is negative, or the directory id is missing.
     InvalidKey,
-    /// This voter has not fetched lately, so its directory id is unknown.
+    /// This voter has not fetched recently, so its directory id is unknown.
     Absent(NodeId),
-    /// The new voter has not caught up with the leader lately.
+    /// The new voter has not caught up with the leader recently.
     NotCaughtUp,
     /// The voters that are running would not be a majority of the new set.
     NoMajority,
@@ -110,14 +115,14 @@ impl fmt::Display for ChangeError {
 
 impl core::error::Error for ChangeError {}
 
-/// What can be seen of the voter sets.
+/// Queries on the voter sets.
 impl Quorum {
-    /// The last VotersRecord, and its offset. None while the voters are static, or unknown.
+    /// The last VotersRecord and its offset. `None` while the voters are static or unknown.
     pub fn recorded_voters(&self) -> Option<(Offset, &[Voter])> {
         self.membership().history.last().map(|(offset, voters)| (*offset, &voters[..]))
     }
 
-    /// The last VotersRecord below `end`: what a snapshot that ends there must hold (`kraft/voters/7`).
+    /// The last VotersRecord below `end`, which a snapshot ending there must contain (`kraft/voters/7`).
     pub fn voters_below(&self, end: Offset) -> Option<&[Voter]> {
         let end = if self.reconfig_rules().snapshot_voters_at_end() { end } else { Offset::MAX };
         self.last_set_below(end).filter(|_| self.reconfig_rules().snapshot_has_voters())
@@ -132,17 +137,20 @@ impl Quorum {
         self.membership().rules
     }
 
-    /// Whether the voters come from the log. This node may then be behind on who they are (`kraft/voters/6`).
+    /// Whether the voters come from the log, in which case this node's view of them may be stale
+    /// (`kraft/voters/6`).
     pub(super) fn is_dynamic(&self) -> bool {
         !self.membership().history.is_empty() || self.config().voters.is_empty()
     }
 
-    /// Whether a leader or a candidate may take this node for a voter. It then votes, and flushes before it fetches.
+    /// Whether a leader or candidate may treat this node as a voter. If so, it votes, and flushes before it
+    /// fetches.
     pub(super) fn may_be_counted(&self) -> bool {
         self.is_voter() || self.is_dynamic() && !self.membership().never_votes
     }
 
-    /// Voters campaign, and so does one whose removal is not known to be committed: it may have the only log that can win (`kraft/voters/4`).
+    /// Whether this node may campaign. Voters may, and so may one whose removal is not known to be committed,
+    /// since it may have the only log that can win (`kraft/voters/4`).
     pub(super) fn may_campaign(&self) -> bool {
         self.may_lead() && (self.reconfig_rules().leaving_voter_campaigns() || self.is_voter())
     }
@@ -163,7 +171,7 @@ impl Quorum {
         if self.is_dynamic() { &self.membership().contacts } else { &[] }
     }
 
-    /// The voters, then the contacts.
+    /// Indexes into the voters followed by the contacts.
     pub(super) fn peer(&self, index: usize) -> Option<NodeId> {
         self.voters().ids().chain(self.contacts().iter().copied()).nth(index)
     }
@@ -171,10 +179,10 @@ impl Quorum {
 
 /// The leader's side.
 impl Quorum {
-    /// The voter set that this change would lead to.
+    /// The voter set that would result from this change.
     ///
     /// # Errors
-    /// If the change is unsafe now, or makes no sense. Whether the voters are running is for the driver to check.
+    /// If the change is invalid or currently unsafe. The driver must check whether the voters are running.
     pub fn voters_after(&self, change: &VoterChange) -> Result<Vec<Voter>, ChangeError> {
         let Role::Leader(leader) = &self.role else { return Err(ChangeError::NotLeader) };
         // `kraft/voters/3`
@@ -223,7 +231,8 @@ impl Quorum {
         Ok(voters)
     }
 
-    /// The replica that has to have caught up before this change is made (`kraft/voters/5`). The driver checks that.
+    /// The replica that must have caught up before this change is made (`kraft/voters/5`). The driver checks
+    /// that.
     pub fn must_catch_up(&self, change: &VoterChange) -> Option<ReplicaKey> {
         match change {
             VoterChange::Add(voter) if self.reconfig_rules().catch_up() => Some(voter.key),
@@ -240,11 +249,12 @@ impl Quorum {
         Ok(voters)
     }
 
-    /// Changes the voter set. The driver appends one control batch at the returned extent, then takes the effects: a VotersRecord with
-    /// [`Quorum::recorded_voters`], after a KRaftVersionRecord if the extent has room for two.
+    /// Changes the voter set. The driver appends one control batch at the returned extent, then polls for
+    /// effects. The batch holds a VotersRecord with [`Quorum::recorded_voters`], preceded by a
+    /// KRaftVersionRecord if the extent has room for two.
     ///
     /// # Errors
-    /// As [`Quorum::voters_after`].
+    /// As for [`Quorum::voters_after`].
     pub fn change_voters(&mut self, now: Instant, change: &VoterChange) -> Result<Extent, ChangeError> {
         let voters = self.voters_after(change)?;
         let count = if matches!(change, VoterChange::Upgrade(_)) { 2 } else { 1 };
@@ -259,7 +269,7 @@ impl Quorum {
         Ok(extent)
     }
 
-    /// Moves what the leader knows of each voter to its new index. A new voter starts from nothing.
+    /// Moves each voter's progress to its new index. A new voter starts at zero.
     fn recount(&mut self, now: Instant, before: &Voters) {
         let Role::Leader(old) = &self.role else { return };
         let mut leader = old.clone();
@@ -276,7 +286,8 @@ impl Quorum {
         self.role = Role::Leader(leader);
     }
 
-    /// The first leader copies the initial voters into the log, where nodes that were formatted without them find them. How many records that takes.
+    /// Has the first leader copy the initial voters into the log, so that nodes formatted without them can
+    /// find them. Returns the number of records this takes.
     pub(super) fn record_initial_voters(&mut self, after: Offset) -> Offset {
         let Some((..0, voters)) = self.recorded_voters() else { return 0 };
         let voters = voters.to_vec();
@@ -297,10 +308,10 @@ impl Quorum {
 
 /// The followers' side.
 impl Quorum {
-    /// There is a VotersRecord at `offset`, among the records of the [`Effect::AppendFetched`] just taken.
+    /// Reports a VotersRecord at `offset` among the records of the [`Effect::AppendFetched`] just polled.
     ///
     /// # Errors
-    /// If it is not a voter set: see [`Voters::recorded`].
+    /// If it is not a valid voter set. See [`Voters::recorded`].
     pub fn voters_fetched(
         &mut self,
         now: Instant,
@@ -313,10 +324,10 @@ impl Quorum {
         Ok(())
     }
 
-    /// These are the voters in the snapshot of the [`Effect::RestartFromSnapshot`] just taken, if it has any.
+    /// Reports the voters, if any, in the snapshot of the [`Effect::RestartFromSnapshot`] just polled.
     ///
     /// # Errors
-    /// As [`Quorum::voters_fetched`].
+    /// As for [`Quorum::voters_fetched`].
     pub fn voters_restored(&mut self, now: Instant, voters: Option<Vec<Voter>>) -> Result<(), OpenError> {
         if !self.reconfig_rules().install_replaces_voters() {
             return Ok(());
@@ -326,14 +337,14 @@ impl Quorum {
         self.voters_fetched(now, self.log.start() - 1, voters)
     }
 
-    /// The log was truncated to `end`.
+    /// Drops the voter sets removed by a truncation to `end`.
     pub(super) fn forget_voters_from(&mut self, end: Offset) {
         if self.recorded_voters().is_some_and(|(offset, _)| offset >= end) {
             self.constant.edit_history(|history| history.retain(|(offset, _)| *offset < end));
         }
     }
 
-    /// Of the sets before the log's start only the last is of use.
+    /// Drops the voter sets before the log's start, except the last.
     pub(super) fn forget_old_voters(&mut self) {
         let start = self.log.start();
         let old = self.membership().history.partition_point(|(offset, _)| *offset < start);
@@ -342,7 +353,8 @@ impl Quorum {
         }
     }
 
-    /// An observer of what it took for a static quorum may be counted from now on. Its next fetch has to wait for the flush.
+    /// Called when an observer of what it thought was a static quorum may start to count as a voter. Its next
+    /// fetch must wait for the flush.
     fn stop_observing(&mut self, now: Instant) {
         if !self.may_be_counted() {
             return;
@@ -358,7 +370,8 @@ impl Quorum {
         }
     }
 
-    /// Where a voter would campaign, a node that may not asks everybody who leads. It keeps its role, and so its vote.
+    /// Asks every peer for the leader. A node that may not campaign does this instead. It keeps its role, and
+    /// therefore its vote.
     pub(super) fn ask_around(&mut self, now: Instant) {
         let again = Patience::Until(now + self.config().fetch_timeout / 8);
         if let Some(patience) = self.patience_mut() {

@@ -1,33 +1,35 @@
-//! What goes into the quorum core and what comes out of it.
+//! The quorum core's inputs and outputs.
 //!
-//! Requests and responses are Kafka's, field by field as far as the protocol needs them. An answer comes back together with the
-//! request that it answers, so that nothing is matched by guess: the driver keeps what it sent until it is answered or given up.
+//! Requests and responses mirror Kafka's, with the fields that the protocol needs. A response is delivered
+//! together with its request, so the core never has to guess which one it answers. The driver keeps each
+//! request until it is answered or abandoned.
 
 use alloc::vec::Vec;
 
 use crate::{Epoch, EpochEnd, Extent, NO_EPOCH, NodeId, Offset, Token, Uuid};
 
-/// A voter: the node and the directory that holds its log (KIP-853). A disk that was lost comes back as another directory.
+/// A voter: the node and the directory that holds its log (KIP-853). A replaced disk has a different
+/// directory id.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct ReplicaKey {
     /// `node.id`.
     pub id: NodeId,
-    /// `directory.id`; [`Uuid::ZERO`] if not known.
+    /// `directory.id`, or [`Uuid::ZERO`] if unknown.
     pub directory: Uuid,
 }
 
-/// What a voter must not forget (`quorum-state`): one atomic file.
+/// A voter's durable state (`quorum-state`), written atomically as one file.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Default)]
 pub struct ElectionState {
-    /// The epoch; 0 before any election.
+    /// The epoch, which is 0 before any election.
     pub epoch: Epoch,
     /// The leader of the epoch, once known.
     pub leader: Option<NodeId>,
-    /// For whom this voter voted in the epoch. With the leader known it may be forgotten.
+    /// The candidate this voter voted for in the epoch. May be dropped once the leader is known.
     pub voted: Option<ReplicaKey>,
 }
 
-/// A snapshot of everything below `end`, whose last record is of `epoch` (KIP-630).
+/// Identifies a snapshot of everything below `end`, whose last record has `epoch` (KIP-630).
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct SnapshotId {
     /// The offset after the last record in it.
@@ -36,38 +38,38 @@ pub struct SnapshotId {
     pub epoch: Epoch,
 }
 
-/// A request among controllers, or of an observer.
+/// A request between controllers, or from an observer.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Request {
-    /// Asks for a vote (or for the promise of one, KIP-996).
+    /// Requests a vote or a pre-vote (KIP-996).
     Vote(VoteRequest),
-    /// Says who leads.
+    /// Announces the leader.
     BeginQuorumEpoch(BeginQuorumEpochRequest),
-    /// Says that the leader resigns.
+    /// Announces that the leader resigns.
     EndQuorumEpoch(EndQuorumEpochRequest),
-    /// Asks for records, says where the log ends, acknowledges what is before.
+    /// Requests records. Also reports the sender's log end, which acknowledges everything before it.
     Fetch(FetchRequest),
-    /// Asks for a part of a snapshot.
+    /// Requests a chunk of a snapshot.
     FetchSnapshot(FetchSnapshotRequest),
 }
 
-/// The answer to a [`Request`] of the same name.
+/// The response to the [`Request`] of the same name.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Response {
-    /// To [`Request::Vote`].
+    /// Answers [`Request::Vote`].
     Vote(VoteResponse),
-    /// To [`Request::BeginQuorumEpoch`].
+    /// Answers [`Request::BeginQuorumEpoch`].
     BeginQuorumEpoch(EpochResponse),
-    /// To [`Request::EndQuorumEpoch`].
+    /// Answers [`Request::EndQuorumEpoch`].
     EndQuorumEpoch(EpochResponse),
-    /// To [`Request::Fetch`].
+    /// Answers [`Request::Fetch`].
     Fetch(FetchResponse),
-    /// To [`Request::FetchSnapshot`].
+    /// Answers [`Request::FetchSnapshot`].
     FetchSnapshot(FetchSnapshotResponse),
 }
 
 impl Response {
-    /// The epoch of whoever answers, and its leader as far as that is known.
+    /// The responder's epoch, and that epoch's leader if known.
     pub fn epoch_and_leader(&self) -> (Epoch, Option<NodeId>) {
         match self {
             Self::Vote(response) => (response.epoch, response.leader),
@@ -83,23 +85,23 @@ impl Response {
 /// `Vote`, version 2.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct VoteRequest {
-    /// The epoch of the candidate (of a prospective: its present epoch).
+    /// The candidate's epoch. In a pre-vote, the sender's current epoch.
     pub epoch: Epoch,
-    /// Who asks.
+    /// The sender.
     pub candidate: ReplicaKey,
-    /// Who is asked, as the candidate knows it.
+    /// The receiver, as the candidate knows it.
     pub voter: ReplicaKey,
-    /// The epoch of the last record of the candidate's log.
+    /// The epoch of the last record in the candidate's log.
     pub last_epoch: Epoch,
     /// The end of the candidate's log.
     pub last_offset: Offset,
-    /// Whether this is a pre-vote, which binds nobody.
+    /// Whether this is a pre-vote, which is not binding.
     pub pre_vote: bool,
 }
 
 impl VoteRequest {
-    /// Whether no candidate can ever ask so: a log that ends nowhere, or in an epoch that the candidate is not past.
-    /// (Of a promise: not in.)
+    /// Whether no candidate could send this request. Its log end is impossible, or its last epoch is not
+    /// below the candidate's epoch (for a pre-vote, is above it).
     pub(super) fn contradicts_itself(&self) -> bool {
         let is_ahead =
             if self.pre_vote { self.last_epoch > self.epoch } else { self.last_epoch >= self.epoch };
@@ -108,27 +110,28 @@ impl VoteRequest {
 }
 
 impl FetchRequest {
-    /// Whether no replica can ever ask so: from nowhere, or with records of an epoch after its own.
+    /// Whether no replica could send this request. Its position is impossible, or it has records from an
+    /// epoch after its own.
     pub(super) fn contradicts_itself(&self) -> bool {
         self.epoch < 0 || self.last_epoch > self.epoch || ends_nowhere(self.offset, self.last_epoch)
     }
 }
 
-/// Whether no log ends so. One without a last epoch is empty.
+/// Whether no log could end like this. A log without a last epoch must be empty.
 fn ends_nowhere(end: Offset, last_epoch: Epoch) -> bool {
     end < 0 || last_epoch < NO_EPOCH || last_epoch == NO_EPOCH && end > 0
 }
 
-/// The answer to a [`VoteRequest`].
+/// The response to a [`VoteRequest`].
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct VoteResponse {
-    /// Why it was not even considered.
+    /// Why the request was not considered at all.
     pub error: Option<QuorumError>,
     /// The voter's epoch.
     pub epoch: Epoch,
     /// The leader of that epoch, if the voter knows it.
     pub leader: Option<NodeId>,
-    /// Whether the vote is given.
+    /// Whether the vote is granted.
     pub granted: bool,
 }
 
@@ -137,9 +140,9 @@ pub struct VoteResponse {
 pub struct BeginQuorumEpochRequest {
     /// The epoch that begins.
     pub epoch: Epoch,
-    /// Who leads it, and says so.
+    /// The epoch's leader, which is the sender.
     pub leader: NodeId,
-    /// To whom it is said, as the leader knows it.
+    /// The receiver, as the leader knows it.
     pub voter: ReplicaKey,
 }
 
@@ -148,16 +151,16 @@ pub struct BeginQuorumEpochRequest {
 pub struct EndQuorumEpochRequest {
     /// The epoch that ends.
     pub epoch: Epoch,
-    /// Who led it, and says so.
+    /// The epoch's leader, which is the sender.
     pub leader: NodeId,
-    /// Who should campaign, the one who has fetched most first.
+    /// The preferred successors, most up to date first.
     pub successors: Vec<NodeId>,
 }
 
-/// The answer to [`BeginQuorumEpochRequest`] and [`EndQuorumEpochRequest`].
+/// The response to [`BeginQuorumEpochRequest`] and [`EndQuorumEpochRequest`].
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct EpochResponse {
-    /// Why it was refused.
+    /// The error, if any.
     pub error: Option<QuorumError>,
     /// The receiver's epoch.
     pub epoch: Epoch,
@@ -168,24 +171,24 @@ pub struct EpochResponse {
 /// `Fetch` of the metadata log.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct FetchRequest {
-    /// Who fetches.
+    /// The fetching replica.
     pub replica: ReplicaKey,
     /// The epoch in which it follows.
     pub epoch: Epoch,
-    /// The end of its log, up to which all is flushed if it is a voter.
+    /// The end of its log. A voter has flushed everything below it.
     pub offset: Offset,
     /// The epoch of its last record.
     pub last_epoch: Epoch,
-    /// Its high watermark, if known: the leader answers at once if it has a later one.
+    /// Its high watermark, if known. The leader responds immediately if it has a later one.
     pub high_watermark: Option<Offset>,
-    /// How long the leader may wait for something to say, in milliseconds.
+    /// How long the leader may wait for something new to return, in milliseconds.
     pub max_wait_ms: u32,
 }
 
-/// The answer to a [`FetchRequest`].
+/// The response to a [`FetchRequest`].
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct FetchResponse {
-    /// Why there are no records.
+    /// The error, if any.
     pub error: Option<QuorumError>,
     /// The receiver's epoch.
     pub epoch: Epoch,
@@ -195,54 +198,56 @@ pub struct FetchResponse {
     pub high_watermark: Option<Offset>,
     /// Where the leader's log starts.
     pub log_start: Offset,
-    /// Where the follower has to truncate instead.
+    /// Where the follower must truncate, if its log has diverged.
     pub diverging: Option<EpochEnd>,
-    /// Which snapshot the follower has to fetch instead.
+    /// The snapshot that the follower must fetch instead of records.
     pub snapshot: Option<SnapshotId>,
-    /// The records. Leaving the core: those that may be sent, of which the driver sends as many from the front as it wants (whole batches)
-    /// and says so here. Entering the core: those that came, checked.
+    /// The records. In an outgoing response, these are the records that may be sent. The driver sends any
+    /// prefix of whole batches and updates this field to match. In an incoming response, they are the records
+    /// received, already validated.
     pub records: Vec<Extent>,
 }
 
 /// `FetchSnapshot`.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct FetchSnapshotRequest {
-    /// Who fetches.
+    /// The fetching replica.
     pub replica: ReplicaKey,
     /// The epoch in which it follows.
     pub epoch: Epoch,
-    /// Which snapshot.
+    /// The snapshot to fetch.
     pub snapshot: SnapshotId,
-    /// From which byte on.
+    /// The byte position to read from.
     pub position: u64,
 }
 
-/// The answer to a [`FetchSnapshotRequest`].
+/// The response to a [`FetchSnapshotRequest`].
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct FetchSnapshotResponse {
-    /// Why there are no bytes.
+    /// The error, if any.
     pub error: Option<QuorumError>,
     /// The receiver's epoch.
     pub epoch: Epoch,
     /// The leader of that epoch, if the receiver knows it.
     pub leader: Option<NodeId>,
-    /// Which snapshot.
+    /// The snapshot being fetched.
     pub snapshot: SnapshotId,
-    /// The size of the whole, in bytes. Leaving the core it is 0, and the driver fills it in.
+    /// The snapshot's total size in bytes. The core leaves it 0 for the driver to fill in.
     pub size: u64,
-    /// Where the bytes that came with this begin.
+    /// The byte position of this chunk.
     pub position: u64,
-    /// How many bytes came with this. Leaving the core it is 0, and the driver reads, attaches and says how many.
+    /// The length of this chunk. The core leaves it 0, and the driver reads and attaches the bytes and fills
+    /// it in.
     pub length: u64,
 }
 
-/// Kafka's errors among controllers. The numbers are the protocol's.
+/// Kafka's quorum errors, with their protocol error codes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 #[repr(i16)]
 pub enum QuorumError {
-    /// The receiver does not lead (any more, or yet).
+    /// The receiver is not currently the leader.
     NotLeaderOrFollower = 6,
-    /// A fetch that was held, until another of the same replica took its place: nobody waits for this answer.
+    /// A held fetch was superseded by another from the same replica, which no longer waits for this response.
     RequestTimedOut = 7,
     /// A field contradicts another, or the receiver's role.
     InvalidRequest = 42,
@@ -250,59 +255,59 @@ pub enum QuorumError {
     FencedLeaderEpoch = 74,
     /// The sender's epoch is ahead.
     UnknownLeaderEpoch = 75,
-    /// Whoever asks is no voter, or is asked as another than it is.
+    /// The sender is not a voter, or the receiver is not the voter it was addressed as.
     InconsistentVoterSet = 94,
-    /// A snapshot that is not there.
+    /// The snapshot does not exist.
     SnapshotNotFound = 98,
-    /// Beyond the end of a snapshot.
+    /// The position is beyond the end of the snapshot.
     PositionOutOfRange = 99,
-    /// The request names another directory than the receiver's.
+    /// The request names a directory other than the receiver's.
     InvalidVoterKey = 125,
 }
 
-/// What a driver tells the core.
+/// An event that the driver reports to the core.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub enum Input {
-    /// A request came. The answer will carry the token, perhaps much later.
+    /// A request arrived. The response carries the same token and may come much later.
     Request {
-        /// Names the request.
+        /// Identifies the request.
         token: Token,
-        /// What it asks.
+        /// The request.
         request: Request,
     },
-    /// An answer came.
+    /// A response arrived.
     Response {
-        /// Who answers.
+        /// The responder.
         from: NodeId,
-        /// What had been asked.
+        /// The original request.
         request: Request,
-        /// What it says.
+        /// The response.
         response: Response,
     },
-    /// A request will not be answered: its connection broke, or its time is up.
+    /// A request will get no response, because its connection broke or it timed out.
     Failed {
-        /// Who was asked.
+        /// The node it was sent to.
         to: NodeId,
-        /// What had been asked.
+        /// The original request.
         request: Request,
     },
     /// Everything below `through` is on disk.
     Flushed {
-        /// The offset after the last such record.
+        /// The offset after the last flushed record.
         through: Offset,
     },
-    /// The snapshot that [`Effect::WriteSnapshot`] was about is complete on disk; or the state machine took one.
+    /// A snapshot is complete on disk, either from [`Effect::WriteSnapshot`] or taken by the state machine.
     Snapshot(SnapshotId),
-    /// The node wants to stop, or its state machine cannot lead: resign, if leading.
+    /// Resign if leading, because the node is stopping or its state machine cannot lead.
     Resign,
 }
 
-/// What the core wants done, in order.
+/// An action for the driver to perform, in order.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub enum Effect {
     /// Make this durable, atomically, **before** any later effect.
     SaveElection(ElectionState),
-    /// Cut the log at this offset, before any later effect.
+    /// Truncate the log at this offset, before any later effect.
     Truncate {
         /// The new end.
         end: Offset,
@@ -310,51 +315,52 @@ pub enum Effect {
     /// Append a LeaderChange control record (KIP-595) at this extent. If the extent has room for three records, a KRaftVersionRecord and a
     /// VotersRecord with [`Quorum::recorded_voters`](super::Quorum::recorded_voters) follow in the same batch.
     AppendLeaderChange {
-        /// Where.
+        /// Where to append.
         extent: Extent,
-        /// Who leads.
+        /// The leader.
         leader: NodeId,
         /// The voters.
         voters: Vec<NodeId>,
-        /// Those who elected it.
+        /// The voters that elected it.
         granting: Vec<NodeId>,
     },
-    /// Append the records that came with the answer that is being handled, all of them.
+    /// Append all records of the response being handled.
     AppendFetched {
-        /// The end of the log after that.
+        /// The end of the log after the append.
         end: Offset,
     },
-    /// Flush the log, and say [`Input::Flushed`] when it is done.
+    /// Flush the log, and report [`Input::Flushed`] when done.
     Flush {
-        /// At least up to here.
+        /// Flush at least up to this offset.
         through: Offset,
     },
-    /// Write the bytes that came with the answer that is being handled to a snapshot; say [`Input::Snapshot`] when `complete` and durable.
+    /// Write the bytes of the response being handled to a snapshot. Report [`Input::Snapshot`] once it is
+    /// `complete` and durable.
     WriteSnapshot {
-        /// Which.
+        /// The snapshot.
         snapshot: SnapshotId,
-        /// Where in it.
+        /// The byte position to write at.
         position: u64,
-        /// Whether these are the last.
+        /// Whether this is the last chunk.
         complete: bool,
     },
-    /// Drop the whole log: it goes on at the end of this snapshot, which the state machine has to load.
+    /// Drop the whole log and continue at the end of this snapshot, which the state machine must load.
     RestartFromSnapshot(SnapshotId),
     /// Send a request.
     Send {
-        /// To whom.
+        /// The receiver.
         to: NodeId,
-        /// What.
+        /// The request.
         request: Request,
     },
-    /// Answer a request.
+    /// Respond to a request.
     Reply {
-        /// Which.
+        /// Identifies the request.
         token: Token,
-        /// What.
+        /// The response.
         response: Response,
     },
-    /// The high watermark rose: records below may be applied.
+    /// The high watermark advanced, and the records below it may be applied.
     Committed {
         /// The high watermark.
         high_watermark: Offset,
@@ -366,9 +372,9 @@ pub enum Effect {
         /// The offset of its LeaderChange record.
         start: Offset,
     },
-    /// The state machine does not lead any more.
+    /// The state machine no longer leads.
     Unlead {
-        /// The epoch that it does not lead.
+        /// The epoch that it no longer leads.
         epoch: Epoch,
     },
 }

@@ -1,80 +1,93 @@
-//! The quorum core: who leads the controllers, and what of their log is committed.
+//! The quorum core: decides which controller leads, and how much of the controllers' log is committed.
 //!
-//! KRaft is Raft by pull (KIP-595). A leader is elected by a majority of voters, each of which votes once an **epoch**. It appends to its
-//! log; everybody else **fetches**: says where its log ends, offset and epoch of the last record, and gets what comes after,
-//! or is told from where on the logs differ, and truncates. A voter's next fetch acknowledges the answer to the one before.
-//! What a majority has acknowledged is committed: the leader's **high watermark** says up to where. It moves only beyond the record
-//! by which the leader's own epoch began (Figure 8 of the Raft paper shows why).
+//! KRaft is pull-based Raft (KIP-595). A leader is elected by a majority of the voters, each of which votes
+//! once per **epoch**. The leader appends to its log, and all other nodes **fetch**. A fetch states where the
+//! sender's log ends, by offset and last epoch. The response holds either the records that follow or the
+//! point where the logs diverge, and in that case the sender truncates. A voter's next fetch acknowledges the
+//! previous response. Records that a majority has acknowledged are committed, and the leader's **high
+//! watermark** marks how far that is. It only moves to offsets beyond the record that began the leader's own
+//! epoch (Figure 8 of the Raft paper shows why).
 //!
 //! # Roles
-//! Each role is a type with the state that belongs to it, and the transitions are its methods: no others compile
-//! (`role.rs`). After Kafka's `QuorumState`:
+//! Each role is a type that holds its own state. The transitions are its methods, so no other transition
+//! compiles (`role.rs`). They follow Kafka's `QuorumState`:
 //!
 //! | from | to | when |
 //! |---|---|---|
-//! | any but observer | unattached | it hears of a later epoch |
+//! | any but observer | unattached | it learns of a later epoch |
 //! | unattached, prospective | voted | it grants a vote, having no leader and no vote in the epoch |
-//! | unattached, voted, prospective, candidate | follower | it hears who leads the epoch |
-//! | unattached, voted, candidate, resigned | prospective | election timeout; with pre-vote off: candidate |
-//! | follower | prospective | fetch timeout, EndQuorumEpoch of its leader; with pre-vote off: candidate |
-//! | prospective | candidate, in the next epoch | a majority would vote for it, and its log is flushed |
-//! | prospective | follower, resigned, voted, unattached, whichever it was | so many would not that it cannot win, or election timeout |
+//! | unattached, voted, prospective, candidate | follower | it learns the epoch's leader |
+//! | unattached, voted, candidate, resigned | prospective | election timeout; with pre-vote off it becomes a candidate |
+//! | follower | prospective | fetch timeout, or EndQuorumEpoch from its leader; with pre-vote off it becomes a candidate |
+//! | prospective | candidate, in the next epoch | a majority grants its pre-vote, and its log is flushed |
+//! | prospective | its previous role: follower, resigned, voted or unattached | too many refuse for it to win, or election timeout |
 //! | candidate | leader | a majority voted for it |
-//! | candidate | prospective | election timeout; the backoff, once so many refused that it cannot win |
+//! | candidate | prospective | election timeout, or the backoff once too many have refused for it to win |
 //! | leader | resigned | [`Input::Resign`], or no majority has fetched for one and a half fetch timeouts |
-//! | observer, searching | observer, following | it hears who leads its epoch or a later one |
-//! | observer, following | observer, searching | fetch timeout; its leader knows a later epoch, and not who leads it |
+//! | observer, searching | observer, following | it learns the leader of its epoch or a later one |
+//! | observer, following | observer, searching | fetch timeout, or its leader knows of a later epoch but not that epoch's leader |
 //!
-//! At a start: the leader of the saved epoch is resigned, whoever had voted for itself a candidate, for another voted; whoever knew
-//! the leader follows it; the rest are unattached. Whoever is not in the voter set, by id **and** directory, is an observer.
+//! At startup, the leader of the saved epoch becomes resigned, and a node that knew the leader follows it.
+//! Otherwise a node that voted for itself becomes a candidate, one that voted for another becomes voted, and
+//! the rest are unattached. A node that is not in the voter set, by id **and** directory, is an observer.
 //!
-//! # What it promises
-//! - **One vote an epoch**, saved before it is answered, and none by whoever knows the epoch's leader (kraft/vote/1, /3). Only for a
-//!   log at least as up to date (kraft/vote/2). Counted only in the epoch in which it was cast (kraft/vote/4).
-//! - **Whoever hears of a later epoch gives up its role** (kraft/epoch/1), from whichever vote, announcement or answer. The epoch is never below that
-//!   of the last record (A04).
-//! - **A leader that restarts is resigned**: it neither leads, votes nor serves in that epoch again (kraft/epoch/2).
-//! - **A pre-vote binds nobody**: no vote and no epoch comes of it but one that was there before (kraft/prevote/1). Refused by whoever
-//!   has been answered by its leader and not waited for the fetch timeout since.
-//! - **A position is validated before it is counted** (kraft/fetch/1, /3), and the leader counts voters only, itself as far as its own log
-//!   is flushed (kraft/flush/2). It serves what it is still writing.
-//! - **A voter fetches on, and campaigns, only once all of its log is flushed** (kraft/flush/1, /3).
-//! - **An answer is taken only if it is that to the outstanding fetch**: leader, epoch and position (kraft/fetch/4). A follower never
-//!   truncates below its high watermark: an answer that asks for that is refused.
-//! - **The state machine leads only once its epoch's own record is committed** ([`Effect::Lead`], KAFKA-15345).
+//! # Guarantees
+//! - **One vote per epoch**, saved before the response is sent, and none from a node that knows the epoch's
+//!   leader (kraft/vote/1, /3). A vote goes only to a log that is at least as up to date (kraft/vote/2), and
+//!   counts only in the epoch in which it was cast (kraft/vote/4).
+//! - **A node that learns of a later epoch gives up its role** (kraft/epoch/1), whether from a vote request,
+//!   an announcement or a response. Its epoch is never below that of its last record (A04).
+//! - **A leader that restarts is resigned.** It never leads, votes or serves in that epoch again
+//!   (kraft/epoch/2).
+//! - **A pre-vote is not binding.** It creates no new vote and no new epoch (kraft/prevote/1). A node refuses
+//!   it if its leader has responded within the fetch timeout.
+//! - **A position is validated before it is counted** (kraft/fetch/1, /3). The leader counts only voters, and
+//!   counts itself only as far as its own log is flushed (kraft/flush/2). It does serve records that it is
+//!   still writing.
+//! - **A voter sends its next fetch, or campaigns, only once its whole log is flushed** (kraft/flush/1, /3).
+//! - **A response is accepted only if it matches the outstanding fetch** in leader, epoch and position
+//!   (kraft/fetch/4). A follower never truncates below its high watermark, and rejects a response that asks
+//!   it to.
+//! - **The state machine leads only once its epoch's own record is committed** ([`Effect::Lead`],
+//!   KAFKA-15345).
 //!
 //! # Time
-//! Timers run out when the driver says so: [`Quorum::elapse`] by the clock, [`Quorum::expire`] one of them by name. Nothing else depends
-//! on time: whether a follower has heard from its leader lately is whether it has since it began to follow, since otherwise it does not
-//! follow any more. So under [`Config::timeless`] a checker sees no time in the state.
+//! The driver fires timers, either by the clock with [`Quorum::elapse`] or by name with [`Quorum::expire`].
+//! Nothing else depends on time. A follower counts as having heard from its leader recently if it has heard
+//! from it at all since it began to follow, because after a timeout it would no longer be a follower. Under
+//! [`Config::timeless`] a checker therefore sees no time in the state.
 //!
 //! # Held fetches
-//! A leader holds a fetch that has nothing to bring, up to the time that it allows, and answers on records, on a later high watermark, or
-//! when it leads no more. One a replica: a later one takes the place of an earlier, which is answered with
-//! [`QuorumError::RequestTimedOut`]. (An ordinary answer would be taken for that to the later fetch, since nothing in them differs;
-//! the follower would fetch again, and the two would chase each other for ever.)
+//! A leader holds a fetch that has nothing to return, for as long as the fetch allows. It responds when there
+//! are new records, when the high watermark advances, or when it stops leading. It holds one fetch per
+//! replica. A later fetch replaces an earlier one, which fails with [`QuorumError::RequestTimedOut`]. (A
+//! normal response would be indistinguishable from the response to the later fetch. The follower would fetch
+//! again, and the two would chase each other forever.)
 //!
 //! # Finding the leader
-//! The leader says BeginQuorumEpoch until it is heard, and again to whoever falls silent (A35). Whoever knows no leader asks one voter
-//! after another by a fetch, which is refused with the epoch and the leader. As a voter's fetch acknowledges, that too waits for the
-//! flush. An observer takes note of an epoch only together with its leader, and so of none that never had one: the epoch of a candidate
-//! that stopped before anybody else heard of it would lock the observer out for good (found by random schedules; Kafka's observers take
-//! note of any).
+//! The leader sends BeginQuorumEpoch to each voter until it is acknowledged, and again to any voter that
+//! falls silent (A35). A node that knows no leader sends a fetch to one voter after another, and the
+//! rejection carries the epoch and the leader. Because a voter's fetch is an acknowledgement, these fetches
+//! also wait for the flush. An observer adopts an epoch only together with its leader, so it never adopts an
+//! epoch that had none. Otherwise a candidate that stopped before any other node heard of its epoch could
+//! lock the observer out for good. (Random schedules found this. Kafka's observers adopt any epoch.)
 //!
-//! # Voters that change
-//! [`Voters`] alone knows who votes, what a majority is, and what a majority has reached. It comes from the configuration until the log or a
-//! snapshot has a VotersRecord ([`Membership`], [`Quorum::change_voters`]). From then on a node can be a voter before it knows. So every node
-//! but a broker takes the roles of a voter, votes and flushes; outside the set it does not campaign, and is reported as an observer.
+//! # Dynamic voters
+//! Only [`Voters`] knows who votes, what a majority is, and what offset a majority has reached. It comes from
+//! the configuration until the log or a snapshot has a VotersRecord ([`Membership`],
+//! [`Quorum::change_voters`]). From then on a node can be a voter without knowing it yet, so every node
+//! except a broker takes the voter roles, votes and flushes. A node outside the set does not campaign, and is
+//! reported as an observer.
 //!
 //! # Sources
-//! KIP-595, 630 (snapshots), 853 (directory ids), 996 (pre-vote); Kafka's `QuorumState`, `LeaderState` and `KafkaRaftClient` as published;
-//! the clauses of `specs/kraft.md`, and the flaws of `specs/flaws`.
+//! KIP-595, 630 (snapshots), 853 (directory ids), 996 (pre-vote). Kafka's published `QuorumState`,
+//! `LeaderState` and `KafkaRaftClient`. The clauses of `specs/kraft.md` and the flaws of `specs/flaws`.
 //!
 //! # What is not implemented
-//! The cluster id, and the node's endpoints, which are the driver's. Snapshots older than the latest are not served: a
-//! follower that was about to fetch one begins again. Batches are the driver's: a leader answers with all that it has,
-//! and the driver cuts. No leadership is handed over but by resigning. The leader's clock gives no lease: reads have to go by
-//! the high watermark.
+//! The cluster id and the node's endpoints are left to the driver. So are batches: a leader responds with
+//! everything it has, and the driver trims the response. Only the latest snapshot is served, so a follower
+//! that was fetching an older one starts over. Leadership is handed over only by resigning. There are no
+//! leader leases, so reads must go by the high watermark.
 
 mod config;
 mod election;

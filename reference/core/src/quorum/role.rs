@@ -1,4 +1,4 @@
-//! The roles, and the only ways from one to another: a transition that is not a method here does not compile.
+//! The roles and their transitions. A transition that is not a method here does not compile.
 
 use alloc::vec::Vec;
 
@@ -6,28 +6,28 @@ use super::voters::VoterSet;
 use super::{ReplicaKey, SnapshotId};
 use crate::{Epoch, Instant, NodeId, Offset, Token};
 
-/// What a node is, without what it knows. See the table in the [module's essay](super).
+/// A node's role, without the role's state. See the table in the [module docs](super).
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum RoleName {
     /// A voter that knows no leader and has not voted.
     Unattached,
     /// A voter that knows no leader and has voted.
     Voted,
-    /// A voter that asks whether it would win.
+    /// A voter that is running a pre-vote.
     Prospective,
-    /// A voter that asks for votes.
+    /// A voter that is requesting votes.
     Candidate,
     /// The leader.
     Leader,
     /// A voter that fetches from the leader.
     Follower,
-    /// A voter that led, and gave it up.
+    /// A former leader that has stepped down.
     Resigned,
-    /// Whoever is no voter.
+    /// A node that is not a voter.
     Observer,
 }
 
-/// A role and what belongs to it.
+/// A role and its state.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub(super) enum Role {
     Unattached(Unattached),
@@ -40,16 +40,16 @@ pub(super) enum Role {
     Observer(Observer),
 }
 
-/// Keeps roles from being made anywhere but here.
+/// Prevents roles from being constructed outside this module.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 struct Seal;
 
 /// When a voter campaigns.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub(super) enum Patience {
-    /// Once this moment has come.
+    /// At this instant.
     Until(Instant),
-    /// As soon as all of its log is flushed.
+    /// As soon as its whole log is flushed.
     Flushing,
 }
 
@@ -62,33 +62,33 @@ impl Patience {
     }
 }
 
-/// The search for a leader: one voter after another is asked.
+/// The search for a leader, which asks one voter after another.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub(super) struct Search {
     /// The index of the voter to ask next.
     pub(super) next: usize,
-    /// When.
+    /// When to ask.
     pub(super) retry: Instant,
 }
 
-/// What a follower or observer is about to get from its leader.
+/// The state of a follower's or observer's request to its leader.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub(super) struct Pull {
     pub(super) asked: Asked,
-    /// When to ask again, or, with nothing asked, to ask. None while the log has to be flushed first.
+    /// When to send or retry the request. `None` while waiting for the log to be flushed.
     pub(super) retry: Option<Instant>,
 }
 
-/// What was asked of the leader.
+/// The outstanding request to the leader.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub(super) enum Asked {
     /// Nothing yet.
     Nothing,
     /// The records after the end of the log.
     Records,
-    /// The part of this snapshot that begins at `position`.
+    /// The chunk of this snapshot that starts at `position`.
     Snapshot { snapshot: SnapshotId, position: u64 },
-    /// Nothing more: the driver has all of the snapshot, and makes it durable.
+    /// Nothing more. The driver has the whole snapshot and is making it durable.
     Durability(SnapshotId),
 }
 
@@ -115,12 +115,12 @@ pub(super) struct Voted {
     seal: Seal,
 }
 
-/// A voter that asks, without a new epoch, who would vote for it (KIP-996).
+/// A voter that is running a pre-vote, without starting a new epoch (KIP-996).
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub(super) struct Prospective {
-    /// The leader of the epoch, which has not answered for too long; or this node, having resigned.
+    /// The epoch's leader, which has timed out, or this node if it has resigned.
     pub(super) leader: Option<NodeId>,
-    /// Whether that leader has said that it resigns.
+    /// Whether that leader has announced its resignation.
     pub(super) resigned: bool,
     pub(super) voted: Option<ReplicaKey>,
     pub(super) ballots: Ballots,
@@ -129,7 +129,7 @@ pub(super) struct Prospective {
     seal: Seal,
 }
 
-/// A voter that asks for votes in an epoch in which it has voted for itself.
+/// A voter that has voted for itself and is requesting votes in that epoch.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub(super) struct Candidate {
     pub(super) ballots: Ballots,
@@ -138,7 +138,7 @@ pub(super) struct Candidate {
     seal: Seal,
 }
 
-/// The votes on one request.
+/// The votes received in one round.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Default)]
 pub(super) struct Ballots {
     pub(super) granted: VoterSet,
@@ -150,15 +150,15 @@ pub(super) struct Ballots {
 pub(super) struct Leader {
     /// The offset of its LeaderChange record.
     pub(super) start: Offset,
-    /// How far each voter was last seen to have got, by its index.
+    /// Each voter's last known log end, by voter index.
     pub(super) reached: Vec<Offset>,
-    /// Fetches that wait for something to say, at most one a replica, the oldest first.
+    /// Fetches waiting for something new, oldest first. At most one per replica.
     pub(super) held: Vec<Held>,
-    /// The voters that have fetched since a majority had last.
+    /// The voters that have fetched since the last time a majority had.
     pub(super) fetched: VoterSet,
     /// When to resign, unless a majority has fetched by then.
     pub(super) check: Option<Instant>,
-    /// The voters that have been heard of since the last beat.
+    /// The voters heard from since the last beat.
     pub(super) heard: VoterSet,
     pub(super) beat: Option<Instant>,
     seal: Seal,
@@ -181,28 +181,28 @@ pub(super) struct Follower {
     pub(super) leader: NodeId,
     pub(super) voted: Option<ReplicaKey>,
     pub(super) pull: Pull,
-    /// Campaigns when the leader has not answered for so long.
+    /// When to campaign if the leader does not respond.
     pub(super) patience: Patience,
-    /// Whether the leader has answered a fetch, and not been seen to have resigned.
+    /// Whether the leader has answered a fetch and is not known to have resigned.
     pub(super) heard: bool,
-    /// Whether the leader said that it resigns. It is not asked any more.
+    /// Whether the leader has announced its resignation. No more fetches are sent to it.
     pub(super) resigned: bool,
     seal: Seal,
 }
 
-/// A voter that led its epoch. It neither leads nor votes in it again.
+/// A voter that led its epoch. It never leads or votes in that epoch again.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub(super) struct Resigned {
     pub(super) patience: Patience,
-    /// Who should campaign, as EndQuorumEpoch says.
+    /// The preferred successors, as sent in EndQuorumEpoch.
     pub(super) successors: Vec<NodeId>,
-    /// The voters that have heard so.
+    /// The voters that have acknowledged the resignation.
     pub(super) told: VoterSet,
     pub(super) retry: Instant,
     seal: Seal,
 }
 
-/// Whoever is no voter: a broker, or a controller with another disk than the voter set names.
+/// A non-voter: a broker, or a controller whose disk is not the one in the voter set.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub(super) enum Observer {
     /// It knows no leader.
@@ -211,9 +211,9 @@ pub(super) enum Observer {
     Following { leader: NodeId, pull: Pull, deadline: Instant },
 }
 
-/// A voter that knows no leader, or doubts the one it knew: it follows whoever turns out to lead.
+/// A voter that knows no leader, or suspects the one it knew. It follows whichever node turns out to lead.
 pub(super) trait Leaderless {
-    /// The vote of the epoch, which lasts as long as the epoch does.
+    /// Its vote in this epoch, which lasts for the whole epoch.
     fn voted(&self, me: ReplicaKey) -> Option<ReplicaKey>;
 
     fn follow(&self, me: ReplicaKey, leader: NodeId, now: Instant, deadline: Instant) -> Follower {
@@ -221,12 +221,12 @@ pub(super) trait Leaderless {
     }
 }
 
-/// A voter that may campaign. A leader may not, and an observer is none.
+/// A voter that may campaign. Leaders and observers may not.
 pub(super) trait Electable {
-    /// The leader and the vote of the epoch, which a pre-vote leaves as they are.
+    /// The epoch's leader and vote, which a pre-vote leaves unchanged.
     fn bound_by(&self, me: ReplicaKey) -> (Option<NodeId>, Option<ReplicaKey>);
 
-    /// Whether that leader has said that it resigns.
+    /// Whether that leader has announced its resignation.
     fn leader_resigned(&self) -> bool {
         false
     }
@@ -250,7 +250,7 @@ pub(super) trait Electable {
     }
 }
 
-/// What a prospective goes back to.
+/// The role that a prospective candidate returns to.
 pub(super) enum GaveUp {
     Unattached(Unattached),
     Voted(Voted),
@@ -259,7 +259,7 @@ pub(super) enum GaveUp {
 }
 
 impl Ballots {
-    /// A voter is for itself.
+    /// Starts a round with the voter's own vote.
     fn own(me: Option<usize>) -> Self {
         let mut ballots = Self::default();
         if let Some(me) = me {
@@ -270,7 +270,7 @@ impl Ballots {
 }
 
 impl Unattached {
-    /// Of a new epoch, or of a start.
+    /// The role on entering a new epoch, or at startup.
     pub(super) fn new(patience: Patience, search: Search) -> Self {
         Self { patience, search, seal: Seal }
     }
@@ -281,19 +281,19 @@ impl Unattached {
 }
 
 impl Voted {
-    /// As saved, at a start.
+    /// Restores the saved role at startup.
     pub(super) fn restarted(candidate: ReplicaKey, patience: Patience, search: Search) -> Self {
         Self { candidate, patience, search, seal: Seal }
     }
 }
 
 impl Prospective {
-    /// Votes, unless it has voted or knows a leader.
+    /// Casts a vote. Only valid if it has not voted and knows no leader.
     pub(super) fn vote(&self, candidate: ReplicaKey, patience: Patience, search: Search) -> Voted {
         Voted { candidate, patience, search, seal: Seal }
     }
 
-    /// Goes back to what its epoch knew before it asked.
+    /// Returns to the role it had in this epoch before the pre-vote.
     pub(super) fn give_up(
         &self,
         me: NodeId,
@@ -310,7 +310,7 @@ impl Prospective {
             (Some(leader), voted) => {
                 let mut follower = Follower::new(leader, voted, now, fetch);
                 if self.resigned {
-                    // There is no leader to wait for. Who refused may not have heard of that yet.
+                    // There is no leader to wait for, though the voters that refused may not know that yet.
                     follower.resigned = true;
                     follower.patience = patience;
                 }
@@ -323,7 +323,7 @@ impl Prospective {
 }
 
 impl Candidate {
-    /// As saved, at a start.
+    /// Restores the saved role at startup.
     pub(super) fn restarted(me: Option<usize>, deadline: Instant, retry: Instant) -> Self {
         Self { ballots: Ballots::own(me), patience: Patience::Until(deadline), retry, seal: Seal }
     }
@@ -347,7 +347,7 @@ impl Leader {
         }
     }
 
-    /// As if nothing had been: what no leader may do (A23).
+    /// Resumes leading as if there had been no restart, which no leader may do (A23).
     pub(super) fn restarted(start: Offset, voters: usize) -> Self {
         Self::new(start, voters)
     }
@@ -370,7 +370,7 @@ impl Follower {
         }
     }
 
-    /// As saved, at a start.
+    /// Restores the saved role at startup.
     pub(super) fn restarted(
         leader: NodeId,
         voted: Option<ReplicaKey>,
@@ -382,7 +382,7 @@ impl Follower {
 }
 
 impl Follower {
-    /// Its leader said that it resigns: asks it no more, and hinders nobody from campaigning.
+    /// Handles the leader's resignation. Stops fetching from it and stops refusing candidates on its account.
     pub(super) fn lose_leader(&mut self, campaign: Instant, frees: bool) {
         self.resigned = true;
         self.heard &= !frees;
@@ -392,7 +392,7 @@ impl Follower {
 }
 
 impl Resigned {
-    /// A former leader, at a start.
+    /// The role of a former leader at startup.
     pub(super) fn restarted(patience: Patience, now: Instant) -> Self {
         Self { patience, successors: Vec::new(), told: VoterSet::default(), retry: now, seal: Seal }
     }
@@ -472,7 +472,7 @@ impl Electable for Resigned {
     }
 }
 
-/// What flaw A43 lets happen.
+/// Only flaw A43 lets an observer campaign.
 #[cfg(feature = "flaws")]
 impl Electable for Observer {
     fn bound_by(&self, _me: ReplicaKey) -> (Option<NodeId>, Option<ReplicaKey>) {

@@ -3,59 +3,63 @@
 use crate::rules::rules;
 
 rules! {
-    /// The rules of KRaft's consensus protocol. `Default` is the protocol as it should be.
+    /// The rules of KRaft's consensus protocol. `Default` is the correct protocol.
     pub struct Rules {
-        /// What a voter asks of a candidate's log (`kraft/vote/2`).
+        /// What a voter requires of a candidate's log (`kraft/vote/2`).
         log_check: LogCheck = LogCheck::EpochThenOffset,
         /// How long a vote is remembered (`kraft/vote/1`).
         vote_memory: VoteMemory = VoteMemory::WholeEpoch,
-        /// The vote is on disk before it is answered (`kraft/vote/3`).
+        /// The vote is on disk before the response is sent (`kraft/vote/3`).
         durable_vote: bool = true,
-        /// An epoch that a node only heard of is on disk before it says so (`kraft/epoch/7`; not in the model).
+        /// An epoch that a node has only heard of is on disk before the node reports it (`kraft/epoch/7`; not
+        /// in the model).
         durable_epoch: bool = true,
-        /// A promise of a vote is none (`kraft/prevote/1`; not in the model, which has no pre-vote).
+        /// A pre-vote does not count as a vote (`kraft/prevote/1`; not in the model, which has no pre-vote).
         promise_free: bool = true,
-        /// A candidate counts only votes of its own epoch (`kraft/vote/4`).
+        /// A candidate counts only votes from its own epoch (`kraft/vote/4`).
         vote_epoch_check: bool = true,
         /// A candidate needs more than half of all voters (`kraft/vote/5`).
         election_majority: bool = true,
-        /// Whoever hears of a later epoch gives up its role (`kraft/epoch/1`).
+        /// A node that learns of a later epoch gives up its role (`kraft/epoch/1`).
         step_down: bool = true,
-        /// What a leader comes back as when it restarts (`kraft/epoch/2`).
+        /// The role a leader takes when it restarts (`kraft/epoch/2`).
         restart_role: RestartRole = RestartRole::Resigned,
-        /// What makes a voter the same voter (`kraft/epoch/3`).
+        /// What identifies a voter (`kraft/epoch/3`).
         identity: Identity = Identity::DirectoryId,
         /// How often a leader announces itself (`kraft/epoch/4`).
         begin_quorum: BeginQuorum = BeginQuorum::UntilHeard,
-        /// A leader that has said that it resigns hinders nobody's promise of a vote (`kraft/epoch/8`; not in the model, which has no pre-vote).
+        /// A leader that has announced its resignation is no reason to refuse a pre-vote (`kraft/epoch/8`;
+        /// not in the model, which has no pre-vote).
         resignation_frees: bool = true,
-        /// Who asks around for the leader (`kraft/epoch/6`; not in the model, whose announcements last).
+        /// Which nodes search for the leader (`kraft/epoch/6`; not in the model, whose announcements
+        /// persist).
         search: Search = Search::Everyone,
-        /// Who may campaign, and be voted for (`kraft/observers/1`; not in the model, which has none).
+        /// Which nodes may campaign and receive votes (`kraft/observers/1`; not in the model, which has no
+        /// observers).
         candidates: Candidates = Candidates::Voters,
-        /// A leader that hears of no majority resigns (`kraft/check-quorum/1`; not in the model).
+        /// A leader that does not hear from a majority resigns (`kraft/check-quorum/1`; not in the model).
         check_quorum: CheckQuorum = CheckQuorum::OfOthers,
         /// Which high watermarks a leader may move to (`kraft/commit/1`).
         commit_gate: CommitGate = CommitGate::OwnEpochExclusive,
-        /// A leader counts to more than half of all voters (`kraft/commit/3`).
+        /// A leader needs more than half of all voters to commit (`kraft/commit/3`).
         commit_majority: bool = true,
-        /// The high watermark only moves on (`kraft/commit/4`).
+        /// The high watermark never moves back (`kraft/commit/4`).
         high_watermark_max: bool = true,
-        /// What a follower takes for its high watermark (`kraft/commit/5`).
+        /// How a follower sets its high watermark (`kraft/commit/5`).
         follower_high_watermark: FollowerHighWatermark = FollowerHighWatermark::VerifiedEnd,
-        /// When a leader takes note of how far a follower has got (`kraft/fetch/1`).
+        /// When a leader records a follower's progress (`kraft/fetch/1`).
         fetch_count: FetchCount = FetchCount::AfterValidation,
-        /// A leader answers only fetches of its own epoch (`kraft/fetch/2`).
+        /// A leader serves only fetches from its own epoch (`kraft/fetch/2`).
         fetch_request_fence: bool = true,
         /// A leader compares the last fetched epoch with its own log (`kraft/fetch/3`).
         divergence_check: bool = true,
-        /// How a follower tells whether an answer is to its outstanding fetch (`kraft/fetch/4`).
+        /// How a follower matches a response to its outstanding fetch (`kraft/fetch/4`).
         fetch_correlation: FetchCorrelation = FetchCorrelation::Exact,
-        /// A follower takes no batch of a later epoch than that of its fetch (`kraft/fetch/6`; not in the model).
+        /// A follower rejects batches from a later epoch than its fetch (`kraft/fetch/6`; not in the model).
         batch_epoch_check: bool = true,
-        /// A voter flushes before it fetches on (`kraft/flush/1`).
+        /// A voter flushes before its next fetch (`kraft/flush/1`).
         follower_flush: bool = true,
-        /// A candidate flushes before it names the end of its log (`kraft/flush/3`).
+        /// A candidate flushes before it reports its log end (`kraft/flush/3`).
         candidate_flush: bool = true,
         /// When a leader flushes (`kraft/flush/2`).
         leader_flush: LeaderFlush = LeaderFlush::BeforeCounting,
@@ -65,7 +69,7 @@ rules! {
 /// How a voter compares a candidate's log with its own.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub enum LogCheck {
-    /// The later epoch wins; the longer log among equals (Raft 5.4.1).
+    /// The later epoch wins, and within an epoch the longer log (Raft 5.4.1).
     EpochThenOffset,
     /// The longer log wins, whatever its epochs (flaw A07).
     OffsetOnly,
@@ -76,54 +80,54 @@ pub enum LogCheck {
 /// How long a vote is remembered.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub enum VoteMemory {
-    /// Until a later epoch; and whoever knows the leader of an epoch votes for nobody in it.
+    /// Until a later epoch. A node that knows an epoch's leader grants no vote in it.
     WholeEpoch,
-    /// Until the voter follows somebody, and followers vote as well (flaw A08).
+    /// Until the voter starts following. Followers vote too (flaw A08).
     UntilFollowing,
 }
 
-/// What a leader comes back as when it restarts in its epoch.
+/// The role a leader takes when it restarts in its epoch.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub enum RestartRole {
-    /// Resigned: it neither leads nor votes in that epoch again.
+    /// Resigned. It never leads or votes in that epoch again.
     Resigned,
-    /// Leader, as if nothing had been (flaw A23, KAFKA-10527).
+    /// Leader, as if there had been no restart (flaw A23, KAFKA-10527).
     Leader,
-    /// Unattached without a vote (flaw A24, KAFKA-10661, which the cure of A23 made).
+    /// Unattached without a vote (flaw A24, KAFKA-10661, introduced by the fix for A23).
     Unattached,
 }
 
-/// What makes a voter the same voter.
+/// What identifies a voter.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub enum Identity {
-    /// Its id and the id of its directory: on a blank disk it is another one, and abstains.
+    /// Its id and its directory id. With a blank disk it is a different voter, and abstains.
     DirectoryId,
     /// Its id alone (flaw A30).
     IdOnly,
 }
 
-/// How often a leader announces itself to a voter. The model's announcements last, so there `Once` is what
-/// `UntilHeard` is here.
+/// How often a leader announces itself to a voter. Announcements persist in the model, so its `Once`
+/// corresponds to `UntilHeard` here.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub enum BeginQuorum {
-    /// Until the voter has answered, and again whenever it falls silent (KAFKA-16536).
+    /// Until the voter has responded, and again whenever it falls silent (KAFKA-16536).
     UntilHeard,
-    /// A single time, whether it arrives or not (flaw A35).
+    /// Once, whether or not the announcement arrives (flaw A35).
     Once,
-    /// Never: voters learn of no leader unless they ask (flaw E08).
+    /// Never, so voters learn of a leader only by asking (flaw E08).
     Never,
 }
 
-/// Who asks one voter after another who leads, when it does not know.
+/// Which nodes ask one voter after another when they do not know the leader.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub enum Search {
     /// Voters and observers.
     Everyone,
-    /// Observers: voters wait to be told (with flaws A35 and E08, which it would cure).
+    /// Only observers. Voters wait to be told (used with flaws A35 and E08, which a search would mask).
     Observers,
 }
 
-/// Who may campaign, and be voted for.
+/// Which nodes may campaign and receive votes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub enum Candidates {
     /// Voters.
@@ -135,9 +139,9 @@ pub enum Candidates {
 /// Whose fetches keep a leader from resigning.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub enum CheckQuorum {
-    /// So many others that, with itself, they are a majority: none where it is the only voter.
+    /// Enough other voters to form a majority with the leader. A sole voter needs none.
     OfOthers,
-    /// It never resigns for want of fetches (flaw A36, KAFKA-15489).
+    /// It never resigns for lack of fetches (flaw A36, KAFKA-15489).
     Absent,
 }
 
@@ -152,7 +156,7 @@ pub enum CommitGate {
     Off,
 }
 
-/// What a follower takes for its high watermark.
+/// How a follower sets its high watermark.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub enum FollowerHighWatermark {
     /// The leader's, up to the end that the leader has verified.
@@ -161,25 +165,26 @@ pub enum FollowerHighWatermark {
     LogEnd,
 }
 
-/// When a leader takes note of how far a follower has got.
+/// When a leader records a follower's progress.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub enum FetchCount {
-    /// Once the position was found valid.
+    /// After the position has been validated.
     AfterValidation,
-    /// At once (flaw A14).
+    /// Before validating it (flaw A14).
     BeforeValidation,
-    /// When it answers, as far as the answer goes, as if that had arrived (flaw E45).
+    /// When it responds, counting the records sent as if they had arrived (flaw E45).
     WhenServed,
 }
 
-/// How a follower tells whether an answer is to its outstanding fetch.
+/// How a follower matches a response to its outstanding fetch.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub enum FetchCorrelation {
-    /// Leader and epoch are those that it follows, fetch offset and last fetched epoch those of its log.
+    /// The leader and epoch are the ones it follows, and the fetch offset and last fetched epoch match its
+    /// log.
     Exact,
-    /// Fetch offset and last fetched epoch are those of its log, from whomever (control).
+    /// The fetch offset and last fetched epoch match its log, whoever responds (control).
     Position,
-    /// Leader and epoch are those that it follows, the fetch offset is the end of its log (flaw E06).
+    /// The leader and epoch are the ones it follows, and the fetch offset is its log end (flaw E06).
     EpochAndOffset,
     /// The fetch offset is the end of its log (flaws A15, E05).
     Offset,
@@ -188,10 +193,10 @@ pub enum FetchCorrelation {
 /// When a leader flushes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub enum LeaderFlush {
-    /// What it counts itself for, when it counts; it may serve records that it is still writing.
+    /// Before counting its own log towards a commit. It may serve records that it is still writing.
     BeforeCounting,
-    /// All that it has, before it serves (control: stricter).
+    /// Before serving any record (control: stricter).
     BeforeServing,
-    /// Never: it counts what is in memory (flaw E03).
+    /// Never. It counts records that are only in memory (flaw E03).
     Never,
 }

@@ -1,4 +1,4 @@
-//! The core itself: what it holds, how it opens, what goes in and comes out.
+//! The quorum core's state, startup, inputs and outputs.
 
 use alloc::collections::VecDeque;
 use alloc::sync::Arc;
@@ -18,21 +18,22 @@ use super::{
 use crate::batch::Voter;
 use crate::{Dice, Epoch, Extent, Instant, LogView, NodeId, Offset, Token};
 
-/// One node of the quorum: voter or observer.
+/// One node of the quorum, either a voter or an observer.
 ///
-/// - `high_watermark <= log.end()`, and it never goes back.
-/// - `epoch >= log.last_epoch()`, and it never goes back.
-/// - What [`Quorum::election`] says was in an [`Effect::SaveElection`] before any message that follows from it.
-/// - A voter that fetches, and a candidate that asks for votes, has all of its log flushed.
+/// - `high_watermark <= log.end()`, and it never moves back.
+/// - `epoch >= log.last_epoch()`, and it never moves back.
+/// - The value of [`Quorum::election`] is emitted in an [`Effect::SaveElection`] before any message that
+///   depends on it.
+/// - A fetching voter and a candidate requesting votes have fully flushed logs.
 ///
-/// Two cores are equal if they will behave the same. Under [`Config::timeless`] and an unmoved clock nothing but the protocol's
-/// facts is compared.
+/// Two cores are equal if they will behave the same. Under [`Config::timeless`] with a stopped clock, only
+/// protocol state is compared.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub struct Quorum {
     pub(super) constant: Constant,
     pub(super) dice: Dice,
     pub(super) log: LogView,
-    /// Up to where a flush is under way.
+    /// The target offset of the flush in progress.
     pub(super) flushing: Option<Offset>,
     /// The latest snapshot.
     pub(super) snapshot: Option<SnapshotId>,
@@ -43,7 +44,8 @@ pub struct Quorum {
     pub(super) effects: VecDeque<Effect>,
 }
 
-/// What changes only with the voter set: shared among the copies of a core. Only the recorded voter sets are part of its hash.
+/// State that changes only with the voter set, shared between clones of a core. Only the recorded voter sets
+/// are hashed.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct Constant(Arc<Settings>);
 
@@ -58,7 +60,7 @@ struct Settings {
 }
 
 impl Settings {
-    /// The voters that are in force, and this node's index among them.
+    /// The current voters, and this node's index among them.
     fn voters(
         config: &Config,
         membership: &Membership,
@@ -79,7 +81,7 @@ impl Settings {
 }
 
 impl Constant {
-    /// Changes the recorded voter sets, each of which has been checked.
+    /// Edits the recorded voter sets, each of which must already be validated.
     pub(super) fn edit_history(&mut self, edit: impl FnOnce(&mut Vec<(Offset, Vec<Voter>)>)) {
         let settings = Arc::make_mut(&mut self.0);
         edit(&mut settings.membership.history);
@@ -102,14 +104,15 @@ impl Hash for Constant {
 }
 
 impl Quorum {
-    /// Opens the core over what was found on disk.
+    /// Opens the core from the state found on disk.
     ///
-    /// `saved` is what the last [`Effect::SaveElection`] said ([`ElectionState::default`] on a blank disk), `log` all of it
-    /// flushed, `snapshot` the latest complete one. A log that ends before its snapshot is dropped, as after
-    /// [`Effect::RestartFromSnapshot`]: a snapshot holds only what is committed.
+    /// `saved` is the value of the last [`Effect::SaveElection`] ([`ElectionState::default`] on a blank
+    /// disk), `log` must be fully flushed, and `snapshot` is the latest complete snapshot. A log that ends
+    /// before its snapshot is dropped, as after [`Effect::RestartFromSnapshot`], since a snapshot holds only
+    /// committed records.
     ///
     /// # Errors
-    /// What does not fit together, before anything is done: see [`OpenError`].
+    /// If the arguments are inconsistent, in which case nothing is changed. See [`OpenError`].
     pub fn open(
         config: Config,
         rules: Rules,
@@ -122,11 +125,11 @@ impl Quorum {
         Self::open_with(config, Membership::default(), rules, saved, log, snapshot, dice, now)
     }
 
-    /// As [`Quorum::open`], for a quorum whose voters can change. [`Config::voters`] counts only while `membership` has no history, and may be
-    /// empty if there are contacts.
+    /// Like [`Quorum::open`], for a quorum whose voters can change. [`Config::voters`] applies only while
+    /// `membership` has no history, and may be empty if there are contacts.
     ///
     /// # Errors
-    /// As [`Quorum::open`].
+    /// As for [`Quorum::open`].
     #[expect(clippy::too_many_arguments, reason = "those of `open`, and one more")]
     pub fn open_with(
         config: Config,
@@ -149,7 +152,8 @@ impl Quorum {
         if voters.count() == 0 && membership.contacts.is_empty() {
             return Err(OpenError::NoVoters);
         }
-        // After an upgrade it may have followed or voted for a new voter, and then lost the upgrade's record. It has none of that epoch then.
+        // After an upgrade the node may have followed or voted for a new voter, and then lost the upgrade's
+        // record. In that case it has no record from that epoch.
         let may_be_behind = membership.may_be_upgraded && log.last_epoch() < saved.epoch;
         let is_static = membership.history.is_empty() && !config.voters.is_empty() && !may_be_behind;
         check_saved(&config, is_static.then_some(&voters), &saved, rules)?;
@@ -184,7 +188,7 @@ impl Quorum {
         Ok(quorum)
     }
 
-    /// Takes an input.
+    /// Handles an input.
     pub fn handle(&mut self, now: Instant, input: Input) {
         match input {
             Input::Request { token, request } => self.handle_request(now, token, request),
@@ -197,11 +201,11 @@ impl Quorum {
         self.resign_if_removed(now);
     }
 
-    /// Appends `count` records (not 0) of the state machine, if this node leads exactly this epoch. The driver appends them at the extent
-    /// that is returned, then takes the effects.
+    /// Appends `count` (non-zero) state machine records, if this node leads exactly this epoch. The driver
+    /// writes them at the returned extent, then polls for effects.
     ///
     /// # Errors
-    /// If it does not lead that epoch (any more).
+    /// If this node is not currently the leader of that epoch.
     pub fn append(&mut self, _now: Instant, epoch: Epoch, count: u32) -> Result<Extent, NotLeader> {
         assert!(count > 0, "an extent is never empty");
         if !matches!(self.role, Role::Leader(_)) || epoch != self.epoch {
@@ -214,8 +218,8 @@ impl Quorum {
         Ok(extent)
     }
 
-    /// Forgets what is before `start`, as far as the latest snapshot holds it, and says where the log starts then: the driver
-    /// may drop what is before that.
+    /// Drops the records before `start` that the latest snapshot covers, and returns the new log start. The
+    /// driver may delete everything before it.
     pub fn forget_before(&mut self, start: Offset) -> Offset {
         let held = self.snapshot.map_or(0, |snapshot| snapshot.end);
         self.log.forget_before(start.min(held).min(self.log.end()));
@@ -223,15 +227,15 @@ impl Quorum {
         self.log.start()
     }
 
-    /// The oldest effect not yet taken.
+    /// Returns the next effect.
     pub fn poll(&mut self) -> Option<Effect> {
         self.effects.pop_front()
     }
 }
 
-/// What can be seen of a core.
+/// Accessors.
 impl Quorum {
-    /// What the node is.
+    /// The node's role.
     pub fn role(&self) -> RoleName {
         match self.role {
             Role::Unattached(_) | Role::Voted(_) | Role::Follower(_) | Role::Resigned(_)
@@ -250,12 +254,12 @@ impl Quorum {
         }
     }
 
-    /// The largest epoch heard of.
+    /// The highest epoch seen.
     pub fn epoch(&self) -> Epoch {
         self.epoch
     }
 
-    /// The leader of the epoch, as far as known and not known to have resigned.
+    /// The epoch's leader, if known and not known to have resigned.
     pub fn leader(&self) -> Option<NodeId> {
         match &self.role {
             Role::Leader(_) => Some(self.me().id),
@@ -272,7 +276,7 @@ impl Quorum {
         }
     }
 
-    /// What this node must not forget: epoch, leader, vote.
+    /// The state this node must persist: epoch, leader and vote.
     pub fn election(&self) -> ElectionState {
         let me = self.me();
         let (leader, voted) = match &self.role {
@@ -292,7 +296,7 @@ impl Quorum {
         &self.log
     }
 
-    /// The offset below which all is committed, as far as known.
+    /// The offset below which everything is known to be committed.
     pub fn high_watermark(&self) -> Option<Offset> {
         self.high_watermark
     }
@@ -317,12 +321,12 @@ impl Quorum {
         self.constant.0.own.is_some()
     }
 
-    /// Whether the state machine leads: what [`Effect::Lead`] began and [`Effect::Unlead`] ends.
+    /// Whether the state machine leads, that is, between [`Effect::Lead`] and [`Effect::Unlead`].
     pub fn is_active(&self) -> bool {
         matches!(&self.role, Role::Leader(leader) if self.committed_end() > leader.start)
     }
 
-    /// Of a leader, the offset of its LeaderChange record.
+    /// On a leader, the offset of its LeaderChange record.
     pub fn epoch_start(&self) -> Option<Offset> {
         match &self.role {
             Role::Leader(leader) => Some(leader.start),
@@ -330,7 +334,7 @@ impl Quorum {
         }
     }
 
-    /// Of a leader, how far it has seen this voter to have got; of itself, what it counts for.
+    /// On a leader, this voter's last known log end. For the leader itself, its flushed offset.
     pub fn reached(&self, voter: NodeId) -> Option<Offset> {
         let (Role::Leader(leader), Some(index)) = (&self.role, self.voters().index(voter)) else {
             return None;
@@ -338,7 +342,7 @@ impl Quorum {
         Some(if Some(index) == self.own() { self.log.flushed() } else { leader.reached[index] })
     }
 
-    /// Of a candidate or prospective, whether this voter has granted its vote.
+    /// On a candidate or prospective candidate, whether this voter has granted its vote.
     pub fn is_granted_by(&self, voter: NodeId) -> bool {
         let ballots = match &self.role {
             Role::Candidate(candidate) => candidate.ballots,
@@ -348,7 +352,7 @@ impl Quorum {
         self.voters().index(voter).is_some_and(|index| ballots.granted.contains(index))
     }
 
-    /// Of a follower or observer, whether it waits for its leader's answer.
+    /// On a follower or observer, whether it is waiting for its leader's response.
     pub fn is_fetching(&self) -> bool {
         match &self.role {
             Role::Follower(Follower { pull, .. }) | Role::Observer(Observer::Following { pull, .. }) => {
@@ -358,7 +362,7 @@ impl Quorum {
         }
     }
 
-    /// Of a leader, the replicas whose fetches wait for something to say.
+    /// On a leader, the replicas whose fetches it holds.
     pub fn held(&self) -> impl Iterator<Item = ReplicaKey> {
         let held = match &self.role {
             Role::Leader(leader) => &leader.held[..],
@@ -368,7 +372,7 @@ impl Quorum {
     }
 }
 
-/// What the parts of the core share.
+/// Helpers shared by the core's modules.
 impl Quorum {
     pub(super) fn me(&self) -> ReplicaKey {
         self.constant.me()
@@ -387,12 +391,12 @@ impl Quorum {
         &self.constant.0.membership
     }
 
-    /// The high watermark, 0 as long as none is known.
+    /// The high watermark, or 0 while none is known.
     pub(super) fn committed_end(&self) -> Offset {
         self.high_watermark.unwrap_or(0)
     }
 
-    /// Enters a role, and makes durable what follows from it.
+    /// Enters a role and saves the resulting election state.
     pub(super) fn become_role(&mut self, role: Role) {
         self.role = role;
         self.save_election();
@@ -407,7 +411,7 @@ impl Quorum {
         let saves = self.rules().durable_vote() && (self.rules().durable_epoch() || !only_heard);
         if election != self.saved && saves {
             self.saved = election;
-            // With nothing between the two, one write does for both.
+            // Merge consecutive saves into one write.
             match self.effects.back_mut() {
                 Some(Effect::SaveElection(pending)) => *pending = election,
                 _ => self.effects.push_back(Effect::SaveElection(election)),
@@ -415,7 +419,8 @@ impl Quorum {
         }
     }
 
-    /// The stored vote, if it is of this epoch. An observer has one if it voted before it lost the record of an upgrade.
+    /// The stored vote, if it is from this epoch. An observer has one if it voted before it lost the record
+    /// of an upgrade.
     pub(super) fn saved_vote(&self) -> Option<ReplicaKey> {
         self.saved.voted.filter(|_| self.saved.epoch == self.epoch)
     }
@@ -428,7 +433,7 @@ impl Quorum {
         self.effects.push_back(Effect::Reply { token, response });
     }
 
-    /// The role to come back to after a start. Nothing is saved that was not saved before, but for a higher epoch.
+    /// Restores the role at startup. This saves nothing new except possibly a higher epoch.
     fn resume(&mut self, now: Instant, search: Search) {
         let saved = self.saved;
         let current = saved.epoch == self.epoch;
@@ -462,8 +467,8 @@ impl Quorum {
         };
     }
 
-    /// Takes note of an epoch. A later one than ours is ours from now on, with no leader and no vote in it. Not so for an
-    /// observer, which takes note of an epoch only together with its leader: see [`Quorum::learn`].
+    /// Moves to `epoch`, with no leader and no vote, if it is later than the current one. An observer does
+    /// not, because it adopts an epoch only together with its leader. See [`Quorum::learn`].
     pub(super) fn hear(&mut self, now: Instant, epoch: Epoch) {
         if epoch <= self.epoch {
             return;
@@ -483,7 +488,8 @@ impl Quorum {
             Role::Leader(_) | Role::Follower(_) => None,
             Role::Observer(_) => return,
         };
-        // Whoever led or followed begins to wait, and so does who put a campaign off: that was one against the old epoch.
+        // A former leader or follower starts a new election timeout. So does a node with a postponed
+        // campaign, which was aimed at the old epoch.
         let moment = waits_until.unwrap_or_else(|| now + self.election_timeout());
         let patience = Patience::Until(moment);
         let left = self.leave_lead();
@@ -492,14 +498,14 @@ impl Quorum {
         self.refuse_held(left);
     }
 
-    /// Follows who is said to lead this epoch, unless a leader is known.
+    /// Starts following the node named as this epoch's leader, unless a leader is already known.
     pub(super) fn follow(&mut self, now: Instant, leader: NodeId) {
         if self.accept(now, leader) {
             self.pull(now);
         }
     }
 
-    /// Takes for the leader of this epoch who is said to be it, unless one is known.
+    /// Accepts the node named as this epoch's leader, unless a leader is already known.
     pub(super) fn accept(&mut self, now: Instant, leader: NodeId) -> bool {
         if !self.may_follow(leader) {
             return false;
@@ -510,8 +516,8 @@ impl Quorum {
             Role::Unattached(unattached) => unattached.follow(me, leader, now, deadline),
             Role::Voted(voted) => voted.follow(me, leader, now, deadline),
             Role::Candidate(candidate) => candidate.follow(me, leader, now, deadline),
-            // Whoever resigned knows that nobody else leads its epoch; and whoever said that it resigns leads it no more, though others
-            // may not have heard of it.
+            // A node that resigned knows that no other node leads its epoch. A leader that announced its
+            // resignation no longer leads, though others may not know that yet.
             Role::Prospective(prospective)
                 if !prospective.resigned && prospective.leader.is_none_or(|known| known == leader) =>
             {
@@ -535,11 +541,12 @@ impl Quorum {
         leader != self.me().id && (may_lead || self.voters().index(leader).is_some())
     }
 
-    /// Takes note of the epoch and the leader that a message names.
+    /// Adopts the epoch and leader named in a message.
     ///
-    /// An observer does so only if it names both. Who has voted or campaigned in an epoch must know it; an observer has not, and
-    /// it would be locked out by the epoch of a candidate that stopped before anybody else heard of it, for as long as the
-    /// others have no reason for an election.
+    /// An observer does so only if the message names both. A node that has voted or campaigned in an epoch
+    /// must know that epoch, but an observer has done neither. If it adopted the epoch of a candidate that
+    /// stopped before any other node heard of it, it would be locked out until the others had a reason to
+    /// hold an election.
     pub(super) fn learn(&mut self, now: Instant, epoch: Epoch, leader: Option<NodeId>) {
         if leader.is_none() && !self.may_campaign() {
             return;
@@ -559,7 +566,7 @@ impl Quorum {
         }
     }
 
-    /// Asks for a flush of all of the log, unless that is under way. Whether there is anything to flush.
+    /// Requests a flush of the whole log, unless one is in progress. Returns whether anything is unflushed.
     pub(super) fn flush(&mut self) -> bool {
         let end = self.log.end();
         if self.log.flushed() >= end {
@@ -594,13 +601,13 @@ impl Quorum {
         }
     }
 
-    /// Election timeouts are random, so that not all campaign at once.
+    /// A random election timeout, so that voters do not all campaign at once.
     pub(super) fn election_timeout(&mut self) -> Duration {
         let least = self.config().election_timeout;
         least + self.random_up_to(least)
     }
 
-    /// How long a voter that starts waits for a leader to make itself known.
+    /// How long a starting voter waits for a leader to announce itself.
     fn first_election_timeout(&mut self) -> Duration {
         match self.config().first_election_timeout_max {
             Some(most) if self.config().pre_vote => self.random_up_to(most),
@@ -615,7 +622,7 @@ impl Quorum {
         }
     }
 
-    /// The fetch that says where the log ends.
+    /// Builds a fetch from the log's end.
     pub(super) fn fetch_request(&self, max_wait_ms: u32) -> Request {
         Request::Fetch(FetchRequest {
             replica: self.me(),
@@ -628,7 +635,8 @@ impl Quorum {
     }
 }
 
-/// `voters` are the static ones. Voters that change say nothing about whom a node followed or voted for.
+/// Validates the saved state. `voters` is the static voter set, if any. A dynamic set cannot show which nodes
+/// this one may have followed or voted for.
 fn check_saved(
     config: &Config,
     voters: Option<&Voters>,

@@ -3,7 +3,7 @@
 use super::Rules;
 use crate::rules::Flaw;
 
-/// The flaws, in the order of their ids, named as in `specs/flaws`.
+/// The flaws, sorted by id and named as in `specs/flaws`.
 pub const FLAWS: &[Flaw<Rules>] = &[
     Flaw { id: "F01", name: "change-before-own-commit", change: |rules| rules.own_epoch_commit = false },
     Flaw { id: "F02", name: "overlapping-changes", change: |rules| rules.one_change_at_a_time = false },
