@@ -1,8 +1,10 @@
-//! Rules of a core: constants in what ships, switches with the feature `flaws`.
+//! A core's rules: constants in the shipped build, and switches with the `flaws` feature.
 
-/// Declares a `Rules` type: each rule a method that returns its correct value, or, with the feature `flaws`, a public field's.
+/// Declares a `Rules` type with one method per rule. The method returns the correct value, or, with the
+/// `flaws` feature, the value of a public field.
 ///
-/// A core reads `self.rules.name()` and never asks which flaw is on. Cores in crates of their own declare their rules by it too.
+/// A core calls `self.rules.name()` and never checks which flaw is on. Cores in other crates use this macro
+/// too.
 #[doc(hidden)]
 #[macro_export]
 macro_rules! rules {
@@ -40,7 +42,8 @@ macro_rules! rules {
 }
 pub(crate) use rules;
 
-/// A historic bug as a change to one core's rules: the same id as in the models and in `specs/flaws`.
+/// A historic bug, expressed as a change to one core's rules. It has the same id in the models and in
+/// `specs/flaws`.
 #[cfg(feature = "flaws")]
 #[derive(Debug, Clone, Copy)]
 pub struct Flaw<R: 'static> {

@@ -1,19 +1,19 @@
-//! Names that every core shares.
+//! Types shared by all cores.
 
 use core::fmt;
 use core::ops::Add;
 use core::time::Duration;
 
-/// A leader epoch, counted from 0. Kafka's width and sign.
+/// A leader epoch, counted from 0. Same integer type as in Kafka.
 pub type Epoch = i32;
 
-/// No epoch: of an empty log, of a client that does not say.
+/// No epoch, as for an empty log or a client that sends none.
 pub const NO_EPOCH: Epoch = -1;
 
 /// The position of a record in a log, counted from 0.
 pub type Offset = i64;
 
-/// Names a request that waits for an answer; chosen by the driver, meaningless to a core.
+/// Identifies a pending request. Chosen by the driver and opaque to a core.
 pub type Token = u64;
 
 /// A broker or controller: Kafka's `node.id`, never negative.
@@ -26,7 +26,7 @@ impl fmt::Display for NodeId {
     }
 }
 
-/// A server of an ensemble of ZooKeeper's: its `myid`, 1 to 255.
+/// A server in a ZooKeeper ensemble: its `myid`, 1 to 255.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct ServerId(pub u8);
 
@@ -36,12 +36,13 @@ impl fmt::Display for ServerId {
     }
 }
 
-/// A transaction of an ensemble: the epoch of the leader that proposed it, and its number there, from 1 on. In the order in which they happened.
+/// A transaction id: the epoch of the leader that proposed it, and its number in that epoch, starting at 1.
+/// Zxids sort in transaction order.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default)]
 pub struct Zxid {
-    /// Zab's epoch, from 1 on; 0 before any leader.
+    /// Zab's epoch, starting at 1. It is 0 before any leader.
     pub epoch: u32,
-    /// The number in that epoch; 0 is the epoch's beginning, which no transaction has.
+    /// The number within the epoch. 0 marks the epoch's start and is not used by any transaction.
     pub counter: u32,
 }
 
@@ -50,7 +51,7 @@ impl Zxid {
     pub const ZERO: Self = Self { epoch: 0, counter: 0 };
 }
 
-/// As ZooKeeper writes it: the epoch in the upper 32 bits.
+/// ZooKeeper's encoding, with the epoch in the upper 32 bits.
 impl From<Zxid> for i64 {
     fn from(zxid: Zxid) -> Self {
         (i64::from(zxid.epoch) << 32) | i64::from(zxid.counter)
@@ -69,12 +70,12 @@ impl fmt::Display for Zxid {
     }
 }
 
-/// A moment, in microseconds since one that only the driver knows.
+/// A point in time, in microseconds since an origin that only the driver knows.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default)]
 pub struct Instant(pub u64);
 
 impl Instant {
-    /// How much later this moment is than `earlier`; zero if it is not.
+    /// The time elapsed since `earlier`, or zero if `earlier` is later.
     pub fn since(self, earlier: Instant) -> Duration {
         Duration::from_micros(self.0.saturating_sub(earlier.0))
     }
@@ -89,25 +90,25 @@ impl Add<Duration> for Instant {
     }
 }
 
-/// A 128-bit identity as Kafka has them: of a topic, a directory, an incarnation. Zero stands for none.
+/// Kafka's 128-bit id of a topic, directory or incarnation. Zero means none.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default)]
 pub struct Uuid(pub u128);
 
 impl Uuid {
-    /// No identity.
+    /// No id.
     pub const ZERO: Uuid = Uuid(0);
     /// The topic id of the metadata log itself.
     pub const METADATA: Uuid = Uuid(1);
 }
 
-/// An injected source of randomness, for the jitter of election timeouts: SplitMix64 over a seed of the driver's.
+/// An injected RNG for the jitter of election timeouts: SplitMix64, seeded by the driver.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub struct Dice {
     state: u64,
 }
 
 impl Dice {
-    /// Always the same sequence for the same seed.
+    /// Creates an RNG. The same seed always gives the same sequence.
     pub const fn new(seed: u64) -> Self {
         Self { state: seed }
     }

@@ -1,4 +1,4 @@
-//! Timers: when they run out, and what then.
+//! Timer deadlines and handlers.
 
 use super::role::{Follower, Observer, Role, Unattached, Voted};
 use super::{Candidates, FetchRequest, Quorum, Search, Timer};
@@ -8,12 +8,12 @@ const TIMERS: [Timer; 6] =
     [Timer::Election, Timer::Fetch, Timer::Retry, Timer::CheckQuorum, Timer::Beat, Timer::Hold];
 
 impl Quorum {
-    /// The earliest moment at which a timer runs out.
+    /// The earliest timer deadline.
     pub fn deadline(&self) -> Option<Instant> {
         TIMERS.into_iter().filter_map(|timer| self.deadline_of(timer)).min()
     }
 
-    /// Lets the timers run out that are due.
+    /// Fires the timers that are due.
     pub fn elapse(&mut self, now: Instant) {
         for timer in TIMERS {
             if self.deadline_of(timer).is_some_and(|deadline| deadline <= now) {
@@ -27,7 +27,7 @@ impl Quorum {
         TIMERS.into_iter().filter(|&timer| self.deadline_of(timer).is_some())
     }
 
-    /// When this timer runs out, if it is armed.
+    /// This timer's deadline, if it is armed.
     pub fn deadline_of(&self, timer: Timer) -> Option<Instant> {
         match (timer, &self.role) {
             (Timer::Election, Role::Unattached(unattached)) => unattached.patience.deadline(),
@@ -62,7 +62,7 @@ impl Quorum {
         }
     }
 
-    /// Lets an armed timer run out, whatever the time; nothing if it is not armed.
+    /// Fires a timer regardless of the time. Does nothing if it is not armed.
     pub fn expire(&mut self, now: Instant, timer: Timer) {
         let Some(deadline) = self.deadline_of(timer) else { return };
         match timer {
@@ -115,7 +115,7 @@ impl Quorum {
         }
     }
 
-    /// Whoever was asked who leads did not know: the next is asked a little later.
+    /// Schedules a request to the next node, after the one asked did not know the leader.
     pub(super) fn search_on(&mut self, now: Instant, request: &FetchRequest) {
         let retry = now + self.config().retry_backoff;
         if let Role::Unattached(Unattached { search, .. })
@@ -127,7 +127,8 @@ impl Quorum {
         }
     }
 
-    /// Asks the next voter who leads, by a fetch that it need not hold. A voter's fetch acknowledges, so it waits for the flush.
+    /// Asks the next voter for the leader, using a fetch with no wait. A voter's fetch is an acknowledgement,
+    /// so it waits for the flush.
     fn search(&mut self, now: Instant) {
         let flushing = self.may_be_counted() && self.rules().follower_flush() && self.flush();
         let wait = if flushing { self.config().retry_backoff } else { self.config().request_timeout };

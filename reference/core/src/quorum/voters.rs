@@ -1,4 +1,4 @@
-//! Who votes, and what a majority of them is.
+//! The voter set and its majorities.
 
 use alloc::vec::Vec;
 
@@ -6,18 +6,18 @@ use super::{Config, Identity, OpenError, ReplicaKey};
 use crate::batch::Voter;
 use crate::{NodeId, Offset, Uuid};
 
-/// How many voters a quorum may have at most.
+/// The maximum number of voters in a quorum.
 pub(super) const VOTERS_MAX: usize = 64;
 
-/// The voters, in the order of their ids.
+/// The voters, sorted by id.
 ///
-/// - At most 64, each id once. Empty only on a node that has yet to learn them from the log.
+/// - At most 64, with unique ids. Empty only on a node that has yet to learn them from the log.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Voters {
     keys: Vec<ReplicaKey>,
 }
 
-/// Some of the voters, a bit each, by their index in [`Voters`].
+/// A subset of the voters, with one bit per index in [`Voters`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Default)]
 pub(super) struct VoterSet(u64);
 
@@ -59,7 +59,7 @@ impl Voters {
         Ok(Self { keys })
     }
 
-    /// How many there are.
+    /// The number of voters.
     pub fn count(&self) -> usize {
         self.keys.len()
     }
@@ -74,7 +74,7 @@ impl Voters {
         self.keys.iter().map(|key| key.id)
     }
 
-    /// The least number of voters that is more than half of them.
+    /// The smallest number of voters that is more than half.
     pub fn majority(&self) -> usize {
         self.keys.len() / 2 + 1
     }
@@ -88,15 +88,16 @@ impl Voters {
         self.keys.iter().position(|key| key.id == id)
     }
 
-    /// The index of this replica, if it is a voter: by its directory as well, unless either side does not know it.
+    /// This replica's index, if it is a voter. Directories must match too, unless either side does not know
+    /// the directory.
     pub(super) fn index_of(&self, replica: ReplicaKey, identity: Identity) -> Option<usize> {
         let index = self.index(replica.id)?;
         is_same(self.keys[index], replica, identity).then_some(index)
     }
 
-    /// The largest offset that `count` voters have reached, where `reached` says how far each has got.
+    /// The largest offset that `count` voters have reached. `reached` gives each voter's progress.
     pub(super) fn reached_by(&self, count: usize, reached: impl Fn(usize) -> Offset) -> Offset {
-        // So few voters that counting for each of them is cheaper than sorting.
+        // With so few voters, counting for each is cheaper than sorting.
         let voters = 0..self.keys.len();
         let by_enough =
             |offset: &Offset| voters.clone().filter(|&voter| reached(voter) >= *offset).count() >= count;
@@ -104,7 +105,8 @@ impl Voters {
     }
 }
 
-/// Whether `replica` is whom `voter` names. A voter configured without a directory id is any (KIP-853, kraft.version 0).
+/// Whether `replica` matches `voter`. A voter configured without a directory id matches any directory
+/// (KIP-853, kraft.version 0).
 pub(super) fn is_same(voter: ReplicaKey, replica: ReplicaKey, identity: Identity) -> bool {
     voter.id == replica.id
         && (identity == Identity::IdOnly

@@ -1,4 +1,4 @@
-//! What a Zab core is told once: who it is, who else there is, how patient it is.
+//! A Zab core's configuration: its identity, the other servers and the timeouts.
 
 use alloc::vec::Vec;
 use core::fmt;
@@ -11,32 +11,34 @@ use crate::{ServerId, Zxid};
 pub struct Config {
     /// This server (`myid`).
     pub me: ServerId,
-    /// Those that elect and may be elected (`server.N=...:participant`). Alone, this server leads without asking anybody.
+    /// The servers that vote and may be elected (`server.N=...:participant`). A sole participant leads
+    /// without asking any other server.
     pub participants: Vec<ServerId>,
-    /// Those that only learn what is committed (`server.N=...:observer`).
+    /// The servers that only learn committed transactions (`server.N=...:observer`).
     pub observers: Vec<ServerId>,
-    /// The unit of the two limits (`tickTime`). A leader pings twice a tick.
+    /// The unit of the two limits (`tickTime`). A leader pings twice per tick.
     pub tick: Duration,
     /// How many ticks a leader and its learners have for each step until they are in sync (`initLimit`).
     pub init_limit: u32,
-    /// How many ticks either may be silent after that (`syncLimit`).
+    /// How many ticks either side may be silent after that (`syncLimit`).
     pub sync_limit: u32,
     /// How long to wait for a better vote once a quorum agrees (`zookeeper.fastleader.finalizeWait`).
     pub finalize_wait: Duration,
-    /// How long to wait for notifications at first before sending one's own again; doubled each time
+    /// The initial wait for notifications before resending this server's own. It doubles each time
     /// (`zookeeper.fastleader.minNotificationInterval`).
     pub notification_min: Duration,
-    /// And at most (`zookeeper.fastleader.maxNotificationInterval`).
+    /// The upper limit of that wait (`zookeeper.fastleader.maxNotificationInterval`).
     pub notification_max: Duration,
-    /// The largest counter of a transaction: after that the leader gives up its epoch (ZOOKEEPER-1277). Less only in tests.
+    /// The largest transaction counter, after which the leader gives up its epoch (ZOOKEEPER-1277). Lowered
+    /// only in tests.
     pub counter_max: u32,
-    /// Rounds of elections are not counted beyond this, and turns of the log begin anew after it. Less only where a search visits all that can
-    /// happen.
+    /// Election rounds saturate at this value, and the log's turn counter wraps after it. Lowered only for
+    /// exhaustive searches.
     pub round_max: u64,
 }
 
 impl Config {
-    /// ZooKeeper's own settings, for an ensemble of participants.
+    /// ZooKeeper's defaults, for an ensemble without observers.
     pub fn new(me: ServerId, participants: Vec<ServerId>) -> Self {
         Self {
             me,
@@ -54,32 +56,33 @@ impl Config {
     }
 }
 
-/// Transactions are refused: this server does not lead the epoch that they were meant for.
+/// Transactions were rejected because this server does not lead the epoch they were meant for.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct NotLeader {
-    /// Who leads, as far as known.
+    /// The leader, if known.
     pub leader: Option<ServerId>,
 }
 
-/// What was found does not make sense together: the server must not start, and nothing has been changed.
+/// The configuration and stored state are inconsistent. The server must not start, and nothing has been
+/// changed.
 ///
-/// Shown, it says what was found, what was expected, and what to do.
+/// The message says what was found, what was expected, and what to do.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum OpenError {
-    /// This server is not among those configured.
+    /// This server is not in the configuration.
     NotAServer(ServerId),
     /// A server is configured twice.
     DuplicateServer(ServerId),
     /// No server may be elected.
     NoParticipants,
-    /// The accepted epoch is before the current one.
+    /// The accepted epoch is lower than the current one.
     AcceptedBeforeCurrent {
         /// `acceptedEpoch`.
         accepted: u32,
         /// `currentEpoch`.
         current: u32,
     },
-    /// The log has transactions of an epoch after the accepted one.
+    /// The log has transactions from an epoch after the accepted one.
     AcceptedBeforeLog {
         /// `acceptedEpoch`.
         accepted: u32,

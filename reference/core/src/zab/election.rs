@@ -1,4 +1,4 @@
-//! Fast leader election: who votes for whom, and when that is settled.
+//! Fast leader election.
 
 use alloc::vec::Vec;
 
@@ -39,7 +39,7 @@ impl Zab {
         }
     }
 
-    /// Begins a round, in which a participant votes for itself.
+    /// Starts a new round, in which a participant votes for itself.
     pub(super) fn start_round(&mut self, now: Instant) {
         self.round = self.round.saturating_add(1).min(self.config().round_max);
         self.vote_for(self.own_vote());
@@ -47,7 +47,7 @@ impl Zab {
         self.settle(now);
     }
 
-    /// Notifies everybody again: something may have been lost (`zab/vote/10`).
+    /// Resends the notification to all participants in case it was lost (`zab/vote/10`).
     pub(super) fn notify_again(&mut self, now: Instant) {
         let Role::Looking(looking) = &mut self.role else { return };
         let config = self.constant.config();
@@ -61,9 +61,9 @@ impl Zab {
         }
     }
 
-    /// Goes by the vote that a quorum shares, now that it has waited for a greater one.
+    /// Accepts the vote that a quorum shares, after waiting for a better one.
     pub(super) fn conclude(&mut self, now: Instant) {
-        // It has waited, whatever comes of it: a quorum that shares no vote any more will set it anew.
+        // Clear the timer whatever the outcome. It is set again once a quorum agrees again.
         if let Role::Looking(looking) = &mut self.role {
             looking.conclude = None;
         }
@@ -74,13 +74,13 @@ impl Zab {
         }
     }
 
-    /// The vote for this server; an observer has none.
+    /// A vote for this server, or `None` for an observer.
     pub(super) fn own_vote(&self) -> Option<Vote> {
         let vote = Vote { epoch: self.epochs.current, zxid: self.history.last(), leader: self.me() };
         self.is_participant().then_some(vote)
     }
 
-    /// What this server says of itself.
+    /// This server's current notification.
     fn notification(&self) -> Notification {
         let (state, vote) = match &self.role {
             Role::Looking(looking) => (ServerState::Looking, looking.vote),
@@ -96,8 +96,9 @@ impl Zab {
         self.effects.push_back(Effect::Notify { to, notification });
     }
 
-    /// Answers an observer, which has no say, and whose round is its own affair. It is told that round if it is the later one: it would
-    /// answer an earlier one, be answered again, and so on without end.
+    /// Answers an observer, which has no vote and counts its own rounds. The response echoes the observer's
+    /// round if that is later. Otherwise the observer would reply to the earlier round, get another response,
+    /// and so on forever.
     fn answer_observer(&mut self, to: ServerId, round: u64) {
         let own = self.notification();
         let notification = Notification { round: own.round.max(round), ..own };
@@ -110,13 +111,13 @@ impl Zab {
         self.effects.extend(others.map(|&to| Effect::Notify { to, notification }));
     }
 
-    /// Counts the vote of a participant that is looking, too.
+    /// Counts the vote of another looking participant.
     fn count(&mut self, now: Instant, mut ballot: Ballot) {
         let own = self.own_vote();
         let Role::Looking(looking) = &mut self.role else { return };
         looking.settled.retain(|known| known.from != ballot.from);
         if ballot.round < self.round {
-            // Nobody counts the vote of an observer.
+            // An observer's vote is never counted.
             if own.is_some() {
                 self.answer(ballot.from);
             }
@@ -142,7 +143,7 @@ impl Zab {
         self.settle(now);
     }
 
-    /// Joins the leader that a quorum has, if the leader says so too (`zab/vote/9`).
+    /// Joins the leader that a quorum follows, if that leader confirms it (`zab/vote/9`).
     fn count_settled(&mut self, now: Instant, ballot: Ballot) {
         let (me, rules) = (self.me(), self.rules());
         let Role::Looking(looking) = &mut self.role else { return };
@@ -154,7 +155,8 @@ impl Zab {
         let leader = ballot.vote.leader;
         let leads = |known: &Ballot| known.from == leader && known.state == ServerState::Leading;
         let agreeing = lists.into_iter().flatten().find_map(|known| {
-            // Others may take this server for their leader from before it restarted: only in the present round can that be so.
+            // Others may still see this server as their leader from before it restarted, so trust that only
+            // in the current round.
             let is_present = ballot.round == self.round || !rules.elected_round();
             let is_so = if leader == me { is_present } else { known.iter().any(leads) };
             let is_whole = rules.settled_votes() == SettledVotes::Identical;
@@ -167,7 +169,7 @@ impl Zab {
         }
     }
 
-    /// Changes the own vote.
+    /// Changes this server's vote.
     fn vote_for(&mut self, vote: Option<Vote>) {
         let (from, round, counts) = (self.me(), self.round, self.is_participant());
         let Role::Looking(looking) = &mut self.role else { return };
@@ -178,7 +180,7 @@ impl Zab {
         }
     }
 
-    /// Takes note that a server cannot be reached.
+    /// Records that a server is unreachable.
     pub(super) fn miss(&mut self, now: Instant, server: ServerId) {
         if self.servers().participates(server) && !self.unreachable.contains(server) {
             self.unreachable.insert(server);
@@ -186,8 +188,8 @@ impl Zab {
         }
     }
 
-    /// Looks whether a quorum shares the own vote. If all do that can be reached there is nobody left who could come up with a greater
-    /// one.
+    /// Checks whether a quorum shares this server's vote. If every reachable participant does, no better vote
+    /// can arrive.
     fn settle(&mut self, now: Instant) {
         let shared = self.shared_vote().filter(|(_, agreeing)| self.servers().is_quorum(*agreeing));
         let wait = self.config().finalize_wait;
@@ -204,7 +206,7 @@ impl Zab {
         }
     }
 
-    /// The own vote, and who shares it in this round.
+    /// This server's vote, and the servers that share it in this round.
     fn shared_vote(&self) -> Option<(Vote, ServerSet)> {
         let Role::Looking(looking) = &self.role else { return None };
         let vote = looking.vote?;
@@ -212,19 +214,21 @@ impl Zab {
         Some((vote, agreeing(&looking.round, &own, false)))
     }
 
-    /// Whether anybody could vote so: for a participant, and not with the zxid -1, by which a server says that it has lost its history.
+    /// Whether a vote is valid. It must be for a participant, and must not have zxid -1, which a server sends
+    /// when it has lost its history.
     fn is_possible(&self, vote: &Vote) -> bool {
         self.servers().participates(vote.leader) && i64::from(vote.zxid) >= 0
     }
 
-    /// The election is over for this server.
+    /// Ends the election for this server.
     fn elect(&mut self, now: Instant, vote: Vote, agreeing: ServerSet) {
         self.elected = Some(vote);
         if vote.leader == self.me() { self.lead(now, agreeing) } else { self.learn(now, vote.leader) }
     }
 
-    /// A participant looks for a leader. If that is the one that this server is about to join, or one that it needs to lead itself, there
-    /// is nothing to wait for: without this rule, which ZooKeeper does not have, it would wait for `initLimit`.
+    /// Handles a notification from a looking participant. If that is the leader this server is joining, or a
+    /// server it needs in order to lead, there is no point in waiting. ZooKeeper has no such rule and would
+    /// wait for `initLimit`.
     fn doubt(&mut self, now: Instant, from: ServerId, notification: &Notification) {
         let (me, round) = (self.me(), self.round);
         match &mut self.role {
@@ -248,7 +252,7 @@ impl Zab {
     }
 }
 
-/// Notes the last word of a server, in the order of their ids.
+/// Records a server's latest ballot, keeping the list sorted by id.
 fn record(ballots: &mut Vec<Ballot>, ballot: Ballot) {
     match ballots.binary_search_by_key(&ballot.from, |known| known.from) {
         Ok(index) => ballots[index] = ballot,
@@ -256,14 +260,14 @@ fn record(ballots: &mut Vec<Ballot>, ballot: Ballot) {
     }
 }
 
-/// Whose ballots are for the same leader as this one; or the same as a whole.
+/// The servers whose ballots name the same leader as `with`, or match it completely if `is_whole`.
 fn agreeing(ballots: &[Ballot], with: &Ballot, is_whole: bool) -> ServerSet {
     let mut set = ServerSet::default();
     ballots.iter().filter(|ballot| ballot.agrees(with, is_whole)).for_each(|ballot| set.insert(ballot.from));
     set
 }
 
-/// Whether a vote is greater than the own (`zab/vote/1`).
+/// Whether a vote beats this server's own (`zab/vote/1`).
 fn is_greater(rules: Rules, vote: &Vote, own: Option<&Vote>) -> bool {
     let Some(own) = own else { return true };
     if !rules.vote_epoch() {

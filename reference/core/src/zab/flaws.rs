@@ -5,7 +5,7 @@ use super::{
 };
 use crate::rules::Flaw;
 
-/// The flaws, in the order of their ids, named as in `specs/flaws`.
+/// The flaws, sorted by id and named as in `specs/flaws`.
 pub const FLAWS: &[Flaw<Rules>] = &[
     Flaw {
         id: "C01",

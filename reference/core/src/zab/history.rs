@@ -1,25 +1,25 @@
-//! What the Zab core knows of a log: which transactions it holds, without one of them.
+//! The Zab core's view of a log: which transactions it holds, without their contents.
 
 use alloc::vec::Vec;
 
 use crate::Zxid;
 
-/// Transactions of one epoch that follow one another: the counters `first` to `last`, both inclusive. Never empty.
+/// A non-empty run of consecutive transactions from one epoch, with counters `first` to `last` inclusive.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Run {
     /// The epoch in which they were proposed.
     pub epoch: u32,
-    /// The counter of the first.
+    /// The first transaction's counter.
     pub first: u32,
-    /// The counter of the last.
+    /// The last transaction's counter.
     pub last: u32,
 }
 
-/// The shape of a log of transactions.
+/// The shape of a transaction log.
 ///
-/// - Runs follow one another: each is of a later epoch than the one before. Within an epoch no counter is missing.
+/// - Each run is from a later epoch than the one before. Within an epoch, counters have no gaps.
 /// - `flushed <=` the last zxid.
-/// - Everything up to `base` is only in a snapshot, if anywhere.
+/// - Everything up to `base` exists only in a snapshot, if at all.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Default)]
 pub struct History {
     base: Zxid,
@@ -30,15 +30,15 @@ pub struct History {
 /// Transactions that do not follow the end of a log.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Gap {
-    /// What was to be appended.
+    /// The rejected run.
     pub run: Run,
     /// The end of the log.
     pub last: Zxid,
 }
 
 impl Run {
-    /// The run from `first` to `last`, which are of one epoch; `None` if they are not, or in another order, or the epoch's beginning is
-    /// among them.
+    /// The run from `first` to `last`. Returns `None` if they are from different epochs or out of order, or
+    /// if the run includes counter 0.
     pub fn new(first: Zxid, last: Zxid) -> Option<Self> {
         let run = Self { epoch: first.epoch, first: first.counter, last: last.counter };
         (first.epoch == last.epoch && run.is_valid()).then_some(run)
@@ -49,17 +49,17 @@ impl Run {
         Self { epoch: zxid.epoch, first: zxid.counter, last: zxid.counter }
     }
 
-    /// The zxid of the first.
+    /// The first zxid.
     pub fn begin(self) -> Zxid {
         Zxid { epoch: self.epoch, counter: self.first }
     }
 
-    /// The zxid of the last.
+    /// The last zxid.
     pub fn end(self) -> Zxid {
         Zxid { epoch: self.epoch, counter: self.last }
     }
 
-    /// How many there are.
+    /// The number of transactions.
     pub fn count(self) -> u64 {
         u64::from(self.last - self.first) + 1
     }
@@ -69,42 +69,42 @@ impl Run {
         (self.first..=self.last).map(move |counter| Zxid { epoch: self.epoch, counter })
     }
 
-    /// Whether the counters are such as transactions have.
+    /// Whether the counters are non-zero and in order.
     pub(super) fn is_valid(self) -> bool {
         0 < self.first && self.first <= self.last
     }
 }
 
 impl History {
-    /// An empty log that goes on after `base`: [`Zxid::ZERO`], or the zxid of a snapshot.
+    /// An empty log that continues after `base`, which is [`Zxid::ZERO`] or a snapshot's zxid.
     pub fn empty_from(base: Zxid) -> Self {
         Self { base, runs: Vec::new(), flushed: base }
     }
 
-    /// The last zxid; that of the snapshot if there is none in the log.
+    /// The last zxid, or the snapshot's if the log is empty.
     pub fn last(&self) -> Zxid {
         self.runs.last().map_or(self.base, |run| run.end())
     }
 
-    /// Up to where the log survives a crash.
+    /// The last zxid that would survive a crash.
     pub fn flushed(&self) -> Zxid {
         self.flushed
     }
 
-    /// Up to where everything is in a snapshot only.
+    /// The last zxid that exists only in a snapshot.
     pub fn base(&self) -> Zxid {
         self.base
     }
 
-    /// What the log holds, oldest first.
+    /// The log's runs, oldest first.
     pub fn runs(&self) -> &[Run] {
         &self.runs
     }
 
-    /// Appends transactions. The first must be the next of the last epoch, or the first of a later one.
+    /// Appends transactions. The first must be either the next in the last epoch or the first in a later one.
     ///
     /// # Errors
-    /// If they do not follow the end of the log: one is missing, or there already.
+    /// If they would leave a gap or repeat a transaction.
     pub fn append(&mut self, run: Run) -> Result<(), Gap> {
         let last = self.last();
         let follows = if run.epoch == last.epoch {
@@ -122,7 +122,8 @@ impl History {
         Ok(())
     }
 
-    /// Appends whatever comes, and forgets what came while joining, but for the last of it (flaw C16).
+    /// Appends without checks. Unless `remembers` is set, keeps only the run's last transaction, to model
+    /// losing those received while joining (flaw C16).
     #[cfg(feature = "flaws")]
     pub(super) fn append_unchecked(&mut self, run: Run, remembers: bool) {
         let first = if remembers { run.first } else { run.last };
@@ -134,7 +135,8 @@ impl History {
         }
     }
 
-    /// The transactions after `after` up to `through`, both of which need not be there, as far as the log has them.
+    /// The log's transactions after `after`, up to and including `through`. Neither bound needs to be in the
+    /// log.
     pub fn between(&self, after: Zxid, through: Zxid) -> impl Iterator<Item = Run> {
         let from = self.runs.partition_point(|run| run.end() <= after);
         self.runs[from..].iter().filter_map(move |&run| {
@@ -144,7 +146,7 @@ impl History {
         })
     }
 
-    /// The transaction that all but the last `count` end with; where the log begins, if it holds no more.
+    /// The zxid just before the last `count` transactions, or the base if the log has no more than that.
     pub fn before_last(&self, mut count: u32) -> Zxid {
         for run in self.runs.iter().rev() {
             let length = run.last - run.first + 1;
@@ -156,7 +158,7 @@ impl History {
         self.base
     }
 
-    /// The last transaction at or before `zxid`; `None` if that is before what the log knows of.
+    /// The last transaction at or before `zxid`, or `None` if `zxid` is before the log's base.
     pub fn at_or_before(&self, zxid: Zxid) -> Option<Zxid> {
         let after = self.runs.partition_point(|run| run.begin() <= zxid);
         match after.checked_sub(1) {
@@ -165,7 +167,7 @@ impl History {
         }
     }
 
-    /// Cuts what is after `through`; nothing if the log is no longer than that.
+    /// Removes the transactions after `through`, if there are any.
     pub fn truncate_after(&mut self, through: Zxid) {
         let kept = self.runs.partition_point(|run| run.begin() <= through);
         self.runs.truncate(kept);
@@ -177,7 +179,8 @@ impl History {
         self.flushed = self.flushed.min(self.last());
     }
 
-    /// Forgets what is up to `base`, which a snapshot holds: the driver has dropped, or is about to drop, the files.
+    /// Drops the transactions up to `base`, which a snapshot holds. The driver has deleted the files or is
+    /// about to.
     pub fn forget_through(&mut self, base: Zxid) {
         let base = base.min(self.last());
         if base <= self.base {
@@ -194,7 +197,7 @@ impl History {
         self.flushed = self.flushed.max(base);
     }
 
-    /// Notes that everything up to `through` is on disk.
+    /// Marks everything up to `through` as flushed.
     pub fn flush_to(&mut self, through: Zxid) {
         self.flushed = self.flushed.max(through.min(self.last()));
     }

@@ -1,24 +1,24 @@
-//! The leader's side: a new epoch, the histories of its learners, proposals and commits.
+//! The leader role: establishing an epoch, synchronising learners, proposing and committing.
 
 use super::role::{Early, Leading, Learner, Phase, Role, Step};
 use super::servers::{EPOCH_MAX, ServerSet};
 use super::{Commits, Effect, EpochProposal, Forwarding, Link, NotLeader, Packet, Reason, Run, Zab};
 use crate::{Instant, Token, Zxid};
 
-/// How a learner's history is brought to that of its leader.
+/// How to synchronise a learner's history with its leader's.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Plan {
-    /// It gets what comes after this zxid.
+    /// Send the transactions after this zxid.
     Diff(Zxid),
-    /// It loses what comes after this zxid, then gets what the leader has after it.
+    /// Truncate after this zxid, then send the leader's transactions after it.
     Truncate(Zxid),
-    /// It gets the whole state.
+    /// Send the whole state.
     Snapshot,
 }
 
-/// How a server that was elected comes to lead.
+/// From election to an established epoch.
 impl Zab {
-    /// Leads, because a quorum with these servers wants it to.
+    /// Starts leading after being elected by the quorum in `expected`.
     pub(super) fn lead(&mut self, now: Instant, mut expected: ServerSet) {
         let (me, deadline, beat) = (self.me(), now + self.init_limit(), now + self.config().tick / 2);
         let (initial, current) = (self.history.last(), self.epochs.current);
@@ -34,7 +34,7 @@ impl Zab {
         self.propose_epoch(now);
     }
 
-    /// A learner has come, and says which epoch it has accepted.
+    /// Handles a learner that has connected and reported its accepted epoch.
     pub(super) fn welcome(&mut self, now: Instant, early: Early) {
         let Early { link, from, observer, accepted } = early;
         let rules = self.rules();
@@ -66,12 +66,12 @@ impl Zab {
         }
     }
 
-    /// Tells a learner the new epoch, once there is one.
+    /// Sends a learner the new epoch, once there is one.
     fn tell_epoch(&mut self, now: Instant, link: Link, accepted: u32) {
         let Role::Leading(leading) = &mut self.role else { return };
         match leading.phase.epoch() {
             None => self.propose_epoch(now),
-            // It could never join, as long as this epoch lasts (`zab/discovery/8`).
+            // The learner could never join during this epoch (`zab/discovery/8`).
             Some(epoch) if accepted > epoch => self.look(now),
             Some(epoch) => {
                 leading.learner(link).into_iter().for_each(|learner| learner.step = Step::Told);
@@ -80,7 +80,7 @@ impl Zab {
         }
     }
 
-    /// Proposes a new epoch as soon as a quorum has told which ones it has accepted (`zab/discovery/1`).
+    /// Proposes a new epoch as soon as a quorum has reported its accepted epochs (`zab/discovery/1`).
     fn propose_epoch(&mut self, now: Instant) {
         let (me, own, heard) = (self.me(), self.epochs.accepted, self.accepted_max);
         let epoch = match self.rules().epoch_proposal() {
@@ -128,7 +128,7 @@ impl Zab {
             return Ok(());
         };
         if let Some(current) = current {
-            // The beginning of an epoch, as ZooKeeper has it for a last zxid, is no transaction.
+            // ZooKeeper may report the start of an epoch as its last zxid, but that is not a transaction.
             let last = if last.counter == 0 { last.min(own.1) } else { last };
             let current = if rules.vote_epoch() { current } else { own.0 };
             if (current, last) > own {
@@ -143,8 +143,9 @@ impl Zab {
         Ok(())
     }
 
-    /// Takes its own history for that of the new epoch, once a quorum has acknowledged it (`zab/discovery/5`), and all of it is on disk:
-    /// learners may lose by a synchronisation what they had, and what is lost there must not be lost here.
+    /// Adopts this server's history for the new epoch, once a quorum has acknowledged the epoch
+    /// (`zab/discovery/5`) and the history is fully flushed. Synchronisation can make learners discard what
+    /// they had, so the leader must not be able to lose it too.
     pub(super) fn begin_synchronisation(&mut self, now: Instant) {
         let (me, deadline) = (self.me(), now + self.init_limit());
         let (servers, rules) = (self.constant.servers(), self.constant.rules());
@@ -170,7 +171,8 @@ impl Zab {
         self.establish();
     }
 
-    /// Sends a learner all that it lacks; from then on it gets every proposal and every commit (`zab/sync/4`, `zab/sync/5`).
+    /// Sends a learner everything it lacks. From then on it gets every proposal and every commit
+    /// (`zab/sync/4`, `zab/sync/5`).
     fn synchronise(&mut self, link: Link) {
         let Role::Leading(leading) = &mut self.role else { return };
         let (Phase::Synchronisation { epoch } | Phase::Broadcast { epoch }) = leading.phase else { return };
@@ -179,7 +181,7 @@ impl Zab {
         let Step::Answered { last } = learner.step else { return };
         learner.step = Step::Synchronising;
         if self.constant.rules().sync_acknowledged() {
-            // It acknowledges that by NEWLEADER, and none of it by itself.
+            // Its ACK of NEWLEADER covers all of this. There are no individual acknowledgements.
             learner.acked = end;
         }
         let observer = learner.observer;
@@ -202,23 +204,24 @@ impl Zab {
         self.effects.push_back(send(Packet::NewLeader { epoch }));
     }
 
-    /// What to do with a history that ends at `last`, so that it becomes this server's up to `end`.
+    /// Chooses how to bring a history that ends at `last` in line with this server's, up to `end`.
     fn plan(&self, last: Zxid, end: Zxid) -> Plan {
         let history = &self.history;
         if last == Zxid::ZERO && end != Zxid::ZERO || !self.rules().difference() {
             return Plan::Snapshot;
         }
         let Some(common) = history.at_or_before(last.min(end)) else { return Plan::Snapshot };
-        // A snapshot must not lack what the learner has (`zab/sync/16`).
+        // A snapshot must not lack transactions that the learner has (`zab/sync/16`).
         let may_replace = self.committed >= common;
         match common {
             _ if common < self.log_from && common < end && may_replace => Plan::Snapshot,
             _ if common == last => Plan::Diff(last),
-            // A server of ZooKeeper's that has had nothing since this epoch began. What was before the epoch, all have.
+            // A ZooKeeper server that has received nothing since this epoch began. All servers have
+            // everything from before the epoch.
             _ if last.counter == 0 => Plan::Diff(common),
             _ if last < end && !self.rules().truncation() => Plan::Diff(last),
             _ if common.epoch == last.epoch => Plan::Truncate(common),
-            // ZooKeeper's servers do not cut back into an earlier epoch (`zab/sync/3`).
+            // ZooKeeper servers do not truncate back into an earlier epoch (`zab/sync/3`).
             _ if may_replace => Plan::Snapshot,
             _ => Plan::Truncate(common),
         }
@@ -231,7 +234,7 @@ impl Zab {
         let learner = leading.learner(link).filter(|_| own == Some(epoch)).ok_or(Reason::Unexpected)?;
         match learner.step {
             Step::Synchronising => learner.step = Step::Synchronised,
-            // It has heard that it is up to date.
+            // This is its acknowledgement of UPTODATE.
             Step::Serving => return Ok(()),
             _ => return Err(Reason::Unexpected),
         }
@@ -247,7 +250,8 @@ impl Zab {
         Ok(())
     }
 
-    /// Leads, once a quorum has its history: all of that is committed (`zab/sync/13`).
+    /// Establishes the epoch once a quorum has this server's history, which commits all of it
+    /// (`zab/sync/13`).
     fn establish(&mut self) {
         let (servers, rules) = (self.constant.servers(), self.constant.rules());
         let Role::Leading(leading) = &mut self.role else { return };
@@ -273,14 +277,14 @@ impl Zab {
     }
 }
 
-/// How it leads.
+/// The broadcast phase.
 impl Zab {
-    /// Appends `count` transactions (not 0), if this server leads, and says which zxids they have. **The driver appends them to its log
-    /// at once**, and then takes the effects, among them their proposal.
+    /// Appends `count` (non-zero) transactions and returns their zxids. **The driver must append them to its
+    /// log immediately**, and then poll for effects, which include their proposal.
     ///
     /// # Errors
-    /// If it does not lead (any more). Nor does it once its epoch has no counters left for so many: there is an election then
-    /// (`zab/broadcast/2`).
+    /// If this server is not currently the leader. It also stops leading, and starts an election, if its
+    /// epoch has too few counters left (`zab/broadcast/2`).
     pub fn append(&mut self, now: Instant, count: u32) -> Result<Run, NotLeader> {
         assert!(count > 0, "a run is never empty");
         let last = self.history.last();
@@ -294,7 +298,7 @@ impl Zab {
                 self.look(now);
                 return Err(NotLeader { leader: self.leader() });
             }
-            // The counter runs over into the epoch.
+            // The counter overflows into the epoch.
             run = self.next_run(epoch.max(last.epoch) + 1, last, count);
         }
         let Some(run) = run else { return Err(NotLeader { leader: self.leader() }) };
@@ -339,14 +343,15 @@ impl Zab {
         if !leading.serves() {
             return;
         }
-        // So few servers that counting for each of them is cheaper than sorting.
+        // With so few servers, counting for each is cheaper than sorting.
         let own = core::iter::once(self.history.flushed());
         let reached = own.chain(leading.learners.iter().filter(|it| !it.observer).map(|it| it.acked));
         let quorum = self.servers().quorum();
         let by_quorum = |zxid: &Zxid| reached.clone().filter(|it| it >= zxid).count() >= quorum;
         let through = reached.clone().filter(|zxid| *zxid > self.committed).filter(by_quorum).max();
         let Some(through) = through else { return };
-        // A sync is answered before what was proposed after it is committed: its client may have asked for that too, and is answered in order.
+        // Answer a sync before committing later proposals. They may come from the same client, whose
+        // responses must stay in order.
         while self.committed < through
             && let Role::Leading(leading) = &self.role
         {
@@ -357,7 +362,7 @@ impl Zab {
         }
     }
 
-    /// Tells the learners what is about to be committed.
+    /// Notifies the learners of the transactions about to be committed.
     fn tell_commit(&mut self, through: Zxid) {
         let rules = self.rules();
         let since_ack = rules.commits() == Commits::SinceAck || rules.forwarding() == Forwarding::SinceAck;
@@ -387,9 +392,9 @@ impl Zab {
     }
 }
 
-/// Who is there, and who is not.
+/// Learner connections and liveness.
 impl Zab {
-    /// Takes a packet from a learner, or from whoever wants to be one.
+    /// Handles a packet from a learner or a would-be learner.
     pub(super) fn handle_learner(&mut self, now: Instant, link: Link, packet: Packet) {
         if let Packet::LearnerInfo { from, observer, accepted } = packet
             && !self.has_learner(link)
@@ -425,14 +430,14 @@ impl Zab {
         }
     }
 
-    /// Takes note that a learner is there.
+    /// Records that a learner is alive.
     pub(super) fn hear_learner(&mut self, link: Link) {
         if let Role::Leading(leading) = &mut self.role {
             leading.learner(link).into_iter().for_each(|learner| learner.silent = 0);
         }
     }
 
-    /// Forgets a learner, whose connection is gone.
+    /// Removes a learner whose connection is gone.
     pub(super) fn lose_learner(&mut self, now: Instant, link: Link) {
         match &mut self.role {
             Role::Leading(leading) => leading.learners.retain(|learner| learner.link != link),
@@ -442,7 +447,7 @@ impl Zab {
         self.give_up_if_hopeless(now);
     }
 
-    /// Gives up before `initLimit` does if too few are left that could make up a quorum.
+    /// Gives up without waiting for `initLimit` if too few servers remain to form a quorum.
     pub(super) fn give_up_if_hopeless(&mut self, now: Instant) {
         let me = self.me();
         let Role::Leading(leading) = &self.role else { return };
@@ -459,7 +464,8 @@ impl Zab {
         }
     }
 
-    /// Twice a tick: pings, drops who is silent, and gives up if too few are there (`zab/broadcast/6`).
+    /// Runs twice per tick. Sends pings, drops silent learners, and gives up if too few remain
+    /// (`zab/broadcast/6`).
     pub(super) fn beat(&mut self, now: Instant) {
         let (init, sync) = (self.config().init_limit * 2, self.config().sync_limit * 2);
         let (half_tick, last) = (self.config().tick / 2, self.history.last());

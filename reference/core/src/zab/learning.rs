@@ -1,4 +1,4 @@
-//! The learner's side: joining a leader, getting its history, taking its proposals.
+//! The learner role: joining a leader, synchronising with it and logging its proposals.
 
 use core::time::Duration;
 
@@ -7,15 +7,15 @@ use super::servers::EPOCH_MAX;
 use super::{Effect, EpochWrite, History, Link, Packet, Reason, Run, SyncFlush, Zab};
 use crate::{Instant, ServerId, Zxid};
 
-/// How often to try to connect to a leader, which may not know yet that it is one.
+/// How many times to try connecting to a leader, which may not know yet that it was elected.
 const CONNECT_TRIES: u8 = 5;
 
-/// How long to wait before the next time.
+/// The delay between attempts.
 const CONNECT_RETRY: Duration = Duration::from_millis(100);
 
-/// How a learner finds its leader and connects to it.
+/// Connecting to the leader.
 impl Zab {
-    /// Follows or observes a server that leads, or is about to.
+    /// Starts following or observing a server that leads or is about to.
     pub(super) fn learn(&mut self, now: Instant, leader: ServerId) {
         let patience = now + self.init_limit();
         let Role::Looking(looking) = &mut self.role else { return };
@@ -65,7 +65,7 @@ impl Zab {
         }
     }
 
-    /// Takes note that the leader is there.
+    /// Records that the leader is alive.
     pub(super) fn hear_leader(&mut self, now: Instant) {
         let (init, sync) = (self.init_limit(), self.sync_limit());
         if let Role::Learning(learning) = &mut self.role {
@@ -73,7 +73,7 @@ impl Zab {
         }
     }
 
-    /// Gives the leader up.
+    /// Abandons the leader.
     pub(super) fn leave(&mut self, now: Instant, reason: Reason) {
         if let Role::Learning(learning) = &mut self.role
             && let Some(link) = learning.link.take()
@@ -83,7 +83,7 @@ impl Zab {
         self.look(now);
     }
 
-    /// The connection to the leader is gone.
+    /// Handles the loss of the connection to the leader.
     pub(super) fn lose_leader(&mut self, now: Instant) {
         if let Role::Learning(learning) = &mut self.role {
             learning.link = None;
@@ -92,9 +92,9 @@ impl Zab {
     }
 }
 
-/// How it gets the leader's history, and goes on with it.
+/// Synchronisation and broadcast.
 impl Zab {
-    /// Takes a packet from the leader.
+    /// Handles a packet from the leader.
     pub(super) fn handle_leader(&mut self, now: Instant, link: Link, packet: Packet) {
         self.hear_leader(now);
         let Role::Learning(learning) = &self.role else { return };
@@ -116,7 +116,8 @@ impl Zab {
                 self.send(link, packet);
                 Ok(())
             }
-            // Who is not up to date yet must not answer: its leader waits for something else.
+            // A learner that is not up to date yet must not respond, because its leader expects a different
+            // packet.
             (_, Packet::Ping { .. }) => Ok(()),
             (_, Packet::Proposals(run)) if stage.is_synchronising() => self.log(run),
             (_, Packet::Commits(run)) if stage.is_synchronising() => self.learn_commit(run),
@@ -144,7 +145,7 @@ impl Zab {
         }
         let mut last = self.history.last();
         if self.wants_snapshot {
-            // It has nothing to show, and does not count.
+            // Report an empty history, and do not count towards the quorum.
             (current, last) = (None, Zxid::ZERO);
         }
         self.set_stage(Stage::Acknowledged { epoch });
@@ -152,7 +153,7 @@ impl Zab {
         Ok(())
     }
 
-    /// What this server has is the beginning of what the leader has.
+    /// Handles DIFF, which means that this server's history is a prefix of the leader's.
     fn begin_diff(&mut self, epoch: u32, through: Zxid) -> Result<(), Reason> {
         if self.wants_snapshot {
             return Err(Reason::CannotTruncate);
@@ -162,7 +163,7 @@ impl Zab {
     }
 
     fn truncate(&mut self, epoch: u32, through: Zxid) -> Result<(), Reason> {
-        // The beginning of an epoch stands for all that was before it.
+        // The start of an epoch stands for everything before it.
         let kept = self.history.at_or_before(through).filter(|&kept| kept == through || through.counter == 0);
         let Some(kept) = kept.filter(|&kept| kept >= self.committed && !self.wants_snapshot) else {
             self.wants_snapshot = true;
@@ -195,10 +196,10 @@ impl Zab {
         }
     }
 
-    /// Logs what the leader proposes, in the order in which it does. What is there already is ignored (`zab/sync/6`).
+    /// Logs the leader's proposals in order, ignoring those already in the log (`zab/sync/6`).
     fn log(&mut self, run: Run) -> Result<(), Reason> {
         let last = self.history.last();
-        // Were there later epochs in the log than the accepted one, this server could not start again (`zab/log/3`).
+        // With an epoch later than the accepted one in its log, this server could not restart (`zab/log/3`).
         let is_later = run.epoch > self.epochs.accepted && self.rules().counter_limit();
         if !run.is_valid() || is_later {
             return Err(Reason::Unexpected);
@@ -236,7 +237,8 @@ impl Zab {
         Ok(())
     }
 
-    /// The leader has sent all of its initial history: it has to be on disk before that is acknowledged (`zab/sync/7`).
+    /// Handles NEWLEADER. The leader's initial history is complete, and must be on disk before it is
+    /// acknowledged (`zab/sync/7`).
     fn flush_synchronised(&mut self, epoch: u32) {
         if self.rules().epoch_write() == EpochWrite::BeforeTransactions {
             self.save_current(epoch);
@@ -257,7 +259,7 @@ impl Zab {
             && (flushed >= through || rules.sync_flush() != SyncFlush::BeforeAck)
         {
             learning.stage = Stage::Synchronised { epoch };
-            // What is committed needs no acknowledgement any more.
+            // Committed transactions no longer need an acknowledgement.
             learning.acked = learning.committed;
             if rules.epoch_write() != EpochWrite::AtUpToDate {
                 self.save_current(epoch);
@@ -280,7 +282,7 @@ impl Zab {
         }
     }
 
-    /// The epoch is established, and this server has what was committed until then.
+    /// Starts serving. The epoch is established, and this server has everything committed up to that point.
     fn serve(&mut self, link: Link, epoch: u32) {
         self.set_stage(Stage::Serving { epoch });
         if self.epochs.current != epoch {

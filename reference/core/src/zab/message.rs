@@ -1,30 +1,33 @@
-//! What goes into the Zab core and what comes out of it.
+//! The Zab core's inputs and outputs.
 //!
-//! Packets and notifications are ZooKeeper's own, field by field as far as the protocol needs them; what only a codec has to know
-//! (versions of the protocol, the text of the ensemble's configuration) is left to it. **A run of transactions stands for as many
-//! packets, one a transaction**: that is how ZooKeeper sends them, and a driver may hand over at once as many as came at once.
+//! Packets and notifications mirror ZooKeeper's, with the fields that the protocol needs. Details that only
+//! the codec needs (protocol versions, the text of the ensemble's configuration) are left to it. **A run of
+//! transactions stands for one packet per transaction**, which is how ZooKeeper sends them. A driver may pass
+//! on all that arrived together as one run.
 
 use core::fmt;
 
 use super::{History, Run};
 use crate::{ServerId, Token, Zxid};
 
-/// A connection between a learner and its leader (the quorum port). The driver numbers them, and never gives a number twice.
+/// A connection between a learner and its leader, on the quorum port. The driver numbers connections and
+/// never reuses a number.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Link(pub u64);
 
-/// The epochs that a server must not forget: ZooKeeper's files `acceptedEpoch` and `currentEpoch`.
+/// A server's durable epochs: ZooKeeper's files `acceptedEpoch` and `currentEpoch`.
 ///
 /// - `current <= accepted`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Default)]
 pub struct Epochs {
-    /// The latest epoch that some leader proposed to this server, which takes no part in an earlier one any more.
+    /// The latest epoch that a leader has proposed to this server, which no longer takes part in earlier
+    /// ones.
     pub accepted: u32,
     /// The latest epoch whose initial history this server holds.
     pub current: u32,
 }
 
-/// Whom a server wants for its leader, and why: the later epoch wins, then the later zxid, then the larger id.
+/// A server's choice of leader. The later epoch wins, then the later zxid, then the larger id.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Vote {
     /// The `currentEpoch` of the proposed leader (`peerEpoch`).
@@ -35,11 +38,11 @@ pub struct Vote {
     pub leader: ServerId,
 }
 
-/// What a server is doing, as its notifications say it. The numbers are the protocol's.
+/// A server's state as sent in its notifications, with the protocol's numbers.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 #[repr(i32)]
 pub enum ServerState {
-    /// It looks for a leader.
+    /// It is looking for a leader.
     Looking = 0,
     /// It follows the leader that it votes for.
     Following = 1,
@@ -49,21 +52,22 @@ pub enum ServerState {
     Observing = 3,
 }
 
-/// What servers tell each other on the election port: no connection, no order, any may be lost.
+/// A message on the election port. Notifications are connectionless and unordered, and any may be lost.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Notification {
-    /// What the sender is doing.
+    /// The sender's state.
     pub state: ServerState,
-    /// Its vote; `None` of an observer that is looking, which has none (on the wire, three times the least `i64`).
+    /// Its vote. `None` for a looking observer, which has no vote (on the wire, `i64::MIN` in all three
+    /// fields).
     pub vote: Option<Vote>,
-    /// The round of its election (`electionEpoch`, the logical clock), counted from 1. Of who is not looking, that in which its leader
-    /// was elected.
+    /// Its election round (`electionEpoch`, the logical clock), counted from 1. For a server that is not
+    /// looking, the round in which its leader was elected.
     pub round: u64,
 }
 
-/// What learners and leaders tell each other on the quorum port, in order.
+/// A message between a learner and its leader on the quorum port. Packets arrive in order.
 ///
-/// | from | packet | ZooKeeper's |
+/// | from | packet | in ZooKeeper |
 /// |---|---|---|
 /// | learner | `LearnerInfo` | FOLLOWERINFO, OBSERVERINFO |
 /// | leader | `LeaderInfo` | LEADERINFO |
@@ -74,140 +78,145 @@ pub struct Notification {
 /// | leader | `UpToDate`, then `Proposals`, `Commits`, `Informs`, `Ping` | UPTODATE, PROPOSAL, COMMIT, INFORM, PING |
 /// | learner | `AckNewLeader` once more, then `Acks`, `Ping` | ACK, PING |
 ///
-/// REQUEST, REVALIDATE and SYNC are no concern of the core: the driver sends and takes them on the same links, between [`Effect::Follow`]
-/// and [`Effect::Unfollow`], see [`Input::Sync`].
+/// The core does not handle REQUEST, REVALIDATE and SYNC. The driver sends and receives them on the same
+/// links, between [`Effect::Follow`] and [`Effect::Unfollow`]. See [`Input::Sync`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Packet {
-    /// Who connects, and which epoch it has accepted.
+    /// Identifies the connecting learner and its accepted epoch.
     LearnerInfo {
         /// The learner.
         from: ServerId,
-        /// Whether it is an observer (OBSERVERINFO), and counts for nothing.
+        /// Whether it is an observer (OBSERVERINFO), which counts towards no quorum.
         observer: bool,
-        /// Its accepted epoch: on the wire that of the zxid, whose counter is 0.
+        /// Its accepted epoch. On the wire, a zxid with this epoch and counter 0.
         accepted: u32,
     },
-    /// The new epoch: on the wire that of the zxid, whose counter is 0.
+    /// The new epoch. On the wire, a zxid with this epoch and counter 0.
     LeaderInfo {
         /// The epoch.
         epoch: u32,
     },
-    /// The learner takes no part in an earlier epoch any more; and this is its history.
+    /// The learner promises to take no part in earlier epochs, and reports its history.
     AckEpoch {
-        /// Its current epoch; `None` (-1) if it had accepted this epoch before, so that this is no acknowledgement.
+        /// Its current epoch, or `None` (-1) if it had already accepted this epoch, in which case this is not
+        /// an acknowledgement.
         current: Option<u32>,
         /// Its last zxid.
         last: Zxid,
     },
-    /// The learner's history is the beginning of the leader's: what follows is missing.
+    /// The learner's history is a prefix of the leader's. The missing transactions follow.
     Diff {
-        /// The last that the leader knows to be committed.
+        /// The last zxid that the leader knows to be committed.
         through: Zxid,
     },
-    /// The learner cuts what it has after this zxid (TRUNC); then as with `Diff`.
+    /// The learner truncates after this zxid (TRUNC), then continues as for `Diff`.
     Truncate {
-        /// The last that both have.
+        /// The last zxid that both have.
         through: Zxid,
     },
-    /// The learner drops all that it has, and takes the state as of this zxid (SNAP), whose bytes follow; then as with `Diff`.
+    /// The learner discards its state and loads the snapshot as of this zxid (SNAP), whose bytes follow. It
+    /// then continues as for `Diff`.
     ///
-    /// Leaving the core: the driver sends the packet and after it the tree, as it is applied when the packet leaves. Entering the core:
-    /// the driver hands the packet over once all of the bytes have come and are **durable** in a file that is not in use yet, and keeps
-    /// what comes on the link after them until then.
+    /// When sending, the driver follows the packet with the tree as applied at the time the packet goes out.
+    /// When receiving, the driver passes the packet to the core only once all the bytes have arrived and are
+    /// **durable** in a file that is not in use yet. Until then it holds back whatever follows on the link.
     Snapshot {
-        /// The last transaction that the state is sure to hold. It may hold some of what follows already.
+        /// The last transaction that the snapshot is guaranteed to hold. It may also hold some later ones.
         through: Zxid,
     },
-    /// Transactions to be logged. The bytes are the driver's.
+    /// Transactions to log. The driver handles their bytes.
     Proposals(Run),
-    /// Transactions that were proposed before, and are committed.
+    /// Previously proposed transactions that are committed.
     Commits(Run),
-    /// To observers: transactions that are committed. The bytes are the driver's.
+    /// Committed transactions, sent to observers. The driver handles their bytes.
     Informs(Run),
-    /// The learner has by now been sent all of the initial history of this epoch.
+    /// The learner has been sent the whole initial history of this epoch.
     NewLeader {
         /// The epoch.
         epoch: u32,
     },
-    /// The learner has all that it was sent before NEWLEADER on disk; or, the second time, has taken note of UPTODATE. On the wire an ACK
-    /// whose counter is 0.
+    /// The first time, the learner has flushed everything sent before NEWLEADER. The second time, it has
+    /// received UPTODATE. On the wire, an ACK with counter 0.
     AckNewLeader {
         /// The epoch.
         epoch: u32,
     },
-    /// The learner has these transactions on disk. On the wire an ACK for each.
+    /// The learner has these transactions on disk. On the wire, one ACK for each.
     Acks(Run),
-    /// The epoch is established: the learner may serve.
+    /// The epoch is established, and the learner may serve.
     UpToDate,
-    /// Are you there; and the answer, to which the driver adds which sessions the learner has heard of.
+    /// A ping or its response. The driver adds the sessions that the learner has heard from to the response.
     Ping {
         /// The last zxid that the leader proposed.
         last: Zxid,
     },
 }
 
-/// What a driver tells the core.
+/// An event that the driver reports to the core.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub enum Input {
-    /// A notification came on the election port.
+    /// A notification arrived on the election port.
     Notification {
-        /// Who sent it.
+        /// The sender.
         from: ServerId,
-        /// What it says.
+        /// The notification.
         notification: Notification,
     },
-    /// A notification cannot be delivered: the election port of that server refuses, or its host does not answer. Worth saying, as an
-    /// election need not wait for it then; harmless if it is not so, or not said.
+    /// A notification could not be delivered, because the server's election port refused the connection or
+    /// its host did not respond. This lets an election stop waiting for that server. A false or missing
+    /// report is harmless.
     Unreachable {
-        /// Which server.
+        /// The unreachable server.
         server: ServerId,
     },
-    /// The connection that [`Effect::Connect`] asked for stands.
+    /// The connection requested by [`Effect::Connect`] is established.
     Connected {
         /// Its number.
         link: Link,
-        /// To whom.
+        /// The peer.
         to: ServerId,
     },
-    /// The connection that [`Effect::Connect`] asked for did not come about.
+    /// The connection requested by [`Effect::Connect`] failed.
     Refused {
-        /// To whom.
+        /// The peer.
         to: ServerId,
     },
-    /// A connection broke, whoever opened it. Nothing comes or goes on it any more.
+    /// An inbound or outbound connection broke, and carries no more traffic.
     Broken {
-        /// Which.
+        /// The connection.
         link: Link,
     },
-    /// A packet came on a connection, whoever opened it.
+    /// A packet arrived on an inbound or outbound connection.
     Packet {
-        /// On which.
+        /// The connection.
         link: Link,
-        /// What it says.
+        /// The packet.
         packet: Packet,
     },
-    /// Something else came on a connection: a part of a snapshot, a request of a client. Whoever sent it is there.
+    /// Other traffic arrived on a connection, such as a snapshot chunk or a client request. It shows that the
+    /// peer is alive.
     Heard {
-        /// On which.
+        /// The connection.
         link: Link,
     },
-    /// What [`Effect::Flush`] asked for is done.
+    /// The flush requested by [`Effect::Flush`] is complete.
     Flushed {
-        /// As it was asked for: every transaction of the log up to this one is on disk.
+        /// The requested zxid. Every transaction in the log up to it is on disk.
         through: Zxid,
-        /// As it was asked for.
+        /// The `turn` of the request.
         turn: u32,
     },
-    /// To the leader: say [`Effect::Synced`] once all that has been proposed by now is committed (a client's `sync`).
+    /// Asks the leader to emit [`Effect::Synced`] once everything proposed so far is committed (a client's
+    /// `sync`).
     Sync {
-        /// Names the request.
+        /// Identifies the request.
         token: Token,
     },
-    /// The server wants to stop leading or following, and to look for a leader anew.
+    /// Stop leading or following, and start a new election.
     Resign,
 }
 
-/// What the core wants done, in order, each before the next.
+/// An action for the driver to perform, in order and each before the next.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub enum Effect {
     /// Make this the durable `acceptedEpoch`, before any later effect.
@@ -220,91 +229,95 @@ pub enum Effect {
         /// The epoch.
         epoch: u32,
     },
-    /// Append these of the transactions that came with the packet that is being handled; the others are there already. Not to be applied
-    /// yet.
+    /// Append these transactions from the packet being handled. Its other transactions are already in the
+    /// log. Do not apply them yet.
     Append(Run),
-    /// Cut the log after this zxid, durably, before any later effect. Nothing that is cut was ever applied.
+    /// Durably truncate the log after this zxid, before any later effect. No truncated transaction was ever
+    /// applied.
     Truncate {
-        /// The last that is kept.
+        /// The last zxid to keep.
         through: Zxid,
     },
-    /// Drop the whole log and the tree, and take the snapshot that came with the packet that is being handled, durably, before any later
-    /// effect. The log goes on after this zxid.
+    /// Durably replace the log and the tree with the snapshot of the packet being handled, before any later
+    /// effect. The log continues after this zxid.
     Restore {
-        /// The snapshot's.
+        /// The snapshot's zxid.
         through: Zxid,
     },
-    /// Flush the log, and say [`Input::Flushed`] when it is done.
+    /// Flush the log, and report [`Input::Flushed`] when done.
     Flush {
-        /// At least up to here.
+        /// Flush at least up to this zxid.
         through: Zxid,
-        /// To be given back. It grows when the log is cut or replaced meanwhile, so that this flush is not taken for one of what was
-        /// written since.
+        /// Echo this in the report. It increases whenever the log is truncated or replaced, so that this
+        /// flush is not mistaken for a flush of later writes.
         turn: u32,
     },
-    /// Everything up to this zxid is committed: apply it to the tree.
+    /// Everything up to this zxid is committed. Apply it to the tree.
     Committed {
-        /// The last that is.
+        /// The last committed zxid.
         through: Zxid,
     },
-    /// Tell a server on the election port. Only the latest for each server matters: one that cannot be delivered is kept, and delivered
-    /// when the other can be reached, unless there is a later one by then. Without that a server that was cut off may wait a minute for
-    /// the next ([`Config::notification_max`](super::Config)).
+    /// Send a notification to a server's election port. Only the latest for each server matters. Keep an
+    /// undeliverable one and send it once the server is reachable, unless it has been superseded. Otherwise a
+    /// server that was cut off may wait a minute for the next one
+    /// ([`Config::notification_max`](super::Config)).
     Notify {
-        /// Whom.
+        /// The receiver.
         to: ServerId,
-        /// What.
+        /// The notification.
         notification: Notification,
     },
-    /// Open a connection to the quorum port of this server, and say [`Input::Connected`] or [`Input::Refused`].
+    /// Connect to this server's quorum port, and report [`Input::Connected`] or [`Input::Refused`].
     Connect {
-        /// Whose.
+        /// The server.
         to: ServerId,
     },
-    /// Send on a connection, in order. Transactions are read from the log, and may be so only when they are about to leave.
+    /// Send a packet on a connection, in order. Transactions are read from the log, which may be deferred
+    /// until they are about to be sent.
     Send {
-        /// On which.
+        /// The connection.
         link: Link,
-        /// What.
+        /// The packet.
         packet: Packet,
     },
-    /// Close a connection. The core knows no more of it: no [`Input::Broken`] is needed.
+    /// Close a connection. The core has forgotten it, so no [`Input::Broken`] is needed.
     Close {
-        /// Which.
+        /// The connection.
         link: Link,
-        /// Why: worth a line in the server's log.
+        /// The reason, which the server should log.
         reason: Reason,
     },
-    /// This server leads an established epoch: it may serve, prepare transactions and [`append`](super::Zab::append) them. All that was
-    /// in its log before is [`Effect::Committed`] by now.
+    /// This server leads an established epoch. It may serve, prepare transactions and
+    /// [`append`](super::Zab::append) them. Everything already in its log has been reported as
+    /// [`Effect::Committed`].
     Lead {
         /// The epoch.
         epoch: u32,
     },
-    /// It does not lead any more. What it has appended may or may not be committed.
+    /// This server no longer leads. What it appended may or may not be committed.
     Unlead {
         /// The epoch that it led.
         epoch: u32,
     },
-    /// This server has what its leader had committed when the epoch was established, or it joined: it may serve, and sends what changes
-    /// anything to its leader.
+    /// This server has everything its leader had committed when the epoch was established or when it joined.
+    /// It may serve, and forwards writes to its leader.
     Follow {
         /// The epoch.
         epoch: u32,
-        /// Who leads it.
+        /// The epoch's leader.
         leader: ServerId,
-        /// The connection to it.
+        /// The connection to the leader.
         link: Link,
     },
-    /// It follows or observes no more, and must not serve. The connection is closed.
+    /// This server no longer follows or observes, and must not serve. The connection is closed.
     Unfollow {
-        /// The epoch in which it did.
+        /// The epoch in which it followed.
         epoch: u32,
     },
-    /// All is committed that had been proposed when [`Input::Sync`] came. Not said of requests that were under way when the leader lost
-    /// its leadership.
+    /// Everything proposed before the [`Input::Sync`] is committed. Not emitted for requests that were
+    /// pending when the leader lost its leadership.
     Synced {
-        /// Which request.
+        /// Identifies the request.
         token: Token,
     },
 }
@@ -312,27 +325,28 @@ pub enum Effect {
 /// Why a connection is closed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Reason {
-    /// This server does not want it (any more): its role has changed.
+    /// This server's role has changed, so it does not need the connection.
     RoleChanged,
-    /// A learner came to this server, which does not lead.
+    /// A learner connected, but this server does not lead.
     NotLeading,
-    /// Whoever is at the other end is none of the ensemble's servers.
+    /// The peer is not one of the ensemble's servers.
     UnknownServer,
-    /// The same learner came again, on another connection.
+    /// The same learner reconnected on another connection.
     Replaced,
-    /// Nothing has come for too long.
+    /// The peer has been silent for too long.
     Silent,
     /// A learner has left a proposal unacknowledged for too long.
     Unacknowledged,
-    /// The leader's epoch is before the one that this learner has accepted.
+    /// The leader's epoch is older than this learner's accepted epoch.
     OldEpoch,
-    /// The learner's history is more recent than that of this leader, whose epoch is not established yet.
+    /// The learner's history is more recent than this leader's, whose epoch is not established yet.
     AheadOfLeader,
-    /// The transactions that came do not follow the end of the log.
+    /// The transactions received do not follow the end of the log.
     Gap,
-    /// The log does not reach back to where the leader wants it cut. The next synchronisation will be by a snapshot.
+    /// The log does not reach back to the leader's truncation point. The next synchronisation will use a
+    /// snapshot.
     CannotTruncate,
-    /// What came makes no sense at this point of the protocol.
+    /// The packet is not valid at this point in the protocol.
     Unexpected,
 }
 
@@ -354,14 +368,14 @@ impl fmt::Display for Reason {
     }
 }
 
-/// What was found on disk when a server starts.
+/// The state found on disk when a server starts.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Default)]
 pub struct Saved {
-    /// The files `acceptedEpoch` and `currentEpoch`; both 0 where they are missing.
+    /// The files `acceptedEpoch` and `currentEpoch`. Both are 0 if the files are missing.
     pub epochs: Epochs,
-    /// The shape of the log, all of it flushed.
+    /// The shape of the log, which is fully flushed.
     pub history: History,
-    /// Up to where all is known to be committed, because the state that the server starts with (its snapshot) holds it. At most the end
-    /// of the log.
+    /// The last zxid known to be committed, because the snapshot that the server starts from holds it. At
+    /// most the end of the log.
     pub committed: Zxid,
 }

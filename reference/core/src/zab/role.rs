@@ -1,4 +1,4 @@
-//! The roles, and the only ways from one to another: a transition that is not a method here does not compile.
+//! The roles and their transitions. A transition that is not a method here does not compile.
 
 use alloc::collections::VecDeque;
 use alloc::vec::Vec;
@@ -7,10 +7,10 @@ use super::servers::ServerSet;
 use super::{Link, ServerState, Vote};
 use crate::{Instant, ServerId, Token, Zxid};
 
-/// What a server is, without what it knows. See the table in the [module's essay](super).
+/// A server's role, without the role's state. See the table in the [module docs](super).
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum RoleName {
-    /// It looks for a leader.
+    /// It is looking for a leader.
     Looking,
     /// It was elected, and its epoch is not established yet.
     Elected,
@@ -24,7 +24,7 @@ pub enum RoleName {
     Observing,
 }
 
-/// A role and what belongs to it.
+/// A role and its state.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub(super) enum Role {
     Looking(Looking),
@@ -32,31 +32,32 @@ pub(super) enum Role {
     Leading(Leading),
 }
 
-/// Keeps roles from being made anywhere but here.
+/// Prevents roles from being constructed outside this module.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 struct Seal;
 
-/// A server that looks for a leader.
+/// A server that is looking for a leader.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub(super) struct Looking {
-    /// For whom it votes. An observer has no vote before it has heard of one, and none counts that one.
+    /// Its current vote. An observer has none until it adopts one, and that vote is never counted.
     pub(super) vote: Option<Vote>,
-    /// The last that each participant has said in this round, this server included; by id.
+    /// Each participant's latest ballot in this round, including this server's, sorted by id.
     pub(super) round: Vec<Ballot>,
-    /// The last that each participant has said that is not looking, in whatever round; by id.
+    /// The latest ballot of each participant that is not looking, from any round, sorted by id.
     pub(super) settled: Vec<Ballot>,
-    /// When the vote stands, unless a greater one comes: since a quorum shares it.
+    /// When the vote becomes final unless a better one arrives. Set while a quorum shares it.
     pub(super) conclude: Option<Instant>,
-    /// When to notify everybody again.
+    /// When to resend the notification.
     pub(super) notify: Instant,
-    /// How often that was done since the search began, up to where it does not matter any more.
+    /// How many times it has been resent since the search began. Stops counting once the backoff is at its
+    /// maximum.
     pub(super) repeats: u8,
-    /// Learners that take this server for their leader already, by id: they have finished their election first.
+    /// Learners that finished their election first and already see this server as their leader, sorted by id.
     pub(super) early: Vec<Early>,
     seal: Seal,
 }
 
-/// What a server has said last.
+/// A server's latest notification.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub(super) struct Ballot {
     pub(super) from: ServerId,
@@ -65,7 +66,7 @@ pub(super) struct Ballot {
     pub(super) round: u64,
 }
 
-/// A learner that came before its leader knew that it leads.
+/// A learner that connected before its leader knew it was elected.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub(super) struct Early {
     pub(super) link: Link,
@@ -74,7 +75,7 @@ pub(super) struct Early {
     pub(super) accepted: u32,
 }
 
-/// A server that has found a leader: a follower or an observer, or about to be one.
+/// A server that has found a leader, and is or is about to be a follower or observer.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub(super) struct Learning {
     pub(super) leader: ServerId,
@@ -83,33 +84,33 @@ pub(super) struct Learning {
     pub(super) stage: Stage,
     /// When to try to connect again.
     pub(super) retry: Option<Instant>,
-    /// How often it could not connect.
+    /// The number of failed connection attempts.
     pub(super) refused: u8,
-    /// When to give up, unless something comes from the leader.
+    /// When to give up if nothing arrives from the leader.
     pub(super) patience: Instant,
-    /// Up to where the leader is known to have committed what this server holds.
+    /// The last zxid in this server's log that the leader is known to have committed.
     pub(super) committed: Zxid,
-    /// Up to where it has acknowledged proposals.
+    /// The last proposal it has acknowledged.
     pub(super) acked: Zxid,
     seal: Seal,
 }
 
-/// How far a learner has got with its leader.
+/// A learner's progress in joining its leader.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub(super) enum Stage {
-    /// It connects.
+    /// It is connecting.
     Connecting,
-    /// It has said who it is, and waits for the epoch.
+    /// It has identified itself and is waiting for the epoch.
     Introduced,
-    /// It has acknowledged the epoch, and waits for how its history is to be brought to that of the leader.
+    /// It has acknowledged the epoch and is waiting for DIFF, TRUNC or SNAP.
     Acknowledged { epoch: u32 },
-    /// It gets what it lacks.
+    /// It is receiving what it lacks.
     Synchronising { epoch: u32 },
-    /// It has got it all, and flushes. Then it acknowledges that.
+    /// It has received everything and is flushing before it acknowledges.
     Flushing { epoch: u32, through: Zxid },
-    /// It waits until the epoch is established.
+    /// It is waiting for the epoch to be established.
     Synchronised { epoch: u32 },
-    /// It serves.
+    /// It is serving.
     Serving { epoch: u32 },
 }
 
@@ -117,41 +118,41 @@ pub(super) enum Stage {
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub(super) struct Leading {
     pub(super) phase: Phase,
-    /// When to give up, unless the phase has ended. Nothing of an established leader.
+    /// When to give up if the phase has not ended. `None` once the epoch is established.
     pub(super) deadline: Option<Instant>,
     /// When to ping.
     pub(super) beat: Instant,
-    /// Whether this beat is one of those on which the leader counts who is there.
+    /// Whether the leader checks for a quorum on this beat.
     pub(super) counts: bool,
     /// Its last zxid when it was elected: the end of the initial history of its epoch.
     pub(super) initial: Zxid,
     /// Its current epoch when it was elected.
     pub(super) current: u32,
-    /// The participants that have come with their accepted epochs.
+    /// The participants that have reported their accepted epochs.
     pub(super) introduced: ServerSet,
     /// Those that have acknowledged the new epoch.
     pub(super) in_epoch: ServerSet,
     /// Those that have acknowledged NEWLEADER.
     pub(super) in_sync: ServerSet,
-    /// Those that have elected this server, and are to come.
+    /// Those that elected this server and have yet to connect.
     pub(super) expected: ServerSet,
-    /// Whoever is connected, by id.
+    /// The connected learners, sorted by id.
     pub(super) learners: Vec<Learner>,
-    /// Requests to be told when all that was proposed up to a zxid is committed, in order.
+    /// Pending syncs in order, each with the zxid that must be committed first.
     pub(super) syncs: VecDeque<(Zxid, Token)>,
     seal: Seal,
 }
 
-/// What a leader is about.
+/// A leader's current phase.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub(super) enum Phase {
-    /// It waits for a quorum to tell which epochs it has accepted.
+    /// It is waiting for a quorum to report its accepted epochs.
     Introduction,
-    /// It waits for a quorum to acknowledge the new one.
+    /// It is waiting for a quorum to acknowledge the new epoch.
     Discovery { epoch: u32 },
-    /// It brings a quorum to its own history.
+    /// It is synchronising a quorum with its own history.
     Synchronisation { epoch: u32 },
-    /// It leads.
+    /// It leads an established epoch.
     Broadcast { epoch: u32 },
 }
 
@@ -160,37 +161,37 @@ pub(super) enum Phase {
 pub(super) struct Learner {
     pub(super) link: Link,
     pub(super) id: ServerId,
-    /// Whether it counts.
+    /// Whether it is an observer, which counts towards no quorum.
     pub(super) observer: bool,
     pub(super) step: Step,
-    /// For how many beats nothing has come from it.
+    /// How many beats it has been silent for.
     pub(super) silent: u32,
-    /// Up to where it has acknowledged proposals on this connection, or need not: the history that it is synchronised with, all of which is committed
-    /// before anything is counted.
+    /// The last proposal it has acknowledged on this connection. The history it is synchronised with counts
+    /// as acknowledged, since all of that is committed before any acknowledgement is counted.
     pub(super) acked: Zxid,
-    /// A proposal that it has to acknowledge, and for how many beats it has not.
+    /// A proposal that it has yet to acknowledge, and for how many beats that has been outstanding.
     owes: Option<(Zxid, u32)>,
 }
 
-/// How far a leader has got with a learner.
+/// A leader's progress with a learner.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub(super) enum Step {
-    /// It is to be told the epoch.
+    /// It has yet to be sent the epoch.
     Introduced,
-    /// It was told.
+    /// It has been sent the epoch.
     Told,
-    /// It has answered, and its history ends here. It is to be synchronised.
+    /// It has responded with the end of its history, and has yet to be synchronised.
     Answered { last: Zxid },
-    /// It was sent all that it lacks.
+    /// It has been sent everything it lacks.
     Synchronising,
     /// It has that on disk.
     Synchronised,
-    /// It was told that it may serve.
+    /// It has been told that it may serve.
     Serving,
 }
 
 impl Role {
-    /// At a start.
+    /// The role at startup.
     pub(super) fn start(notify: Instant) -> Self {
         Self::Looking(Looking::new(notify))
     }
@@ -210,7 +211,7 @@ impl Looking {
         }
     }
 
-    /// Follows whom a quorum wants, or has.
+    /// Starts following the leader that a quorum has elected or already follows.
     pub(super) fn learn(&self, leader: ServerId, patience: Instant) -> Learning {
         Learning {
             leader,
@@ -225,7 +226,7 @@ impl Looking {
         }
     }
 
-    /// Leads, because a quorum wants it to.
+    /// Starts leading after being elected by a quorum.
     pub(super) fn lead(
         &self,
         expected: ServerSet,
@@ -253,14 +254,14 @@ impl Looking {
 }
 
 impl Learning {
-    /// Gives its leader up.
+    /// Abandons its leader.
     pub(super) fn look(&self, notify: Instant) -> Looking {
         Looking::new(notify)
     }
 }
 
 impl Leading {
-    /// Gives its leadership up.
+    /// Steps down.
     pub(super) fn look(&self, notify: Instant) -> Looking {
         Looking::new(notify)
     }
@@ -271,7 +272,7 @@ impl Stage {
         matches!(self, Self::Serving { .. })
     }
 
-    /// Whether transactions may come.
+    /// Whether transactions may arrive at this stage.
     pub(super) fn is_synchronising(self) -> bool {
         !matches!(self, Self::Connecting | Self::Introduced | Self::Acknowledged { .. })
     }
@@ -294,14 +295,15 @@ impl Leading {
         matches!(self.phase, Phase::Broadcast { .. })
     }
 
-    /// A quorum has acknowledged the epoch. What counted until then is forgotten, so that leaders which will behave the same are equal.
+    /// Enters synchronisation once a quorum has acknowledged the epoch. Clears the discovery state, so that
+    /// leaders that will behave the same compare equal.
     pub(super) fn begin_synchronisation(&mut self, epoch: u32) {
         self.phase = Phase::Synchronisation { epoch };
         (self.initial, self.current) = (Zxid::ZERO, 0);
         (self.introduced, self.in_epoch) = Default::default();
     }
 
-    /// A quorum has its history.
+    /// Enters broadcast once a quorum has the leader's history.
     pub(super) fn serve(&mut self, epoch: u32) {
         self.phase = Phase::Broadcast { epoch };
         self.deadline = None;
@@ -312,7 +314,7 @@ impl Leading {
         self.learners.iter_mut().find(|learner| learner.link == link)
     }
 
-    /// The learners that count.
+    /// The learners that count towards a quorum.
     pub(super) fn participants(&self) -> impl Iterator<Item = &Learner> {
         self.learners.iter().filter(|learner| !learner.observer)
     }
@@ -323,7 +325,8 @@ impl Learner {
         Self { link, id, observer, step: Step::Introduced, silent: 0, acked: Zxid::ZERO, owes: None }
     }
 
-    /// Whether it gets what is proposed and committed: since it was synchronised, or (a flaw) since it has acknowledged that.
+    /// Whether it is sent proposals and commits. That starts with its synchronisation or, with a flaw, only
+    /// once it has acknowledged that.
     pub(super) fn gets(&self, since_ack: bool) -> bool {
         match self.step {
             Step::Introduced | Step::Told | Step::Answered { .. } => false,
@@ -332,7 +335,8 @@ impl Learner {
         }
     }
 
-    /// For how many beats it has left a proposal unacknowledged, where `last` is the latest. To be asked on each beat.
+    /// Returns how many beats it has left a proposal unacknowledged. `last` is the latest proposal. Call once
+    /// per beat.
     pub(super) fn owes_for(&mut self, last: Zxid) -> u32 {
         self.owes = match self.owes {
             _ if self.observer || self.step != Step::Serving || self.acked >= last => None,
@@ -344,8 +348,8 @@ impl Learner {
 }
 
 impl Ballot {
-    /// Whether two servers want, or have, the same leader. Of who is not looking, zxids and rounds need not agree (ZOOKEEPER-1805), unless the
-    /// whole has to (a flaw).
+    /// Whether two ballots are for the same leader. For servers that are not looking, zxids and rounds need
+    /// not match (ZOOKEEPER-1805) unless `is_whole` is set (a flaw).
     pub(super) fn agrees(&self, other: &Self, is_whole: bool) -> bool {
         if is_whole || self.state == ServerState::Looking || other.state == ServerState::Looking {
             self.vote == other.vote && self.round == other.round

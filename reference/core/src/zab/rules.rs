@@ -3,51 +3,53 @@
 use crate::rules::rules;
 
 rules! {
-    /// The rules of fast leader election and of Zab. `Default` is the protocol as it should be.
+    /// The rules of fast leader election and of Zab. `Default` is the correct protocol.
     pub struct Rules {
         /// How two votes are compared (`zab/vote/1`).
         vote_order: VoteOrder = VoteOrder::Total,
-        /// Votes of an earlier round are not counted (`zab/vote/5`).
+        /// Votes from an earlier round are not counted (`zab/vote/5`).
         vote_round: bool = true,
-        /// Who finds that others follow it leads only if they do so since its own round (`zab/vote/9`).
+        /// A server that finds others following it leads only if they elected it in its current round
+        /// (`zab/vote/9`).
         elected_round: bool = true,
-        /// Which votes of servers that have a leader make a quorum (`zab/vote/9`).
+        /// Which votes from servers that already have a leader form a quorum (`zab/vote/9`).
         settled_votes: SettledVotes = SettledVotes::OneLeader,
-        /// Who looks for a leader notifies again (`zab/vote/10`).
+        /// A looking server resends its notifications (`zab/vote/10`).
         notified_again: bool = true,
         /// Histories are compared by current epoch before zxid, in votes and when a learner acknowledges an epoch (`zab/vote/2`).
         vote_epoch: bool = true,
-        /// Observers count for no quorum (`zab/discovery/1`).
+        /// Observers count towards no quorum (`zab/discovery/1`).
         observers_apart: bool = true,
-        /// A leader proposes no epoch before a quorum has come (`zab/discovery/1`).
+        /// A leader proposes no epoch until a quorum has connected (`zab/discovery/1`).
         introduction_quorum: bool = true,
         /// Which epoch a leader proposes (`zab/discovery/2`).
         epoch_proposal: EpochProposal = EpochProposal::BeyondAll,
         /// A leader has the new epoch on disk before it proposes it (`zab/discovery/3`).
         epoch_stored_first: bool = true,
-        /// A leader goes on only when a quorum has acknowledged its epoch (`zab/discovery/5`).
+        /// A leader proceeds only once a quorum has acknowledged its epoch (`zab/discovery/5`).
         epoch_quorum: bool = true,
-        /// A learner is sent what it lacks alone (`zab/sync/1`).
+        /// A learner is sent only what it lacks (`zab/sync/1`).
         difference: bool = true,
-        /// A learner loses what its leader does not have before it gets what it lacks (`zab/sync/2`).
+        /// A learner truncates what its leader does not have before it receives what it lacks (`zab/sync/2`).
         truncation: bool = true,
-        /// From when on a learner is sent proposals (`zab/sync/4`).
+        /// When a learner starts being sent proposals (`zab/sync/4`).
         forwarding: Forwarding = Forwarding::SinceSync,
-        /// From when on a learner is sent commits (`zab/sync/5`).
+        /// When a learner starts being sent commits (`zab/sync/5`).
         commits: Commits = Commits::SinceSync,
-        /// When a learner has on disk what it was synchronised with (`zab/sync/7`).
+        /// When a learner flushes the history it was synchronised with (`zab/sync/7`).
         sync_flush: SyncFlush = SyncFlush::BeforeAck,
         /// When a learner writes its current epoch (`zab/sync/8`, `zab/sync/9`).
         epoch_write: EpochWrite = EpochWrite::AfterTransactions,
-        /// A learner whose synchronisation ends early goes by what is on its disk (`zab/sync/10`).
+        /// A learner whose synchronisation is interrupted trusts only what is on its disk (`zab/sync/10`).
         failed_sync: FailedSync = FailedSync::DiskCounts,
-        /// A leader serves nobody before a quorum has its history (`zab/sync/13`).
+        /// A leader does not serve until a quorum has its history (`zab/sync/13`).
         history_quorum: bool = true,
-        /// What a server was synchronised with it can pass on, and no learner takes transactions with a gap before them (`zab/sync/12`).
+        /// A server can pass on the history it was synchronised with, and a learner rejects transactions that
+        /// would leave a gap (`zab/sync/12`).
         sync_listed: bool = true,
-        /// What a learner was synchronised with it does not owe an acknowledgement for (`zab/broadcast/6`).
+        /// A learner owes no acknowledgements for the history it was synchronised with (`zab/broadcast/6`).
         sync_acknowledged: bool = true,
-        /// A leader gives up when its counter is used up (`zab/broadcast/2`).
+        /// A leader steps down when its counter is exhausted (`zab/broadcast/2`).
         counter_limit: bool = true,
     }
 }
@@ -55,20 +57,20 @@ rules! {
 /// How two votes are compared.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub enum VoteOrder {
-    /// By epoch, among equals by zxid, among equals by server.
+    /// By epoch, then by zxid, then by server id.
     Total,
-    /// With equal zxids the greater server wins, whatever the epochs (flaw C01).
+    /// With equal zxids the larger server id wins, whatever the epochs (flaw C01).
     ServerBeforeEpoch,
-    /// Among votes of one epoch the greater server wins, whatever it has (flaw E63).
+    /// Within an epoch the larger server id wins, whatever the zxids (flaw E63).
     ServerBeforeZxid,
 }
 
-/// Which votes of servers that have a leader make a quorum.
+/// Which votes from servers that already have a leader form a quorum.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub enum SettledVotes {
-    /// Those for one leader in one epoch.
+    /// Votes for the same leader in the same epoch.
     OneLeader,
-    /// Those that agree in round and zxid as well (flaw C05).
+    /// Only votes that also agree in round and zxid (flaw C05).
     Identical,
 }
 
@@ -77,36 +79,37 @@ pub enum SettledVotes {
 pub enum EpochProposal {
     /// One more than the greatest that any of the quorum has accepted.
     BeyondAll,
-    /// One more than its own, raised only by who has accepted more than that (flaw C25).
+    /// One more than its own accepted epoch, raised only if a learner has accepted an epoch above that
+    /// proposal (flaw C25).
     NotBelowAll,
 }
 
-/// From when on a learner is sent proposals.
+/// When a learner starts being sent proposals.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub enum Forwarding {
-    /// From those on that it was not synchronised with.
+    /// Immediately after the history it is synchronised with.
     SinceSync,
-    /// From its acknowledgement of NEWLEADER on (flaw C32).
+    /// Once it has acknowledged NEWLEADER (flaw C32).
     SinceAck,
 }
 
-/// From when on a learner is sent commits.
+/// When a learner starts being sent commits.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub enum Commits {
-    /// From its synchronisation on.
+    /// As soon as it is synchronised.
     SinceSync,
-    /// From its acknowledgement of NEWLEADER on (flaw C34).
+    /// Once it has acknowledged NEWLEADER (flaw C34).
     SinceAck,
 }
 
-/// When a learner has on disk what it was synchronised with.
+/// When a learner flushes the history it was synchronised with.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub enum SyncFlush {
     /// Before it acknowledges NEWLEADER.
     BeforeAck,
-    /// It is written before, and flushed in its own time (flaw C13b).
+    /// It is written before the acknowledgement, but flushed asynchronously (flaw C13b).
     InItsOwnTime,
-    /// It is flushed when UPTODATE comes (flaw C13).
+    /// It is flushed when UPTODATE arrives (flaw C13).
     AtUpToDate,
 }
 
@@ -121,11 +124,11 @@ pub enum EpochWrite {
     AtUpToDate,
 }
 
-/// What a learner goes by when its synchronisation ended early.
+/// What a learner trusts after an interrupted synchronisation.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub enum FailedSync {
-    /// Its disk: what was not flushed is flushed before it is acknowledged to the next leader.
+    /// Its disk. Unflushed transactions are flushed before they are acknowledged to the next leader.
     DiskCounts,
-    /// Its memory, which it takes for saved (flaw C11).
+    /// Its memory, which it wrongly assumes is on disk (flaw C11).
     MemoryCounts,
 }

@@ -1,14 +1,14 @@
-//! The servers of an ensemble, and which of them make a quorum.
+//! The servers of an ensemble, and their quorums.
 
 use alloc::vec::Vec;
 
 use super::{Config, OpenError};
 use crate::ServerId;
 
-/// The latest epoch that a zxid can hold, which is a signed number in ZooKeeper.
+/// The largest epoch that fits in a zxid, which is signed in ZooKeeper.
 pub(super) const EPOCH_MAX: u32 = i32::MAX as u32;
 
-/// Some of the servers, a bit for each id.
+/// A set of servers, with one bit per id.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Default)]
 pub(super) struct ServerSet([u64; 4]);
 
@@ -40,9 +40,9 @@ impl ServerSet {
     }
 }
 
-/// The servers of an ensemble. It never changes while a server is up.
+/// The servers of an ensemble, fixed for as long as a server is up.
 ///
-/// - Each server is in one list, once. At least one participates.
+/// - Each server appears exactly once, in one of the lists. At least one is a participant.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) struct Servers {
     pub(super) participants: Vec<ServerId>,
@@ -83,7 +83,7 @@ impl Servers {
         participants.count() >= self.quorum()
     }
 
-    /// The least number of participants that is more than half of them.
+    /// The smallest number of participants that is more than half.
     pub(super) fn quorum(&self) -> usize {
         self.participants.len() / 2 + 1
     }

@@ -1,4 +1,4 @@
-//! The core itself: what it holds, how it opens, what goes in and comes out.
+//! The Zab core's state, startup, inputs and outputs.
 
 use alloc::collections::VecDeque;
 use alloc::sync::Arc;
@@ -13,40 +13,44 @@ use super::{
 };
 use crate::{Instant, ServerId, Zxid};
 
-/// One server of the ensemble: participant or observer.
+/// One server of the ensemble, either a participant or an observer.
 ///
-/// - `committed <= history.last()`, and what is committed is neither cut nor replaced, but by a snapshot that has it too.
-/// - `epochs.current <= epochs.accepted`; neither goes back, and each is in an effect before anything that follows from it.
-/// - A leader that serves, and a learner that has acknowledged NEWLEADER, had all of its history on disk by then.
+/// - `committed <= history.last()`. Committed transactions are never truncated, and are replaced only by a
+///   snapshot that includes them.
+/// - `epochs.current <= epochs.accepted`. Neither moves back, and each is saved by an effect before anything
+///   that depends on it.
+/// - A serving leader, and a learner that has acknowledged NEWLEADER, had its whole history on disk at that
+///   point.
 ///
 /// Two cores are equal if they will behave the same.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub struct Zab {
     pub(super) constant: Constant,
     pub(super) epochs: Epochs,
-    /// The latest epoch that anybody is known to have accepted.
+    /// The latest epoch that any server is known to have accepted.
     pub(super) accepted_max: u32,
     pub(super) history: History,
     pub(super) committed: Zxid,
-    /// Whether this server's log cannot be cut as a leader wanted.
+    /// Whether this server's log could not be truncated as a leader requested.
     pub(super) wants_snapshot: bool,
-    /// Learners that end before it get a snapshot, though the log would do.
+    /// Learners whose history ends before this zxid get a snapshot, even if the log would do.
     pub(super) log_from: Zxid,
     /// The round of the last election.
     pub(super) round: u64,
-    /// The vote by which the present leader was elected, with its new epoch once that is established; nothing while this server looks for one.
+    /// The vote that elected the current leader, with the new epoch once that is established. `None` while
+    /// looking.
     pub(super) elected: Option<Vote>,
     pub(super) role: Role,
-    /// Participants that cannot be reached, as far as known.
+    /// Participants known to be unreachable.
     pub(super) unreachable: ServerSet,
-    /// Whether a flush is under way.
+    /// Whether a flush is in progress.
     flushing: bool,
-    /// How often the log was cut or replaced while a flush was under way.
+    /// How many times the log was truncated or replaced during a flush.
     turn: u32,
     pub(super) effects: VecDeque<Effect>,
 }
 
-/// What never changes while a core is open: shared among its copies, and no part of its hash.
+/// State that never changes while a core is open. It is shared between clones and not hashed.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct Constant(Arc<Settings>);
 
@@ -76,17 +80,17 @@ impl Hash for Constant {
 }
 
 impl Zab {
-    /// Opens the core over what was found on disk. It begins to look for a leader at once; a participant that is alone leads by the time
-    /// this returns.
+    /// Opens the core from the state found on disk, and starts looking for a leader. A sole participant is
+    /// already leading when this returns.
     ///
     /// # Errors
-    /// What does not fit together, before anything is done: see [`OpenError`].
+    /// If the arguments are inconsistent, in which case nothing is changed. See [`OpenError`].
     pub fn open(config: Config, rules: Rules, saved: Saved, now: Instant) -> Result<Self, OpenError> {
         let servers = Servers::configured(&config)?;
         let Saved { epochs, history, committed } = saved;
         let last = history.last();
         let found = if epochs == Epochs::default() {
-            // Without the files, the log says it (`zab/log/4`).
+            // Without the epoch files, derive the epochs from the log (`zab/log/4`).
             Epochs { accepted: last.epoch, current: last.epoch }
         } else {
             epochs
@@ -121,9 +125,8 @@ impl Zab {
         if found.accepted > epochs.accepted {
             zab.save_accepted(found.accepted);
         }
-        // A crash between a synchronisation and its end leaves transactions of a later epoch than the current one. Whoever has one of
-        // them has all
-        // that was before it, like any server of that epoch.
+        // A crash during synchronisation can leave transactions from an epoch later than the current one. A
+        // server that has one of them also has everything before it, like any server of that epoch.
         let current = found.current.max(last.epoch);
         if current > epochs.current {
             zab.save_current(current);
@@ -132,7 +135,7 @@ impl Zab {
         Ok(zab)
     }
 
-    /// Takes an input.
+    /// Handles an input.
     pub fn handle(&mut self, now: Instant, input: Input) {
         match input {
             Input::Notification { from, notification } => self.handle_notification(now, from, &notification),
@@ -153,28 +156,29 @@ impl Zab {
         }
     }
 
-    /// Forgets what is up to `base`, as far as it is committed, and says up to where: the driver, which has it in a snapshot, may drop
-    /// the files.
+    /// Drops the committed transactions up to `base`, and returns the new base. The driver has them in a
+    /// snapshot and may delete the files.
     pub fn forget_through(&mut self, base: Zxid) -> Zxid {
         self.history.forget_through(base.min(self.committed));
         self.history.base()
     }
 
-    /// Learners that end before `zxid` are to get a snapshot rather than transactions: it is less to send (`zab/sync/17`). As long as nobody says so, they
-    /// get transactions wherever the log reaches back far enough. To be said before a [`Packet::AckEpoch`] is handed in.
+    /// Sends a snapshot instead of transactions to learners whose history ends before `zxid`, because that is
+    /// less data (`zab/sync/17`). By default they get transactions whenever the log reaches back far enough.
+    /// Call this before passing in a [`Packet::AckEpoch`].
     pub fn send_log_from(&mut self, zxid: Zxid) {
         self.log_from = zxid;
     }
 
-    /// The oldest effect not yet taken.
+    /// Returns the next effect.
     pub fn poll(&mut self) -> Option<Effect> {
         self.effects.pop_front()
     }
 }
 
-/// What can be seen of a core.
+/// Accessors.
 impl Zab {
-    /// What the server is.
+    /// The server's role.
     pub fn role(&self) -> RoleName {
         match &self.role {
             Role::Looking(_) => RoleName::Looking,
@@ -186,7 +190,7 @@ impl Zab {
         }
     }
 
-    /// The epochs that it must not forget.
+    /// Its durable epochs.
     pub fn epochs(&self) -> Epochs {
         self.epochs
     }
@@ -206,7 +210,7 @@ impl Zab {
         }
     }
 
-    /// The leader that it has elected or joined; itself, if it was elected.
+    /// The leader that it has elected or joined, which may be itself.
     pub fn leader(&self) -> Option<ServerId> {
         match &self.role {
             Role::Looking(_) => None,
@@ -220,12 +224,12 @@ impl Zab {
         self.round
     }
 
-    /// What is in its log.
+    /// The shape of its log.
     pub fn history(&self) -> &History {
         &self.history
     }
 
-    /// Up to where all is committed, as far as this server may know: what it has said in [`Effect::Committed`].
+    /// The last zxid that this server knows to be committed, as reported in [`Effect::Committed`].
     pub fn committed(&self) -> Zxid {
         self.committed
     }
@@ -235,7 +239,8 @@ impl Zab {
         self.constant.config()
     }
 
-    /// Of a leader, who is connected to it: its id, whether it serves, and up to where it has acknowledged proposals.
+    /// On a leader, each connected learner's id, whether it is serving, and the last proposal it has
+    /// acknowledged.
     pub fn learners(&self) -> impl Iterator<Item = (ServerId, bool, Zxid)> {
         let learners = match &self.role {
             Role::Leading(leading) => &leading.learners[..],
@@ -245,7 +250,7 @@ impl Zab {
     }
 }
 
-/// What the parts of the core share.
+/// Helpers shared by the core's modules.
 impl Zab {
     pub(super) fn me(&self) -> ServerId {
         self.config().me
@@ -289,12 +294,13 @@ impl Zab {
         self.effects.push_back(Effect::SaveCurrent { epoch });
     }
 
-    /// Writes the established epoch into the vote, so that all say the same to who comes later (`zab/vote/8`).
+    /// Writes the established epoch into the vote, so that all servers report the same vote to one that joins
+    /// later (`zab/vote/8`).
     pub(super) fn establish_vote(&mut self, epoch: u32) {
         self.elected = self.elected.map(|vote| Vote { epoch, ..vote });
     }
 
-    /// Up to `through` all is committed.
+    /// Commits everything up to `through`.
     pub(super) fn commit(&mut self, through: Zxid) {
         if through > self.committed {
             self.committed = through;
@@ -302,7 +308,7 @@ impl Zab {
         }
     }
 
-    /// Gives up whatever role this server has, and looks for a leader.
+    /// Leaves the current role and starts looking for a leader.
     pub(super) fn look(&mut self, now: Instant) {
         let notify = now + self.config().notification_min;
         let (looking, links) = match &mut self.role {
@@ -331,7 +337,7 @@ impl Zab {
         self.start_round(now);
     }
 
-    /// Asks for a flush of all of the log, unless one is under way.
+    /// Requests a flush of the whole log, unless one is in progress.
     pub(super) fn flush(&mut self) {
         let through = self.history.last();
         if self.history.flushed() < through && !self.flushing {
@@ -340,7 +346,8 @@ impl Zab {
         }
     }
 
-    /// The log was cut or replaced: a flush that is under way says nothing of what is written from now on.
+    /// Invalidates any flush in progress after the log is truncated or replaced, since it does not cover
+    /// later writes.
     pub(super) fn renew_log(&mut self) {
         if self.flushing {
             let begins_anew = u64::from(self.turn) >= self.config().round_max;

@@ -1,23 +1,23 @@
-//! Timers: when they run out, and what then.
+//! Timer deadlines and handlers.
 
 use super::role::Role;
 use super::{Reason, Zab};
 use crate::Instant;
 
-/// What runs out. A core has at most one of each.
+/// A core's timers. It has at most one of each.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Timer {
-    /// Of a looking server: notify everybody again.
+    /// A looking server resends its notification.
     Notify,
-    /// Of a looking server: no greater vote has come since a quorum shares the own one.
+    /// A looking server has received no better vote since a quorum agreed with its own.
     Conclude,
-    /// Of a learner: try again to connect.
+    /// A learner retries its connection.
     Connect,
-    /// Of a learner: nothing has come from its leader for too long.
+    /// A learner's leader has been silent for too long.
     Silence,
-    /// Of a server that was elected: no quorum has come along for too long.
+    /// An elected server has waited too long for a quorum.
     Establish,
-    /// Of a leader: ping, and see who is there.
+    /// A leader sends pings and checks which learners are alive.
     Beat,
 }
 
@@ -25,12 +25,12 @@ const TIMERS: [Timer; 6] =
     [Timer::Conclude, Timer::Notify, Timer::Connect, Timer::Silence, Timer::Establish, Timer::Beat];
 
 impl Zab {
-    /// The earliest moment at which a timer runs out.
+    /// The earliest timer deadline.
     pub fn deadline(&self) -> Option<Instant> {
         TIMERS.into_iter().filter_map(|timer| self.runs_out(timer)).min()
     }
 
-    /// Lets time pass: whatever has run out by now, once.
+    /// Fires each timer that is due, once.
     pub fn elapse(&mut self, now: Instant) {
         for timer in TIMERS {
             if self.runs_out(timer).is_some_and(|moment| moment <= now) {
@@ -39,7 +39,7 @@ impl Zab {
         }
     }
 
-    /// When this timer runs out, if it runs.
+    /// This timer's deadline, if it is armed.
     pub fn runs_out(&self, timer: Timer) -> Option<Instant> {
         match (&self.role, timer) {
             (Role::Looking(looking), Timer::Notify) => Some(looking.notify),
@@ -52,7 +52,7 @@ impl Zab {
         }
     }
 
-    /// Lets this timer run out, whatever the time is. Nothing if it does not run.
+    /// Fires this timer regardless of the time. Does nothing if it is not armed.
     pub fn expire(&mut self, now: Instant, timer: Timer) {
         if self.runs_out(timer).is_none() {
             return;

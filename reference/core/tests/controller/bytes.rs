@@ -1,12 +1,12 @@
-//! The bytes of records.
+//! Encoding and decoding of metadata records.
 
 use highwater_core::controller::{DecodeError, MetadataRecord, MetadataVersion};
 use proptest::prelude::*;
 
 use crate::controller::samples::samples;
 
-/// A line for each sample: its bytes, and what Kafka's own dump reads in them. `.ci/kafka-metadata` holds the latter
-/// against Kafka.
+/// One line per sample, with its bytes and the output of Kafka's dump tool for them. `.ci/kafka-metadata`
+/// checks that output against Kafka.
 const SAMPLES: &str = include_str!("samples.txt");
 
 fn encoded(record: &MetadataRecord, version: u16) -> Vec<u8> {
@@ -130,7 +130,7 @@ fn tagged_field_that_is_not_known_is_passed_over() {
 
 #[test]
 fn tagged_field_longer_than_its_value_is_refused() {
-    // An abort whose reason, a null string, comes with one byte too many.
+    // An abort whose reason, a null string, has one extra byte.
     assert_eq!(MetadataRecord::decode(&[1, 25, 0, 1, 0, 2, 0, 0]), Err(DecodeError::TagLength { tag: 0 }));
 }
 
@@ -152,7 +152,8 @@ fn string_that_is_null_or_no_text_is_refused() {
 
 #[test]
 fn versions_follow_metadata_version() {
-    // What Kafka 4.3.1 says of each level: registration, partition and its changes.
+    // The record versions that Kafka 4.3.1 uses at each level, for registrations and for partitions and their
+    // changes.
     let expected = [
         (7, 1, 0),
         (8, 2, 0),
@@ -203,7 +204,7 @@ proptest! {
         let at = at.index(bytes.len());
         bytes[at] = to;
         if let Ok(read) = MetadataRecord::decode(&bytes) {
-            // Whatever it is now, it is written and read again.
+            // Whatever the damaged bytes decode to must round-trip.
             let highest = read.highest_version();
             prop_assert_eq!(MetadataRecord::decode(&encoded(&read, highest)), Ok(read));
         }

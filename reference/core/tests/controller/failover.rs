@@ -1,4 +1,4 @@
-//! A broker goes that hosts many partitions: every one of these is decided, and none else.
+//! Failover of a broker that hosts many partitions. All of its partitions change, and no others.
 
 use highwater_core::NodeId;
 use highwater_core::controller::{
@@ -7,7 +7,7 @@ use highwater_core::controller::{
 
 use crate::controller::world::{Event, World, config_with_elr};
 
-/// A cluster in which broker 1 is a replica of `hosted` partitions, and only others are of `elsewhere` more.
+/// A cluster with `hosted` partitions that have broker 1 as a replica, and `elsewhere` more that do not.
 fn cluster(hosted: usize, elsewhere: usize) -> World {
     let mut world = World::with_brokers(config_with_elr(), Rules::default(), 6);
     let mut fill = |name: &str, count: usize, brokers: [i32; 3]| {
@@ -26,12 +26,12 @@ fn cluster(hosted: usize, elsewhere: usize) -> World {
     world
 }
 
-/// Topics of at most 5000 partitions.
+/// Splits `count` into topics of at most 5000 partitions.
 fn sizes(count: usize) -> impl Iterator<Item = usize> {
     (0..count.div_ceil(5000)).map(move |at| (count - at * 5000).min(5000))
 }
 
-/// Fences broker 1; the batches of records that this takes.
+/// Fences broker 1 and returns the resulting batches of records.
 fn fail(world: &mut World) -> Vec<Vec<MetadataRecord>> {
     world.commits = false;
     let events = world.expire(Timer::Session(NodeId(1)));

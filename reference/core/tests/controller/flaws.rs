@@ -1,4 +1,4 @@
-//! Each flaw breaks what it is about, and nothing breaks without it.
+//! Each flaw breaks the property it targets, and nothing breaks without it.
 
 use std::time::Duration;
 
@@ -12,13 +12,13 @@ use crate::controller::invariants::{self, Before};
 use crate::controller::random;
 use crate::controller::world::{World, config, config_with_elr, registration};
 
-/// A life in which a flaw shows.
+/// A scenario that exposes a flaw.
 struct Life {
     world: World,
     before: Before,
 }
 
-/// What does not hold, if anything.
+/// The violation found, if any.
 type Verdict = Result<(), String>;
 
 impl Life {
@@ -46,7 +46,7 @@ impl Life {
         *self.world.image().topics().keys().next().expect("a topic")
     }
 
-    /// What the leader would ask for to get this ISR.
+    /// The request that the leader would send to get this ISR.
     fn wish(&self, isr: &[i32]) -> AlterPartition {
         let image = self.world.image();
         let state = image.partition(self.topic(), 0).expect("a partition");
@@ -96,7 +96,7 @@ fn refused(result: AlterPartitionResult, as_what: PartitionError) -> Verdict {
     if result == Err(as_what) { Ok(()) } else { Err(format!("{result:?} is not {as_what:?}")) }
 }
 
-/// The second leader does not know yet of the topic that the first created, and creates it again.
+/// The second leader has not yet seen the topic that the first created, and creates it again.
 fn leads_before_caught_up(rules: Rules) -> Verdict {
     let mut life = Life::new(config(), rules, 3);
     life.world.commits = false;
@@ -108,7 +108,7 @@ fn leads_before_caught_up(rules: Rules) -> Verdict {
     Ok(())
 }
 
-/// A wish that was asked before the ISR shrank comes after it.
+/// A request sent before the ISR shrank arrives afterwards.
 fn no_partition_epoch_check(rules: Rules) -> Verdict {
     let mut life = Life::new(config(), rules, 3);
     life.create("t", &[1, 2, 3])?;
@@ -118,7 +118,7 @@ fn no_partition_epoch_check(rules: Rules) -> Verdict {
     refused(life.ask(late), PartitionError::InvalidUpdateVersion)
 }
 
-/// A follower is admitted for what it had before it started anew.
+/// A follower is admitted based on the log it had before it restarted.
 fn stale_broker_epoch(rules: Rules) -> Verdict {
     let mut life = Life::new(config(), rules, 3);
     life.create("t", &[1, 2, 3])?;
@@ -138,7 +138,7 @@ fn fenced_member(rules: Rules) -> Verdict {
     life.alter(&[1, 2, 3])
 }
 
-/// Asked twice; the copy that is late comes when the member is back.
+/// The request is sent twice, and the late duplicate arrives once the member is back.
 fn refused_copy_granted(rules: Rules) -> Verdict {
     let mut life = Life::new(config(), rules, 3);
     life.create("t", &[1, 2, 3])?;
@@ -158,7 +158,7 @@ fn last_replica_standing(rules: Rules) -> Verdict {
     life.fence(1)
 }
 
-/// The only eligible replica comes back without what made it eligible, and leads.
+/// The only eligible replica comes back without the records that made it eligible, and becomes leader.
 fn unclean_stays_eligible(rules: Rules) -> Verdict {
     let mut config = config_with_elr();
     config.last_known_leader = false;
@@ -214,7 +214,7 @@ fn expansion_while_recovering(rules: Rules) -> Verdict {
     life.check()
 }
 
-/// The life in which a flaw shows.
+/// The scenario that exposes a flaw.
 fn life_of(id: &str) -> fn(Rules) -> Verdict {
     match id {
         "A38" => leads_before_caught_up,
@@ -247,7 +247,7 @@ fn every_flaw_breaks_what_holds_without_it() {
 #[test]
 #[ignore = "slow: .ci/slow-tests"]
 fn slow_random_runs_find_flaws_that_break_what_always_holds() {
-    // B12, B17, B43 and E24 break what brokers hold, of which these runs know nothing.
+    // B12, B17, B43 and E24 affect brokers' data, which these runs do not model.
     let visible = FLAWS.iter().filter(|flaw| !["B12", "B17", "B43", "E24"].contains(&flaw.id));
     for flaw in visible {
         let mut rules = Rules::default();

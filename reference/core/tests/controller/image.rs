@@ -1,4 +1,4 @@
-//! The image by itself.
+//! Tests of the metadata image in isolation.
 
 use highwater_core::controller::{
     AbortTransactionRecord, ApplyError, BeginTransactionRecord, Change, ConfigKey, ConfigRecord,
@@ -146,7 +146,8 @@ fn record_that_does_not_fit_says_why() {
 proptest! {
     #![proptest_config(ProptestConfig { cases: 300, failure_persistence: None, ..ProptestConfig::default() })]
 
-    /// Records in any order, most of which do not fit: those change nothing, and what is left is a snapshot of itself.
+    /// Applies records in random order. Most are rejected and change nothing, and the resulting image
+    /// round-trips through a snapshot.
     #[test]
     fn any_records_are_applied_or_refused(order in prop::collection::vec(any::<prop::sample::Index>(), 0..60)) {
         let samples = samples();

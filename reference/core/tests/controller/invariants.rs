@@ -1,4 +1,4 @@
-//! What holds after every step.
+//! Invariants checked after every step.
 
 use std::collections::BTreeMap;
 
@@ -22,7 +22,7 @@ fn image_of(world: &World, end: Offset) -> Result<Image, String> {
     Ok(image)
 }
 
-/// What is wrong, if anything.
+/// Checks all invariants and returns the first violation.
 pub(crate) fn check(world: &World, before: &mut Before) -> Result<(), String> {
     for (at, controller) in world.controllers.iter().enumerate() {
         if *controller.image() != image_of(world, controller.applied())? {
@@ -49,7 +49,7 @@ pub(crate) fn check(world: &World, before: &mut Before) -> Result<(), String> {
     check_snapshot(image)
 }
 
-/// What the image finds without looking at all partitions is what it would find by that.
+/// The image's indexes agree with a full scan of the partitions.
 fn check_indexes(image: &Image) -> Result<(), String> {
     let mut hosted: BTreeMap<NodeId, Vec<(Uuid, i32)>> = BTreeMap::new();
     let mut leaderless = Vec::new();
@@ -71,7 +71,8 @@ fn check_indexes(image: &Image) -> Result<(), String> {
     Ok(())
 }
 
-/// A registration has the offset of its record for a broker epoch, or that of an earlier one of the same process.
+/// A registration's broker epoch is the offset of its record, or of an earlier registration by the same
+/// process.
 fn check_broker_epochs(world: &World) -> Result<(), String> {
     let mut known: BTreeMap<NodeId, (Uuid, i64)> = BTreeMap::new();
     for batch in &world.log {
@@ -88,8 +89,9 @@ fn check_broker_epochs(world: &World) -> Result<(), String> {
     Ok(())
 }
 
-/// Epochs never decrease, a change raises them, and who is elected had everything unless it is said to recover. What a
-/// lost leader had decided does not count: `before` is emptied when leadership moves.
+/// Epochs never decrease, every change raises them, and an elected leader had all records unless it is marked
+/// as recovering. A deposed controller's decisions do not count, so `before` is cleared when leadership
+/// moves.
 fn check_steps(image: &Image, before: &mut Before) -> Result<(), String> {
     let mut seen = Before::new();
     for (&id, topic) in image.topics() {
@@ -162,7 +164,7 @@ fn check_partition(world: &World, topic: &str, partition: &PartitionRegistration
     }
 }
 
-/// A snapshot, through its bytes, makes an equal image.
+/// Encoding and decoding a snapshot reproduces the image.
 fn check_snapshot(image: &Image) -> Result<(), String> {
     let version = image.metadata_version().unwrap_or(MetadataVersion::DEFAULT);
     let mut copy = Image::default();

@@ -1,5 +1,5 @@
-//! Tests of the controller core: transcripts, one behaviour each; the records' bytes; random runs against what always
-//! holds; and, with the feature `flaws`, that each flaw breaks some of it.
+//! Tests of the controller core: one transcript per behaviour, record encodings, and random runs that check
+//! the invariants. With the `flaws` feature, they also check that each flaw causes a violation.
 
 mod bytes;
 mod failover;

@@ -1,4 +1,5 @@
-//! Random runs: whatever brokers and clients ask and whoever leads, what always holds does, after every step.
+//! Random runs. The invariants must hold after every step, whatever brokers and clients request and whichever
+//! controller leads.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -17,7 +18,7 @@ use proptest::test_runner::TestRunner;
 use crate::controller::invariants::{self, Before};
 use crate::controller::world::{World, config, config_with_elr, registration};
 
-/// One step; what does not fit the moment does nothing.
+/// One step. A step that does not apply in the current state does nothing.
 #[derive(Debug, Clone)]
 pub(crate) enum Step {
     Register { broker: i32, incarnation: u8, clean: bool },
@@ -76,7 +77,7 @@ fn step() -> impl Strategy<Value = Step> {
     ]
 }
 
-/// A run: how the cluster is set up, and what happens.
+/// Generates a run: a cluster configuration and a list of steps.
 pub(crate) fn run() -> impl Strategy<Value = (Config, Vec<Step>)> {
     let set_up =
         (any::<bool>(), any::<bool>(), any::<bool>(), 3..8usize).prop_map(|(elr, unclean, last, batch)| {
@@ -89,12 +90,12 @@ pub(crate) fn run() -> impl Strategy<Value = (Config, Vec<Step>)> {
     (set_up, prop::collection::vec(step(), 1..80))
 }
 
-/// Goes through a run; the first thing that does not hold, if any.
+/// Plays a run and returns the first violation, if any.
 pub(crate) fn play(config: Config, rules: Rules, steps: &[Step]) -> Result<(), String> {
     watch(config, rules, steps, |_| {})
 }
 
-/// As [`play`], and shows the world after every step.
+/// Like [`play`], but calls `see` with the world after every step.
 fn watch(config: Config, rules: Rules, steps: &[Step], mut see: impl FnMut(&World)) -> Result<(), String> {
     let mut world = World::with_brokers(config, rules, 4);
     let mut before = Before::new();
@@ -283,13 +284,13 @@ proptest! {
     }
 }
 
-/// The same runs every time.
+/// Generates the same runs every time.
 pub(crate) fn runs(count: usize) -> impl Iterator<Item = (Config, Vec<Step>)> {
     let mut runner = TestRunner::deterministic();
     (0..count).map(move |_| run().new_tree(&mut runner).expect("a run").current())
 }
 
-/// A random run proves nothing of what it never comes to.
+/// Random runs prove nothing about states they never reach.
 #[test]
 fn random_runs_come_to_what_they_are_about() {
     let mut seen: BTreeMap<&str, usize> = BTreeMap::new();

@@ -1,4 +1,4 @@
-//! What a driver sees at the edges of a leadership.
+//! What a driver sees when a controller gains or loses leadership.
 
 use highwater_core::controller::{
     BeginTransactionRecord, Config, Controller, ControllerError, ControllerRequest, ControllerResponse,
@@ -10,7 +10,7 @@ use crate::controller::world::{World, config, config_with_elr, registration};
 
 const NOW: Instant = Instant(0);
 
-/// A controller that stands by with what a cluster of three brokers has in its log.
+/// A standby controller that has applied the log of a three-broker cluster.
 fn standby() -> (Controller, World) {
     let world = World::with_brokers(config(), Rules::default(), 3);
     let image = world.image().clone();
@@ -36,7 +36,7 @@ fn leader_that_wrote_nothing_goes_back_before_its_own_first_record() {
     assert!(controller.is_active());
     assert_eq!(controller.applied(), end + 1);
     controller.unlead(NOW);
-    // Another record may come to stand there.
+    // A different record may end up at that offset.
     assert_eq!(controller.applied(), end);
 }
 

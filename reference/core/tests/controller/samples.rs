@@ -1,4 +1,5 @@
-//! A record of every type, at versions that differ: what Kafka's own tools have read, and what stays so.
+//! A sample of every record type at each distinct version. Kafka's own tools have read these, and they must
+//! stay readable.
 
 use highwater_core::controller::{
     AbortTransactionRecord, BeginTransactionRecord, BrokerRegistrationChangeRecord, ClearElrRecord,
@@ -172,7 +173,7 @@ fn other_samples(samples: &mut Vec<(MetadataRecord, u16)>) {
     };
     samples.push((config.clone().into(), 0));
     samples.push((ConfigRecord { value: None, ..config.clone() }.into(), 0));
-    // Long enough for a length of two bytes, and not ASCII.
+    // Non-ASCII, and long enough to need a two-byte length.
     let long = "é".repeat(100);
     samples.push((ConfigRecord { value: Some(long), ..config }.into(), 0));
     samples.push((FeatureLevelRecord { name: "metadata.version".into(), level: 25 }.into(), 0));

@@ -1,4 +1,4 @@
-//! Records, answers and partitions as text.
+//! Formats records, responses and partitions as text.
 
 use std::fmt::Write;
 
@@ -17,7 +17,7 @@ fn ids(list: &[NodeId]) -> String {
     ids.join(",")
 }
 
-/// Topic ids come from dice: the script shows names.
+/// Topic ids are random, so scripts show names.
 fn topic(image: &Image, id: highwater_core::Uuid) -> String {
     image.topic(id).map_or_else(|| "gone".into(), |topic| topic.name.clone())
 }
