@@ -1,4 +1,5 @@
-//! Two controllers over one log: a quorum without messages, of which the test says who leads and how much is committed.
+//! Two controllers sharing one log. There are no quorum messages: the test decides which controller leads and
+//! how much is committed.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -9,13 +10,13 @@ use highwater_core::controller::{
 };
 use highwater_core::{Dice, Epoch, Extent, Instant, NodeId, Offset, Token, Uuid};
 
-/// The cluster of all tests.
+/// The cluster id used by all tests.
 pub(crate) const CLUSTER: &str = "highwater-test";
 
-/// The session timeout of all tests.
+/// The session timeout used by all tests.
 pub(crate) const SESSION: Duration = Duration::from_secs(9);
 
-/// A batch of the log; one without records tells who leads.
+/// A batch in the log. One without records marks a leader change.
 #[derive(Debug, Clone)]
 pub(crate) struct Batch {
     pub(crate) epoch: Epoch,
@@ -23,18 +24,18 @@ pub(crate) struct Batch {
     pub(crate) records: Vec<MetadataRecord>,
 }
 
-/// What came out of the controllers.
+/// An output of the controllers.
 #[derive(Debug, Clone)]
 pub(crate) enum Event {
     /// A batch was appended.
     Appended(Batch, Offset),
-    /// A batch was refused.
+    /// A batch was rejected.
     Refused,
     /// A request was answered.
     Answered(Token, ControllerResponse),
 }
 
-/// The controllers, their log, the brokers as far as they matter here.
+/// The controllers, their log, and as much of the brokers as the tests need.
 #[derive(Debug, Clone)]
 pub(crate) struct World {
     pub(crate) config: Config,
@@ -42,7 +43,7 @@ pub(crate) struct World {
     pub(crate) controllers: Vec<Controller>,
     pub(crate) log: Vec<Batch>,
     pub(crate) high_watermark: Offset,
-    /// Who leads the quorum.
+    /// The quorum's leader.
     pub(crate) leader: Option<usize>,
     pub(crate) epoch: Epoch,
     pub(crate) now: Instant,
@@ -52,7 +53,7 @@ pub(crate) struct World {
     seed: u64,
 }
 
-/// The set-up of most tests.
+/// The configuration of most tests.
 pub(crate) fn config() -> Config {
     Config {
         cluster: CLUSTER.into(),
@@ -75,7 +76,7 @@ pub(crate) fn config_with_elr() -> Config {
     config
 }
 
-/// What broker `id` registers with, in this incarnation.
+/// The registration request of broker `id` in this incarnation.
 pub(crate) fn registration(id: i32, incarnation: u128, previous_broker_epoch: i64) -> RegisterBroker {
     RegisterBroker {
         id: NodeId(id),
@@ -129,7 +130,7 @@ impl World {
         world
     }
 
-    /// A heartbeat of a broker that is caught up and wants to serve.
+    /// A heartbeat from a broker that is caught up and wants to serve.
     pub(crate) fn heartbeat(&self, id: i32) -> Heartbeat {
         let broker_epoch = self.image().broker(NodeId(id)).map_or(-1, |broker| broker.epoch);
         Heartbeat {
@@ -150,7 +151,7 @@ impl World {
         self.log.last().map_or(0, |batch| batch.end)
     }
 
-    /// Asks the leader; `None` where nobody leads.
+    /// Sends a request to the leader. Returns no events if there is no leader.
     pub(crate) fn ask(&mut self, request: ControllerRequest) -> Vec<Event> {
         let Some(leader) = self.leader else { return Vec::new() };
         self.ask_of(leader, request)
@@ -163,7 +164,7 @@ impl World {
         self.settle()
     }
 
-    /// The only answer, to what was asked last.
+    /// Sends a request to the leader and returns its response.
     pub(crate) fn answer(&mut self, request: ControllerRequest) -> ControllerResponse {
         let events = self.ask(request);
         let mut answers = events.into_iter().filter_map(|event| match event {
@@ -182,7 +183,7 @@ impl World {
         self.settle()
     }
 
-    /// Lets a timer of the leader run out.
+    /// Fires one of the leader's timers.
     pub(crate) fn expire(&mut self, timer: Timer) -> Vec<Event> {
         if let Some(leader) = self.leader {
             self.controllers[leader].expire(self.now, timer);
@@ -190,7 +191,7 @@ impl World {
         self.settle()
     }
 
-    /// Makes a controller lead the next epoch. Of what is not committed it has what is below `has`.
+    /// Makes a controller lead the next epoch. It keeps the uncommitted records below `has`.
     pub(crate) fn lead(&mut self, controller: usize, has: Offset) -> Vec<Event> {
         let mut events = self.unlead();
         let kept = has.max(self.high_watermark);
@@ -204,7 +205,7 @@ impl World {
         events
     }
 
-    /// Nobody leads any more.
+    /// Deposes the leader.
     pub(crate) fn unlead(&mut self) -> Vec<Event> {
         if let Some(old) = self.leader.take() {
             self.controllers[old].unlead(self.now);
@@ -212,7 +213,7 @@ impl World {
         self.settle()
     }
 
-    /// A controller starts again from a snapshot of what is committed, or from nothing.
+    /// Restarts a controller, either from a snapshot of the committed records or from scratch.
     pub(crate) fn restart(&mut self, controller: usize, from_snapshot: bool) {
         if self.leader == Some(controller) {
             self.leader = None;
@@ -245,9 +246,9 @@ impl World {
         good
     }
 
-    /// Commits everything up to here.
+    /// Commits everything up to `high_watermark`.
     pub(crate) fn commit(&mut self, high_watermark: Offset) -> Vec<Event> {
-        // What a leader inherits is committed only together with something of its own epoch.
+        // A leader commits inherited records only together with a record from its own epoch.
         let own = self.log.iter().any(|batch| batch.epoch == self.epoch && batch.end <= high_watermark);
         if self.leader.is_none() || !own {
             return Vec::new();
@@ -258,7 +259,7 @@ impl World {
         self.settle_held()
     }
 
-    /// Carries out what the controllers want, and commits it if that is how things are.
+    /// Performs the controllers' effects, and commits the result if `commits` is set.
     pub(crate) fn settle(&mut self) -> Vec<Event> {
         let mut events = self.settle_held();
         while self.commits && self.leader.is_some() && self.high_watermark < self.end() {

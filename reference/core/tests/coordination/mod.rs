@@ -1,5 +1,6 @@
-//! The coordination core from outside: transcripts, one behaviour each; random requests against a tree that is as simple as can be; snapshots that are taken while
-//! transactions go on. What the real ZooKeeper says to the same requests is seen in `.ci/zookeeper-tree`.
+//! Black-box tests of the coordination core: one transcript per behaviour, random requests checked against a
+//! naive tree, and snapshots taken while transactions continue. `.ci/zookeeper-tree` sends the same requests
+//! to a real ZooKeeper.
 
 #[cfg(feature = "flaws")]
 mod flaws;

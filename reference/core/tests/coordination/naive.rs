@@ -1,4 +1,5 @@
-//! A tree as simple as can be: a map of paths, changed at once by each write. No transactions, nothing under way, nothing compact.
+//! A naive tree: a map of paths that each write changes immediately. It has no transactions, no in-flight
+//! state and no compact representation.
 
 use std::collections::BTreeMap;
 
@@ -31,7 +32,7 @@ impl Naive {
         Self { nodes: BTreeMap::from([(String::new(), Node::default())]) }
     }
 
-    /// Does what `request` asks in the name of `session`, as the transaction `zxid`. Paths that were created.
+    /// Applies `request` for `session` as transaction `zxid`, and returns the paths created.
     pub(crate) fn write(
         &mut self,
         session: i64,
@@ -131,13 +132,13 @@ impl Naive {
         self.nodes.keys().filter(|other| !other.is_empty() && parent(other) == path).count()
     }
 
-    /// How many nodes are below this one, at any depth.
+    /// The number of descendants of this node.
     pub(crate) fn below(&self, path: &str) -> i32 {
         let above = format!("{path}/");
         self.nodes.keys().filter(|other| other.starts_with(&above)).count() as i32
     }
 
-    /// What a client would be told, but for the times.
+    /// The stat that a client would see, without the timestamps.
     pub(crate) fn stat(&self, path: &str) -> Stat {
         let node = &self.nodes[path];
         Stat {

@@ -1,4 +1,4 @@
-//! Which paths a node can have (`coordination/node/1`).
+//! Path validation (`coordination/node/1`).
 
 use highwater_core::coordination::is_valid_path;
 

@@ -1,4 +1,5 @@
-//! Random writes of several clients, many of them under way at a time, against the [naive tree](crate::coordination::naive).
+//! Random writes from several clients, many in flight at once, checked against the [naive
+//! tree](crate::coordination::naive).
 
 use highwater_core::coordination::{Settings, is_proposed};
 use highwater_jute::response::{MultiResponse, OpResult};
@@ -10,7 +11,7 @@ use crate::coordination::requests::Requests;
 use crate::coordination::snapshots::dump;
 use crate::coordination::world::{Frame, World};
 
-/// What the answer says: paths that were created, or the error.
+/// Extracts the created paths or the error from a response.
 fn outcome(response: &Result<Response, ErrorCode>) -> Result<Vec<String>, ErrorCode> {
     Ok(match response.as_ref().map_err(|error| *error)? {
         Response::Create(created) => vec![created.path.clone()],
@@ -18,7 +19,7 @@ fn outcome(response: &Result<Response, ErrorCode>) -> Result<Vec<String>, ErrorC
             vec![created.path.clone()]
         }
         Response::Multi(MultiResponse { results }) => {
-            // The first that is not 0 is the one that failed.
+            // The first non-zero error belongs to the operation that failed.
             let failed = results.iter().find_map(|result| match result {
                 OpResult::Error(error) => ErrorCode::from_number(*error),
                 _ => None,
@@ -49,7 +50,7 @@ proptest! {
         let mut sessions = [0; 3];
         for client in 0..60 {
             let who = requests.below(3) as usize;
-            // A session that is new, or one that ends after its last request.
+            // Start a new session if needed. Some sessions end after their last request.
             if sessions[who] == 0 {
                 session += 1;
                 sessions[who] = session;
@@ -84,7 +85,7 @@ proptest! {
                 let mut expected = naive.stat(key);
                 let mut expected_below = naive.below(key);
                 if path == "/" {
-                    // `/zookeeper` was never created, nor the two in it.
+                    // `/zookeeper` and its two children are built in, so they were never created.
                     expected_below += 3;
                     expected.num_children += 1;
                     expected.cversion -= 1;

@@ -1,4 +1,4 @@
-//! Random requests over few paths, so that they meet.
+//! Random requests over a small set of paths, so that they conflict.
 
 use highwater_core::Dice;
 use highwater_jute::data::perms;
@@ -7,7 +7,7 @@ use highwater_jute::{Acl, CreateMode, Id, Request};
 
 pub(crate) struct Requests {
     pub(crate) dice: Dice,
-    /// Whether what no well-behaved client sends is sent too.
+    /// Whether to include requests that no well-behaved client sends.
     pub(crate) hostile: bool,
 }
 
@@ -52,11 +52,12 @@ impl Requests {
             path.push('/');
             path.push_str(self.pick(&["a", "b", "c", "d"]));
         }
-        // One that a sequential create may have made.
+        // A path that a sequential create may have made.
         if self.below(15) == 0 { format!("{path}000000000{}", self.below(6)) } else { path }
     }
 
-    /// The root is read, and never written: of a request that comes close after a write to it, ZooKeeper's digest is wrong.
+    /// A path to read. The root is never written, because ZooKeeper computes a wrong digest for a request
+    /// soon after such a write.
     fn readable(&mut self) -> String {
         if self.below(30) == 0 { "/".to_owned() } else { self.path() }
     }
@@ -122,7 +123,7 @@ impl Requests {
                 let (path, data, acl) = (self.path(), self.data(), self.acl());
                 let modes = [CreateMode::PersistentWithTtl, CreateMode::PersistentSequentialWithTtl];
                 let mode = self.pick(&modes);
-                // Never with another mode: to a persistent node with a time to live of -1 ZooKeeper says yes, and falls over it.
+                // Only TTL modes. ZooKeeper accepts a persistent node with a TTL of -1 and then fails on it.
                 let ttls = [100_000_000, 1 << 39];
                 let ttl = if self.hostile && self.below(8) == 0 {
                     self.pick(&[0, -1, 1 << 41])
@@ -148,7 +149,7 @@ impl Requests {
         (0..self.below(3)).map(|_| self.readable()).collect()
     }
 
-    /// Anything that a client asks of nodes and watches. `zxid` is the last transaction that it has seen.
+    /// Any client request on nodes or watches. `zxid` is the last transaction that the client has seen.
     pub(crate) fn any(&mut self, zxid: i64) -> Request {
         match self.below(46) {
             0..=19 => self.write(),

@@ -1,4 +1,4 @@
-//! Numbers, passwords and ends of sessions.
+//! Session ids, passwords and expiry.
 
 use std::time::Duration;
 
@@ -11,7 +11,8 @@ use crate::coordination::world::{TICK, World};
 
 #[test]
 fn password_is_what_zookeeper_computes() {
-    // By Java's own `Random`. `.ci/zookeeper-tree` compares those of sessions that a ZooKeeper gives out.
+    // Computed with Java's own `Random`. `.ci/zookeeper-tree` compares the passwords of real ZooKeeper
+    // sessions.
     let expected = [25, 195, 227, 152, 50, 185, 227, 15, 31, 146, 113, 26, 203, 89, 217, 119];
     assert_eq!(password(0x100_0022_37bd_0000), expected);
 }
@@ -31,7 +32,8 @@ fn timeout_is_kept_between_bounds() {
     assert_eq!([1, 5000, 99_999].map(|wanted| negotiate(wanted, 4000, 40_000)), [4000, 5000, 40_000]);
 }
 
-/// Ten thousand sessions that end at once are as many small steps, and each end takes its session's nodes along.
+/// Ten thousand sessions that expire at once take one small step each, and each step removes that session's
+/// nodes.
 #[test]
 fn ten_thousand_sessions_end_one_by_one() {
     let mut world = World::new(Settings::default());

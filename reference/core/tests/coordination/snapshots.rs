@@ -1,4 +1,4 @@
-//! Snapshots that are taken while transactions go on (`coordination/snapshot/1`, `coordination/snapshot/2`).
+//! Snapshots taken while transactions continue (`coordination/snapshot/1`, `coordination/snapshot/2`).
 
 use highwater_core::Zxid;
 use highwater_core::coordination::{Client, Database, Loader, Settings, Snapshot, SnapshotError};
@@ -12,13 +12,13 @@ use crate::coordination::world::World;
 
 const SETTINGS: fn() -> Settings = || Settings { ttl_nodes: true, ..Settings::default() };
 
-/// All that is known of a node.
+/// A node's full state.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Dumped {
     pub(crate) path: String,
     pub(crate) data: Option<Vec<u8>>,
     pub(crate) stat: Stat,
-    /// How many nodes are below it.
+    /// The number of descendants.
     pub(crate) below: i32,
     acl: Vec<Acl>,
 }
@@ -31,7 +31,7 @@ fn read(database: &mut Database, request: &Request) -> Response {
     Response::read(request.op(), &mut &body[..]).expect("an answer")
 }
 
-/// All nodes, in the order of their paths.
+/// All nodes, sorted by path.
 pub(crate) fn dump(database: &mut Database) -> Vec<Dumped> {
     let mut nodes = Vec::new();
     let mut left = vec!["/".to_owned()];
@@ -84,7 +84,7 @@ fn work(world: &mut World, requests: &mut Requests, count: u64) {
     for _ in 0..count {
         let client = 1 + requests.below(3);
         let request = requests.any(world.zxid.into());
-        // Sessions end and begin too.
+        // Also close and open sessions.
         if requests.below(30) == 0 {
             world.ask(client, vec![Request::CloseSession(())]);
             let session = i64::from(world.zxid) + 1000;
@@ -101,7 +101,7 @@ proptest! {
     fn snapshot_taken_under_change_leads_to_the_same_tree(seed: u64) {
         let (mut world, mut requests) = busy(seed, true);
         work(&mut world, &mut requests, 150);
-        // Two at a time, in pieces of different sizes.
+        // Two concurrent snapshots, written in chunks of different sizes.
         let mut snapshots: Vec<(Option<Snapshot>, Vec<u8>, Zxid)> = Vec::new();
         for _ in 0..2 {
             let snapshot = world.database.begin_snapshot();
@@ -154,7 +154,7 @@ proptest! {
             let mut damaged = bytes.clone();
             let at = requests.below(damaged.len() as u64) as usize;
             damaged[at] = requests.below(256) as u8;
-            // No panic, whatever it makes of it.
+            // The loader must not panic, whatever it makes of the bytes.
             let mut loader = Loader::new(SETTINGS());
             if loader.read(&damaged).is_ok_and(|progress| progress.is_complete) {
                 let mut database = loader.finish(Zxid::ZERO).expect("it is complete");
@@ -166,7 +166,7 @@ proptest! {
     }
 }
 
-/// What a damaged log or a leader that is none could say: no path, however odd, breaks the tree.
+/// No path breaks the tree, even one from a corrupt log or a bogus leader.
 #[test]
 fn transactions_with_odd_paths_do_no_harm() {
     let odd = ["", "/", "//", "//a", "/a//", "/a/", "a", "/a/b", "/a//b", "/zookeeper", "/\0"];

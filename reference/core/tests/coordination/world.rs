@@ -1,4 +1,4 @@
-//! A server that is its own ensemble: the core with clients, and nothing between them that could fail.
+//! A single-server ensemble: the core and its clients, with nothing between them that can fail.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
@@ -12,12 +12,12 @@ use highwater_jute::{ErrorCode, Id, Request, Response, Transaction};
 /// ZooKeeper's `tickTime`.
 pub(crate) const TICK: Duration = Duration::from_secs(2);
 
-/// What a client gets, in order.
+/// A frame that a client receives, in order.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum Frame {
-    /// A watch has fired, in this transaction.
+    /// A watch event, with the zxid that triggered it.
     Event(WatcherEvent, i64),
-    /// An answer, with the last transaction before it.
+    /// A response, with the last zxid before it.
     Answer(Result<Response, ErrorCode>, i64),
 }
 
@@ -27,7 +27,7 @@ pub(crate) struct Peer {
     pub(crate) identities: Vec<Id>,
     /// The server that it is connected to.
     pub(crate) via: ServerId,
-    /// What it has not read yet.
+    /// Its unread frames.
     pub(crate) inbox: Vec<Frame>,
 }
 
@@ -38,11 +38,11 @@ pub(crate) struct World {
     pub(crate) proposer: Proposer,
     pub(crate) zxid: Zxid,
     pub(crate) now: Instant,
-    /// The clock on the wall, in milliseconds.
+    /// The wall-clock time, in milliseconds.
     pub(crate) time: i64,
-    /// Proposed and not committed, with the connection that waits.
+    /// Uncommitted proposals, each with the connection waiting for it.
     pub(crate) pending: VecDeque<(Option<Token>, Transaction)>,
-    /// All that was committed.
+    /// All committed transactions.
     pub(crate) log: Vec<Transaction>,
     pub(crate) peers: BTreeMap<Token, Peer>,
 }
@@ -64,7 +64,7 @@ impl World {
         }
     }
 
-    /// Proposes `request`, whoever waits for it.
+    /// Proposes `request`. `waiting` is the connection to respond to, if any.
     pub(crate) fn propose(
         &mut self,
         waiting: Option<Token>,
@@ -74,7 +74,7 @@ impl World {
     ) {
         self.zxid.counter += 1;
         self.time += 1;
-        // As it comes from a wire: some requests cannot be read.
+        // Round-trip through the wire format, which some requests do not survive.
         let mut bytes = Vec::new();
         request.write(&mut bytes);
         let transaction = match Request::read(request.op(), &mut &bytes[..]) {
@@ -88,7 +88,7 @@ impl World {
         self.pending.push_back((waiting, transaction));
     }
 
-    /// Commits the first that was proposed.
+    /// Commits the oldest proposal.
     pub(crate) fn commit(&mut self) {
         let (waiting, transaction) = self.pending.pop_front().expect("a proposal");
         self.log.push(transaction.clone());
@@ -99,7 +99,7 @@ impl World {
         }
     }
 
-    /// Another leader takes over, which has learned all from its own log.
+    /// Fails over to a new leader, which rebuilds its state from its own log.
     #[allow(dead_code, reason = "the example that includes this file has a leader of its own")]
     pub(crate) fn take_over(&mut self) {
         self.database = Database::new(self.settings);
@@ -127,14 +127,14 @@ impl World {
         }
     }
 
-    /// A client connects and begins `session`.
+    /// Connects a client and creates `session`.
     pub(crate) fn connect(&mut self, client: Token, session: i64, timeout: i32) {
         self.propose(None, session, &[], Request::CreateSession(CreateSessionRequest { timeout }));
         self.commit_all();
         self.resume(client, session);
     }
 
-    /// A client connects and goes on with `session`.
+    /// Connects a client and resumes `session`.
     pub(crate) fn resume(&mut self, client: Token, session: i64) {
         let address = Id { scheme: "ip".to_owned(), id: "127.0.0.1".to_owned() };
         let (identities, via, inbox) = (vec![address], ServerId(1), Vec::new());
@@ -146,7 +146,8 @@ impl World {
         self.peers.remove(&client);
     }
 
-    /// A client sends requests without waiting, and gets all answers: writes are all proposed before the first is committed.
+    /// Pipelines a client's requests and returns all responses. All writes are proposed before the first is
+    /// committed.
     pub(crate) fn ask(&mut self, client: Token, requests: Vec<Request>) -> Vec<Frame> {
         let Peer { session, identities, .. } = self.peers[&client].clone();
         let mut reads = Vec::new();

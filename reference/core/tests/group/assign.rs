@@ -1,4 +1,5 @@
-//! Assignors, and what members and leaders send each other. Bytes and results said to be Kafka's were made with its Java client 4.3.1.
+//! Tests of the assignors and of the payloads that members and leaders exchange. Bytes and results attributed
+//! to Kafka come from its Java client 4.3.1.
 
 use std::collections::BTreeMap;
 
@@ -85,7 +86,7 @@ fn bytes_cut_short_are_refused() {
     for length in 1..assignment.len() {
         assert!(Assignment::decode(&assignment[..length]).is_err());
     }
-    // Two thousand million topics, of which none follows.
+    // Claims two billion topics but contains none.
     let lying = [&[0, 3][..], &i32::MAX.to_be_bytes()].concat();
     assert!(Subscription::decode(&lying).is_err());
     assert!(Assignment::decode(&lying).is_err());
@@ -109,7 +110,7 @@ fn told(assigned: &Assigned) -> String {
     format!("{{{}}}", assigned.iter().map(list).collect::<Vec<_>>().join(", "))
 }
 
-/// Subscriptions that differ, and a static member.
+/// Members with different subscriptions, one of them static.
 fn members() -> Vec<Member> {
     vec![
         member("m1", None, &["a", "b"]),
@@ -151,7 +152,7 @@ fn sticky_owner_of_the_later_generation_keeps() {
     assert_eq!(told(&assigned), "{m1=[a-0], m2=[a-1]}", "two say so of one generation");
 }
 
-/// Members who had what was assigned.
+/// The members, each owning what `assigned` gave it.
 fn as_they_are(members: &[Member], assigned: &Assigned) -> Vec<StickyMember> {
     let had = |member: &Member| StickyMember {
         member: member.clone(),
@@ -161,7 +162,7 @@ fn as_they_are(members: &[Member], assigned: &Assigned) -> Vec<StickyMember> {
     members.iter().map(had).collect()
 }
 
-/// Every partition that somebody subscribes to has one reader, who does.
+/// Whether every subscribed partition is assigned to exactly one member, which subscribes to it.
 fn is_whole(members: &[Member], partitions: &BTreeMap<String, i32>, assigned: &Assigned) -> bool {
     let reads = |member: &Member, topic: &String| member.topics.contains(topic);
     let mut given: Vec<&Partition> = Vec::new();
@@ -240,14 +241,14 @@ proptest! {
         let before = sticky(&as_they_are(&equals[..count], &Assigned::new()), &topics);
         let (least, most) = loads(&before);
         prop_assert!(most - least <= 1);
-        // One more joins: what it gets is all that moves.
+        // A member joins. Only the partitions it receives move.
         let joined = sticky(&as_they_are(&equals, &before), &topics);
         let (least, most) = loads(&joined);
         prop_assert!(most - least <= 1);
         for old in &equals[..count] {
             prop_assert!(joined[&old.member_id].iter().all(|partition| before[&old.member_id].contains(partition)));
         }
-        // One leaves: the others keep all that they have.
+        // A member leaves. The others keep everything they have.
         let left = sticky(&as_they_are(&equals[1..], &joined), &topics);
         let (least, most) = loads(&left);
         prop_assert!(most - least <= 1);

@@ -1,5 +1,6 @@
-//! The records' bytes: `samples.txt` was written by the classes of Kafka 4.3.1, a line a record: key, value or `-`.
-//! Offsets of versions 0 to 4, one without anything optional, a tombstone; groups likewise; a group of the newer protocol.
+//! Record encodings. `samples.txt` was written by Kafka 4.3.1's classes, with one record per line: the key,
+//! then the value or `-`. It has offsets at versions 0 to 4, one without optional fields and a tombstone,
+//! then the same for groups, and finally a group of the newer protocol.
 
 use highwater_core::Uuid;
 use highwater_core::group::{Decoded, GroupMetadataValue, GroupRecord, OffsetCommitValue};
@@ -78,7 +79,7 @@ fn record_encoded_at_the_version_it_came_in_is_the_same() {
             continue;
         };
         known += 1;
-        // Offsets have keys of two versions, which differ in nothing else.
+        // Offset keys have two versions, which are otherwise identical.
         let written = record.encode_key();
         assert_eq!(written[2..], key[2..]);
         assert!(key_version == 0 || written == key);
@@ -146,7 +147,7 @@ fn record_cut_short_or_lengthened_is_refused() {
 #[test]
 fn count_that_cannot_be_is_refused_before_anything_is_allocated() {
     let key = samples()[7].0.clone();
-    // A group without strings whose members are said to be two thousand million.
+    // A group with no strings that claims two billion members.
     let value = [&[0, 1, 0, 0, 0, 0, 0, 0, 0xff, 0xff, 0xff, 0xff][..], &i32::MAX.to_be_bytes()].concat();
     assert!(GroupRecord::decode(Some(&key), Some(&value)).is_err());
 }

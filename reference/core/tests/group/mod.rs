@@ -1,5 +1,5 @@
-//! Tests of the group core: transcripts, one behaviour each; the records' bytes against Kafka's; random runs against what
-//! always holds.
+//! Tests of the group core: one transcript per behaviour, record encodings compared with Kafka's, and random
+//! runs that check the invariants.
 
 mod assign;
 mod bytes;

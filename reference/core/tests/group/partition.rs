@@ -1,4 +1,5 @@
-//! Which partition a group belongs to. The expected numbers are `Utils.abs(id.hashCode()) % partitions`, computed by Java.
+//! Mapping of groups to partitions. The expected values are `Utils.abs(id.hashCode()) % partitions`, computed
+//! in Java.
 
 use highwater_core::group::partition_of;
 

@@ -1,14 +1,14 @@
-//! Random runs: clients that join, sync, commit, leave, die and come back, writes that are late, fail or are not heard of, take-overs.
-//! After each step, what always holds is checked:
+//! Random runs. Clients join, sync, commit, leave, die and come back. Writes are delayed, fail or time out,
+//! and the coordinator fails over. These properties are checked after each step:
 //!
-//! | claim | what |
+//! | property | meaning |
 //! |---|---|
-//! | `answered-once` | no request is answered twice; after the end, each was |
-//! | `one-leader` | of a coordinator's generation, one member is told to assign |
-//! | `own-generation` | who gets an assignment gets its own, of the generation that it asked for |
-//! | `kept` | who reads an offset reads the last acknowledged or read one, or one that was asked for after it; over take-overs, too |
-//! | `loaded-same` | once nothing is under way, a fresh coordinator that loads the log knows what this one knows |
-//! | `settles` | when nothing fails any more, the group becomes stable, with all that want to be in it |
+//! | `answered-once` | no request is answered twice, and by the end all are answered |
+//! | `one-leader` | in each generation under one coordinator, only one member is told to assign |
+//! | `own-generation` | a member only gets its own assignment, from the generation it asked for |
+//! | `kept` | a fetch returns the last acknowledged or fetched offset, or one submitted after it, even across failovers |
+//! | `loaded-same` | once nothing is in flight, a fresh coordinator that loads the log has the same state as this one |
+//! | `settles` | once failures stop, the group becomes stable with all clients that want to be in it |
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -29,26 +29,26 @@ const GROUPS: [&str; 2] = ["g", "h"];
 const CLIENTS: usize = 5;
 const PARTITIONS: i32 = 2;
 
-/// How a client stands, as it knows it.
+/// A client's own view of its state.
 #[derive(Debug, Clone, Default)]
 struct Client {
     group: &'static str,
     instance: Option<String>,
     member_id: String,
     generation: i32,
-    /// It is to bring assignments to these.
+    /// The members that it must compute assignments for.
     assigns_to: Option<Vec<(String, Option<String>)>>,
     joined: bool,
     synced: bool,
     waits: bool,
 }
 
-/// An offset, since it was last known for certain.
+/// An offset's history since its value was last certain.
 #[derive(Debug, Clone, Default)]
 struct History {
-    /// Acknowledged; `None` if it is known to be none.
+    /// The acknowledged offset, or `None` if there is known to be none.
     acknowledged: Option<i64>,
-    /// Asked for since, acknowledged or not.
+    /// Values submitted since then, acknowledged or not.
     possible: Vec<Option<i64>>,
 }
 
@@ -57,10 +57,10 @@ struct Run {
     clients: Vec<Client>,
     offsets: BTreeMap<(String, i32), History>,
     next_offset: i64,
-    /// By take-over, group and generation: who was told to assign.
+    /// The member that was told to assign, by coordinator epoch, group and generation.
     leaders: BTreeMap<(i32, String, i32), String>,
     broken: Vec<String>,
-    /// Clients do what they should.
+    /// Whether clients follow the protocol.
     is_calm: bool,
 }
 
@@ -127,7 +127,7 @@ impl Run {
     fn sync(&mut self, index: usize) {
         let client = &self.clients[index];
         let (group, generation, epoch) = (client.group, client.generation, self.world.epoch);
-        // An assignment says whose it is, and of which generation of which coordinator.
+        // An assignment encodes its owner, its generation and the coordinator's epoch.
         let assignment = |(member, instance): &(String, Option<String>)| {
             let whose = instance.as_ref().unwrap_or(member);
             (member.clone(), format!("{epoch}/{generation}/{whose}").as_bytes().into())
@@ -202,7 +202,7 @@ impl Run {
         self.ask(index, GroupRequest::OffsetFetch(request));
     }
 
-    /// Everything that is kept for a group's partitions may go.
+    /// Records that a group's offsets may be deleted.
     fn may_lose(&mut self, group: &str, partition: Option<i32>) {
         for index in (0..PARTITIONS).filter(|index| partition.is_none_or(|only| only == *index)) {
             self.offsets.entry((group.into(), index)).or_default().possible.push(None);
@@ -219,7 +219,7 @@ impl Run {
             20..=37 if client.joined => self.sync(index),
             38..=49 if client.joined => self.heartbeat(index),
             50..=52 if client.joined => self.leave(index),
-            // Its process is another: it has forgotten who it was.
+            // The client restarts and forgets its member id.
             53..=55 => {
                 self.clients[index] =
                     Client { group: client.group, instance: client.instance, ..Client::default() };
@@ -252,7 +252,7 @@ impl Run {
             }
             97 => self.world.commit_as(Some(PartitionError::NotEnoughReplicasAfterAppend)),
             98 if detail.is_multiple_of(3) => {
-                // Anything that is not committed may be lost with a leader, from some point on.
+                // Any suffix of the uncommitted records may be lost with the leader.
                 let open = self.world.log.len() - self.world.committed;
                 let keep = self.world.committed + detail as usize / 3 % (open + 1);
                 self.world.fail_over(keep).expect("what was written can be read");
@@ -262,7 +262,7 @@ impl Run {
         self.listen();
     }
 
-    /// Clients learn from answers; what they say is checked.
+    /// Checks the responses and updates the clients from them.
     fn listen(&mut self) {
         while let Some((who, request, response)) = self.world.answers.pop_front() {
             let index: usize = who.parse().expect("a client");
@@ -339,7 +339,8 @@ impl Run {
                         self.check_offset(&request.group_id, index, offset);
                     }
                 }
-                // Another group of the name begins with generation 1 again. Whether this one is gone is not certain if the write timed out.
+                // A new group with the same name restarts at generation 1. If the write timed out, this group
+                // may or may not be gone.
                 (GroupRequest::Delete(groups), _) => {
                     self.leaders.retain(|(_, group, _), _| *group != groups[0]);
                 }
@@ -351,7 +352,7 @@ impl Run {
         }
     }
 
-    /// A client does what an error tells it to; those of a random run do not always.
+    /// Makes a client react correctly to an error. During the random phase, clients do not always do so.
     fn obey(&mut self, index: usize, error: Option<GroupError>) {
         let client = &mut self.clients[index];
         if self.is_calm && error.is_some() {
@@ -370,18 +371,18 @@ impl Run {
             let why = format!("{group}/{partition} is {offset}, of {history:?}");
             self.breaks("kept", why);
         } else if read != history.acknowledged {
-            // Who has read it may act on it.
+            // The reader may act on this value, so treat it as acknowledged.
             history.acknowledge(read);
         }
     }
 
-    /// Nothing is under way any more, and a fresh coordinator knows the same.
+    /// Completes all in-flight writes, then checks that a fresh coordinator loads the same state.
     fn check_loaded(&mut self) {
         while !self.world.asked.is_empty() || !self.world.appended.is_empty() {
             self.world.append(None);
             self.world.commit();
         }
-        // What timed out is committed with whatever comes after it.
+        // A write that timed out is committed by any later write.
         let place = OffsetCommitPartition {
             partition_index: 0,
             committed_offset: 0,
@@ -424,7 +425,8 @@ impl Run {
         }
     }
 
-    /// From now on nothing fails, and clients do what they should: groups become stable, with everybody in it.
+    /// Stops all failures and makes clients follow the protocol, so that groups can stabilise with all their
+    /// members.
     fn calm_down(&mut self) {
         self.world.holds = false;
         self.is_calm = true;
@@ -432,7 +434,7 @@ impl Run {
             self.world.append(None);
             self.world.commit();
         }
-        // Whatever was asked before, nobody waits for it any more.
+        // Let all earlier requests time out.
         self.world.elapse(Duration::from_secs(20));
         self.listen();
         self.clients.iter_mut().for_each(|client| client.waits = false);
@@ -455,7 +457,7 @@ impl Run {
         }
     }
 
-    /// Everybody is in a stable group, and nobody else is.
+    /// Whether every client is in a stable group, and there are no other members.
     fn has_settled(&mut self) -> bool {
         let now = self.world.now;
         let describe = GroupRequest::Describe(GROUPS.map(String::from).into());
@@ -473,7 +475,7 @@ impl Run {
 
 impl History {
     fn acknowledge(&mut self, offset: Option<i64>) {
-        // What was asked for before cannot come back.
+        // Values submitted earlier can no longer appear.
         if let Some(at) = self.possible.iter().position(|possible| *possible == offset) {
             self.acknowledged = offset;
             self.possible.drain(..=at);
@@ -490,7 +492,7 @@ fn run(choices: &[u32]) -> Result<Run, TestCaseError> {
     Ok(run)
 }
 
-/// The same run with all that happened in it.
+/// Replays a run and returns its transcript.
 fn story(choices: &[u32]) -> String {
     let mut run = Run::new();
     run.world.story.record();
@@ -508,7 +510,7 @@ proptest! {
         let mut run = run(&choices)?;
         run.check_loaded();
         prop_assert!(run.broken.is_empty(), "{:?}\n{}", run.broken, story(&choices));
-        // Whoever waits is told when the coordinator is another.
+        // Pending requests are answered when the coordinator changes.
         run.world.core.unlead(run.world.now);
         run.world.settle();
         prop_assert!(run.world.waiting.is_empty(), "no answer: {:?}", run.world.waiting);
@@ -524,7 +526,7 @@ proptest! {
     }
 }
 
-/// The same run with all that happened until it was to have settled.
+/// Replays a run and returns the transcript of its settling phase.
 fn settling(choices: &[u32]) -> String {
     let mut run = Run::new();
     for choice in choices {
@@ -535,7 +537,7 @@ fn settling(choices: &[u32]) -> String {
     run.world.story.take()
 }
 
-/// So that the claims do not hold for want of anything to claim: what a few hundred runs must have come by.
+/// Guards against vacuous properties by listing the events that a few hundred runs must cover.
 #[test]
 fn random_runs_come_by_everything() {
     let mut dice = Dice::new(1);

@@ -1,4 +1,5 @@
-//! Answers and records as lines of a transcript. Member ids, which are random, are told as the client's name and a number.
+//! Formats responses and records as transcript lines. Member ids are random, so they are shown as the
+//! client's name and a number.
 
 use std::collections::BTreeMap;
 
@@ -18,7 +19,7 @@ impl Names {
         if let Some(name) = self.of.get(id) {
             return name.clone();
         }
-        // A dash and a UUID are behind the name.
+        // The name is followed by a dash and a UUID.
         let Some(name) = id.len().checked_sub(37).and_then(|end| id.get(..end)) else { return id.into() };
         let count = self.counts.entry(name.into()).or_default();
         *count += 1;

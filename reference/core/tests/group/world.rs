@@ -12,37 +12,37 @@ use highwater_lab::Story;
 
 use crate::group::tell::{self, Names};
 
-/// The time of day at the beginning, in milliseconds since 1970.
+/// The wall-clock time at the start, in milliseconds since 1970.
 pub(crate) const DAY_ONE: i64 = 1_700_000_000_000;
 
 /// A key and a value.
 pub(crate) type KeyValue = (Vec<u8>, Option<Vec<u8>>);
 
-/// A coordinator and what is around it.
+/// A coordinator and its environment.
 pub(crate) struct World {
     pub(crate) core: Groups,
     pub(crate) now: Instant,
-    /// What is in the log.
+    /// The records in the log.
     pub(crate) log: Vec<KeyValue>,
-    /// How much of it is committed.
+    /// How many of them are committed.
     pub(crate) committed: usize,
-    /// Asked for, and not in the log yet.
+    /// Writes that were requested but are not in the log yet.
     pub(crate) asked: VecDeque<(u64, Vec<GroupRecord>)>,
-    /// In the log, and not committed yet: the write, and where it ends.
+    /// Writes that are in the log but not committed yet, each with its end position.
     pub(crate) appended: VecDeque<(u64, usize)>,
-    /// Writes wait to be told what came of them.
+    /// Whether writes stay pending until the test completes them.
     pub(crate) holds: bool,
-    /// Counts take-overs.
+    /// The number of failovers.
     pub(crate) epoch: i32,
     config: Config,
     next_token: Token,
-    /// Who waits, and for what: the client's name, the request.
+    /// Pending requests, each with its client's name.
     pub(crate) waiting: BTreeMap<Token, (String, GroupRequest)>,
-    /// Answers that nobody has looked at yet.
+    /// Responses that have not been processed yet.
     pub(crate) answers: VecDeque<(String, GroupRequest, GroupResponse)>,
     pub(crate) names: Names,
     pub(crate) story: Story,
-    /// A request was answered that nobody waits for.
+    /// Whether a response arrived for a request that was not pending.
     pub(crate) answered_twice: bool,
 }
 
@@ -83,7 +83,7 @@ impl World {
         self.settle();
     }
 
-    /// Carries out effects until there are none.
+    /// Performs effects until there are none left.
     pub(crate) fn settle(&mut self) {
         while let Some(effect) = self.core.poll() {
             match effect {
@@ -106,7 +106,7 @@ impl World {
         }
     }
 
-    /// The oldest write is appended, or refused.
+    /// Appends or rejects the oldest write.
     pub(crate) fn append(&mut self, refusal: Option<PartitionError>) {
         let Some((write, records)) = self.asked.pop_front() else { return };
         if let Some(error) = refusal {
@@ -118,12 +118,12 @@ impl World {
         self.appended.push_back((write, self.log.len()));
     }
 
-    /// The oldest write in the log is committed.
+    /// Commits the oldest write in the log.
     pub(crate) fn commit(&mut self) {
         self.commit_as(None);
     }
 
-    /// The oldest write in the log is committed, perhaps by too few.
+    /// Commits the oldest write in the log, possibly with an error for too few replicas.
     pub(crate) fn commit_as(&mut self, error: Option<PartitionError>) {
         let Some((write, end)) = self.appended.pop_front() else { return };
         self.committed = self.committed.max(end);
@@ -131,7 +131,7 @@ impl World {
         self.settle();
     }
 
-    /// A write in the log is not heard of any more.
+    /// Times out a write that is in the log.
     pub(crate) fn time_out(&mut self, index: usize) {
         if let Some((write, _)) = self.appended.remove(index) {
             self.core.written(self.now, write, Err(PartitionError::RequestTimedOut));
@@ -139,7 +139,7 @@ impl World {
         }
     }
 
-    /// Time passes, from deadline to deadline.
+    /// Advances time, one deadline at a time.
     pub(crate) fn elapse(&mut self, time: Duration) {
         let end = self.now + time;
         while let Some(deadline) = self.core.deadline().filter(|deadline| *deadline <= end) {
@@ -150,7 +150,8 @@ impl World {
         self.now = end;
     }
 
-    /// Another broker takes over, with this much of the log, which must be all that is committed. What is in there is committed with it.
+    /// Fails over to a broker that has the first `keep` records, which must include all committed ones. All
+    /// of them become committed.
     pub(crate) fn fail_over(&mut self, keep: usize) -> Result<Loaded, LoadError> {
         assert!(keep >= self.committed);
         self.core.unlead(self.now);
@@ -165,7 +166,7 @@ impl World {
         Ok(loaded)
     }
 
-    /// A coordinator that knows nothing but the log, and leads.
+    /// A new leading coordinator, loaded only from the log.
     pub(crate) fn fresh(&self) -> Result<(Groups, Loaded), LoadError> {
         let mut core = Groups::open(self.config.clone(), Dice::new(self.epoch as u64), self.now);
         core.set_clock(self.now, DAY_ONE + self.now.0 as i64 / 1000);
@@ -176,7 +177,7 @@ impl World {
     }
 }
 
-/// Asks a coordinator something that it answers at once.
+/// Sends a coordinator a request that it answers immediately.
 pub(crate) fn look(core: &mut Groups, now: Instant, request: GroupRequest) -> GroupResponse {
     core.handle(now, Token::MAX, request);
     match core.poll() {

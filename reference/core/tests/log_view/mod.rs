@@ -1,9 +1,9 @@
-//! The log view against a log that is a plain list of epochs, one a record.
+//! Checks the log view against a plain list of epochs, one per record.
 
 use highwater_core::{Epoch, EpochCache, EpochEnd, EpochStart, Extent, LogView, NO_EPOCH, Offset};
 use proptest::prelude::*;
 
-/// A log as naive as can be.
+/// A naive model of a log.
 #[derive(Debug, Clone)]
 struct Naive {
     start: Offset,
@@ -15,18 +15,19 @@ struct Naive {
 
 #[derive(Debug, Clone)]
 enum Step {
-    /// So many records of an epoch so much above the last.
+    /// Appends `count` records whose epoch is `above` the last one.
     Append {
         above: Epoch,
         count: Offset,
     },
-    /// Records that fit nowhere: so far from the end, of an epoch so far from the last, of this length.
+    /// An append that may not fit: `count` records, `gap` away from the end, whose epoch differs from the
+    /// last by `above`.
     Misfit {
         gap: Offset,
         above: Epoch,
         count: Offset,
     },
-    /// To so much after the start, or before it.
+    /// Truncates to an offset relative to the start, which may be negative.
     Truncate {
         end: Offset,
     },
@@ -61,7 +62,7 @@ impl Naive {
         self.epochs.get(usize::try_from(offset - self.start).ok()?).copied()
     }
 
-    /// Whether the records fit, in which case they are appended.
+    /// Appends the records if they fit, and returns whether they did.
     fn append(&mut self, extent: Extent) -> bool {
         let fits = extent.base == self.end()
             && extent.base < extent.end
@@ -197,7 +198,7 @@ proptest! {
             let (epoch, base) = (naive.last_epoch().max(0) + above, naive.end());
             naive.append(Extent { epoch, base, end: base + count });
         }
-        // The checkpoint may still have what the log has forgotten.
+        // The checkpoint may still list epochs that the log has dropped.
         let epochs = EpochCache::from_starts(naive.starts()).expect("it grows");
         naive.forget_before(forgotten);
         if naive.start == 0 {

@@ -1,4 +1,4 @@
-//! A perfect controller: one register, always consistent, with eligible leader replicas (KIP-966).
+//! An ideal controller: a single, always consistent register, with eligible leader replicas (KIP-966).
 
 use highwater_core::NodeId;
 use highwater_core::partition::{
@@ -7,7 +7,7 @@ use highwater_core::partition::{
 
 use crate::partition::world::Broker;
 
-/// The controller's state, and all metadata that it ever gave out.
+/// The controller's state, and all metadata it has ever published.
 #[derive(Debug, Clone)]
 pub(crate) struct Controller {
     pub(crate) state: PartitionState,
@@ -25,7 +25,7 @@ pub(crate) struct Registration {
     pub(crate) fenced: bool,
 }
 
-/// What brokers learn at a time.
+/// One version of the metadata that brokers receive.
 #[derive(Debug, Clone)]
 pub(crate) struct Metadata {
     pub(crate) state: PartitionState,
@@ -33,7 +33,7 @@ pub(crate) struct Metadata {
 }
 
 impl Controller {
-    /// The first of the replicas leads epoch 1 and all are in the ISR.
+    /// The first replica leads epoch 1, and all replicas are in the ISR.
     pub(crate) fn new(replicas: usize, min_isr: usize) -> Self {
         let ids: Vec<NodeId> = (1..=replicas as i32).map(NodeId).collect();
         let state = PartitionState {
@@ -60,7 +60,8 @@ impl Controller {
         &self.brokers[id.0 as usize - 1]
     }
 
-    /// Whether a broker asks only for new members that may join by the metadata that it knows.
+    /// Whether every new member in the request is eligible according to the metadata that the requester
+    /// knows.
     pub(crate) fn is_eligible(&self, asker: &Broker, request: &AlterPartition) -> bool {
         let brokers = &self.published[asker.known].brokers;
         let may_join = |id: NodeId| brokers.iter().any(|(broker, _, may)| *broker == id && *may);
@@ -90,7 +91,7 @@ impl Controller {
         self.state.isr = isr;
     }
 
-    /// Whoever was eligible by another minimum is so no more.
+    /// Changes the minimum and clears the ELR, which was based on the old one.
     pub(crate) fn set_min_isr(&mut self, min_isr: usize) {
         self.min_isr = min_isr;
         self.state.elr.clear();
@@ -98,7 +99,7 @@ impl Controller {
         self.publish();
     }
 
-    /// Decides on an AlterPartition.
+    /// Handles an AlterPartition.
     pub(crate) fn alter(&mut self, request: &AlterPartition) -> AlterPartitionResult {
         let state = &self.state;
         if request.leader_epoch < state.leader_epoch {
@@ -123,7 +124,7 @@ impl Controller {
             !broker.fenced && (epoch == -1 || epoch == broker.epoch)
         };
         if !request.isr.iter().all(eligible) {
-            // The refusal uses up the partition epoch (isr/isr/7).
+            // The rejection consumes the partition epoch (isr/isr/7).
             self.state.partition_epoch += 1;
             self.publish();
             return Err(PartitionError::IneligibleReplica);
@@ -139,7 +140,7 @@ impl Controller {
         Ok(self.state.clone())
     }
 
-    /// Fences a broker: it leaves the ISR and leads no more.
+    /// Fences a broker, which leaves the ISR and loses any leadership.
     pub(crate) fn fence(&mut self, id: NodeId) {
         self.broker_mut(id).fenced = true;
         let led = self.state.leader == Some(id);
@@ -163,14 +164,14 @@ impl Controller {
         self.publish();
     }
 
-    /// Whom a clean election may choose.
+    /// The candidates for a clean election.
     pub(crate) fn candidates(&self) -> Vec<NodeId> {
         let unfenced = |id: &&NodeId| !self.broker(**id).fenced;
         let from = if self.state.isr.is_empty() { &self.state.elr } else { &self.state.isr };
         from.iter().filter(unfenced).copied().collect()
     }
 
-    /// Makes a broker the leader; one that is in neither ISR nor ELR has to recover.
+    /// Makes a broker the leader. It has to recover if it is in neither the ISR nor the ELR.
     pub(crate) fn elect(&mut self, id: NodeId) {
         let clean = self.candidates().contains(&id);
         self.state.leader = Some(id);

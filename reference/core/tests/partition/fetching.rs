@@ -1,4 +1,4 @@
-//! What comes in may be anything: no input breaks a core, and none but a sound answer moves it.
+//! Arbitrary input. No input breaks a core, and only a valid response changes its state.
 
 use std::time::Duration;
 
@@ -52,7 +52,7 @@ fn effects(core: &mut Partition) -> Vec<Effect> {
     std::iter::from_fn(|| core.poll()).collect()
 }
 
-/// An answer of n1 to what its follower asks now.
+/// A response from n1 to its follower's current fetch.
 fn answer(records: Vec<Extent>) -> PartitionFetched {
     PartitionFetched {
         error: None,
@@ -188,10 +188,10 @@ fn leader_that_forgot_the_epoch_lets_compare_from_its_start() {
     let mut core = Partition::open(config(1), Rules::default(), log, 0, NOW);
     core.assign(NOW, &state(Some(1), 6, 3));
     let reader = Reader::Replica { id: NodeId(2), broker_epoch: 1 };
-    // A follower that ends where the leader starts has all that came before, as far as anybody knows.
+    // A follower that ends at the leader's start has everything before it, as far as the leader can tell.
     let fetch = PartitionFetch { leader_epoch: 6, offset: 20, last_epoch: 4 };
     assert_eq!(core.fetch(NOW, reader, &fetch).diverging, None);
-    // One that has more of that epoch has what the leader has not.
+    // A follower with more records of that epoch has records that the leader lacks.
     let fetch = PartitionFetch { offset: 22, ..fetch };
     assert_eq!(core.fetch(NOW, reader, &fetch).diverging, Some(EpochEnd { epoch: 4, end: 20 }));
 }
@@ -235,7 +235,7 @@ fn fetch_out_of_range_is_not_counted() {
     assert_eq!((core.follower(NodeId(1)), core.high_watermark()), (None, 15));
 }
 
-/// As Kafka 4.3.1 answers: its epoch cache knows no end of an epoch that was not yet.
+/// Matches Kafka 4.3.1, whose epoch cache has no end for a future epoch.
 #[test]
 fn fetch_after_an_epoch_that_was_not_yet_is_out_of_range() {
     let mut core = leader();
@@ -272,7 +272,7 @@ fn follower_of_an_incarnation_unknown_to_metadata_is_not_proposed() {
     let mut core = leader();
     fetch_of(&mut core, 3, 6, 30);
     assert_eq!(core.proposal(), None);
-    // Metadata catch up, and its next fetch lets it in.
+    // The metadata catches up, and the follower's next fetch admits it.
     core.set_brokers(&[(NodeId(3), 6, true)]);
     fetch_of(&mut core, 3, 6, 30);
     assert_eq!(core.maximal_isr(), [NodeId(1), NodeId(2), NodeId(3)]);
@@ -293,7 +293,7 @@ fn minimum_of_in_sync_replicas_is_never_more_than_there_are_replicas() {
     fetch_of(&mut core, 1, 1, 30);
     assert_eq!(core.high_watermark(), 15);
     assert_eq!(core.produce(NOW, 1, Acks::All, 1, NOW), Err(PartitionError::NotEnoughReplicas));
-    // All three replicas are as many as there can be.
+    // With all three replicas, the ISR is as large as it can be.
     let mut all = state(Some(2), 6, 4);
     all.isr.push(NodeId(3));
     core.assign(NOW, &all);
@@ -342,10 +342,10 @@ fn high_watermark_does_not_wait_for_who_may_not_join() {
     core.produce(NOW, 1, Acks::Leader, 1, NOW).expect("appended");
     let reader = Reader::Replica { id: NodeId(1), broker_epoch: 1 };
     let fetch = PartitionFetch { leader_epoch: 6, offset: 31, last_epoch: 6 };
-    // n3 had all there was a moment ago, and might join.
+    // n3 was caught up a moment ago and might join.
     core.fetch(NOW, reader, &fetch);
     assert_eq!(core.high_watermark(), 30);
-    // It is fenced, and nobody waits for it.
+    // Once it is fenced, the leader stops waiting for it.
     core.set_brokers(&[(NodeId(1), 1, true), (NodeId(2), 1, true), (NodeId(3), 5, false)]);
     core.fetch(NOW, reader, &fetch);
     assert_eq!(core.high_watermark(), 31);
@@ -452,9 +452,9 @@ fn equality_is_of_the_protocol_and_not_of_times() {
     assert_eq!(leader(Instant(7)), leader(Instant(9)));
 }
 
-// ---- anything ----
+// ---- arbitrary input ----
 
-/// Any input of a core, with numbers that are likely to hurt.
+/// Any input to a core, with values likely to cause trouble.
 #[derive(Debug, Clone)]
 enum Input {
     Assign(PartitionState),
@@ -463,7 +463,7 @@ enum Input {
     Fetch(Reader, PartitionFetch),
     Wait(Reader, PartitionFetch),
     Fetched(NodeId, Option<PartitionFetch>, PartitionFetched),
-    /// `None`: the newest AlterPartition, as it was asked.
+    /// `None` stands for the core's latest AlterPartition, unchanged.
     Altered(Option<AlterPartition>, Option<Result<PartitionState, PartitionError>>),
     Flushed(Offset),
     Forget(Offset),
@@ -619,7 +619,7 @@ fn feed(core: &mut Partition, input: Input, token: u64, asked: &mut Option<Alter
         Input::Expire(timer) => core.expire(NOW, timer),
         Input::MinIsr(min_isr) => core.set_min_isr(NOW, min_isr),
     }
-    // The effects tell all that happens to the log.
+    // The effects describe every change to the log.
     while let Some(effect) = core.poll() {
         if let Effect::AlterPartition(request) = effect {
             *asked = Some(request);

@@ -53,8 +53,9 @@ fn every_flaw_has_a_transcript() {
     assert_eq!(ids, told);
 }
 
-/// Flaw, replicas, `min.insync.replicas`, whether elections may be unclean, and seeds within which a run finds it. The others
-/// (B06, B17, E27, E29) need a message that is late by several elections or a restart: rarer than is worth a test's time.
+/// Flaw, replicas, `min.insync.replicas`, whether elections may be unclean, and the number of seeds within
+/// which a run finds it. The others (B06, B17, E27, E29) need a message delayed across several elections or a
+/// restart, which is too rare to be worth the test time.
 const RUNS: &[(&str, usize, usize, bool, u64)] = &[
     ("B01", 2, 1, true, 1000),
     ("B03", 2, 1, true, 1000),

@@ -1,4 +1,4 @@
-//! The arithmetic of the high watermark, against a second account of it.
+//! Checks the high watermark against an independent calculation.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -13,13 +13,13 @@ use proptest::prelude::*;
 const LEADER: NodeId = NodeId(1);
 const REPLICAS: i32 = 4;
 
-/// What happens to a leader.
+/// An event at a leader.
 #[derive(Debug, Clone)]
 enum Step {
     Produce {
         count: u32,
     },
-    /// A follower fetches from this part (of 8) of the log.
+    /// A follower fetches from `part` eighths of the way into the log.
     Fetch {
         follower: i32,
         part: i64,
@@ -27,7 +27,7 @@ enum Step {
     Lag {
         follower: i32,
     },
-    /// What becomes of the open proposal.
+    /// The outcome of the open proposal.
     Decide {
         accepted: bool,
     },
@@ -46,7 +46,7 @@ fn steps() -> impl Strategy<Value = Vec<Step>> {
     proptest::collection::vec(step, 1..80)
 }
 
-/// The leader, and what its high watermark should be.
+/// The leader and its expected high watermark.
 struct Account {
     core: Partition,
     state: PartitionState,
@@ -54,9 +54,9 @@ struct Account {
     ends: Vec<Offset>,
     min_isr: usize,
     high_watermark: Offset,
-    /// First offset and end of what producers wait for, by token.
+    /// Pending produce requests: token, first offset and end.
     waiting: Vec<(u64, Offset, Offset)>,
-    /// Answers since the last look.
+    /// Responses since the last check.
     answered: Vec<(u64, Result<Offset, PartitionError>)>,
     tokens: u64,
 }
@@ -163,7 +163,8 @@ impl Account {
         }
     }
 
-    /// The least log end over committed and proposed ISR, unless the committed one is too small; never less than before.
+    /// The high watermark is the smallest log end in the committed and proposed ISRs, unless the committed
+    /// ISR is too small. It never decreases.
     fn check(&mut self) {
         let proposed = self.proposal.iter().flat_map(|request| request.isr.iter().map(|(id, _)| *id));
         let maximal: BTreeSet<NodeId> = self.state.isr.iter().copied().chain(proposed).collect();
@@ -174,7 +175,7 @@ impl Account {
             self.high_watermark = self.high_watermark.max(least);
         }
         assert_eq!(self.core.high_watermark(), self.high_watermark);
-        // Answered are exactly those that are committed, in their order.
+        // Exactly the committed requests are answered, in order.
         let committed = self.waiting.iter().take_while(|(_, _, end)| *end <= self.high_watermark).count();
         let expected: Vec<_> =
             self.waiting[..committed].iter().map(|(token, base, _)| (*token, Ok(*base))).collect();

@@ -40,7 +40,7 @@ fn presumed_leaders(world: &World) -> impl Iterator<Item = &Broker> {
     world.brokers.iter().filter(|broker| broker.leads())
 }
 
-/// The leader of the newest epoch, once it knows.
+/// The leader of the newest epoch, once it knows that it leads.
 pub(crate) fn true_leader(world: &World) -> Option<&Broker> {
     let state = &world.controller.state;
     let broker = &world.brokers[World::index(state.leader?)];

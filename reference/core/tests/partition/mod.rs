@@ -1,5 +1,6 @@
-//! Tests of the partition core: transcripts, one behaviour each; arithmetic; random runs against the claims of
-//! `specs/isr.md`; and, with the feature `flaws`, that each flaw breaks one of them.
+//! Tests of the partition core: one transcript per behaviour, high watermark arithmetic, and random runs that
+//! check the properties of `specs/isr.md`. With the `flaws` feature, they also check that each flaw violates
+//! one of them.
 
 mod controller;
 mod fetching;

@@ -142,7 +142,7 @@ impl Run {
         }
         if self.crashes < self.limits.crashes {
             actions.push(Action::ShutDown { index });
-            // Fewer replicas than min.insync.replicas at a time have lost anything: see `specs/isr.md`.
+            // At any time, fewer than min.insync.replicas replicas have lost data. See `specs/isr.md`.
             let others = self.world.brokers.iter().filter(|other| other.unclean && other.id != broker.id);
             if others.count() + 1 < self.world.settings.min_isr {
                 actions.push(Action::Crash { index, keep: broker.end() });
@@ -255,7 +255,7 @@ impl Run {
         }
     }
 
-    /// Consumers read what they may, at leader and followers.
+    /// A consumer reads everything it is allowed to, on a leader or a follower.
     fn read_all(&mut self, index: usize) {
         let Some(core) = &self.world.brokers[index].core else { return };
         let offset = core.log().start();
@@ -320,7 +320,7 @@ impl Run {
     }
 }
 
-/// Runs until the choices are used up. If a property is violated, returns it with the story of the run.
+/// Runs until the choices are used up. If a property is violated, returns it with a trace of the run.
 pub(crate) fn run(limits: &Limits, taste: u32, choices: &[u32]) -> Result<Run, String> {
     let mut run = Run::new(limits.clone(), taste);
     for (step, choice) in choices.iter().enumerate() {
@@ -333,7 +333,7 @@ pub(crate) fn run(limits: &Limits, taste: u32, choices: &[u32]) -> Result<Run, S
     Ok(run)
 }
 
-/// Repeats a run and records its story.
+/// Replays a run and returns its trace.
 fn story(limits: &Limits, taste: u32, choices: &[u32]) -> String {
     let mut run = Run::new(limits.clone(), taste);
     run.world.lab.story.record();

@@ -1,4 +1,4 @@
-//! Messages, effects and states as lines of a transcript.
+//! Formats messages, effects and states as transcript lines.
 
 use highwater_core::NodeId;
 use highwater_core::partition::{
@@ -7,7 +7,7 @@ use highwater_core::partition::{
 
 use crate::partition::world::{Broker, Message, Record, World};
 
-/// `n2 -> n1 Fetch 3@1 in epoch 1`: from offset 3 on, after a record of epoch 1.
+/// Formats a message. `n2 -> n1 Fetch 3@1 epoch=1` fetches from offset 3, after a record of epoch 1.
 pub(crate) fn message(message: &Message) -> String {
     match message {
         Message::Fetch { from, to, broker_epoch, fetch } => {
@@ -92,7 +92,7 @@ pub(crate) fn records(records: &[Record]) -> String {
     format!("[{}]", records.join(" "))
 }
 
-/// A line for a broker: `n1 leader epoch=1 hw=0 log=[a@1] isr=[n1 n2]`.
+/// Formats a broker as one line: `n1 leads epoch=1 hw=0 log=[a@1] isr=[n1 n2]`.
 pub(crate) fn broker(broker: &Broker) -> String {
     let log = format!(
         "{}{}",
@@ -117,7 +117,7 @@ pub(crate) fn broker(broker: &Broker) -> String {
     line
 }
 
-/// The world, a line for each broker, and the controller.
+/// Formats the world, with one line per broker and one for the controller.
 pub(crate) fn status(world: &World) -> String {
     let mut lines: Vec<String> = world.brokers.iter().map(broker).collect();
     let state = &world.controller.state;

@@ -1,4 +1,4 @@
-//! The bytes of snapshots: Kafka's, and damaged ones.
+//! Snapshot encoding: compatibility with Kafka, and corrupt input.
 
 use highwater_core::batch::crc32c;
 use highwater_core::producer::{Snapshot, SnapshotError};
@@ -23,7 +23,7 @@ fn world() -> World {
     world
 }
 
-/// Field by field as `ProducerSnapshot.json` of Kafka says, version 1: not flexible, big-endian.
+/// Follows Kafka's `ProducerSnapshot.json` field by field: version 1, not flexible, big-endian.
 #[test]
 fn snapshot_is_laid_out_as_in_kafka() {
     let mut entries = Vec::new();
@@ -72,7 +72,7 @@ fn snapshot_cut_anywhere_is_refused() {
     assert!(Snapshot::decode(&[&bytes[..], &[0]].concat()).is_err(), "a byte too many");
 }
 
-/// With the checksum that fits.
+/// Recomputes the checksum.
 fn sealed(mut bytes: Vec<u8>) -> Vec<u8> {
     let checksum = crc32c(&bytes[6..]);
     bytes[2..6].copy_from_slice(&checksum.to_be_bytes());

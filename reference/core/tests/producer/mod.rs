@@ -1,5 +1,5 @@
-//! Tests of the producer state: transcripts, one behaviour each; random runs against an oracle that forgets nothing; a network that loses,
-//! doubles and reorders; the bytes of snapshots.
+//! Tests of the producer state: one transcript per behaviour, random runs against an oracle that forgets
+//! nothing, a network that drops, duplicates and reorders, and snapshot encoding.
 
 mod bytes;
 mod network;

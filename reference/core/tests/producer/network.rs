@@ -1,8 +1,10 @@
-//! What an idempotent producer can promise over a network that loses, doubles, delays and reorders, to leaders that fail.
+//! An idempotent producer's guarantees when leaders fail and the network drops, duplicates, delays and
+//! reorders.
 //!
-//! A producer that has one batch under way at a time, and sends it again until it is acknowledged, has each record in the log once, and all in order.
-//! One with five under way needs an order on the way (Kafka: a connection of its own) to get all of them through; but whatever arrives in
-//! whatever order, no record is there twice, and none behind one that was sent after it.
+//! A producer that keeps one batch in flight, and retries it until it is acknowledged, gets each record into
+//! the log exactly once and in order. With five in flight it needs in-order delivery (in Kafka, its own
+//! connection) to get all of them through. But whatever the order of arrival, no record appears twice or
+//! after one that was sent later.
 
 use highwater_core::Offset;
 use highwater_core::producer::Verdict;
@@ -12,13 +14,13 @@ use crate::producer::world::{Batch, World, header};
 
 #[derive(Debug, Clone)]
 enum Event {
-    /// The producer sends what is not acknowledged, once more; the `which`th of it.
+    /// The producer sends or resends its `which`th unacknowledged batch.
     Send { which: usize },
-    /// A copy arrives that was sent some time, and stays under way.
+    /// A copy of a previously sent batch arrives, and also stays in flight.
     Arrive { which: usize },
-    /// All that is in the log is committed, and its producer learns of it.
+    /// Everything in the log is committed and acknowledged to the producer.
     Acknowledge,
-    /// The leader fails: the next one has what is committed, and perhaps some more.
+    /// The leader fails. The next one has the committed batches and possibly more.
     FailOver { more: usize },
     /// A replica restarts.
     Restart { snapshot: bool },
@@ -35,7 +37,7 @@ fn event() -> impl Strategy<Value = Event> {
 }
 
 fn batch(number: usize) -> Batch {
-    // Two records each, so that sequences are not the numbers.
+    // Two records each, so that sequences differ from batch numbers.
     let sequence = number as i32 * 2;
     Batch { producer: 7, epoch: 0, sequence, count: 2, timestamp: 0, transactional: false }
 }
@@ -45,7 +47,8 @@ fn numbers(world: &World) -> Vec<usize> {
     world.log.iter().map(|bytes| header(bytes).base_sequence as usize / 2).collect()
 }
 
-/// Runs a producer with so many batches under way; what is in the log in the end, and how many were acknowledged.
+/// Runs a producer with `in_flight` batches in flight. Returns the final log and the number of acknowledged
+/// batches.
 fn run(events: &[Event], in_flight: usize) -> (Vec<usize>, usize) {
     let mut world = World::default();
     let mut sent: Vec<usize> = Vec::new();
@@ -109,7 +112,7 @@ fn runs_get_somewhere() {
     let events: Vec<Event> = (0..30)
         .flat_map(|_| [Event::Send { which: 0 }, Event::Arrive { which: usize::MAX }, Event::Acknowledge])
         .collect();
-    // The last copy that was sent is the one that arrives, but for the remainder of usize::MAX.
+    // `which` is taken modulo the number of copies sent, so the one that arrives is not always the last.
     let (log, acknowledged) = run(&events, 1);
     assert_eq!(log.len(), acknowledged);
     assert!(acknowledged > 0);

@@ -1,4 +1,4 @@
-//! Random senders against an oracle that remembers all that was ever accepted.
+//! Random senders, checked against an oracle that remembers every accepted batch.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -8,17 +8,17 @@ use proptest::prelude::*;
 
 use crate::producer::world::{Batch, World, header};
 
-/// All that a producer had accepted in its newest epoch.
+/// Everything accepted from a producer in its newest epoch.
 #[derive(Debug, Clone, Default)]
 struct Accepted {
     epoch: i16,
-    /// In the order in which they came: sequence of the first record, how many, offset of the first.
+    /// Each batch's first sequence, record count and first offset, in arrival order.
     batches: Vec<(i32, i32, Offset)>,
-    /// Each record's sequence, counted without end from the epoch's first on.
+    /// Each record's sequence, counted from the epoch's first without wrapping.
     sequences: BTreeSet<u64>,
 }
 
-/// What is accepted, by a set of all that was.
+/// Decides what to accept, using the full history of accepted batches.
 #[derive(Debug, Clone, Default)]
 struct Oracle {
     producers: BTreeMap<i64, Accepted>,
@@ -27,7 +27,7 @@ struct Oracle {
 const WRAP: u64 = 1 << 31;
 
 impl Accepted {
-    /// The sequence that comes next, as it stands in a batch.
+    /// The next sequence, wrapped as in a batch.
     fn next(&self) -> i32 {
         let first = self.batches.first().map_or(0, |(sequence, _, _)| *sequence as u64);
         ((first + self.sequences.len() as u64) % WRAP) as i32
@@ -35,7 +35,7 @@ impl Accepted {
 }
 
 impl Oracle {
-    /// What has to come of a batch that would be appended at `end`.
+    /// The expected outcome of a batch that would be appended at `end`.
     fn take(&mut self, batch: &Batch, end: Offset) -> Result<Option<Offset>, i16> {
         let known = self.producers.get(&batch.producer);
         if let Some(known) = known.filter(|known| known.epoch == batch.epoch) {
@@ -70,7 +70,7 @@ impl Oracle {
     }
 }
 
-/// Something that a sender may do: mostly the next batch, or one that it sent before.
+/// A sender's action, usually sending the next batch or retrying an earlier one.
 #[derive(Debug, Clone)]
 enum Step {
     Next { producer: i64, count: i32 },
@@ -95,7 +95,7 @@ fn step() -> impl Strategy<Value = Step> {
     ]
 }
 
-/// What a step sends.
+/// The batch that a step sends, if any.
 fn batch(oracle: &Oracle, step: &Step) -> Option<Batch> {
     let (timestamp, transactional) = (0, false);
     match step {
@@ -163,7 +163,7 @@ proptest! {
             if !cut {
                 prop_assert_eq!(&world.state, &anew);
             }
-            // A snapshot forgets all but the newest batch of each.
+            // A snapshot keeps only each producer's newest batch.
             prop_assert_eq!(world.state.snapshot(), anew.snapshot());
             for (id, producer) in anew.iter() {
                 let known = world.state.get(id).expect("known too").batches();

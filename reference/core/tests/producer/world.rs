@@ -1,10 +1,10 @@
-//! A log of batches, and the state that is the sum of it.
+//! A log of batches, and the producer state built from it.
 
 use highwater_core::Offset;
 use highwater_core::batch::{self, BatchBuilder, BatchHeader, ControlRecord, control_batch};
 use highwater_core::producer::{ProducerError, Producers, Snapshot, Verdict};
 
-/// What a producer sends.
+/// A batch that a producer sends.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct Batch {
     pub(crate) producer: i64,
@@ -65,7 +65,7 @@ impl World {
         self.log.last().map_or(self.start, |bytes| header(bytes).end_offset())
     }
 
-    /// A leader takes what was sent, if it does.
+    /// Validates the batches as a leader would, and appends them if they are accepted.
     pub(crate) fn send(&mut self, batches: &[Batch]) -> Result<Verdict, ProducerError> {
         let sent = batches.iter().map(|batch| header(&batch.bytes(0)));
         let verdict = self.state.check(sent)?;
@@ -77,7 +77,7 @@ impl World {
         Ok(verdict)
     }
 
-    /// Appends without a question.
+    /// Appends without validation.
     pub(crate) fn append(&mut self, bytes: Vec<u8>) {
         self.state.append(&bytes);
         self.log.push(bytes);
@@ -88,7 +88,7 @@ impl World {
         self.snapshots.push((self.end(), self.state.snapshot().encode()));
     }
 
-    /// Cuts the log at the front of the batch that holds `end`, and makes the state anew.
+    /// Truncates the log at the start of the batch that holds `end`, and rebuilds the state.
     pub(crate) fn truncate(&mut self, end: Offset) {
         self.log.retain(|bytes| header(bytes).end_offset() <= end);
         let end = self.end();
@@ -96,14 +96,14 @@ impl World {
         self.rebuild();
     }
 
-    /// Deletes batches that are wholly below.
+    /// Deletes the batches that are entirely below `start`.
     pub(crate) fn forget_before(&mut self, start: Offset) {
         self.log.retain(|bytes| header(bytes).end_offset() > start);
         self.start = start;
         self.snapshots.retain(|(offset, _)| *offset >= start);
     }
 
-    /// Makes the state from the newest snapshot and the log behind it.
+    /// Rebuilds the state from the newest snapshot and the log after it.
     pub(crate) fn rebuild(&mut self) {
         self.state = match self.snapshots.last() {
             Some((offset, bytes)) => {

@@ -1,4 +1,4 @@
-//! Each flaw breaks a claim: what the claims are for. With the feature `flaws` only.
+//! Each flaw violates a property, which shows that the properties catch bugs. Needs the `flaws` feature.
 
 use highwater_core::NodeId;
 use highwater_core::quorum::{FLAWS, FetchCorrelation, LeaderFlush, RoleName, Rules};
@@ -74,7 +74,7 @@ fn controls_break_no_claim() {
     }
 }
 
-/// E09: n3 wins a vote for a record that a crash takes from it before the vote arrives.
+/// E09: n3 earns a vote with a record that it loses in a crash before the vote arrives.
 const CAMPAIGN_UNFLUSHED: &str = "
 cluster voters=3
 slow n3
@@ -98,7 +98,7 @@ fn candidate_not_flushed_breaks_leader_completeness() {
     assert!(kept.contains("nothing like that is in flight"), "{kept}");
 }
 
-/// A35, E08: n3 is up and has voted, and hears of no leader, as what it is told first is lost.
+/// A35, E08: n3 is up and has voted, but learns of no leader because the first announcement is lost.
 const ANNOUNCEMENT_LOST: &str = "
 cluster voters=3 timed=true
 campaign n1
@@ -157,7 +157,7 @@ fn later_batches_taken_put_log_ahead_of_epoch() {
     assert_eq!(single::after_batches_of_two_epochs(rules("E42")), (6, 3));
 }
 
-/// E44: n2 hears of epoch 2 from a candidate for which it does not vote.
+/// E44: n2 learns of epoch 2 from a candidate that it does not vote for.
 const EPOCH_HEARD_OF: &str = "
 cluster voters=3
 campaign n1
@@ -178,7 +178,7 @@ fn epoch_not_saved_goes_back_with_restart() {
     assert_eq!(epoch(rules("E44")), 1);
 }
 
-/// E46: n1 has resigned before it hears of a campaign. n3 is the successor that asks first.
+/// E46: n1 resigns before it hears of any campaign. n3 is the first successor to ask for pre-votes.
 const LEADER_OF_FIVE_RESIGNS: &str = "
 cluster voters=5 pre-vote=true
 campaign n1

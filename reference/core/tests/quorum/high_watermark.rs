@@ -1,5 +1,5 @@
-//! The high watermark of one leader against the definition: the largest offset, beyond the start of its epoch, that a
-//! majority has ever been seen to have at the same time.
+//! Checks a leader's high watermark against its definition: the largest offset, beyond the start of its
+//! epoch, that a majority has ever been seen to hold at the same time.
 
 use highwater_core::quorum::{
     Config, Effect, ElectionState, FetchRequest, Input, Quorum, ReplicaKey, Request, Response, RoleName,
@@ -13,9 +13,9 @@ const NOW: Instant = Instant(0);
 #[derive(Debug, Clone)]
 enum Step {
     Append(u32),
-    /// The leader's disk is done with this part of what it has, in eighths.
+    /// The leader has flushed this many eighths of its log.
     Flush(i64),
-    /// A voter fetches from this part of the leader's log, in eighths.
+    /// A voter fetches from this many eighths of the way into the leader's log.
     Fetch(usize, i64),
 }
 
@@ -31,7 +31,7 @@ fn key(id: usize) -> ReplicaKey {
     ReplicaKey { id: NodeId(id as i32), directory: Uuid(id as u128) }
 }
 
-/// A leader of epoch 2, the first of so many voters, with so many records of epoch 1.
+/// A leader of epoch 2 that is the first of `voters` voters and has `records` records from epoch 1.
 fn leader(voters: usize, records: Offset) -> Quorum {
     let config = Config { pre_vote: false, ..Config::timeless(key(0), (0..voters).map(key).collect()) };
     let starts = if records == 0 { Vec::new() } else { vec![EpochStart { epoch: 1, start: 0 }] };
@@ -52,7 +52,7 @@ fn leader(voters: usize, records: Offset) -> Quorum {
     quorum
 }
 
-/// What more than half have reached, by sorting.
+/// The offset that a majority has reached, found by sorting.
 fn majority_offset(mut reached: Vec<Offset>) -> Offset {
     reached.sort_unstable();
     reached[(reached.len() - 1) / 2]

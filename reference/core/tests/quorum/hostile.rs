@@ -1,4 +1,4 @@
-//! Whatever comes, a core neither panics nor breaks its own invariants.
+//! No input makes a core panic or break its own invariants.
 
 use std::collections::BTreeSet;
 
@@ -12,18 +12,19 @@ use proptest::prelude::*;
 
 #[derive(Debug, Clone)]
 enum Step {
-    /// Whatever comes; if `near`, of the epoch that the core is in.
+    /// An arbitrary input. If `near`, it uses the core's current epoch.
     Input {
         input: Box<Input>,
         near: bool,
     },
-    /// A request of the core is answered by this; if `near`, in its epoch, with records that begin where its log ends.
+    /// An arbitrary response to one of the core's requests. If `near`, it uses the core's epoch, and its
+    /// records start at the core's log end.
     Answer {
         to: prop::sample::Index,
         response: Box<Response>,
         near: bool,
     },
-    /// A request of the core is granted or acknowledged, as it should be.
+    /// One of the core's requests is granted or acknowledged normally.
     Help(prop::sample::Index),
     /// A voter fetches from the end of the log, or a little before.
     Acknowledge(i32, Offset),
@@ -63,7 +64,8 @@ fn error() -> impl Strategy<Value = Option<QuorumError>> {
     ]
 }
 
-/// Boxed, as are its neighbours: a tree of values that holds all of them in place takes most of a thread's stack.
+/// Boxed, like the other strategies here, because an unboxed value tree of all of them takes most of a
+/// thread's stack.
 fn request() -> BoxedStrategy<Request> {
     let vote = (epoch(), key(), key(), epoch(), offset(), any::<bool>());
     let fetch =
@@ -150,7 +152,7 @@ fn step() -> BoxedStrategy<Step> {
     .boxed()
 }
 
-/// The driver of one core: what it asked, and what it was asked.
+/// The driver of a single core, which tracks the requests it has sent and received.
 struct Lone {
     quorum: Quorum,
     now: Instant,
@@ -230,7 +232,7 @@ impl Lone {
     }
 
     fn outstanding(&self, index: prop::sample::Index) -> Option<(NodeId, Request)> {
-        // Most often the latest.
+        // Pick one of the latest requests.
         let latest = self.asked.len().saturating_sub(1 + index.index(3));
         self.asked.get(latest).cloned()
     }
@@ -299,7 +301,7 @@ fn bring_near(response: &mut Response, current: Epoch, log_end: Offset) {
     }
 }
 
-/// The answer that a request hopes for.
+/// The successful response to a request.
 fn helpful(request: &Request) -> Response {
     match request {
         Request::Vote(vote) => {

@@ -55,7 +55,7 @@ fn crash_of_leader_soon_made_up_for() {
             took.push(world.lab.now.since(crashed));
         }
         took.sort();
-        // Followers wait for 2 s since they last heard from the leader.
+        // Followers wait for 2 s after they last heard from the leader.
         assert!(took[30] < Duration::from_secs(3), "pre-vote {pre_vote}: {took:?}");
         assert!(took[59] < Duration::from_secs(10), "pre-vote {pre_vote}: {took:?}");
     }

@@ -1,4 +1,4 @@
-//! The quorum core from outside: transcripts, random schedules, single behaviours.
+//! Black-box tests of the quorum core: transcripts, random schedules and individual behaviours.
 
 #[cfg(feature = "flaws")]
 mod flaws;

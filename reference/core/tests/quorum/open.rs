@@ -1,4 +1,4 @@
-//! What a core accepts when it opens, and what it refuses.
+//! Which startup states a core accepts and rejects.
 
 use std::time::Duration;
 
@@ -61,7 +61,7 @@ fn open_saved_leader_is_followed() {
 
 #[test]
 fn open_epoch_below_log_takes_that_of_log() {
-    // The file is older than the log, or lost: its epoch and what it says of it are worth nothing (A04).
+    // The file is lost or older than the log, so its epoch, leader and vote are ignored (A04).
     let saved = ElectionState { epoch: 2, leader: Some(NodeId(1)), voted: Some(key(1)) };
     let mut quorum = open(config(key(1)), saved, log(5, 3), None).unwrap();
     assert_eq!((quorum.role(), quorum.epoch()), (RoleName::Unattached, 3));
@@ -161,7 +161,8 @@ fn open_snapshot_beyond_log_restarts_from_it() {
 
 #[test]
 fn timeless_copies_that_go_apart_and_meet_are_equal() {
-    // A round of votes that comes to nothing leaves no trace but the epoch: neither time nor dice are part of the state.
+    // A failed round of voting leaves no trace except the epoch. Neither time nor the RNG is part of the
+    // state.
     let mut quorum =
         open(Config { pre_vote: true, ..config(key(1)) }, ElectionState::default(), LogView::default(), None)
             .unwrap();
@@ -174,7 +175,8 @@ fn timeless_copies_that_go_apart_and_meet_are_equal() {
     assert_eq!(quorum, before);
 }
 
-/// In how many of a hundred starts a voter without a leader asks for promises or votes within this time.
+/// Counts how many of a hundred starts lead a voter without a leader to request pre-votes or votes within
+/// this time.
 fn campaigns_within(millis: u64, first_election_timeout_max: Option<Duration>, pre_vote: bool) -> usize {
     let campaigns = |seed: &u64| {
         let voters = vec![key(1), key(2), key(3)];

@@ -37,7 +37,7 @@ pub(crate) fn converge(
         world.flush(id);
     }
     for _ in 0..stopped {
-        // The seed decides which.
+        // The seed decides which voter stops.
         let voters_up = ids.len() as u64 - observers.unsigned_abs() as u64;
         world.crash(ids.remove((seed % voters_up) as usize));
     }

@@ -155,7 +155,7 @@ pub(crate) fn records(records: &[Record], base: Offset) -> String {
     format!("[{}]", told.join(" "))
 }
 
-/// `3@1`: the offset after a record of epoch 1; `0` where there is none.
+/// `3@1` is the offset after a record of epoch 1, and `0` an offset with no record before it.
 fn position(offset: Offset, epoch: i32) -> String {
     if epoch < 0 { offset.to_string() } else { format!("{offset}@{epoch}") }
 }

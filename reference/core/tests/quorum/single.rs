@@ -1,4 +1,4 @@
-//! Single behaviours of one core that no transcript shows.
+//! Individual behaviours of one core that no transcript covers.
 
 use std::time::Duration;
 
@@ -31,7 +31,7 @@ fn open_under(rules: Rules, voters: i32, saved: ElectionState, log: LogView) -> 
     Quorum::open(config, rules, saved, log, None, Dice::new(1), NOW).expect("in order")
 }
 
-/// The only voter, leading epoch 1, with all of its log flushed and committed.
+/// A sole voter that leads epoch 1, with its whole log flushed and committed.
 fn sole_leader() -> Quorum {
     let mut quorum = open(1, ElectionState::default(), LogView::default());
     quorum.expire(NOW, Timer::Election);
@@ -53,7 +53,8 @@ fn follower_under(rules: Rules) -> Quorum {
     quorum
 }
 
-/// What a follower in epoch 2 has after an answer with two records of epoch 2 and one of epoch 3: the end of its log, its last epoch.
+/// The log end and last epoch of a follower in epoch 2, after a response with two records of epoch 2 and one
+/// of epoch 3.
 pub(crate) fn after_batches_of_two_epochs(rules: Rules) -> (Offset, Epoch) {
     let mut quorum = follower_under(rules);
     let request = asked(&mut quorum);
@@ -62,7 +63,7 @@ pub(crate) fn after_batches_of_two_epochs(rules: Rules) -> (Offset, Epoch) {
     (quorum.log().end(), quorum.log().last_epoch())
 }
 
-/// What a voter is that has promised n2 its vote.
+/// A voter's role after it grants n2 a pre-vote.
 pub(crate) fn after_promise(rules: Rules) -> RoleName {
     let mut quorum = open_under(rules, 3, ElectionState::default(), LogView::default());
     let request = VoteRequest {
@@ -77,7 +78,7 @@ pub(crate) fn after_promise(rules: Rules) -> RoleName {
     quorum.role()
 }
 
-/// The first of three voters, as candidate of epoch 1, by the clock.
+/// The first of three voters, as a candidate in epoch 1 with real timeouts.
 fn candidate(change: impl Fn(&mut Config)) -> Quorum {
     let mut config = Config::new(key(1), (1..=3).map(key).collect());
     config.pre_vote = false;
@@ -89,7 +90,7 @@ fn candidate(change: impl Fn(&mut Config)) -> Quorum {
     quorum
 }
 
-/// Answers the requests that are not answered yet.
+/// Answers all outstanding requests.
 fn answer_all(quorum: &mut Quorum, now: Instant, response: &Response) {
     for effect in effects(quorum) {
         if let Effect::Send { to: from, request } = effect {
@@ -106,7 +107,7 @@ fn effects(quorum: &mut Quorum) -> Vec<Effect> {
     std::iter::from_fn(|| quorum.poll()).collect()
 }
 
-/// What the follower asked last.
+/// The follower's latest fetch.
 fn asked(quorum: &mut Quorum) -> FetchRequest {
     let last = effects(quorum).pop();
     let Some(Effect::Send { request: Request::Fetch(fetch), .. }) = last else {
@@ -181,7 +182,7 @@ fn truncation_below_high_watermark_refused() {
 
 #[test]
 fn truncation_keeps_no_more_than_own_end_of_epoch() {
-    // The leader has more of epoch 1 than we have before our epoch 2, which it has not.
+    // The leader's epoch 1 extends further than ours, and it does not have our epoch 2.
     let starts = vec![EpochStart { epoch: 1, start: 0 }, EpochStart { epoch: 2, start: 2 }];
     let log = LogView::recovered(0, 4, NO_EPOCH, EpochCache::from_starts(starts).unwrap()).unwrap();
     let saved = ElectionState { epoch: 2, leader: Some(NodeId(2)), voted: None };
@@ -310,7 +311,8 @@ fn check_quorum_put_off_by_fetches_of_majority() {
     }
 }
 
-/// Else the next fetch takes the place of the one that is held, whose answer then says nothing: an idle leader would look dead.
+/// Otherwise the next fetch would replace the held one, whose response would then be an error, and an idle
+/// leader would look dead.
 #[test]
 fn fetch_is_held_for_less_than_its_follower_waits() {
     let milliseconds = Duration::from_millis;
@@ -357,7 +359,7 @@ fn error_of(quorum: &mut Quorum, request: Request) -> Option<QuorumError> {
     }
 }
 
-/// As Kafka 4.3.1 answers: whatever epoch it claims, it changes nothing.
+/// Matches Kafka 4.3.1. The request changes nothing, whatever epoch it claims.
 #[test]
 fn vote_that_contradicts_itself_refused_and_epoch_unchanged() {
     let vote = |epoch, last_epoch, last_offset, pre_vote| {

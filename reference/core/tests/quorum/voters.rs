@@ -1,6 +1,8 @@
-//! Voters that change, on real cores: seeded schedules with cuts, crashes, lost tails, wiped disks and snapshots.
+//! Voter changes on real cores, under seeded schedules with partitions, crashes, lost log tails, wiped disks
+//! and snapshots.
 //!
-//! The leader here changes the voters whenever its core lets it, without the driver's checks of who is running.
+//! The leader changes the voters whenever its core allows, without the driver's checks on which nodes are
+//! running.
 
 use std::collections::BTreeMap;
 
@@ -46,9 +48,9 @@ struct World {
     asked: BTreeMap<Token, (usize, Request)>,
     tokens: Token,
     leaders: BTreeMap<Epoch, ReplicaKey>,
-    /// Each with the epoch of the node that first saw it committed.
+    /// The committed records, each with the epoch of the node that first saw it committed.
     committed: Vec<(Record, Epoch)>,
-    /// How often each noteworthy thing happened.
+    /// How often each noteworthy event occurred.
     seen: BTreeMap<&'static str, u32>,
 }
 
@@ -169,7 +171,7 @@ impl World {
         self.drain(at, records);
     }
 
-    /// Carries out a core's effects, and checks them. `records` came with the input.
+    /// Performs and checks a core's effects. `records` came with the input.
     fn drain(&mut self, at: usize, records: &[Record]) {
         let (now, seed) = (self.now, self.seed);
         while let Some(effect) = self.core(at).poll() {
@@ -256,7 +258,7 @@ impl World {
         assert!(in_force == logged, "seed {seed}: node {at} does not go by the last voters in its log");
     }
 
-    /// Delivers a message, if both its ends are among the bits of `connected`.
+    /// Delivers a message if both its ends are in the bit set `connected`.
     fn deliver(&mut self, index: usize, connected: usize) {
         let passes = |from: usize, to: usize| connected >> from & connected >> to & 1 == 1;
         match self.mail.remove(index) {
@@ -284,7 +286,7 @@ impl World {
         self.drain(at, &[]);
     }
 
-    /// Whether a majority of these voters still has its disks, without that of `lost`.
+    /// Whether a majority of these voters still have their disks, not counting that of `lost`.
     fn is_viable(&self, voters: &[Voter], lost: Option<usize>) -> bool {
         let has_disk = |voter: &&Voter| {
             let at = voter.key.id.0 as usize;
@@ -301,7 +303,7 @@ impl World {
         Ok(())
     }
 
-    /// Adds a random node, or removes the voter with its id. Whether it did.
+    /// Adds a random node as a voter, or removes the voter with its id. Returns whether anything changed.
     fn change_at_random(&mut self, at: usize) -> bool {
         if self.core(at).role() != RoleName::Leader {
             return false;
@@ -328,7 +330,8 @@ impl World {
         match self.below(12) {
             0..3 => self.start(at),
             3 => {
-                // Only where every set that may still count keeps a majority, so that the quorum can recover.
+                // Wipe only if every voter set that may still count keeps a majority, so that the quorum can
+                // recover.
                 let settled = self.committed.iter().rposition(|(record, _)| record.voters.is_some());
                 let settled = settled.map_or(-1, |offset| offset as Offset);
                 let mut sets =
@@ -346,7 +349,7 @@ impl World {
                 let snapshot = SnapshotId { end, epoch: node.log[end as usize - 1].epoch };
                 (node.snapshot, node.flushed) = (Some(snapshot), node.flushed.max(end as usize));
                 let expected = node.voters_below(end);
-                // A snapshot ends with a batch, and the first batch has the voters.
+                // A snapshot ends at a batch boundary, and the first batch has the voters.
                 assert_eq!(self.core(at).voters_below(end), expected.as_deref());
                 self.handle(at, Input::Snapshot(snapshot), &[]);
                 self.core(at).forget_before(end);
@@ -355,7 +358,8 @@ impl World {
         }
     }
 
-    /// Some nodes are connected, one of them times out, and messages flow for a while. A leader that changes the voters is often cut off at once.
+    /// Connects some nodes, times one of them out, and delivers messages for a while. A leader that changes
+    /// the voters is often cut off immediately.
     fn round(&mut self) {
         let mut connected = self.below(1 << NODES) | self.below(1 << NODES);
         let restless = self.below(NODES);
@@ -383,7 +387,7 @@ impl World {
         }
     }
 
-    /// Runs by the clock and without faults, until `done`.
+    /// Runs with real timeouts and no faults until `done`.
     fn settle(&mut self, connected: usize, done: impl Fn(&Self) -> bool) {
         for _ in 0..100_000 {
             if done(self) {
@@ -410,7 +414,7 @@ impl World {
         panic!("seed {}: the quorum does not settle:\n{}", self.seed, nodes.join("\n"));
     }
 
-    /// A voter that leads the latest epoch of any leader, and has committed all that it has.
+    /// A voter that leads the latest epoch that had a leader, and has committed its whole log.
     fn leader(&self) -> Option<usize> {
         self.nodes.iter().position(|node| {
             let core = node.core.as_ref().unwrap();
@@ -435,7 +439,7 @@ fn wander(seeds: std::ops::Range<u64>) {
     for seed in seeds {
         let mut world = World::new(seed, [4, 2, 4, 3, 1][seed as usize % 5]);
         (0..25).for_each(|_| world.round());
-        // With every node restarted, what is committed has to be found again.
+        // Committed records must survive a restart of every node.
         (0..NODES).for_each(|at| world.start(at));
         world.settle(usize::MAX, |world| world.leader().is_some());
         world.seen.into_iter().for_each(|(what, count)| *seen.entry(what).or_default() += count);
@@ -504,7 +508,7 @@ fn removed_leader_does_not_count_itself_and_resigns_at_the_commit() {
     assert_eq!(world.core(leader).role(), RoleName::Observer);
 }
 
-/// `kraft/voters/4`: the other voter needs its vote, and has the shorter log.
+/// `kraft/voters/4`: the other voter has the shorter log and needs this one's vote.
 #[test]
 fn voter_that_restarts_with_its_own_removal_uncommitted_finishes_it() {
     let (mut world, leader) = World::settled(0, 2);

@@ -35,7 +35,7 @@ pub(crate) struct Member {
     pub(crate) config: Config,
     pub(crate) quorum: Option<Quorum>,
     disk: Disk,
-    /// The part of a snapshot that was fetched so far.
+    /// The part of a snapshot fetched so far.
     fetched: Vec<Record>,
     /// Whether a flush waits for [`World::flush`].
     pub(crate) slow_disk: bool,
@@ -147,7 +147,7 @@ impl World {
         }
     }
 
-    /// Replaces the disk of a stopped node by a blank one.
+    /// Replaces a stopped node's disk with a blank one.
     pub(crate) fn wipe(&mut self, id: NodeId) {
         let member = self.member(id);
         member.disk = Disk::default();
@@ -312,7 +312,7 @@ impl World {
         self.members.get_mut(&id).expect("a member")
     }
 
-    /// A line for each node.
+    /// Formats one line per node.
     pub(crate) fn status(&self) -> String {
         let line = |(id, member): (&NodeId, &Member)| {
             let disk = &member.disk;

@@ -1,8 +1,9 @@
-//! Every schedule within bounds: what random ones may miss.
+//! Explores every schedule within bounds, to catch what random schedules may miss.
 //!
-//! Packets of different connections arrive in any order, a server may stop at any point, with what it has not flushed, and come back at
-//! any other, connections may break, and flushes take their time. To keep that finite, notifications arrive at once, and timers run out
-//! only when nothing else can happen: no quorum is ever kept waiting for a slow vote. Random schedules do without that.
+//! Packets on different connections arrive in any order. A server may crash at any point, losing what it has
+//! not flushed, and restart at any later point. Connections may break, and flushes take time. To keep the
+//! search finite, notifications arrive immediately and timers fire only when nothing else can happen, so no
+//! quorum ever waits for a slow vote. Random schedules do not have these restrictions.
 
 use std::collections::HashSet;
 use std::hash::{DefaultHasher, Hash, Hasher};
@@ -19,9 +20,9 @@ pub(crate) struct Budget {
     pub(crate) transactions: u8,
     pub(crate) stops: u8,
     pub(crate) breaks: u8,
-    /// Servers whose flushes take time, from s1 on.
+    /// The number of servers with slow flushes, starting from s1.
     pub(crate) slow: u8,
-    /// Whether it begins with the first election, or with an ensemble that serves.
+    /// Whether to start before the first election rather than with a serving ensemble.
     pub(crate) blank: bool,
 }
 
@@ -84,7 +85,7 @@ pub(crate) fn search(rules: Rules, budget: Budget) -> Result<Seen, Violation> {
     Ok(seen)
 }
 
-/// Lets all notifications arrive.
+/// Delivers all notifications.
 fn notify(world: &mut World) {
     let next =
         |world: &World| world.lab.queue.iter().position(|envelope| matches!(envelope.body, Body::Notice(_)));
