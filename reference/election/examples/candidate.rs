@@ -1,11 +1,12 @@
-//! A candidate to try with others, each in a terminal of its own:
+//! An example candidate. Run several, each in its own terminal:
 //!
 //! ```text
 //! cargo run -p highwater-election --example candidate -- 127.0.0.1:2181 anna
 //! cargo run -p highwater-election --example candidate -- 127.0.0.1:2181 bert
 //! ```
 //!
-//! Ctrl-C withdraws the offer, and the next one leads at once. Kill one with `kill -9`, or stop it with `kill -STOP`: the next one leads once its session is over.
+//! Ctrl-C withdraws the offer, and the next candidate leads at once. After `kill -9` or `kill -STOP`, the
+//! next candidate leads once the old leader's session has expired.
 
 #![expect(clippy::print_stdout, reason = "a program for people")]
 
@@ -42,7 +43,7 @@ async fn main() -> Result<(), Error> {
     }
 }
 
-/// Leads whenever it can, until the offer is over.
+/// Leads whenever possible, until the offer ends.
 async fn campaign(offer: &mut Offer, name: &str) -> Error {
     loop {
         if let Ok(Some(leader)) = offer.leader().await {
@@ -54,7 +55,7 @@ async fn campaign(offer: &mut Offer, name: &str) -> Error {
         };
         println!("{name}: leads, with the token {}", leadership.token());
         while leadership.holds() {
-            // What only the leader may do, shown to the resource with the token.
+            // Leader-only work goes here, passing the token to the resource.
             println!("{name}: works");
             tokio::select! {
                 ended = leadership.ended() => println!("{name}: no longer the leader: {ended}"),

@@ -1,4 +1,4 @@
-//! Known bugs of candidates, each a change to the rules.
+//! Known bugs in candidates, each expressed as a change to the rules.
 
 use highwater_core::Flaw;
 

@@ -1,4 +1,4 @@
-//! A candidate's belief that it leads, and what ends it.
+//! A candidate's belief that it is the leader, and when that belief ends.
 //!
 //! A leader can be deposed without knowing: its session expires once the service has not heard from it for
 //! the session timeout. So a leader periodically checks its own offer, and trusts its leadership for three
@@ -70,7 +70,8 @@ pub struct Leadership<'offer> {
 }
 
 impl Leadership<'_> {
-    /// Of an offer that was seen to be the first, in an answer to what was asked at `asked`. `states` has consumed all states up to then.
+    /// Begins a leadership for an offer that was first in the response to a request sent at `asked`. `states`
+    /// has consumed all states up to then.
     pub(crate) fn begin(
         client: &Client,
         path: &str,
@@ -111,7 +112,7 @@ impl Leadership<'_> {
     pub async fn ended(&self) -> Ended {
         match self.ended.clone().wait_for(Option::is_some).await {
             Ok(ended) => ended.unwrap_or(Ended::Doubt),
-            // Nobody keeps it any more: the runtime is ending.
+            // The keeper task is gone, so the runtime is shutting down.
             Err(_) => Ended::Doubt,
         }
     }
@@ -123,14 +124,14 @@ impl Drop for Leadership<'_> {
     }
 }
 
-/// Whether the session has been in another state since it was looked at last, be it for a moment.
+/// Whether the session state has changed, however briefly, since it was last read.
 fn has_changed(states: &StateWatcher) -> bool {
     let mut states = states.clone();
     let changed = pin!(states.changed());
     matches!(changed.poll(&mut Context::from_waker(Waker::noop())), Poll::Ready(_))
 }
 
-/// Asks for the leader's own offer, as long as it leads.
+/// Polls the leader's own offer for as long as it leads.
 struct Keeper {
     client: Client,
     path: String,
@@ -152,11 +153,11 @@ impl Keeper {
         if !self.rules.doubt_ends() {
             return std::future::pending().await;
         }
-        // Who does not listen has dropped the leadership.
+        // If there is no receiver, the leadership has been dropped.
         let _ = end.send(Some(why));
     }
 
-    /// Returns when there is no answer in time, or one that says that the offer has gone.
+    /// Returns when a request fails or times out, or a response shows that the offer is gone.
     async fn ask(&self) -> Ended {
         loop {
             let asked = Instant::now();

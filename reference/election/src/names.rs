@@ -1,33 +1,34 @@
-//! The names of offers, and what follows from their order.
+//! Offer names and their ordering.
 
 use zookeeper_client::SessionId;
 
-/// What the names of a session's offers begin with. It has the session's id, which is given once.
+/// The name prefix of a session's offers. It contains the session id, which is never reused.
 pub(crate) fn prefix(session: SessionId) -> String {
     format!("offer-{:016x}-", session.0)
 }
 
-/// Where the number begins in a name.
+/// The position of the sequence number in a name.
 const NUMBER: usize = "offer-0123456789abcdef-".len();
 
-/// The number that the service gave to an offer; none of a node that is no offer.
+/// Parses an offer's sequence number. Returns `None` if the znode is not an offer.
 pub(crate) fn number(name: &str) -> Option<i64> {
     name.strip_prefix("offer-")?;
     name.get(NUMBER..)?.parse().ok()
 }
 
-/// What a candidate is, as the children say.
+/// A candidate's position among the children.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum Place {
     /// It has the smallest number.
     First,
-    /// This offer is just below its own.
+    /// The name of its immediate predecessor.
     Behind(String),
-    /// Its offer is not there.
+    /// Its offer does not exist.
     Gone,
 }
 
-/// The place of the offer `own` among `children`. Numbers have gaps, so that the predecessor is the largest smaller one (`zk-election/lead/2`).
+/// Returns the position of the offer `own` among `children`. Numbers have gaps, so the predecessor is the
+/// largest smaller one (`zk-election/lead/2`).
 pub(crate) fn place(own: &str, children: &[String]) -> Place {
     let Some(mine) = number(own).filter(|_| children.iter().any(|child| child == own)) else {
         return Place::Gone;

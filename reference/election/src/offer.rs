@@ -10,8 +10,9 @@ use crate::leadership::{Leadership, Token};
 use crate::names::{self, Place};
 use crate::rules::Rules;
 
-/// How long a candidate waits before it asks again what came to nothing. Without a connection, or in a process that is about to end, requests fail at
-/// once, perhaps before the session's state says so: who asked again at once would do nothing else, and let nobody end it.
+/// The delay before retrying a failed request. Without a connection, or in a process that is exiting,
+/// requests fail immediately, possibly before the session state shows it. Retrying at once would spin and
+/// keep anything else from ending the task.
 const PAUSE: Duration = Duration::from_millis(20);
 
 /// A candidate's offer to lead.
@@ -25,12 +26,12 @@ pub struct Offer {
     name: String,
     token: Token,
     rules: Rules,
-    /// Whether it has led, if only for a while.
+    /// Whether it has ever led.
     has_led: bool,
 }
 
 impl Offer {
-    /// Finds the offer of this session, or makes one.
+    /// Finds this session's offer, or creates one.
     pub(crate) async fn make(client: Client, parent: &str, data: &[u8], rules: Rules) -> Result<Self, Error> {
         let made = |client, name, token| Self {
             client,
@@ -54,10 +55,11 @@ impl Offer {
                 Ok((stat, number)) if stat.czxid > 0 => {
                     return Ok(made(client, format!("{prefix}{number}"), Token(stat.czxid)));
                 }
-                // A service of old does not say which zxid it had: it is looked for.
+                // Older servers do not return the zxid, so look the offer up.
                 Ok(_) => {}
                 Err(cause) if is_over(&cause) => return Err(Error::SessionOver),
-                // It may have been made: it is looked for before it is made again (`zk-election/offer/3`).
+                // The create may have succeeded, so look for the offer before retrying
+                // (`zk-election/offer/3`).
                 Err(cause) if is_doubt(&cause) => {}
                 Err(cause) => return Err(refused(cause)),
             }
@@ -105,12 +107,12 @@ impl Offer {
                 None => continue,
             };
             match self.client.check_and_watch_stat(&before).await {
-                // Whatever the event says, the children are read again (`zk-election/watch/3`).
+                // Reread the children whatever the event is (`zk-election/watch/3`).
                 Ok((Some(_), watcher)) => {
                     drop(watcher.changed().await);
                     is_woken = true;
                 }
-                // It has gone since the children were read.
+                // The predecessor was deleted after the children were read.
                 Ok((None, _)) if rules.seen_by_watch() => {}
                 Ok((None, watcher)) => drop(watcher.changed().await),
                 Err(cause) => self.bear(cause).await?,
@@ -155,7 +157,7 @@ impl Offer {
         }
     }
 
-    /// Where it stands; nothing if it could not be asked.
+    /// Returns the offer's position, or `None` if the request must be retried.
     async fn place(&self) -> Result<Option<Place>, Error> {
         match self.client.list_children(&self.parent).await {
             Ok(children) => Ok(Some(names::place(&self.name, &children))),
@@ -164,7 +166,7 @@ impl Offer {
         }
     }
 
-    /// Goes on, a little later, where it is only in doubt what became of a request.
+    /// Pauses and returns `Ok` if the request's outcome is merely unknown. Fails on any other error.
     async fn bear(&self, cause: Cause) -> Result<(), Error> {
         match cause {
             cause if is_over(&cause) => Err(Error::SessionOver),
@@ -181,16 +183,16 @@ impl Offer {
     }
 }
 
-/// The offer of this session, if it has one.
+/// Returns this session's offer, if it has one.
 async fn find(client: &Client, parent: &str, prefix: &str) -> Result<Option<(String, Token)>, Error> {
     let refused = |cause| Error::Refused { path: parent.to_owned(), cause };
-    // A create that went unanswered may be under way to the server that is asked now.
+    // An unanswered create may not have reached the current server yet.
     insist(client, || client.sync(parent)).await?.map_err(refused)?;
     let children = insist(client, || client.list_children(parent)).await?.map_err(refused)?;
     for name in children.into_iter().filter(|child| child.starts_with(prefix)) {
         let path = format!("{parent}/{name}");
         let stat = insist(client, || client.check_stat(&path)).await?.map_err(refused)?;
-        // Its name alone is no proof (`zk-election/offer/2`).
+        // The name alone does not prove ownership (`zk-election/offer/2`).
         if let Some(stat) = stat.filter(|stat| stat.ephemeral_owner == client.session_id().0) {
             return Ok(Some((name, Token(stat.czxid))));
         }
@@ -198,7 +200,7 @@ async fn find(client: &Client, parent: &str, prefix: &str) -> Result<Option<(Str
     Ok(None)
 }
 
-/// Asks again for as long as it is in doubt whether it was done. For requests that may be done twice.
+/// Retries a request until its outcome is known. The request must be safe to repeat.
 ///
 /// # Errors
 /// [`Error::SessionOver`].
@@ -228,12 +230,12 @@ async fn connected(states: &mut StateWatcher) -> Result<(), Error> {
     }
 }
 
-/// Whether the session is over by this answer.
+/// Whether this error means that the session has ended.
 fn is_over(cause: &Cause) -> bool {
     matches!(cause, Cause::SessionExpired | Cause::SessionMoved | Cause::ClientClosed | Cause::AuthFailed)
 }
 
-/// Whether it is not known what became of the request.
+/// Whether this error leaves the request's outcome unknown.
 pub(crate) fn is_doubt(cause: &Cause) -> bool {
     matches!(cause, Cause::ConnectionLoss | Cause::Timeout | Cause::Custom(_) | Cause::UnexpectedError(_))
 }

@@ -1,4 +1,5 @@
-//! Elections on a service: `HIGHWATER_ZOOKEEPER` names its servers, `HOST:PORT` with commas between them. `.ci/zookeeper-cases` starts one.
+//! Elections against a running service. `HIGHWATER_ZOOKEEPER` lists its servers as comma-separated
+//! `HOST:PORT`. `.ci/zookeeper-cases` starts one.
 
 use std::time::Duration;
 
@@ -8,7 +9,7 @@ use tokio::net::{TcpListener, TcpStream};
 use tokio::task::JoinHandle;
 use tokio::time::timeout;
 
-/// So long may the service take for anything.
+/// The timeout for any operation on the service.
 const PATIENCE: Duration = Duration::from_secs(30);
 
 fn servers() -> String {
@@ -16,7 +17,7 @@ fn servers() -> String {
         .expect("HIGHWATER_ZOOKEEPER names the servers, such as 127.0.0.1:2181")
 }
 
-/// An election of its own for each test.
+/// Creates a separate election for each test.
 fn election(of: &str) -> Election {
     let moment = std::time::UNIX_EPOCH.elapsed().expect("a clock").as_nanos();
     Election::new(servers(), format!("/election-tests/{of}-{moment}")).session(Duration::from_secs(4))
@@ -26,7 +27,7 @@ async fn in_time<T>(what: impl Future<Output = T>) -> T {
     timeout(PATIENCE, what).await.expect("it happens in time")
 }
 
-/// Whether it waits: it does not lead for as long as a change takes by far.
+/// Whether the candidate is still waiting after much longer than a handover takes.
 async fn waits(offer: &mut Offer) -> bool {
     timeout(Duration::from_millis(300), offer.lead()).await.is_err()
 }
@@ -41,7 +42,7 @@ async fn candidates_lead_in_the_order_of_their_offers_with_growing_tokens() {
     let token = in_time(first.lead()).await.expect("the first leads").token();
     assert!(waits(&mut second).await && waits(&mut third).await);
     assert_eq!(third.leader().await, Ok(Some(b"first".to_vec())));
-    // One in the middle goes: nobody else leads for that, and who watched it finds the next one.
+    // A middle candidate resigns. The leader is unchanged, and the successor finds its new predecessor.
     second.resign().await.expect("it is withdrawn");
     assert!(waits(&mut third).await);
     assert!(in_time(first.lead()).await.expect("it still leads").holds());
@@ -55,12 +56,12 @@ async fn session_has_one_offer_however_often_it_is_made() {
     let client = Client::connect(&servers()).await.expect("a session");
     let election = election("single");
     let first = election.offer_on(&client).await.expect("an offer");
-    // As when nobody waited for the answer, or it was lost.
+    // Simulates a cancelled call or a lost response.
     let again = election.offer_on(&client).await.expect("an offer");
     assert_eq!((first.path(), first.token()), (again.path(), again.token()));
 }
 
-/// Takes a session over and closes it, until it is over: its owner may take it back meanwhile.
+/// Takes over a session and closes it. Repeats until it has expired, because its owner may take it back.
 async fn end(session: SessionInfo) {
     loop {
         match Client::connector().with_session(session.clone()).connect(&servers()).await {
@@ -86,14 +87,14 @@ async fn session_that_the_service_ends_takes_the_leadership_with_it() {
     assert!(in_time(second.lead()).await.expect("the next leads").holds());
 }
 
-/// Forwards connections until it is aborted, and then all end.
+/// Forwards connections until it is aborted, which closes them all.
 async fn relay(listener: TcpListener) {
     let mut connections = tokio::task::JoinSet::new();
     while let Ok((mut near, _)) = listener.accept().await {
         let server = servers().split(',').next().map(str::to_owned).expect("a server");
         connections.spawn(async move {
             let mut far = TcpStream::connect(server).await.expect("the service");
-            // A connection that breaks is what this is for.
+            // Broken connections are the point of this relay.
             let _ = tokio::io::copy_bidirectional(&mut near, &mut far).await;
         });
     }

@@ -1,4 +1,4 @@
-//! What a server is told once.
+//! Server configuration.
 
 use std::fmt;
 use std::time::Duration;
@@ -9,52 +9,60 @@ use highwater_log::LogError;
 /// The settings of a server. Names in `zoo.cfg` are given where they differ.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Config {
-    /// Which server this is: what `myid` says.
+    /// This server's id, as in `myid`.
     pub id: ServerId,
-    /// All servers that vote. One alone needs nobody else, and leads at once.
+    /// All voting servers. A sole voter leads immediately.
     pub voters: Vec<ServerId>,
-    /// Those that follow without a vote.
+    /// Servers that follow without voting.
     pub observers: Vec<ServerId>,
-    /// The servers as `zoo.cfg` has them: lines `server.N=…` and `version=…`, as servers of ZooKeeper tell each other, and clients read in
-    /// `/zookeeper/config`. Empty if there is but one server.
+    /// The membership in `zoo.cfg` format: `server.N=…` and `version=…` lines, as ZooKeeper servers exchange
+    /// them and clients read them from `/zookeeper/config`. Empty for a single server.
     pub members: String,
-    /// The unit of the two limits below (`tickTime`). 2 s.
+    /// The unit of the two limits below (`tickTime`). Default: 2 s.
     pub tick: Duration,
-    /// How many ticks a learner may take to get in step with the leader (`initLimit`). 10.
+    /// How many ticks a learner may take to sync with the leader (`initLimit`). Default: 10.
     pub init_limit: u32,
-    /// How many ticks a learner and its leader may be silent (`syncLimit`). 5.
+    /// How many ticks a learner and its leader may be silent (`syncLimit`). Default: 5.
     pub sync_limit: u32,
-    /// No session is shorter (`minSessionTimeout`). Two ticks.
+    /// The minimum session timeout (`minSessionTimeout`). Default: 2 ticks.
     pub session_timeout_min: Duration,
-    /// No session is longer (`maxSessionTimeout`). Twenty ticks.
+    /// The maximum session timeout (`maxSessionTimeout`). Default: 20 ticks.
     pub session_timeout_max: Duration,
-    /// After about so many transactions a snapshot is taken (`snapCount`). 100,000.
+    /// The approximate number of transactions between snapshots (`snapCount`). Default: 100,000.
     pub snapshot_every: u32,
-    /// After about so many bytes of log a snapshot is taken (`snapSizeLimitInKb`). 4 GiB.
+    /// The approximate number of log bytes between snapshots (`snapSizeLimitInKb`). Default: 4 GiB.
     pub snapshot_log_bytes: u64,
-    /// A snapshot is written about so many bytes at a time, and clients have their turn in between. 256 KiB.
+    /// The approximate number of snapshot bytes written per slice. Clients are served between slices.
+    /// Default: 256 KiB.
     pub snapshot_slice: usize,
-    /// So many snapshots are kept, and the log from the oldest of them on (`autopurge.snapRetainCount`, at least 3); `None`: all
-    /// (`autopurge.purgeInterval` 0).
+    /// How many snapshots to keep, along with the log since the oldest of them (`autopurge.snapRetainCount`,
+    /// at least 3). `None` keeps all (`autopurge.purgeInterval` 0).
     pub snapshots_kept: Option<usize>,
-    /// Of the transactions last committed so many are at hand for learners that come back (`commitLogCount`). 500.
+    /// How many recently committed transactions to cache for returning learners (`commitLogCount`). Default:
+    /// 500.
     pub recent_max: usize,
-    /// A learner that lacks more is sent the log from the disk if that is no longer than so many thousandths of the latest snapshot, else the tree
-    /// (`snapshotSizeFactor`). 330; 0: always the log, as far as it is there; `None`: always the tree.
+    /// A learner that is further behind gets the log from disk if that is at most this many thousandths of
+    /// the latest snapshot's size, and otherwise the tree (`snapshotSizeFactor`). 0 always sends the log, if
+    /// it reaches back far enough. `None` always sends the tree. Default: 330.
     pub log_sent_permille: Option<u32>,
-    /// And no more than so many bytes of them. 32 MiB.
+    /// The size limit in bytes for the cache of recent transactions. Default: 32 MiB.
     pub recent_bytes_max: usize,
-    /// The longest request of a client (`jute.maxbuffer`). 1,048,575.
+    /// The maximum size of a client request (`jute.maxbuffer`). Default: 1,048,575.
     pub frame_bytes_max: usize,
-    /// So many requests may wait at a time for all clients together; writes beyond that are refused with `ThrottledOp`. 100,000.
+    /// The limit on outstanding requests across all clients. Writes beyond it are rejected with
+    /// `ThrottledOp`. Default: 100,000.
     pub outstanding_max: usize,
-    /// Zeros are written ahead of the log, so many bytes at a time, since it is flushed faster over them (`preAllocSize`). 1 MiB; 0 for none.
+    /// How many bytes of zeros to preallocate at a time, which makes log flushes faster (`preAllocSize`). 0
+    /// disables it. Default: 1 MiB.
     pub log_preallocated: usize,
-    /// Who has this name and hash (`NAME:HASH`) may do anything (`zookeeper.DigestAuthenticationProvider.superDigest`). Nobody.
+    /// The superuser's `NAME:HASH`, which may do anything
+    /// (`zookeeper.DigestAuthenticationProvider.superDigest`). Default: none.
     pub super_digest: Option<String>,
-    /// Whether nodes can have a time to live (`extendedTypesEnabled`); the same on all servers. No.
+    /// Whether znodes can have a TTL (`extendedTypesEnabled`). Must be the same on all servers. Default:
+    /// false.
     pub ttl_nodes: bool,
-    /// What the wall clock said when the driver's clock said zero, in milliseconds since 1970: for the times in nodes, which decide nothing.
+    /// The wall-clock time at the driver's time zero, in milliseconds since 1970. Only used for znode
+    /// timestamps, which affect no decisions.
     pub clock_origin_ms: i64,
 }
 
@@ -88,7 +96,7 @@ impl Config {
         }
     }
 
-    /// The same with another tick, and sessions of 2 to 20 of it.
+    /// Sets the tick, and bounds session timeouts to 2 to 20 ticks.
     #[must_use]
     pub fn with_tick(mut self, tick: Duration) -> Self {
         self.tick = tick;
@@ -101,9 +109,9 @@ impl Config {
 /// Why a server cannot start. Nothing was changed.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct OpenError {
-    /// Where: a file, or a setting.
+    /// The file or setting at fault.
     pub place: String,
-    /// What was found, what was expected, what to do.
+    /// What was found, what was expected, and how to fix it.
     pub message: String,
 }
 

@@ -1,42 +1,50 @@
-//! A server of the coordination service, without a network and without a clock: the cores [`zab`](highwater_core::zab) and
-//! [`coordination`](highwater_core::coordination) over a transaction log and snapshots on a disk, in ZooKeeper's own formats and protocols.
+//! A coordination server without a network or a clock. It runs the [`zab`](highwater_core::zab) and
+//! [`coordination`](highwater_core::coordination) cores over a transaction log and snapshots on disk, in
+//! ZooKeeper's own formats and protocols.
 //!
 //! ```text
-//!            clients' frames ─►┌──────────────────────── Replica ────────────────────────┐─► answers, events
-//!  notifications, links' bytes ─►│ requests ─► transactions ─► zab ─► log ─► tree ─► answers │─► notifications, links' bytes
-//!                the time, flushes ─►└─────────────────────────────────────────────────────────┘─► flushes to be done
+//!               client frames ─►┌───────────────────────── Replica ───────────────────────────┐─► responses, events
+//!   notifications, link bytes ─►│ requests ─► transactions ─► zab ─► log ─► tree ─► responses │─► notifications, link bytes
+//!               time, flushes ─►└─────────────────────────────────────────────────────────────┘─► flush requests
 //! ```
-//! Who drives it (sockets and clocks in `highwater-coordination`, a simulated world in the tests) hands in [`Input`]s and the time, and does what
-//! comes out of [`Replica::poll`], in order. Everything said on connections is bytes: so the simulation runs the codecs as well, and a server of
-//! ours can stand in an ensemble of real ZooKeeper servers.
+//! The driver (sockets and clocks in `highwater-coordination`, a simulation in the tests) supplies [`Input`]s
+//! and the time, and carries out the outputs of [`Replica::poll`] in order. All connection traffic is bytes,
+//! so the simulation exercises the codecs too, and this server can join an ensemble of real ZooKeeper
+//! servers.
 //!
 //! # A write, step by step
-//! 1. The server that the client is connected to reads the request, notes that the client waits, and passes it on to the leader
+//! 1. The client's server reads the request, records it as pending, and forwards it to the leader
 //!    ([`quorum`](highwater_jute::quorum) packet REQUEST).
-//! 2. The leader makes a transaction of it, an error if need be. All that come between two polls are appended to its log with one write, proposed,
-//!    and flushed together.
-//! 3. Learners append, flush, acknowledge. Once a majority has, it is committed, and every server applies it.
-//! 4. The server that the client is connected to sends events first, then the answer, then the answers to what the client asked meanwhile.
+//! 2. The leader turns it into a transaction, possibly an error. All transactions between two polls are
+//!    appended to its log in one write, proposed, and flushed together.
+//! 3. Learners append, flush and acknowledge it. Once a majority has, it is committed, and every server
+//!    applies it.
+//! 4. The client's server sends the events first, then the response, then the responses to the client's later
+//!    requests.
 //!
-//! # What it promises
-//! - What a client was told of survives the crash of any minority, and of all if their disks keep what was flushed.
-//! - A client is answered in the order of its requests, and never goes back in time, at whichever server: one that is behind it sends it away.
-//! - A step costs what it changes. Snapshots are taken in slices with clients served in between; a learner that is far behind is fed from the log as
-//!   it reads.
-//! - What is malformed is refused with a reason: the request, the connection, or the start of the server. A disk that fails stops it, and nothing
-//!   that it had not said yet is said.
+//! # Guarantees
+//! - Anything a client has seen survives the crash of any minority, or of all servers if their disks keep
+//!   what was flushed.
+//! - A client gets responses in request order and never goes back in time, even across servers. A server that
+//!   is behind the client turns it away.
+//! - The cost of a step is proportional to what it changes. Snapshots are taken in slices, with clients
+//!   served in between. A learner that is far behind is fed from the log as fast as it reads.
+//! - Malformed data fails the request, the connection or startup, with a reason. A disk failure stops the
+//!   server, and it sends nothing further.
 //! - The same seed, disk and inputs give the same outputs.
 //!
-//! # Where it differs from ZooKeeper
-//! - At a restart the log is applied only as far as it is known to be committed; ZooKeeper applies all of it, and reads everything again if some has
-//!   to be cut.
-//! - A snapshot appears under its name once it is whole, as does one from the leader, which replaces nothing before it is on disk.
-//! - Sessions end within a tenth of a tick after their time-out, where ZooKeeper waits for the end of a tick; a thousand at a time, where it proposes all.
-//! - Damage in the log is refused, where ZooKeeper takes what is before it for all there is.
+//! # Differences from ZooKeeper
+//! - On restart the log is applied only as far as it is known to be committed. ZooKeeper applies all of it,
+//!   and reloads everything if it has to truncate.
+//! - A snapshot gets its final name only once it is complete. One from the leader replaces nothing until it
+//!   is on disk.
+//! - Sessions expire within a tenth of a tick after their timeout, a thousand at a time. ZooKeeper waits for
+//!   the end of a tick and proposes them all at once.
+//! - Log corruption is an error. ZooKeeper treats it as the end of the log.
 //!
-//! # What is not implemented
-//! Changes of the ensemble's members while it runs, local sessions, read-only mode, SASL, TLS, quotas, compressed snapshots; checksums of the tree
-//! in logs and snapshots are neither written nor compared.
+//! # Not implemented
+//! Dynamic reconfiguration, local sessions, read-only mode, SASL, TLS, quotas and compressed snapshots. Tree
+//! digests in logs and snapshots are neither written nor checked.
 
 use std::collections::VecDeque;
 
@@ -51,12 +59,12 @@ pub use highwater_core::{Instant, ServerId, Zxid};
 pub use message::{ClientId, Input, LinkId, Mode, Output, Status};
 pub use replica::{Flushed, Flusher, Replica};
 
-/// Takes the oldest of a queue if it is one that is wanted (`VecDeque::pop_front_if`, which is too new).
+/// Pops the front element if it matches. `VecDeque::pop_front_if` is too new to use.
 pub(crate) fn pop_front_if<T>(queue: &mut VecDeque<T>, is_wanted: impl FnOnce(&T) -> bool) -> Option<T> {
     if is_wanted(queue.front()?) { queue.pop_front() } else { None }
 }
 
-/// Takes the newest of a queue if it is one that is wanted.
+/// Pops the back element if it matches.
 pub(crate) fn pop_back_if<T>(queue: &mut VecDeque<T>, is_wanted: impl FnOnce(&T) -> bool) -> Option<T> {
     if is_wanted(queue.back()?) { queue.pop_back() } else { None }
 }

@@ -1,169 +1,177 @@
-//! What goes into a server and what comes out of it.
+//! A server's inputs and outputs.
 //!
-//! Everything that others say is bytes here, as ZooKeeper's protocols have them, and so is everything that is said to others. The driver only cuts
-//! streams into frames:
+//! All traffic in both directions is bytes in ZooKeeper's wire formats. The driver only splits streams into
+//! frames:
 //!
 //! | connection | a frame is | the driver |
 //! |---|---|---|
-//! | a client's | a length of four bytes, and so many bytes | hands on what follows the length; what it sends has its length in front already |
-//! | of the election (port 3888 mostly) | the same, after the greeting of the connection | hands on what follows the length, both ways; greets, and keeps the one connection of each pair |
-//! | between a learner and its leader (port 2888) | the stream itself | hands on what it reads, in any pieces; writes what it is given |
+//! | client | a four-byte length and that many bytes | strips the length on input; output already has its length prefix |
+//! | election (usually port 3888) | the same, after the handshake | strips and adds the length, does the handshake, and keeps one connection per pair |
+//! | learner to leader (port 2888) | the stream itself | passes on what it reads, in any chunks, and writes what it is given |
 //!
-//! Whatever is malformed is refused here, with a report. The driver refuses only lengths: those of clients above
-//! [`Config::frame_bytes_max`](crate::Config::frame_bytes_max), those of the election above 512 KiB.
+//! Malformed input is rejected and reported here. The driver rejects only oversized frames: above
+//! [`Config::frame_bytes_max`](crate::Config::frame_bytes_max) from clients, and above 512 KiB on election
+//! connections.
 
 use std::net::IpAddr;
 
 use bytes::Bytes;
 use highwater_core::{ServerId, Zxid};
 
-/// A client's connection, numbered by the driver. No number comes twice.
+/// A client connection, numbered by the driver. Ids are never reused.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct ClientId(pub u64);
 
-/// A connection between a learner and its leader, numbered by the driver. No number comes twice.
+/// A connection between a learner and its leader, numbered by the driver. Ids are never reused.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct LinkId(pub u64);
 
-/// What a driver tells a server.
+/// An event that the driver passes to a server.
 #[derive(Debug, Clone)]
 pub enum Input {
     /// A client has connected. Its first frame is its ConnectRequest.
     ClientOpened {
-        /// Which, from now on.
+        /// The new connection's id.
         client: ClientId,
-        /// Where it is, for the ACL scheme `ip`.
+        /// The client's address, for the ACL scheme `ip`.
         address: IpAddr,
     },
-    /// A frame of a client, without its length. Frames of a client come in order.
+    /// A client frame, without its length prefix. Each client's frames arrive in order.
     ClientFrame {
-        /// Whose.
+        /// The sender.
         client: ClientId,
-        /// What it says.
+        /// The payload.
         frame: Bytes,
     },
-    /// A client's connection has ended, whoever ended it. Not to be said after [`Output::CloseClient`]. The session goes on until it expires.
+    /// A client connection was closed by either side. Must not be sent after [`Output::CloseClient`]. The
+    /// session lives on until it expires.
     ClientClosed {
-        /// Whose.
+        /// The connection.
         client: ClientId,
     },
-    /// A frame of the election, without its length.
+    /// An election frame, without its length prefix.
     Notification {
-        /// Who sent it, as its connection says.
+        /// The sender, as identified by its connection.
         from: ServerId,
-        /// What it says.
+        /// The payload.
         frame: Bytes,
     },
-    /// An [`Output::Notify`] cannot be delivered: the other's election port refuses, or its host does not answer. An election then does not wait for
-    /// it; harmless if it is not so, or not said.
+    /// An [`Output::Notify`] cannot be delivered: the peer's election port refuses connections, or its host
+    /// does not respond. Elections then do not wait for that peer. A false or missing report is harmless.
     Unreachable {
-        /// Which server.
+        /// The peer.
         server: ServerId,
     },
-    /// A connection to the leader stands, after [`Output::Dial`]; or a learner has connected to this server.
+    /// A connection to the leader was established after [`Output::Dial`], or a learner has connected to this
+    /// server.
     LinkOpened {
-        /// Which, from now on.
+        /// The new link's id.
         link: LinkId,
-        /// Who was dialled; `None` if the other side did.
+        /// The server that was dialled, or `None` for an incoming connection.
         dialled: Option<ServerId>,
     },
     /// A dialled server could not be reached.
     DialFailed {
-        /// Which.
+        /// The server.
         to: ServerId,
     },
-    /// Bytes came on a link: any piece of the stream, in order.
+    /// Bytes arrived on a link. Chunks may be of any size, but are in order.
     LinkBytes {
-        /// On which.
+        /// The link.
         link: LinkId,
-        /// What.
+        /// The data.
         bytes: Bytes,
     },
-    /// All that was given to a link has been written, after an [`Output::LinkSend`] that wants to hear of it.
+    /// All data queued on a link has been written, following an [`Output::LinkSend`] that asked for a report.
     LinkDrained {
-        /// Which.
+        /// The link.
         link: LinkId,
     },
-    /// A link has ended. Not to be said after [`Output::CloseLink`].
+    /// A link was closed. Must not be sent after [`Output::CloseLink`].
     LinkClosed {
-        /// Which.
+        /// The link.
         link: LinkId,
     },
 }
 
-/// What a server wants done, in order.
+/// An action for the driver to carry out, in order.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Output {
-    /// Send this to a client: one frame or several, each with its length in front.
+    /// Send one or more length-prefixed frames to a client.
     ///
-    /// The driver drops a client that does not read: if more than some megabytes wait for it, it closes the connection and says so
-    /// ([`Input::ClientClosed`]).
+    /// The driver drops a client that does not read. If more than a few megabytes are queued for it, the
+    /// driver closes the connection and reports [`Input::ClientClosed`].
     ClientSend {
-        /// To whom.
+        /// The recipient.
         client: ClientId,
-        /// What.
+        /// The frames.
         bytes: Bytes,
-        /// How many of its frames are answered with this. Each frame is answered once, in order, and watch events answer none: so the driver can
-        /// leave off reading from a client of which too many are unanswered.
+        /// How many of the client's frames this answers. Each frame is answered once, in order, and watch
+        /// events answer none. The driver can use this to stop reading from a client with too many
+        /// outstanding requests.
         answered: u32,
     },
-    /// Close a client's connection, once what was to be sent is sent. Nothing more of it is heard or said.
+    /// Close a client connection after sending its queued data. No further inputs or outputs refer to it.
     CloseClient {
-        /// Whose.
+        /// The connection.
         client: ClientId,
     },
-    /// Send this to a server on the connection of the election, as a frame; without its length. If there is no connection the driver makes one;
-    /// meanwhile only the latest for each server is worth keeping.
+    /// Send a frame, given without its length prefix, on the election connection to a server. The driver
+    /// connects if necessary, and meanwhile only needs to keep the latest frame for each server.
     Notify {
-        /// To whom.
+        /// The recipient.
         to: ServerId,
-        /// What.
+        /// The payload.
         frame: Bytes,
     },
-    /// Connect to a server's port for learners. Ends in [`Input::LinkOpened`] or [`Input::DialFailed`]; nothing else is dialled before.
+    /// Connect to a server's learner port. Results in [`Input::LinkOpened`] or [`Input::DialFailed`]. Nothing
+    /// else is dialled until then.
     Dial {
-        /// Which server.
+        /// The server.
         to: ServerId,
     },
-    /// Write this to a link. The driver closes a link for which more than some tens of megabytes wait, and says so ([`Input::LinkClosed`]).
+    /// Write to a link. If more than a few tens of megabytes are queued, the driver closes the link and
+    /// reports [`Input::LinkClosed`].
     LinkSend {
-        /// To which.
+        /// The link.
         link: LinkId,
-        /// What.
+        /// The data.
         bytes: Bytes,
-        /// Whether to say [`Input::LinkDrained`] when all is written: more will come then.
+        /// Whether to report [`Input::LinkDrained`] once everything is written, at which point more data
+        /// follows.
         report: bool,
     },
-    /// Close a link, once what was to be sent is sent. Nothing more of it is heard or said.
+    /// Close a link after sending its queued data. No further inputs or outputs refer to it.
     CloseLink {
-        /// Which.
+        /// The link.
         link: LinkId,
     },
-    /// Flush: [`Replica::flush`](crate::Replica::flush) here, or [`Replica::flusher`](crate::Replica::flusher) on another thread.
+    /// Call [`Replica::flush`](crate::Replica::flush) on this thread, or run
+    /// [`Replica::flusher`](crate::Replica::flusher) on another.
     Flush,
-    /// For the operator.
+    /// A message for the operator.
     Report(String),
-    /// The last output: the disk failed, and nothing that comes in has any effect any more.
+    /// The disk has failed. This is the last output, and further inputs are ignored.
     Stopped(String),
 }
 
-/// What a server does at present.
+/// A server's current role.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub enum Mode {
-    /// Looks for a leader, or is getting in step with it: clients are refused.
+    /// Looking for a leader or syncing with it. Clients are refused.
     Looking,
-    /// Follows a leader, and serves.
+    /// Following a leader and serving clients.
     Following,
-    /// Follows a leader without a vote, and serves.
+    /// Following a leader without voting, and serving clients.
     Observing,
-    /// Leads, and serves.
+    /// Leading and serving clients.
     Leading,
-    /// Is the only server of its ensemble, and serves.
+    /// Serving clients as the only server in its ensemble.
     Standalone,
 }
 
 impl Mode {
-    /// As the four-letter words spell it.
+    /// The name used by the four-letter commands.
     pub fn name(self) -> &'static str {
         match self {
             Self::Looking => "looking",
@@ -175,37 +183,38 @@ impl Mode {
     }
 }
 
-/// How a server stands: what `srvr`, `stat` and `mntr` tell.
+/// A server's status, as reported by `srvr`, `stat` and `mntr`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Status {
-    /// Which server.
+    /// The server's id.
     pub id: ServerId,
-    /// What it does.
+    /// Its role.
     pub mode: Mode,
-    /// Whom it follows, or itself.
+    /// The leader, which may be this server.
     pub leader: Option<ServerId>,
-    /// The epoch of the established leader whom it followed or was last.
+    /// The epoch of the last established leader that it followed or was.
     pub epoch: u32,
     /// The last transaction in its tree.
     pub zxid: Zxid,
-    /// What ZooKeeper tells for that: of a leader that has made no transaction yet the beginning of its epoch, also when it leads no more.
+    /// The zxid that ZooKeeper would report. For a leader with no transactions yet this is the start of its
+    /// epoch, even after it stops leading.
     pub processed: Zxid,
     /// The last transaction in its log.
     pub logged: Zxid,
-    /// Clients that are connected to it, with a session.
+    /// The number of connected clients that have a session.
     pub connections: usize,
-    /// Sessions of the whole ensemble.
+    /// The number of sessions in the whole ensemble.
     pub sessions: usize,
-    /// Requests that came and are not answered.
+    /// The number of requests received but not yet answered.
     pub outstanding: usize,
-    /// Nodes of the tree.
+    /// The number of znodes.
     pub nodes: usize,
-    /// Ephemeral nodes of the tree.
+    /// The number of ephemeral znodes.
     pub ephemerals: usize,
-    /// Watches that clients of this server have set.
+    /// The number of watches set by this server's clients.
     pub watches: usize,
-    /// How many bytes paths and data have, approximately.
+    /// The approximate size of all paths and data, in bytes.
     pub data_bytes: u64,
-    /// Of a leader: learners that are in step with it.
+    /// On a leader, the number of learners that are in sync.
     pub synced_followers: usize,
 }

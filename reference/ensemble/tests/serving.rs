@@ -1,4 +1,4 @@
-//! One server and its clients, byte by byte and without a clock.
+//! Byte-level tests of one server and its clients, without a real clock.
 
 use std::collections::BTreeMap;
 use std::net::{IpAddr, Ipv4Addr};
@@ -16,7 +16,7 @@ use highwater_log::disk::{Failure, Loss, Operation, SimulatedDisk};
 struct Server {
     replica: Replica<SimulatedDisk>,
     now: Instant,
-    /// Frames that each client got and has not looked at.
+    /// Each client's unread frames.
     sent: BTreeMap<ClientId, Vec<Vec<u8>>>,
     closed: Vec<ClientId>,
     told: Vec<String>,
@@ -76,7 +76,7 @@ impl Server {
         self.settle();
     }
 
-    /// Lets time pass, and all happen that is due.
+    /// Advances the time, running everything that becomes due.
     fn pass(&mut self, time: Duration) {
         let end = self.now + time;
         while let Some(at) = self.replica.deadline().filter(|at| *at <= end) {
@@ -110,7 +110,7 @@ impl Server {
         self.frame(client, frame);
     }
 
-    /// What the client was told since the last time: number, error, body.
+    /// Returns the client's responses since the last call, as (xid, error, body).
     fn answers(&mut self, client: ClientId) -> Vec<(i32, i32, Vec<u8>)> {
         let frames = self.sent.remove(&client).unwrap_or_default();
         let answer = |frame: Vec<u8>| {
@@ -217,7 +217,7 @@ fn others_are_served_while_thousands_of_sessions_end() {
     server.pass(Duration::from_secs(8));
     server.send(other, xid::PING, &Request::Ping(()));
     server.answers(other);
-    // The disk takes its time.
+    // Simulate a slow disk.
     server.flushes = false;
     server.pass(Duration::from_secs(4));
     server.send(other, 2, &create("/a", CreateMode::Persistent));

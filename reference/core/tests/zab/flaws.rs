@@ -1,4 +1,4 @@
-//! Each flaw breaks a claim: what the claims are for. With the feature `flaws` only.
+//! Each flaw must violate a property, which shows that the properties catch bugs. Needs the feature `flaws`.
 
 use highwater_core::zab::{
     Config, Effect, FLAWS, Input, Link, Notification, Packet, Rules, Saved, ServerState, Timer, Vote, Zab,
@@ -9,8 +9,8 @@ use crate::harness::Flaws;
 use crate::zab::random;
 use crate::zab::script::play;
 
-/// What goes wrong where something committed is lost: whichever shows first. A server that is told to cut off what it has delivered
-/// refuses, which ends the stream.
+/// The properties violated when a committed transaction is lost; any of them may fail first. A server that is
+/// told to truncate delivered transactions refuses, which ends the stream.
 const LOSS: &[&str] = &[
     "committed-durable",
     "committed-log-monotonicity",
@@ -53,7 +53,8 @@ fn flaws_found_by_random_schedules() {
     FOUND.break_claims(|_, rules, seed| random::wander(rules, seed, 3, 0, 3000).err());
 }
 
-/// C01: of two votes with one zxid each is greater than the other. How often a server changes its mind that hears of both twice.
+/// C01: two votes with the same zxid each beat the other. Records the vote changes of a server that receives
+/// both twice.
 #[test]
 fn votes_that_beat_each_other_are_adopted_for_ever() {
     let changes = |rules| {
@@ -81,7 +82,7 @@ fn votes_that_beat_each_other_are_adopted_for_ever() {
     assert_eq!(changes(rules("C01")), [me, one, two, one, two]);
 }
 
-/// C34: x is committed between what s1 is sent and its acknowledgement.
+/// C34: x is committed after s1 is sent its sync and before s1 acknowledges it.
 const COMMITTED_MEANWHILE: &str = "
 ensemble
 start s2 s3
@@ -114,8 +115,8 @@ fn commit_between_sync_and_ack_is_missed() {
     assert_eq!(committed(rules("C34")), Zxid::ZERO);
 }
 
-/// s3 of three, which looks in its first round, after these notifications: from whom, what that one does, for whom it votes with which counter,
-/// in which round.
+/// Returns s3 of three servers, looking in its first round, after it receives `notices`. Each is (sender,
+/// sender's state, proposed leader, zxid counter, round).
 fn told(rules: Rules, notices: &[(u8, ServerState, u8, u32, u64)]) -> Zab {
     let config = Config::new(ServerId(3), [1, 2, 3].map(ServerId).to_vec());
     let mut zab = Zab::open(config, rules, Saved::default(), Instant(0)).expect("a blank disk");
@@ -129,7 +130,7 @@ fn told(rules: Rules, notices: &[(u8, ServerState, u8, u32, u64)]) -> Zab {
     zab
 }
 
-/// C02: both others follow s3, since an election before its own.
+/// C02: both other servers follow s3, from an election before its current round.
 #[test]
 fn server_finds_itself_elected_in_an_old_round() {
     let old = [(1, ServerState::Following, 3, 0, 0), (2, ServerState::Following, 3, 0, 0)];
@@ -137,7 +138,7 @@ fn server_finds_itself_elected_in_an_old_round() {
     assert_eq!(told(rules("C02"), &old).leader(), Some(ServerId(3)));
 }
 
-/// C05: the leader and its follower name different rounds and zxids.
+/// C05: the leader and its follower report different rounds and zxids.
 #[test]
 fn server_does_not_join_where_votes_differ() {
     let settled = [(1, ServerState::Following, 2, 7, 5), (2, ServerState::Leading, 2, 8, 4)];
@@ -145,7 +146,7 @@ fn server_does_not_join_where_votes_differ() {
     assert_eq!(told(rules("C05"), &settled).leader(), None);
 }
 
-/// E60: one vote of the round before, and the own.
+/// E60: one vote from the previous round, plus the server's own.
 #[test]
 fn votes_of_two_rounds_elect() {
     let late = [(1, ServerState::Looking, 3, 0, 0)];
@@ -153,7 +154,7 @@ fn votes_of_two_rounds_elect() {
     assert_eq!(told(rules("E60"), &late).leader(), Some(ServerId(3)));
 }
 
-/// E61: it was elected by s1, which has not come yet.
+/// E61: s3 was elected by s1, which has not connected yet.
 #[test]
 fn leader_proposes_an_epoch_before_anybody_has_come() {
     let elected = [(1, ServerState::Looking, 3, 0, 1)];
@@ -161,7 +162,7 @@ fn leader_proposes_an_epoch_before_anybody_has_come() {
     assert_eq!((accepted(Rules::default()), accepted(rules("E61"))), (0, 1));
 }
 
-/// C06: s1 has elected s3 and is not there yet; the observer s4 is.
+/// C06: s1 has elected s3 but has not connected yet. The observer s4 has.
 #[test]
 fn observer_makes_a_quorum_with_the_leader() {
     let accepted = |rules| {
@@ -179,7 +180,7 @@ fn observer_makes_a_quorum_with_the_leader() {
     assert_eq!((accepted(Rules::default()), accepted(rules("C06"))), (0, 1));
 }
 
-/// E63: s1 has more than s3, in the same epoch.
+/// E63: s1 has more transactions than s3, in the same epoch.
 #[test]
 fn greater_server_wins_over_more_transactions() {
     let more = [(1, ServerState::Looking, 1, 7, 1)];
@@ -187,7 +188,7 @@ fn greater_server_wins_over_more_transactions() {
     assert_eq!(told(rules("E63"), &more).leader(), None);
 }
 
-/// E64: nobody has answered yet.
+/// E64: no server has responded yet.
 #[test]
 fn lost_notification_is_not_made_up_for() {
     let again = |rules| {
@@ -199,7 +200,7 @@ fn lost_notification_is_not_made_up_for() {
     assert_eq!((again(Rules::default()), again(rules("E64"))), (2, 0));
 }
 
-/// What s3 does once s1, which elected it and has nothing either, has acknowledged its epoch.
+/// Returns the effects of s3 once s1, which elected it and also has an empty log, has acknowledged its epoch.
 fn followed(rules: Rules) -> Vec<Effect> {
     let mut zab = told(rules, &[(1, ServerState::Looking, 3, 0, 1)]);
     let (link, from) = (Link(1), ServerId(1));
@@ -210,7 +211,7 @@ fn followed(rules: Rules) -> Vec<Effect> {
     std::iter::from_fn(|| zab.poll()).collect()
 }
 
-/// E65: s1 lacks nothing.
+/// E65: s1 is up to date.
 #[test]
 fn learner_that_lacks_nothing_is_sent_the_whole_tree() {
     let gets_all = |rules| {

@@ -1,9 +1,9 @@
-//! The shape of a log, against a plain list of zxids.
+//! Checks `History` against a plain list of zxids.
 
 use highwater_core::zab::{History, Run};
 use highwater_core::{Dice, Zxid};
 
-/// The same, the simple way.
+/// A naive implementation of `History`.
 #[derive(Debug, Default)]
 struct List {
     base: Zxid,
@@ -58,7 +58,7 @@ fn step(dice: &mut Dice, history: &mut History, list: &mut List) {
             }
         }
         6 => {
-            // Nothing before the base can be cut off.
+            // The log cannot be truncated below the base.
             let through = any(dice).max(list.base);
             history.truncate_after(through);
             list.zxids.retain(|&zxid| zxid <= through);

@@ -1,4 +1,4 @@
-//! Whatever comes, a core neither panics nor breaks its own invariants.
+//! No input makes a core panic or break its own invariants.
 
 use highwater_core::zab::{
     Config, Effect, Epochs, Input, Link, Notification, Packet, Rules, Run, Saved, ServerState, Vote, Zab,
@@ -7,7 +7,7 @@ use highwater_core::{Dice, Instant, ServerId, Zxid};
 
 use crate::zab::random::TIMERS;
 
-/// What the core has said so far.
+/// The core's output so far.
 struct Seen {
     epochs: Epochs,
     committed: Zxid,
@@ -103,7 +103,7 @@ fn take_step(zab: &mut Zab, dice: &mut Dice, seen: &mut Seen, now: Instant) {
     }
 }
 
-/// Takes the effects, and holds them to what must always be so.
+/// Drains the effects and checks the invariants.
 fn look(zab: &mut Zab, seen: &mut Seen) {
     while let Some(effect) = zab.poll() {
         match effect {
@@ -146,7 +146,7 @@ fn link(dice: &mut Dice, seen: &Seen) -> Link {
     }
 }
 
-/// Mostly near the one that makes sense.
+/// Returns a number that is usually close to `near`, the plausible value.
 fn number(dice: &mut Dice, near: u32) -> u32 {
     match dice.below(30) {
         0 => u32::MAX,

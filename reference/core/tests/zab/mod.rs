@@ -1,4 +1,4 @@
-//! The Zab core from outside: transcripts, random schedules, single behaviours.
+//! Black-box tests of the Zab core: transcripts, random schedules and individual behaviours.
 
 mod exhaustive;
 #[cfg(feature = "flaws")]

@@ -1,4 +1,4 @@
-//! What a server makes of what it finds when it starts.
+//! How a server handles the saved state that it finds at startup.
 
 use highwater_core::zab::{Config, Effect, Epochs, History, OpenError, Rules, Run, Saved, Zab};
 use highwater_core::{Instant, ServerId, Zxid};

@@ -32,7 +32,7 @@ pub(crate) fn converge(
         world.flush(id);
     }
     for _ in 0..stopped {
-        // The seed decides which.
+        // The seed picks the server.
         let up = ids.len() as u64 - u64::from(observers);
         world.crash(ids.remove((seed % up) as usize));
     }
@@ -50,7 +50,7 @@ pub(crate) fn converge(
     world.check()
 }
 
-/// Whether these servers serve with the leader, and have delivered what it has.
+/// Checks that these servers are serving with the leader and have delivered everything it has.
 fn keep_up(world: &World, ids: &[ServerId], leader: ServerId) -> Result<(), Violation> {
     let end = |zab: &Zab| (zab.leader(), zab.committed(), zab.history().last());
     let expected = world.core(leader).map(end);

@@ -95,7 +95,7 @@ fn describe(packet: &Packet) -> String {
     }
 }
 
-/// An effect, unless the transcript shows it in another way.
+/// Formats an effect, unless the transcript shows it in another way.
 pub(crate) fn effect(effect: &Effect) -> Option<String> {
     match effect {
         Effect::SaveAccepted { epoch } => Some(format!("saves accepted epoch {epoch}")),

@@ -1,10 +1,10 @@
-//! Single behaviours that no transcript shows.
+//! Individual behaviours that no transcript covers.
 
 use highwater_core::zab::{Config, Input, Notification, Rules, Saved, ServerState, Timer, Vote, Zab};
 use highwater_core::{Instant, ServerId, Zxid};
 
-/// s2 votes as s1 does, and then says that it follows somebody who does not answer: the quorum for which s1 waits a moment is none any
-/// more.
+/// s2 votes like s1, then reports that it follows a server that does not respond. The quorum on which s1 is
+/// about to conclude no longer exists.
 #[test]
 fn vote_waited_for_in_vain_is_waited_for_once() {
     let [me, other, third] = [1, 2, 3].map(ServerId);

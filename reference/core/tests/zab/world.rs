@@ -37,7 +37,7 @@ pub(crate) struct Member {
     disk: Disk,
     /// How many transactions it has applied.
     delivered: usize,
-    /// The most that it has served with since it started.
+    /// The highest `delivered` at which it has begun serving since it started.
     delivered_most: usize,
     /// Whether a flush waits for [`World::flush`].
     pub(crate) slow_disk: bool,
@@ -76,7 +76,7 @@ pub(crate) struct World {
     connections: BTreeMap<(ServerId, ServerId), u64>,
     /// All transactions that were ever delivered.
     pub(crate) committed: Vec<Txn>,
-    /// In which epoch each of these was first delivered.
+    /// The epoch in which each of these was first delivered.
     delivered_in: Vec<u32>,
     proposed: BTreeMap<Zxid, String>,
     /// The leader of each epoch.
@@ -506,7 +506,7 @@ impl World {
         if let Some(other) = self.leaders.insert(epoch, id) {
             self.violate("established-leader-unique", format!("{other} and {id} lead epoch {epoch}"));
         }
-        // The last acknowledgement may come late, when others have long delivered more in a later epoch.
+        // The last acknowledgement may arrive long after others have delivered more in a later epoch.
         let earlier = self.delivered_in.iter().take_while(|&&delivered_in| delivered_in < epoch).count();
         if self.members[&id].delivered < earlier {
             self.violate(
@@ -573,7 +573,7 @@ impl Hash for World {
 }
 
 impl Disk {
-    /// How many transactions there are up to `zxid`.
+    /// The number of transactions up to and including `zxid`.
     fn up_to(&self, zxid: Zxid) -> usize {
         self.log.records.iter().take_while(|txn| txn.zxid <= zxid).count()
     }
@@ -591,7 +591,7 @@ impl Disk {
         let mut history = History::empty_from(self.snapshot);
         for txn in &self.log.records[self.up_to(self.snapshot)..] {
             if history.append(Run::one(txn.zxid)).is_err() {
-                // Only a flaw leaves a gap. What is behind it is lost to a server that starts.
+                // Only a flaw leaves a gap. A starting server loses everything after it.
                 break;
             }
         }
@@ -609,7 +609,7 @@ impl Body {
     }
 }
 
-/// Participants s1, s2, ..., followed by the observers. None is started.
+/// Creates participants s1, s2, ..., followed by the observers, without starting them.
 pub(crate) fn ensemble(
     rules: Rules,
     participants: u8,

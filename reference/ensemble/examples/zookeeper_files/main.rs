@@ -1,6 +1,8 @@
-//! A server over a directory on a real disk, for `.ci/zookeeper-files`: does the real ZooKeeper find there what we wrote, and we what it wrote?
+//! A server on a real data directory. `.ci/zookeeper-files` uses it to check that ZooKeeper reads our files
+//! and that we read ZooKeeper's.
 //!
-//! `zookeeper_files read DIRECTORY` says what is in it; `zookeeper_files write DIRECTORY SEED COUNT` lets a client make so many changes first.
+//! `zookeeper_files read DIRECTORY` prints a summary of the directory.
+//! `zookeeper_files write DIRECTORY SEED COUNT` first has a client make COUNT changes.
 #![allow(clippy::print_stdout, clippy::print_stderr, reason = "it tells what it finds")]
 
 use std::error::Error;
@@ -17,7 +19,7 @@ use highwater_log::disk::RealDisk;
 /// The client's connection.
 const CLIENT: ClientId = ClientId(1);
 
-/// So many changes are under way at a time.
+/// The number of changes in flight at a time.
 const PIPELINE: u64 = 64;
 
 struct Server {
@@ -49,7 +51,7 @@ impl Server {
         self.go_on()
     }
 
-    /// Does all that is wanted and due.
+    /// Fires due timers and handles all outputs.
     fn go_on(&mut self) -> Result<(), Box<dyn Error>> {
         if self.replica.deadline().is_some_and(|at| at <= self.now()) {
             self.replica.elapse(self.now());
@@ -88,7 +90,7 @@ impl Server {
                 self.go_on()?;
             }
         }
-        // A snapshot that has begun goes on by itself.
+        // Give a snapshot in progress time to continue.
         let end = Clock::now() + Duration::from_millis(50);
         while self.answered < count + 1 || Clock::now() < end {
             self.go_on()?;
@@ -97,7 +99,7 @@ impl Server {
     }
 }
 
-/// Any change of a small tree; some are refused.
+/// Returns a random change to a small tree. Some are rejected.
 fn change(dice: &mut Dice) -> Request {
     let path = |dice: &mut Dice| match dice.below(3) {
         0 => format!("/a{}", dice.below(9)),

@@ -1,16 +1,16 @@
-//! How errors of files are made.
+//! Constructors for file errors.
 
 use std::io::Error;
 use std::sync::Arc;
 
 use highwater_log::{Damage, LogError};
 
-/// An error of the disk in this file.
+/// Wraps an I/O error on `file`.
 pub(crate) fn io(file: &str, doing: &'static str) -> impl FnOnce(Error) -> LogError {
     move |error| LogError::Io { file: file.to_owned(), doing, error: Arc::new(error) }
 }
 
-/// A file that holds what it should not.
+/// Returns the error for a file with invalid contents.
 pub(crate) fn damaged(
     file: &str,
     position: impl Into<Option<u64>>,

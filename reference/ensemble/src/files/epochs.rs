@@ -1,7 +1,8 @@
 //! The files that hold one number: `acceptedEpoch`, `currentEpoch`, `myid`.
 //!
-//! A number is replaced as a whole, by a rename. ZooKeeper once refused to start over what a crash between writing and renaming left behind
-//! (ZOOKEEPER-4269): a file that was not renamed was never promised to anybody, and is overlooked here.
+//! A number is replaced atomically, by a rename. ZooKeeper had a bug where it refused to start after a crash
+//! between the write and the rename (ZOOKEEPER-4269). Nothing was promised on the basis of a file that was
+//! never renamed, so it is ignored here.
 
 use highwater_core::ServerId;
 use highwater_log::LogError;
@@ -13,10 +14,10 @@ const ACCEPTED: &str = "version-2/acceptedEpoch";
 const CURRENT: &str = "version-2/currentEpoch";
 const MYID: &str = "myid";
 
-/// None of these files is larger.
+/// The maximum size of these files.
 const SIZE_MAX: u64 = 4 << 10;
 
-/// The epochs, each `None` if there is no such file.
+/// Loads the accepted and current epochs. Each is `None` if its file is missing.
 pub(crate) fn load<D: Disk>(disk: &D) -> Result<(Option<u32>, Option<u32>), LogError> {
     Ok((read(disk, ACCEPTED)?, read(disk, CURRENT)?))
 }
@@ -31,7 +32,7 @@ pub(crate) fn save_current<D: Disk>(disk: &D, epoch: u32) -> Result<(), LogError
     disk::replace(disk, CURRENT, epoch.to_string().as_bytes()).map_err(io(CURRENT, "replace it"))
 }
 
-/// Refuses the directory of another server.
+/// Rejects a directory that belongs to another server.
 pub(crate) fn check_myid<D: Disk>(disk: &D, id: ServerId) -> Result<(), LogError> {
     match read::<D, u8>(disk, MYID)? {
         Some(found) if found != id.0 => Err(damaged(

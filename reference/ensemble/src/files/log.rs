@@ -1,4 +1,4 @@
-//! The log of transactions.
+//! The transaction log.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -15,28 +15,29 @@ use super::recovery::{Opened, look_through};
 use super::scan::{Found, HEADER, Scan, write_entry};
 use super::{DIRECTORY, LOG, io, list, path};
 
-/// Places in files are noted every so many bytes.
+/// The number of bytes between index entries.
 const INDEX_BYTES: u64 = 64 << 10;
 
-/// What waits to be written is written at the latest when it is so much.
+/// The write buffer is written out before it exceeds this size.
 const PENDING_MAX: usize = 1 << 20;
 
-/// What a log is told once.
+/// Log configuration.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct LogSettings {
-    /// So many zeros are written ahead: to flush what replaces them changes no size, which is faster.
+    /// How many zeros to preallocate. Overwriting them leaves the file size unchanged, so flushes are faster.
     pub(crate) preallocated: usize,
-    /// So many of the last transactions are kept in memory.
+    /// How many recent transactions to keep in memory.
     pub(crate) recent_max: usize,
-    /// And no more than so many bytes of them, though always the last.
+    /// The size limit in bytes for those. The last one is always kept.
     pub(crate) recent_bytes_max: usize,
 }
 
-/// The transactions of a server, in files.
+/// A server's transactions on disk.
 ///
 /// - `flushed <= written <= last`.
-/// - Only the last file is written to, and a new one is begun after everything before is flushed. No file is written to after it was opened anew.
-/// - After a write or a flush has failed nothing works any more: what reached the disk is not known.
+/// - Only the last file is written to, and a new one is started only after all earlier ones are flushed. A
+///   reopened file is never appended to.
+/// - After a failed write or flush every operation fails, because it is unknown what reached the disk.
 #[derive(Debug)]
 pub(crate) struct TransactionLog<D: Disk> {
     disk: D,
@@ -44,32 +45,32 @@ pub(crate) struct TransactionLog<D: Disk> {
     files: Vec<Part>,
     current: Option<Current<D::File>>,
     mark: Mark<D::File>,
-    /// Entries that wait to be written.
+    /// Entries not yet written.
     pending: Vec<u8>,
     last: Zxid,
     written: Zxid,
     flushed: Zxid,
     recent: VecDeque<(Zxid, Bytes)>,
     recent_bytes: usize,
-    /// Counts truncations: what was flushed before one may be gone.
+    /// The number of truncations. Data flushed before a truncation may be gone.
     cuts: u64,
     /// Bytes written since [`TransactionLog::roll`].
     grown: u64,
     broken: Option<Arc<str>>,
 }
 
-/// A file of the log.
+/// A log file.
 #[derive(Debug)]
 pub(super) struct Part {
-    /// Its name: the first transaction in it.
+    /// Its first transaction, which it is named after.
     pub(super) first: Zxid,
-    /// Where entries begin, now and then. Nothing of a file that was not looked through.
+    /// A sparse index of entry positions. Empty if the file has not been scanned.
     index: Vec<(Zxid, u64)>,
     /// Where the last entry ends.
     pub(super) end: u64,
 }
 
-/// The file that is written to.
+/// The file being appended to.
 #[derive(Debug)]
 struct Current<F> {
     file: Arc<F>,
@@ -79,12 +80,13 @@ struct Current<F> {
     /// Where the next entry goes.
     position: u64,
     size: u64,
-    /// Whether its name is durable.
+    /// Whether its directory entry is durable.
     is_named: bool,
 }
 
 impl<D: Disk> TransactionLog<D> {
-    /// Opens the log of a server whose state is that of a snapshot as of `base`. Some `reach` bytes before that are looked through, too.
+    /// Opens the log of a server that starts from the snapshot at `base`. Also scans about `reach` bytes
+    /// before that.
     pub(crate) fn open(
         disk: &D,
         settings: LogSettings,
@@ -123,7 +125,7 @@ impl<D: Disk> TransactionLog<D> {
         self.last
     }
 
-    /// Up to where all is durable.
+    /// The last durable transaction.
     pub(crate) fn flushed_through(&self) -> Zxid {
         self.flushed
     }
@@ -133,7 +135,7 @@ impl<D: Disk> TransactionLog<D> {
         self.grown + self.pending.len() as u64
     }
 
-    /// Appends a transaction, which is written with those that follow it: [`TransactionLog::write`].
+    /// Buffers a transaction. [`TransactionLog::write`] writes it together with those that follow.
     pub(crate) fn append(&mut self, zxid: Zxid, transaction: Bytes) -> Result<(), LogError> {
         debug_assert!(zxid > self.last, "{zxid} is appended after {}", self.last);
         if self.pending.len() + transaction.len() > PENDING_MAX {
@@ -156,7 +158,8 @@ impl<D: Disk> TransactionLog<D> {
         Ok(())
     }
 
-    /// Writes what was appended, with one call. Until then all of it is at hand, however much it is.
+    /// Writes the buffered transactions in one call. Until then they all stay in memory, regardless of the
+    /// limits.
     pub(crate) fn write(&mut self) -> Result<(), LogError> {
         self.write_pending()?;
         let (count, bytes) = (self.settings.recent_max.max(1), self.settings.recent_bytes_max);
@@ -188,7 +191,8 @@ impl<D: Disk> TransactionLog<D> {
         }
     }
 
-    /// What makes everything durable that was appended before, on another thread; `None` if it is already.
+    /// Returns a flusher that makes everything appended so far durable on another thread, or `None` if it
+    /// already is.
     pub(crate) fn flusher(&mut self) -> Result<Option<Flusher<D>>, LogError> {
         self.write()?;
         let Some(current) = self.current.as_ref().filter(|_| self.flushed < self.written) else {
@@ -200,11 +204,11 @@ impl<D: Disk> TransactionLog<D> {
         Ok(Some(Flusher { file, path, names, extent, through: self.written, cuts: self.cuts }))
     }
 
-    /// Takes note of a flush, and says up to where everything is durable.
+    /// Records the result of a flush, and returns the last durable transaction.
     pub(crate) fn flushed(&mut self, flushed: Flushed) -> Result<Zxid, LogError> {
         self.check()?;
         flushed.result.map_err(|error| self.fail(error))?;
-        // After a truncation others may have those numbers.
+        // After a truncation, those zxids may belong to other transactions.
         if flushed.cuts == self.cuts {
             if flushed.through > self.flushed {
                 self.flushed = flushed.through;
@@ -217,7 +221,7 @@ impl<D: Disk> TransactionLog<D> {
         Ok(self.flushed)
     }
 
-    /// The next transaction begins a new file. All before is flushed.
+    /// Flushes the log and makes the next transaction start a new file.
     pub(crate) fn roll(&mut self) -> Result<Zxid, LogError> {
         let flushed = self.flush()?;
         self.current = None;
@@ -225,7 +229,7 @@ impl<D: Disk> TransactionLog<D> {
         Ok(flushed)
     }
 
-    /// Forgets what is after `through`, durably.
+    /// Durably removes all transactions after `through`.
     pub(crate) fn truncate(&mut self, through: Zxid) -> Result<(), LogError> {
         self.roll()?;
         if through >= self.last {
@@ -241,7 +245,7 @@ impl<D: Disk> TransactionLog<D> {
         Ok(())
     }
 
-    /// Goes on after `base`, the state as of which is durable elsewhere.
+    /// Restarts the log after `base`. The state at `base` is durable elsewhere.
     pub(crate) fn restart(&mut self, base: Zxid) -> Result<(), LogError> {
         self.truncate(base)?;
         self.recent.clear();
@@ -250,7 +254,8 @@ impl<D: Disk> TransactionLog<D> {
         Ok(())
     }
 
-    /// The transactions after `after`, up to `through`: some `bytes_max` of them, at least one if there is one.
+    /// Reads about `bytes_max` bytes of the transactions after `after`, up to `through`. Returns at least one
+    /// if there are any.
     pub(crate) fn read(
         &mut self,
         after: Zxid,
@@ -272,7 +277,7 @@ impl<D: Disk> TransactionLog<D> {
         };
         let from = self.recent.partition_point(|(zxid, _)| *zxid <= after);
         let next = Zxid { counter: after.counter.saturating_add(1), ..after };
-        // Else something may be missing between the two.
+        // Otherwise there may be a gap between `after` and the cache.
         if from > 0 || self.recent.front().is_some_and(|(first, _)| *first == next) {
             for (zxid, transaction) in self.recent.range(from..) {
                 if !take(*zxid, transaction.clone()) {
@@ -296,7 +301,8 @@ impl<D: Disk> TransactionLog<D> {
         Ok(taken)
     }
 
-    /// A transaction after which no more than `bytes` follow: the first such, but for what is between two places that are noted.
+    /// Returns the earliest transaction that is followed by at most `bytes` bytes, at the granularity of the
+    /// index.
     pub(crate) fn before_last(&self, mut bytes: u64) -> Zxid {
         let mut found = self.last;
         for part in self.files.iter().rev() {
@@ -307,7 +313,7 @@ impl<D: Disk> TransactionLog<D> {
             if noted > 0 {
                 break;
             }
-            // All of the file fits, also its first.
+            // The whole file fits, including its first transaction.
             found.counter = found.counter.saturating_sub(1);
             bytes -= part.end.min(bytes);
         }
@@ -324,7 +330,7 @@ impl<D: Disk> TransactionLog<D> {
         Ok(())
     }
 
-    /// Begins a file.
+    /// Starts a new file.
     fn begin(&mut self, first: Zxid) -> Result<(), LogError> {
         self.check()?;
         let name = path(LOG, first);
@@ -332,7 +338,7 @@ impl<D: Disk> TransactionLog<D> {
         let (file, path) = (file.into(), name.into());
         self.current = Some(Current { file, path, first, position: 0, size: 0, is_named: false });
         self.pending.extend_from_slice(&HEADER);
-        // One of which nothing was left had the same name.
+        // A file that was truncated to nothing may have had the same name.
         self.files.pop_if(|part| part.first == first);
         self.files.push(Part::new(first));
         Ok(())
@@ -379,14 +385,14 @@ impl Part {
         Self { first, index: Vec::new(), end: 0 }
     }
 
-    /// Notes where a transaction stands, if the last note is far enough before.
+    /// Indexes a transaction's position if it is far enough from the last index entry.
     pub(super) fn note(&mut self, zxid: Zxid, position: u64) {
         if self.index.last().is_none_or(|(_, noted)| position >= noted + INDEX_BYTES) {
             self.index.push((zxid, position));
         }
     }
 
-    /// Where to look for what follows `after`.
+    /// Returns the position to scan from for the transactions after `after`.
     fn position(&self, after: Zxid) -> u64 {
         let noted = self.index.partition_point(|(zxid, _)| *zxid <= after);
         noted.checked_sub(1).map_or(0, |at| self.index[at].1)
@@ -413,15 +419,15 @@ impl<F: File> Current<F> {
 pub(crate) struct Flusher<D: Disk> {
     file: Arc<D::File>,
     path: Arc<str>,
-    /// The disk, if the file's name is not durable yet.
+    /// The disk, if the file's directory entry is not durable yet.
     names: Option<D>,
-    /// What is flushed with it.
+    /// The extent that this flush covers.
     extent: Extent,
     through: Zxid,
     cuts: u64,
 }
 
-/// What a [`Flusher`] did.
+/// The result of a [`Flusher`].
 #[derive(Debug)]
 pub(crate) struct Flushed {
     path: Arc<str>,
@@ -432,7 +438,7 @@ pub(crate) struct Flushed {
 }
 
 impl<D: Disk> Flusher<D> {
-    /// Flushes, which takes the time that the disk takes. What comes of it belongs into [`TransactionLog::flushed`], also if it failed.
+    /// Flushes, blocking on the disk. Pass the result to [`TransactionLog::flushed`], even on failure.
     pub(crate) fn run(self) -> Flushed {
         let mut result = self.file.sync().map_err(io(&self.path, "flush it"));
         if let Some(disk) = self.names.filter(|_| result.is_ok()) {

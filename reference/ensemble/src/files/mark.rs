@@ -1,10 +1,11 @@
-//! How far the log is flushed, written down.
+//! The flush mark, which records how far the log has been flushed.
 //!
-//! A crash may leave anything of what was not flushed, also sound transactions behind a torn one: that is cut off. What was flushed is left alone by any crash, and
-//! others rely on it: where that is damaged nothing may be cut. To tell the two apart the log notes after each flush how far it went.
+//! A crash may leave unflushed data in any state, including valid transactions after a torn one. That is
+//! truncated. Flushed data survives any crash and other servers rely on it, so damage there must never be
+//! truncated. To tell the two apart, the log updates the mark after each flush.
 //!
-//! The note itself is not flushed. One that is too old says less, and is true all the same; one that is torn says nothing. Before the log is cut on purpose
-//! the note is taken back, durably.
+//! The mark itself is not flushed. A stale mark covers less but is still correct, and a torn one is ignored.
+//! The mark is durably cleared before a deliberate truncation.
 
 use highwater_core::Zxid;
 use highwater_log::LogError;
@@ -15,27 +16,27 @@ use super::scan::HEADER;
 
 const MARK: &str = "version-2/flushed";
 
-/// Three numbers: the first two, and a checksum of both.
+/// The size of the mark: two numbers and their checksum.
 const BYTES: usize = 24;
 
-/// Up to where a file of the log is flushed.
+/// The flushed prefix of a log file.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub(super) struct Extent {
-    /// The file, by the first transaction in it.
+    /// The file, identified by its first transaction.
     pub(super) first: Zxid,
-    /// In bytes; 0 if nothing is said.
+    /// The length in bytes, or 0 if the mark is cleared.
     pub(super) end: u64,
 }
 
-/// What the log last noted, if that can be read.
+/// Loads the mark, if it is readable.
 pub(super) fn load<D: Disk>(disk: &D) -> Result<Option<Extent>, LogError> {
-    // Of a longer file only the beginning is ours.
+    // If the file is longer, only its beginning is used.
     let bytes = read_whole(disk, MARK, 1 << 10).map_err(io(MARK, "read it"))?;
     // A file with only its header has nothing to lose, and is created again by the next append.
     Ok(bytes.and_then(|bytes| decode(&bytes)).filter(|extent| extent.end > HEADER.len() as u64))
 }
 
-/// The file with the note.
+/// The file that holds the mark.
 #[derive(Debug)]
 pub(super) struct Mark<F>(F);
 
@@ -48,12 +49,12 @@ impl<F: File> Mark<F> {
         file.map(Self).map_err(io(MARK, "open it"))
     }
 
-    /// Notes what has been flushed.
+    /// Records the flushed extent.
     pub(super) fn note(&self, extent: Extent) -> Result<(), LogError> {
         self.0.write_at(0, &encode(extent)).map_err(io(MARK, "write it"))
     }
 
-    /// Says nothing any more, durably: the log is about to be cut.
+    /// Durably clears the mark before the log is truncated.
     pub(super) fn withdraw(&self) -> Result<(), LogError> {
         self.note(Extent::default())?;
         self.0.sync().map_err(io(MARK, "flush it"))

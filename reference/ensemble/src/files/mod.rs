@@ -1,32 +1,35 @@
-//! The data directory of a server, in ZooKeeper's own formats.
+//! A server's data directory, in ZooKeeper's own formats.
 //!
 //! ```text
-//! myid                        which server it is
+//! myid                        the server's id
 //! version-2/
-//!   acceptedEpoch             the two epochs of Zab, as decimal numbers
+//!   acceptedEpoch             Zab's two epochs, as decimal numbers
 //!   currentEpoch
-//!   log.ZXID                  transactions from this one on, in hexadecimal       [`TransactionLog`]
-//!   flushed                   how far the last of these is flushed at least       [`mark`]
-//!   snapshot.ZXID             the tree and the sessions as of this one at least    [`snapshot`]
+//!   log.ZXID                  transactions starting at ZXID (hexadecimal)         [`TransactionLog`]
+//!   flushed                   a lower bound on how far the last log is flushed    [`mark`]
+//!   snapshot.ZXID             the tree and the sessions as of ZXID or later       [`snapshot`]
 //!   unfinished.ZXID           a snapshot that is being written, or was when the server died
-//!   received.LINK             the same of one that comes from the leader, named after its connection
+//!   received.LINK             the same for a snapshot from the leader, named after its connection
 //! ```
 //!
-//! # What is durable when
-//! | after | a crash of the machine loses |
+//! # Durability
+//! | after | a machine crash loses |
 //! |---|---|
-//! | [`TransactionLog::append`], [`TransactionLog::write`] | perhaps what came since the last flush: the end of it, or any sectors |
-//! | [`TransactionLog::flush`], [`TransactionLog::truncate`] | nothing of what they say |
-//! | the first write to a new file of the log | nothing of the file before |
-//! | [`epochs::save`], [`snapshot::Writer::publish`] | nothing: they appear as a whole |
+//! | [`TransactionLog::append`], [`TransactionLog::write`] | possibly data since the last flush: its tail, or any sectors |
+//! | [`TransactionLog::flush`], [`TransactionLog::truncate`] | nothing that they cover |
+//! | the first write to a new log file | nothing in the previous file |
+//! | [`epochs::save`], [`snapshot::Writer::publish`] | nothing: they are atomic |
 //!
-//! So only the last file of the log can be torn by us, behind what was flushed, and it is cut there. ZooKeeper leaves a torn file as it is and goes on in the
-//! next: that is read like the end of the file. What no crash explains is refused: file, position, what was found, what was expected, what to do; and nothing
-//! is changed.
+//! So we can only tear the last log file, after its flushed part, and it is truncated there. ZooKeeper leaves
+//! a torn file as it is and continues in the next one, so such a tear is read as the end of the file. Damage
+//! that a crash cannot explain is an error, and nothing is modified. The error gives the file, the position,
+//! what was found, what was expected and how to fix it.
 //!
 //! # Not implemented
-//! - Snapshots compressed with gzip or snappy (`zookeeper.snapshot.compression.method`): refused. `dataLogDir`: all is in one directory.
-//! - The checksums of the tree that ZooKeeper adds to transactions and snapshots (`zookeeper.digest.enabled`) are neither written nor compared.
+//! - Snapshots compressed with gzip or snappy (`zookeeper.snapshot.compression.method`) are rejected.
+//! - `dataLogDir`: everything is in one directory.
+//! - The tree digests that ZooKeeper adds to transactions and snapshots (`zookeeper.digest.enabled`) are
+//!   neither written nor checked.
 
 mod damage;
 pub(crate) mod epochs;
@@ -46,7 +49,7 @@ pub(crate) use damage::{damaged, io};
 pub(crate) use log::{Flushed as LogFlushed, Flusher as LogFlusher, LogSettings, TransactionLog};
 pub(crate) use recovery::Opened;
 
-/// Where logs, snapshots and epochs are, in the data directory.
+/// The subdirectory of the data directory that holds logs, snapshots and epochs.
 pub(crate) const DIRECTORY: &str = "version-2";
 
 const LOG: &str = "log";
@@ -54,13 +57,13 @@ const SNAPSHOT: &str = "snapshot";
 const UNFINISHED: &str = "unfinished";
 const RECEIVED: &str = "received";
 
-/// Makes the directory, if it is not there.
+/// Creates the directory if it does not exist.
 pub(crate) fn create<D: Disk>(disk: &D) -> Result<(), LogError> {
     disk.create_directory(DIRECTORY).map_err(io(DIRECTORY, "make it"))?;
     disk.sync_directory("").map_err(io("the data directory", "flush it"))
 }
 
-/// The first file of the log, if there is one.
+/// Returns the first log file, if any.
 pub(crate) fn first_log<D: Disk>(disk: &D) -> Result<Option<String>, LogError> {
     Ok(list(disk, LOG)?.first().map(|first| path(LOG, *first)))
 }
@@ -70,7 +73,7 @@ fn path(kind: &str, zxid: Zxid) -> String {
     format!("{DIRECTORY}/{kind}.{:x}", i64::from(zxid))
 }
 
-/// The transactions after which files of this kind are named, in order.
+/// Returns the zxids in the names of files of this kind, sorted.
 fn list<D: Disk>(disk: &D, kind: &str) -> Result<Vec<Zxid>, LogError> {
     let names = disk.list(DIRECTORY).map_err(io(DIRECTORY, "list it"))?;
     let zxid = |name: &String| {

@@ -1,11 +1,13 @@
-//! How a log is read when its server starts.
+//! Log recovery at startup.
 //!
-//! What follows the latest snapshot is part of the server's state, and must be sound. What is before it, others may lack that come back later
-//! (`zab/sync/17`): it is looked through as far back as it would be sent to them, and damage there is no reason not to start.
+//! The log after the latest snapshot is part of the server's state and must be intact. The log before it is
+//! only needed by lagging learners (`zab/sync/17`). It is scanned as far back as it would be sent to them,
+//! and damage there does not prevent startup.
 //!
-//! A log may lack what a snapshot held that came from a leader, and go on after it in a later epoch as if nothing were missing. The snapshots on the disk tell:
-//! each is named after its last transaction, and the oldest are removed first. So nothing before the oldest of them is believed, and no step
-//! from one epoch to the next that passes over one.
+//! A log may lack the transactions in a snapshot received from a leader, and continue in a later epoch with
+//! no visible gap. The snapshots on disk reveal this: each is named after its last transaction, and the
+//! oldest are removed first. So the log is not trusted before the oldest snapshot, or across an epoch change
+//! that skips over a snapshot.
 
 use highwater_core::Zxid;
 use highwater_core::zab::{Gap, History, Run};
@@ -17,35 +19,35 @@ use super::mark::{self, Extent};
 use super::scan::{Found, Scan};
 use super::{DIRECTORY, LOG, SNAPSHOT, damaged, io, list, path};
 
-/// What to do where a disk has lost something.
+/// The advice to the operator when a disk has lost data.
 const CURE: &str = "The disk has lost data. Start this server with an empty directory, so that it copies \
     everything from the others; if there are none, restore the directory from a backup.";
 
-/// What was found when a log was opened.
+/// The result of opening a log.
 #[derive(Debug)]
 pub(crate) struct Opened {
-    /// What is in the log after the snapshot, and before it as far as that is of use.
+    /// The log's history after the snapshot, and before it as far as it is usable.
     pub(crate) history: History,
-    /// For the operator.
+    /// Messages for the operator.
     pub(crate) reports: Vec<String>,
 }
 
-/// What is known while files are read.
+/// The state of the scan.
 struct Reader<'a, D> {
     disk: &'a D,
     /// The snapshot that the server starts from.
     base: Zxid,
-    /// All snapshots, the oldest first.
+    /// All snapshots, oldest first.
     snapshots: Vec<Zxid>,
-    /// What no crash can have touched.
+    /// The flushed extent, which no crash can have damaged.
     flushed: Option<Extent>,
-    /// What goes on without a gap up to where was read.
+    /// The gapless history that ends at the scan position.
     history: Option<History>,
     reports: Vec<String>,
 }
 
-/// Looks through the files of a log of a server that starts from a snapshot as of `base`: all that may hold something after it, and before that some
-/// `reach` bytes; `padding` zeros at the end of a file do not count.
+/// Scans the log of a server that starts from the snapshot at `base`. Covers every file that may hold later
+/// transactions, and about `reach` bytes before those, not counting `padding` zeros at the end of each file.
 pub(super) fn look_through<D: Disk>(
     disk: &D,
     files: &mut Vec<Part>,
@@ -53,7 +55,7 @@ pub(super) fn look_through<D: Disk>(
     reach: u64,
     padding: u64,
 ) -> Result<Opened, LogError> {
-    // A file that begins before the snapshot may go on after it.
+    // A file that starts before the snapshot may extend past it.
     let needed = files.partition_point(|part| part.first <= base).saturating_sub(1);
     let (mut earliest, mut left) = (needed, reach);
     while let Some(before) = earliest.checked_sub(1) {
@@ -87,7 +89,8 @@ pub(super) fn look_through<D: Disk>(
 }
 
 impl<D: Disk> Reader<'_, D> {
-    /// Reads a file; whether it is one. Of the last file the torn end is cut, and what is left is made durable.
+    /// Scans a file and returns whether it still exists. For the last file, truncates a torn tail and makes
+    /// the rest durable.
     fn read(&mut self, part: &mut Part, is_last: bool) -> Result<bool, LogError> {
         let name = path(LOG, part.first);
         let file = self.disk.open(&name).map_err(io(&name, "open it"))?;
@@ -131,7 +134,7 @@ impl<D: Disk> Reader<'_, D> {
         };
         let (end, size) = (scan.position, file.size().map_err(io(&name, "get its size"))?);
         part.end = end;
-        // ZooKeeper's server may have cut an earlier file, and gone on in the next.
+        // ZooKeeper may have truncated an earlier file and continued in the next.
         if end < flushed && (is_last || unsound.is_some()) {
             return Err(lost(end, unsound.unwrap_or_else(|| "the end of the log".to_owned())));
         }
@@ -154,16 +157,16 @@ impl<D: Disk> Reader<'_, D> {
         if end < size {
             file.truncate(end).map_err(io(&name, "cut it"))?;
         }
-        // What a process wrote that died may still be in no more than memory.
+        // Data written by a crashed process may still be only in memory.
         file.sync().map_err(io(&name, "flush it"))?;
         self.disk.sync_directory(DIRECTORY).map_err(io(DIRECTORY, "flush it"))?;
         Ok(true)
     }
 
-    /// Takes note of a transaction, which must follow the one before if it is after the snapshot.
+    /// Adds a transaction to the history. After the snapshot, it must follow the previous one without a gap.
     fn take(&mut self, zxid: Zxid) -> Result<(), Gap> {
         let begin = match &self.history {
-            // The snapshot holds what is missing.
+            // The snapshot covers the gap.
             history if zxid > self.base => {
                 let reaches = history.as_ref().is_some_and(|history| history.last() >= self.base);
                 (!reaches).then_some(self.base)
@@ -178,7 +181,7 @@ impl<D: Disk> Reader<'_, D> {
         self.history.as_mut().map_or(Ok(()), |history| history.append(Run::one(zxid)))
     }
 
-    /// Whether nothing is missing between two transactions that follow one another in the log.
+    /// Whether there is no gap between two adjacent transactions in the log.
     fn goes_on(&self, last: Zxid, next: Zxid) -> bool {
         if next.epoch == last.epoch {
             return last.counter.checked_add(1) == Some(next.counter);

@@ -1,4 +1,4 @@
-//! Entries of the log as they stand in its files: a checksum of eight bytes (Adler-32), a length, a transaction, and 0x42.
+//! The on-disk format of log entries: an eight-byte checksum (Adler-32), a length, a transaction, and 0x42.
 
 use highwater_core::Zxid;
 use highwater_log::LogError;
@@ -6,20 +6,20 @@ use highwater_log::disk::File;
 
 use super::{damaged, io};
 
-/// `ZKLG`, version 2, database 0: how a file of the log begins.
+/// The log file header: `ZKLG`, version 2, database 0.
 pub(super) const HEADER: [u8; 16] = *b"ZKLG\0\0\0\x02\0\0\0\0\0\0\0\0";
 
-/// What an entry has beside its transaction.
+/// The size of an entry, excluding its transaction.
 const FRAME: usize = 13;
 
-/// A transaction is at least its header, whose zxid stands at [`ZXID`].
+/// The size of a transaction header, which has the zxid at offset [`ZXID`].
 const TRANSACTION_MIN: usize = 32;
 const ZXID: usize = 12;
 
-/// No transaction is longer: what says so is damaged. ZooKeeper's limit of a request is 1 MiB unless configured.
+/// A greater length indicates corruption. ZooKeeper limits requests to 1 MiB by default.
 const TRANSACTION_MAX: usize = 256 << 20;
 
-/// So much is read at a time.
+/// The size of each read.
 const WINDOW: usize = 256 << 10;
 
 /// The zxid in the header of a transaction.
@@ -36,17 +36,17 @@ pub(super) fn write_entry(transaction: &[u8], out: &mut Vec<u8>) {
     out.push(b'B');
 }
 
-/// What stands at a place.
+/// The contents of a file at some position.
 pub(super) enum Found<'a> {
     /// A transaction.
     Transaction(Zxid, &'a [u8]),
     /// Zeros, or the end of the file.
     End,
-    /// Something else.
+    /// Anything else.
     Unsound(String),
 }
 
-/// Reads the entries of a file, one after the other.
+/// Reads a file's entries sequentially.
 #[derive(Debug)]
 pub(super) struct Scan<'a, F> {
     path: &'a str,
@@ -60,7 +60,8 @@ pub(super) struct Scan<'a, F> {
 }
 
 impl<'a, F: File> Scan<'a, F> {
-    /// Reads from the beginning, or from an entry that is known to begin at `from`. `None` if the file has no whole header: it was just being made.
+    /// Starts at the beginning, or at an entry known to start at `from`. Returns `None` if the header is
+    /// incomplete because the file was still being created.
     pub(super) fn open(path: &'a str, file: &'a F, from: u64) -> Result<Option<Self>, LogError> {
         let size = file.size().map_err(io(path, "get its size"))?;
         let header = HEADER.len() as u64;
@@ -80,7 +81,7 @@ impl<'a, F: File> Scan<'a, F> {
         Ok(Some(scan))
     }
 
-    /// The next entry. The scan stays where it is unless it is a transaction.
+    /// Reads the next entry. The position advances only if it is a transaction.
     pub(super) fn next(&mut self) -> Result<Found<'_>, LogError> {
         let frame = self.look(12)?;
         let Some((checksum, length)) = frame.split_first_chunk::<8>() else {
@@ -118,13 +119,13 @@ impl<'a, F: File> Scan<'a, F> {
         Ok(Found::Transaction(zxid, &self.buffer[from..from + length]))
     }
 
-    /// Whether a sound transaction stands anywhere behind the place that is not one.
+    /// Whether there is a valid transaction anywhere after the invalid one at the current position.
     pub(super) fn sound_behind(&mut self) -> Result<bool, LogError> {
         let unsound = self.position;
         let mut found = false;
         while !found && self.position + (FRAME + TRANSACTION_MIN) as u64 <= self.size {
             self.position += 1;
-            // Zeros are skipped as fast as they are read: files are mostly padding behind their end.
+            // Skip runs of zeros in bulk, since most of a file's tail is padding.
             let ahead = self.look(WINDOW / 2)?;
             let zeros = ahead.iter().take_while(|byte| **byte == 0).count();
             if zeros > 8 {
@@ -136,7 +137,7 @@ impl<'a, F: File> Scan<'a, F> {
         Ok(found)
     }
 
-    /// The next `length` bytes from the position on, or as many as there are; all of what has been read ahead if that is more.
+    /// Returns the next `length` bytes without advancing, or fewer at the end of the file.
     fn look(&mut self, length: usize) -> Result<&[u8], LogError> {
         let from = self.position.checked_sub(self.begin).and_then(|from| usize::try_from(from).ok());
         let from = match from.filter(|from| from + length <= self.buffer.len()) {

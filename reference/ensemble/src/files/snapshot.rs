@@ -1,12 +1,13 @@
-//! Snapshots: the tree and the sessions as of a transaction at least, in a file that appears as a whole.
+//! Snapshots: the tree and the sessions as of a given transaction or later, in a file that appears
+//! atomically.
 //!
 //! ```text
 //! ZKSN, version 2, database -1
-//! sessions, lists, nodes             what a leader sends to a learner, too
+//! sessions, lists, nodes             also what a leader sends to a learner
 //! checksum (Adler-32), "/"
 //! ```
-//! ZooKeeper puts a checksum of the tree and the last transaction behind, each with a checksum of the whole file again. Neither is written here;
-//! both are read over.
+//! ZooKeeper appends a tree digest and the last transaction, each followed by another checksum of the whole
+//! file. Neither is written here, and both are skipped when reading.
 
 use highwater_core::Zxid;
 use highwater_log::LogError;
@@ -18,13 +19,13 @@ use super::{DIRECTORY, RECEIVED, SNAPSHOT, UNFINISHED, damaged, io, list, path};
 /// `ZKSN`, version 2, database -1.
 const HEADER: [u8; 16] = *b"ZKSN\0\0\0\x02\xff\xff\xff\xff\xff\xff\xff\xff";
 
-/// How a whole snapshot ends: the string `/`.
+/// The end marker of a complete snapshot: the string `/`.
 const END: [u8; 5] = *b"\0\0\0\x01/";
 
-/// The checksum, and [`END`].
+/// The size of the checksum plus [`END`].
 const SEAL: usize = 13;
 
-/// So much is written and read at a time.
+/// The size of each read and write.
 const PIECE: usize = 256 << 10;
 
 /// Writes a snapshot that is not in use yet.
@@ -39,7 +40,7 @@ pub(crate) struct Writer<D: Disk> {
     position: u64,
 }
 
-/// Adler-32 without its tables in the way of `Debug`.
+/// Wraps Adler-32 to keep its tables out of `Debug` output.
 struct Checksum(Adler32);
 
 impl std::fmt::Debug for Checksum {
@@ -49,13 +50,13 @@ impl std::fmt::Debug for Checksum {
 }
 
 impl<D: Disk> Writer<D> {
-    /// Begins one of this server's own tree, as of `zxid`.
+    /// Starts a snapshot of this server's own tree, as of `zxid`.
     pub(crate) fn create(disk: &D, zxid: Zxid) -> Result<Self, LogError> {
         Self::begin(disk, path(UNFINISHED, zxid), zxid)
     }
 
-    /// Begins one that comes from the leader. It is named after its connection: one as of the same transaction that came on an earlier
-    /// connection may still be waiting for its flush.
+    /// Starts a snapshot received from the leader. It is named after its connection, because one with the
+    /// same zxid from an earlier connection may still be waiting to be flushed.
     pub(crate) fn receive(disk: &D, zxid: Zxid, link: u64) -> Result<Self, LogError> {
         Self::begin(disk, format!("{DIRECTORY}/{RECEIVED}.{link:x}"), zxid)
     }
@@ -76,14 +77,14 @@ impl<D: Disk> Writer<D> {
         Ok(writer)
     }
 
-    /// Appends a part of sessions, lists and nodes.
+    /// Appends a chunk of the sessions, lists and nodes.
     pub(crate) fn write(&mut self, bytes: &[u8]) -> Result<(), LogError> {
         self.checksum.0.write(bytes);
         self.buffer.extend_from_slice(bytes);
         if self.buffer.len() >= PIECE { self.write_buffer() } else { Ok(()) }
     }
 
-    /// Writes the end, and makes the bytes durable, but not the name: the snapshot is not in use yet.
+    /// Writes the trailer and flushes the contents, but not the name. The snapshot is not in use yet.
     pub(crate) fn finish(mut self) -> Result<Finished, LogError> {
         let checksum = u64::from(self.checksum.0.finish()).to_be_bytes();
         self.buffer.extend_from_slice(&checksum);
@@ -93,7 +94,7 @@ impl<D: Disk> Writer<D> {
         Ok(Finished { path: self.path, zxid: self.zxid, bytes: self.position })
     }
 
-    /// Removes it.
+    /// Removes the file.
     pub(crate) fn discard(self) -> Result<(), LogError> {
         self.disk.remove(&self.path).map_err(io(&self.path, "remove it"))
     }
@@ -106,7 +107,7 @@ impl<D: Disk> Writer<D> {
     }
 }
 
-/// A whole snapshot that is not in use yet.
+/// A complete snapshot that is not in use yet.
 #[derive(Debug)]
 pub(crate) struct Finished {
     path: String,
@@ -115,7 +116,7 @@ pub(crate) struct Finished {
 }
 
 impl Finished {
-    /// Makes it the latest snapshot, durably. How many bytes it has.
+    /// Durably makes it the latest snapshot. Returns its size in bytes.
     pub(crate) fn publish<D: Disk>(self, disk: &D) -> Result<u64, LogError> {
         let to = path(SNAPSHOT, self.zxid);
         disk.rename(&self.path, &to).map_err(io(&self.path, "rename it"))?;
@@ -123,19 +124,19 @@ impl Finished {
         Ok(self.bytes)
     }
 
-    /// Removes it.
+    /// Removes the file.
     pub(crate) fn discard<D: Disk>(self, disk: &D) -> Result<(), LogError> {
         disk.remove(&self.path).map_err(io(&self.path, "remove it"))
     }
 }
 
-/// How many bytes a snapshot has.
+/// Returns a snapshot's size in bytes.
 pub(crate) fn size<D: Disk>(disk: &D, zxid: Zxid) -> Result<u64, LogError> {
     let name = path(SNAPSHOT, zxid);
     disk.open(&name).and_then(|file| file.size()).map_err(io(&name, "get its size"))
 }
 
-/// Finds the latest whole snapshot, and removes what was never finished. What it passed over is reported.
+/// Finds the latest complete snapshot and removes unfinished ones. Reports any that it skips.
 pub(crate) fn latest<D: Disk>(disk: &D, reports: &mut Vec<String>) -> Result<Option<Zxid>, LogError> {
     for kind in [UNFINISHED, RECEIVED] {
         for unfinished in list(disk, kind)? {
@@ -154,7 +155,7 @@ pub(crate) fn latest<D: Disk>(disk: &D, reports: &mut Vec<String>) -> Result<Opt
         if is_whole {
             return Ok(Some(zxid));
         }
-        // ZooKeeper writes snapshots under their name.
+        // ZooKeeper writes snapshots directly under their final name.
         reports.push(format!(
             "skipped {name}: found no end marker, probably from a crash while it was being written"
         ));
@@ -162,8 +163,9 @@ pub(crate) fn latest<D: Disk>(disk: &D, reports: &mut Vec<String>) -> Result<Opt
     Ok(None)
 }
 
-/// Reads a snapshot: hands on its bytes between header and checksum in pieces. `take` says how many of a piece it has no use for yet, which come
-/// again with more behind them; and [`Take::Done`] with those that follow the last node.
+/// Reads a snapshot, passing the bytes between header and checksum to `take` in chunks. `take` returns how
+/// many bytes of a chunk it cannot use yet, and these are passed again with more appended. After the last
+/// node it returns [`Take::Done`] with the number of bytes left over.
 pub(crate) fn read<D: Disk>(
     disk: &D,
     zxid: Zxid,
@@ -214,15 +216,15 @@ pub(crate) fn read<D: Disk>(
     }
 }
 
-/// What became of a piece of a snapshot.
+/// How much of a snapshot chunk was consumed.
 pub(crate) enum Take {
-    /// So many bytes at its end are of use only with more behind them.
+    /// This many trailing bytes cannot be used until more follow.
     More(usize),
-    /// The last node was among them, and so many bytes follow.
+    /// The chunk contained the last node, followed by this many bytes.
     Done(usize),
 }
 
-/// Removes all snapshots but the latest `kept`, and says as of when the oldest of these is.
+/// Removes all but the latest `kept` snapshots. Returns the zxid of the oldest one left.
 pub(crate) fn forget<D: Disk>(disk: &D, kept: usize) -> Result<Option<Zxid>, LogError> {
     let found = list(disk, SNAPSHOT)?;
     let gone = found.len().saturating_sub(kept);

@@ -1,4 +1,4 @@
-//! Files under loss and damage.
+//! Tests of the files under data loss and corruption.
 
 use bytes::Bytes;
 use highwater_core::{Dice, Zxid};
@@ -14,7 +14,7 @@ fn zxid(epoch: u32, counter: u32) -> Zxid {
     Zxid { epoch, counter }
 }
 
-/// Something with a header as transactions have it.
+/// A fake transaction with a valid header.
 fn transaction(zxid: Zxid, length: usize) -> Bytes {
     let mut bytes = vec![7; 32 + length];
     bytes[12..20].copy_from_slice(&i64::from(zxid).to_be_bytes());
@@ -31,7 +31,7 @@ fn open(disk: &SimulatedDisk, settings: LogSettings) -> (TransactionLog<Simulate
     TransactionLog::open(disk, settings, Zxid::ZERO, 0).unwrap()
 }
 
-/// A log of `count` transactions of epoch 1, flushed, the second half in a file of its own.
+/// A flushed log of `count` transactions in epoch 1, with the second half in its own file.
 fn filled(disk: &SimulatedDisk, count: u32) -> TransactionLog<SimulatedDisk> {
     let (mut log, _) = open(disk, SETTINGS);
     for counter in 1..=count {
@@ -93,7 +93,8 @@ fn damage_before_the_last_file_is_refused_with_its_place() {
     assert_eq!(disk.files(), before, "nothing is changed");
 }
 
-/// What of the last file was flushed, others may have been told of: a crash cannot have damaged it, and it is not for us to cut it.
+/// Other servers may rely on the flushed part of the last file. A crash cannot have damaged it, so it must
+/// not be truncated.
 #[test]
 fn damage_of_what_was_flushed_is_refused_in_the_last_file_too() {
     let refused = |harm: fn(&SimulatedDisk, &str)| {
@@ -158,7 +159,7 @@ fn missing_file_of_the_log_is_refused() {
     assert!(error.contains("transaction 1.5, expected what follows 0.0") || error.contains("1.5"), "{error}");
 }
 
-/// Where the history begins that a server knows which starts from the snapshot as of `base`, and what it reports.
+/// Opens the log from the snapshot at `base`. Returns the start of the known history, and the reports.
 fn known_from(disk: &SimulatedDisk, base: Zxid, reach: u64) -> (Zxid, Vec<String>) {
     let (_, opened) = TransactionLog::open(disk, SETTINGS, base, reach).unwrap();
     assert_eq!(opened.history.last(), zxid(2, 4));
@@ -190,7 +191,7 @@ fn log_is_not_believed_across_a_snapshot_that_came_from_the_leader() {
     let disk = disk();
     let mut log = filled(&disk, 8);
     snapshot(&disk, Zxid::ZERO, b"nodes");
-    // It lacks the last of epoch 1.
+    // The log lacks the last transaction of epoch 1.
     snapshot(&disk, zxid(1, 9), b"nodes");
     log.restart(zxid(1, 9)).unwrap();
     for counter in 1..=4 {
@@ -199,7 +200,7 @@ fn log_is_not_believed_across_a_snapshot_that_came_from_the_leader() {
     log.flush().unwrap();
     snapshot(&disk, zxid(2, 3), b"nodes");
     assert_eq!(known_from(&disk, zxid(2, 3), 10_000).0, zxid(2, 0));
-    // Nor is what is before the oldest snapshot: others may have been there.
+    // The log before the oldest snapshot is not trusted either, since there may have been other snapshots.
     disk.remove(&path("snapshot", Zxid::ZERO)).unwrap();
     disk.remove(&path("snapshot", zxid(1, 9))).unwrap();
     assert_eq!(known_from(&disk, zxid(2, 3), 10_000).0, zxid(2, 3));
@@ -221,7 +222,7 @@ fn place_is_found_after_which_there_is_no_more_than_so_much() {
     assert_eq!((before_last(0), before_last(1000)), (100, 0));
     for count in 1..100 {
         let left = 100 - before_last(count);
-        // Places are noted every 64 KiB.
+        // The index has an entry every 64 KiB.
         assert!(u64::from(left) <= count && u64::from(left) + 8 >= count, "{left} of {count}");
     }
     drop(log);
@@ -241,7 +242,8 @@ fn file_that_zookeeper_left_torn_is_read_like_one_that_ends_there() {
     assert_eq!(open(&disk, SETTINGS).0.last(), zxid(1, 8));
 }
 
-/// What was flushed is there after any crash, and what is there is what was appended last under its number.
+/// Flushed transactions survive any crash, and each surviving zxid holds the transaction last appended with
+/// it.
 #[test]
 fn log_keeps_what_was_flushed_whatever_is_lost() {
     for seed in 0..400 {
@@ -283,7 +285,7 @@ fn log_keeps_what_was_flushed_whatever_is_lost() {
                     3 => log.write().unwrap(),
                     _ => {
                         let last = log.last();
-                        // After a truncation others get the same numbers.
+                        // Zxids are reused after a truncation.
                         let next = if last.epoch == 0 || dice.below(9) == 0 {
                             zxid(last.epoch + 1, 1)
                         } else {

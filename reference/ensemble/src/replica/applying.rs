@@ -1,4 +1,4 @@
-//! Committed transactions: into the tree, and to those who wait for them.
+//! Applies committed transactions to the tree and responds to the waiting clients.
 
 use highwater_core::Zxid;
 use highwater_jute::{ErrorCode, Response, Transaction, Txn};
@@ -11,13 +11,13 @@ use crate::files::damaged;
 use crate::message::ClientId;
 use crate::pop_front_if;
 
-/// So much of the log is read at a time.
+/// How many bytes of the log to read at a time.
 const READ_BYTES: usize = 1 << 20;
 
 impl<D: Disk> Replica<D> {
-    /// Applies what is committed.
+    /// Applies the committed transactions up to `through`.
     pub(super) fn apply_through(&mut self, through: Zxid) -> Result<(), LogError> {
-        // What was logged before the last start.
+        // First, the transactions logged before the last start.
         loop {
             let (from, to) = (self.database.last_zxid(), self.unread.min(through));
             if from >= to {
@@ -63,12 +63,12 @@ impl<D: Disk> Replica<D> {
         let Some(client) = self.clients.of_session(header.session_id) else { return };
         self.answer(client, header.cxid, result);
         if ends {
-            // Also if it expired: whoever had it is told by that.
+            // Also on expiry: closing the connection is how the session's client finds out.
             self.close_client(client);
         }
     }
 
-    /// Answers a client if this was its request.
+    /// Responds to a client if the transaction came from its request.
     fn answer(&mut self, client: ClientId, cxid: i32, result: Result<Response, ErrorCode>) {
         match self.clients.get(client).and_then(|client| client.line.front()) {
             Some(Waiting::Session { says_read_only })
@@ -94,7 +94,7 @@ impl<D: Disk> Replica<D> {
         self.advance(client);
     }
 
-    /// Tells clients what they watch. After each change of the tree, and before anything that is read later.
+    /// Sends watch events. Call it after each change to the tree, before any later read.
     pub(super) fn deliver_notices(&mut self) {
         while let Some(notice) = self.database.poll_notice() {
             let mut frame = Vec::with_capacity(32 + notice.path.len());

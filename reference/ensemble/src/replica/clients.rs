@@ -1,7 +1,8 @@
-//! Connections of clients, and who waits for what.
+//! Client connections and their pending requests.
 //!
-//! A client is answered in the order in which it asked. So what cannot be answered at once stands in a line, and all that the client asks later
-//! behind it: a write until its transaction is applied here, a sync until the leader has answered it.
+//! A client gets responses in request order. A request that cannot be answered at once is queued, and the
+//! client's later requests queue behind it. A write waits until its transaction is applied here, and a sync
+//! until the leader has answered it.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::net::IpAddr;
@@ -11,60 +12,62 @@ use highwater_jute::{Id, Request};
 
 use crate::message::{ClientId, Output};
 
-/// Somebody who is connected.
+/// A connected client.
 #[derive(Debug)]
 pub(super) struct Client {
-    /// Where it is.
+    /// Its remote address.
     address: IpAddr,
-    /// All that it is.
+    /// Its identities for ACL checks.
     pub(super) identities: Vec<Id>,
-    /// Its session and the time-out in milliseconds, from when it asked for one.
+    /// Its session id and timeout in milliseconds, set once it has requested a session.
     pub(super) session: Option<(i64, i32)>,
-    /// What it waits for, the oldest first.
+    /// Its pending requests, oldest first.
     pub(super) line: VecDeque<Waiting>,
-    /// Answers and events that are to be sent.
+    /// Responses and events waiting to be sent.
     out: Vec<u8>,
     answered: u32,
-    /// The estimated size of the answers to the reads in `line`.
+    /// The estimated size of the responses to the reads in `line`.
     promised_bytes: usize,
     /// The largest write since `line` was last empty. A read behind it may return that much.
     pub(super) largest_write: usize,
-    /// Heard of since the leader was last told.
+    /// Whether it has been active since the last report to the leader.
     is_touched: bool,
 }
 
 impl Client {
-    /// Bytes of answers that are made or promised, and not yet handed to the driver.
+    /// The size of the responses, buffered or still to be produced, that have not been handed to the driver.
     pub(super) fn backlog(&self) -> usize {
         self.out.len() + self.promised_bytes
     }
 }
 
-/// What a client waits for.
+/// A pending request.
 #[derive(Debug)]
 pub(super) enum Waiting {
-    /// The session that it asked for. Whether the answer says if it can write, which old clients do not know.
+    /// A session request. `says_read_only` is whether the response includes the read-only flag, which old
+    /// clients do not know.
     Session { says_read_only: bool },
-    /// The transaction that becomes of its request.
+    /// A write, waiting for its transaction.
     Write { xid: i32 },
-    /// The leader's word that all is committed that had been proposed.
+    /// A sync, waiting for the leader to confirm that all earlier proposals are committed.
     Sync { xid: i32, request: PathRequest, is_done: bool },
-    /// Its turn.
+    /// A read, waiting for its turn.
     Read { xid: i32, request: Request, estimated_bytes: usize },
-    /// Its turn to get this error code (0 for success), and to be disconnected if `is_last`.
+    /// An error code (0 for success), waiting for its turn to be sent. The client is then disconnected if
+    /// `is_last`.
     Reply { xid: i32, error: i32, is_last: bool },
 }
 
-/// All who are connected.
+/// All connected clients.
 ///
-/// - A session has one connection at most: a later one takes it over.
+/// - A session has at most one connection. A later one takes it over.
 #[derive(Debug, Default)]
 pub(super) struct Clients {
     all: BTreeMap<ClientId, Client>,
     by_session: BTreeMap<i64, ClientId>,
-    /// Those with something to send; some more than once.
+    /// Clients with data to send. May contain duplicates.
     unsent: Vec<ClientId>,
-    /// Those heard of since the leader was last told.
+    /// Clients that have been active since the last report to the leader.
     touched: Vec<ClientId>,
     waiting: usize,
 }
@@ -94,7 +97,7 @@ impl Clients {
         self.all.get_mut(&id)
     }
 
-    /// Forgets a client, with what was to be sent.
+    /// Removes a client and returns its unsent data.
     pub(super) fn remove(&mut self, id: ClientId) -> Option<Vec<u8>> {
         let client = self.all.remove(&id)?;
         self.waiting -= client.line.len();
@@ -106,19 +109,19 @@ impl Clients {
         Some(client.out)
     }
 
-    /// A client asks for a session. Who has it already, and is to be disconnected.
+    /// Binds a session to a client. Returns the session's previous client, which must be disconnected.
     pub(super) fn claim(&mut self, id: ClientId, session: i64, timeout_ms: i32) -> Option<ClientId> {
         let client = self.all.get_mut(&id)?;
         client.session = Some((session, timeout_ms));
         self.by_session.insert(session, id).filter(|earlier| *earlier != id)
     }
 
-    /// Who is connected with a session.
+    /// Returns the client connected with this session.
     pub(super) fn of_session(&self, session: i64) -> Option<ClientId> {
         self.by_session.get(&session).copied()
     }
 
-    /// Where a client is, for people.
+    /// Formats a client's address for messages.
     pub(super) fn place(&self, id: ClientId) -> String {
         self.all.get(&id).map_or_else(|| "somewhere".to_owned(), |client| client.address.to_string())
     }
@@ -135,7 +138,7 @@ impl Clients {
         self.by_session.len()
     }
 
-    /// How many requests are not answered.
+    /// The number of unanswered requests.
     pub(super) fn waiting(&self) -> usize {
         self.waiting
     }
@@ -150,7 +153,7 @@ impl Clients {
         }
     }
 
-    /// Takes the first of a client's line.
+    /// Pops a client's oldest pending request.
     pub(super) fn next(&mut self, id: ClientId) -> Option<Waiting> {
         let client = self.all.get_mut(&id)?;
         let next = client.line.pop_front();
@@ -164,7 +167,7 @@ impl Clients {
         next
     }
 
-    /// Notes that a client is there.
+    /// Marks a client as active.
     pub(super) fn touch(&mut self, id: ClientId) {
         if let Some(client) = self.all.get_mut(&id)
             && !std::mem::replace(&mut client.is_touched, true)
@@ -173,7 +176,7 @@ impl Clients {
         }
     }
 
-    /// Sessions heard of since the last time.
+    /// Returns the sessions that have been active since the last call.
     pub(super) fn take_touched(&mut self) -> Vec<(i64, i32)> {
         let touched = std::mem::take(&mut self.touched);
         let session = |id| {
@@ -184,7 +187,7 @@ impl Clients {
         touched.into_iter().filter_map(session).collect()
     }
 
-    /// Sends a frame, whose length is put in front. It answers `answered` of the client's.
+    /// Queues a frame with a length prefix. It answers `answered` of the client's frames.
     pub(super) fn send(&mut self, id: ClientId, answered: u32, parts: &[&[u8]]) {
         let Some(client) = self.all.get_mut(&id) else { return };
         if client.out.is_empty() {
@@ -196,7 +199,7 @@ impl Clients {
         client.answered += answered;
     }
 
-    /// Hands out all that is to be sent.
+    /// Moves all unsent data to `outputs`.
     pub(super) fn hand_out(&mut self, outputs: &mut VecDeque<Output>) {
         for id in self.unsent.drain(..) {
             let Some(client) = self.all.get_mut(&id).filter(|client| !client.out.is_empty()) else {

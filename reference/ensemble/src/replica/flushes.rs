@@ -1,4 +1,4 @@
-//! Files made durable on other threads.
+//! Flushing files on other threads.
 
 use std::collections::VecDeque;
 
@@ -12,17 +12,17 @@ use crate::files::snapshot::{Finished, Writer};
 use crate::files::{LogFlushed, LogFlusher};
 use crate::message::Output;
 
-/// What is to be flushed, in the order in which the driver was asked.
+/// Pending flushes, in the order in which they were requested from the driver.
 #[derive(Debug)]
 pub(super) struct Flushes<D: Disk> {
     asked: VecDeque<Work<D>>,
-    /// Snapshots that are asked for or under way.
+    /// The number of snapshot flushes requested or in progress.
     snapshots: usize,
 }
 
 #[derive(Debug)]
 enum Work<D: Disk> {
-    /// The log, in this turn of the core.
+    /// A log flush for this turn of the core.
     Log(u32),
     Snapshot(SnapshotWork<D>),
 }
@@ -34,12 +34,12 @@ pub(super) struct SnapshotWork<D: Disk> {
     pub(super) wanted: For,
 }
 
-/// What a snapshot is for.
+/// The purpose of a snapshot.
 #[derive(Debug, Clone, Copy)]
 pub(super) enum For {
-    /// It is the server's own, and may hold what was applied up to here.
+    /// The server's own snapshot, which may include transactions up to `through`.
     Itself { through: Zxid },
-    /// It came from the leader.
+    /// A snapshot received from the leader.
     Link(Link),
 }
 
@@ -53,7 +53,7 @@ enum Job<D: Disk> {
     Snapshot(SnapshotWork<D>),
 }
 
-/// What a [`Flusher`] did.
+/// The result of a [`Flusher`].
 #[derive(Debug)]
 pub struct Flushed(Done);
 
@@ -64,7 +64,7 @@ enum Done {
 }
 
 impl<D: Disk> Flusher<D> {
-    /// Flushes, which takes the time that the disk takes. What comes of it belongs into [`Replica::flushed`], also if it failed.
+    /// Flushes, blocking on the disk. Pass the result to [`Replica::flushed`], even on failure.
     pub fn run(self) -> Flushed {
         Flushed(match self.0 {
             Job::Log(flusher, turn) => Done::Log(flusher.run(), turn),
@@ -101,7 +101,7 @@ impl<D: Disk> Replica<D> {
         match self.flushes.asked.pop_front() {
             Some(Work::Log(turn)) => match self.log.flusher()? {
                 Some(flusher) => Ok(Some(Flusher(Job::Log(flusher, turn)))),
-                // A truncation or the end of a file has flushed it.
+                // A truncation or a log roll has already flushed it.
                 None => self.log_is_flushed(turn).map(|()| None),
             },
             Some(Work::Snapshot(work)) => Ok(Some(Flusher(Job::Snapshot(work)))),

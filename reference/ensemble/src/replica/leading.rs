@@ -1,4 +1,4 @@
-//! What a leader makes of requests.
+//! Request processing on the leader.
 
 use std::collections::VecDeque;
 use std::time::Duration;
@@ -20,38 +20,39 @@ use crate::config::Config;
 use crate::message::ClientId;
 use crate::pop_front_if;
 
-/// So many sessions are being closed at a time, and more only when these are gone everywhere that counts: however many are over at once, what others ask
-/// waits behind no more than these (`coordination/session/9`).
+/// The maximum number of sessions being closed at a time. More are closed only once these closes have taken
+/// effect, so however many sessions expire at once, other requests wait behind at most this many
+/// (`coordination/session/9`).
 const CLOSING_MAX: usize = 1000;
 
-/// How often nodes are looked for whose time is over (`znode.container.checkIntervalMs`).
+/// How often to check for expired znodes (`znode.container.checkIntervalMs`).
 const OUTLIVED_INTERVAL: Duration = Duration::from_secs(60);
 
-/// With TTL nodes the leader looks every tick, so that a short time to live is not stretched to a minute.
+/// With TTL nodes the leader checks every tick, so that a short TTL is not stretched to a minute.
 fn outlived_interval(config: &Config) -> Duration {
     if config.ttl_nodes { config.tick.min(OUTLIVED_INTERVAL) } else { OUTLIVED_INTERVAL }
 }
 
-/// What only a leader has.
+/// Leader-only state.
 #[derive(Debug)]
 pub(super) struct Leading {
     pub(super) proposer: Proposer,
-    /// Transactions that are appended together.
+    /// Transactions to append as one batch.
     prepared: Vec<Transaction>,
-    /// The zxid of the next.
+    /// The zxid of the next transaction.
     next: Zxid,
-    /// Who waits for all that had been proposed when they asked.
+    /// Pending syncs, each waiting for all proposals made before it.
     syncs: VecDeque<(Token, Asker)>,
     last_token: Token,
     outlived_at: Instant,
 }
 
-/// Who asked for a sync.
+/// The origin of a sync request.
 #[derive(Debug, Clone, Copy)]
 pub(super) enum Asker {
     /// A client of this server.
     Client(ClientId),
-    /// A learner, for one of its clients.
+    /// A learner, on behalf of one of its clients.
     Learner(Link),
 }
 
@@ -66,7 +67,7 @@ impl<D: Disk> Replica<D> {
     pub(super) fn begin_leading(&mut self, epoch: u32) {
         let last = self.zab.history().last();
         let next = if last.epoch == epoch { last.counter + 1 } else { 1 };
-        // One alone has no epochs to tell of.
+        // A sole voter does not report epochs.
         if self.config.voters.len() > 1 {
             self.led = Zxid { epoch, counter: 0 };
         }
@@ -80,7 +81,7 @@ impl<D: Disk> Replica<D> {
         }));
     }
 
-    /// Makes a transaction of a request.
+    /// Turns a request into a transaction.
     pub(super) fn prepare(
         &mut self,
         session: i64,
@@ -96,7 +97,7 @@ impl<D: Disk> Replica<D> {
         leading.push(transaction);
     }
 
-    /// A learner passes on a request.
+    /// Handles a request forwarded by a learner.
     pub(super) fn take_forwarded(
         &mut self,
         link: Link,
@@ -114,7 +115,7 @@ impl<D: Disk> Replica<D> {
         match request.filter(is_proposed) {
             Some(request) => self.prepare(session, cxid, via, identities, request),
             None => {
-                // Its client is answered in its turn, too.
+                // An error transaction keeps the client's responses in order.
                 let time = self.time_ms();
                 let Role::Leading(leading) = &mut self.role else { return Ok(()) };
                 let op = OpCode::Error.number();
@@ -126,7 +127,7 @@ impl<D: Disk> Replica<D> {
         Ok(())
     }
 
-    /// Appends what was prepared since the last time, and proposes it.
+    /// Appends and proposes the transactions prepared since the last call.
     pub(super) fn append_prepared(&mut self) -> Result<(), LogError> {
         let Role::Leading(leading) = &mut self.role else { return Ok(()) };
         let prepared = std::mem::take(&mut leading.prepared);
@@ -134,7 +135,7 @@ impl<D: Disk> Replica<D> {
             return Ok(());
         };
         let Ok(run) = self.zab.append(self.now, count) else {
-            // It leads no more, and says so next: those who asked are disconnected.
+            // The core no longer leads. Its next effects say so and disconnect the waiting clients.
             return self.carry_out_all();
         };
         assert_eq!(
@@ -151,7 +152,7 @@ impl<D: Disk> Replica<D> {
         self.carry_out_all()
     }
 
-    /// Closes sessions whose time is over, and deletes nodes whose time is.
+    /// Closes expired sessions and deletes expired znodes.
     pub(super) fn expire_sessions(&mut self) {
         let (now, time_ms, me) = (self.now, self.time_ms(), self.config.id);
         loop {
@@ -171,7 +172,7 @@ impl<D: Disk> Replica<D> {
         }
     }
 
-    /// Somebody wants to know when all that has been proposed is committed.
+    /// Starts a sync, which completes when all proposals so far are committed.
     pub(super) fn sync(&mut self, asker: Asker) -> Result<(), LogError> {
         self.append_prepared()?;
         let Role::Leading(leading) = &mut self.role else { return Ok(()) };
@@ -182,7 +183,7 @@ impl<D: Disk> Replica<D> {
         self.carry_out_all()
     }
 
-    /// It is.
+    /// Completes a sync.
     pub(super) fn synced(&mut self, token: Token) {
         let Role::Leading(leading) = &mut self.role else { return };
         match pop_front_if(&mut leading.syncs, |(asked, _)| *asked == token) {
@@ -192,7 +193,7 @@ impl<D: Disk> Replica<D> {
         }
     }
 
-    /// The oldest sync of a client is answered.
+    /// Marks a client's oldest pending sync as done.
     pub(super) fn client_synced(&mut self, client: ClientId) {
         let line = self.clients.get_mut(client).into_iter().flat_map(|client| &mut client.line);
         let mut open = line.filter_map(|waiting| match waiting {
@@ -209,7 +210,7 @@ impl<D: Disk> Replica<D> {
 impl Leading {
     fn push(&mut self, transaction: Transaction) {
         self.prepared.push(transaction);
-        // The last number is never used: the core gives up its epoch before.
+        // The last counter value is never used, because the core gives up its epoch first.
         self.next.counter = self.next.counter.wrapping_add(1);
     }
 }

@@ -1,7 +1,7 @@
 //! Streams between a learner and its leader.
 //!
-//! What the core sends waits in a line: runs of transactions are read from the log when they leave, and a snapshot from the tree. So a learner that
-//! is far behind costs no memory.
+//! Outgoing packets from the core are queued. Runs of transactions are read from the log, and snapshots from
+//! the tree, only as they are sent, so a learner that is far behind costs no memory.
 
 use std::collections::VecDeque;
 
@@ -19,32 +19,32 @@ use super::{Replica, Role};
 use crate::message::{ClientId, LinkId, Output};
 use crate::wire::{Heard, LearnerNames, Stream, read_packet, write_data, write_packet};
 
-/// So much is sent at a time: then what is to follow waits until that is written.
+/// How many bytes to send before waiting for the link to drain.
 const SEND_BYTES: usize = 1 << 20;
 
-/// Something to be sent.
+/// An entry in the send queue.
 #[derive(Debug)]
 enum Item {
-    /// Of the core.
+    /// A packet from the core.
     Packet(Packet),
-    /// What the core knows nothing of, as bytes.
+    /// Encoded packets that bypass the core.
     Written(Vec<u8>),
 }
 
 /// A connection to another server.
 #[derive(Debug)]
 pub(super) struct LinkState<D: Disk> {
-    /// Who is at the other end, once that is known.
+    /// The peer, once known.
     pub(super) server: Option<ServerId>,
     /// Whether this server is the learner.
     is_learner: bool,
     stream: Stream,
-    /// What waits to be sent.
+    /// The send queue.
     line: VecDeque<Item>,
     sending: Option<Sending>,
-    /// Bytes that are to be sent.
+    /// Encoded bytes ready to send.
     out: Vec<u8>,
-    /// Whether what follows waits for the driver.
+    /// Whether sending is paused until the driver has drained the link.
     pub(super) waits: bool,
     pub(super) receiving: Option<Receiving<D>>,
     /// Clients whose syncs the leader has not answered.
@@ -66,7 +66,7 @@ impl<D: Disk> LinkState<D> {
         }
     }
 
-    /// The core wants this sent.
+    /// Queues a packet from the core.
     pub(super) fn send(&mut self, packet: Packet) {
         if let Some(Item::Packet(last)) = self.line.back_mut()
             && extend(last, packet)
@@ -76,7 +76,7 @@ impl<D: Disk> LinkState<D> {
         self.line.push_back(Item::Packet(packet));
     }
 
-    /// Sends what the core knows nothing of, in turn.
+    /// Queues a packet that bypasses the core.
     pub(super) fn write(&mut self, kind: i32, data: &[u8], identities: &[Id]) {
         if !matches!(self.line.back(), Some(Item::Written(_))) {
             self.line.push_back(Item::Written(Vec::new()));
@@ -98,7 +98,7 @@ impl<D: Disk> Replica<D> {
         }
     }
 
-    /// Forgets a link. Whether there was one.
+    /// Removes a link. Returns whether it existed.
     pub(super) fn drop_link(&mut self, link: Link) -> Result<bool, LogError> {
         let Some(state) = self.links.remove(&link) else { return Ok(false) };
         if let Some(Sending(snapshot)) = state.sending {
@@ -108,7 +108,7 @@ impl<D: Disk> Replica<D> {
         Ok(true)
     }
 
-    // ---- what is sent ----
+    // ---- sending ----
 
     pub(super) fn send_links(&mut self) -> Result<(), LogError> {
         let ready = |(link, state): (&Link, &LinkState<D>)| {
@@ -119,7 +119,7 @@ impl<D: Disk> Replica<D> {
         links.into_iter().try_for_each(|link| self.send_link(link))
     }
 
-    /// Sends as much as may be.
+    /// Sends as much as flow control allows.
     pub(super) fn send_link(&mut self, link: Link) -> Result<(), LogError> {
         let Some(mut state) = self.links.remove(&link) else { return Ok(()) };
         let is_whole = self.fill(&mut state)?;
@@ -134,7 +134,7 @@ impl<D: Disk> Replica<D> {
         Ok(())
     }
 
-    /// Turns packets into bytes. Whether all that they stand for is there.
+    /// Encodes queued packets. Returns false if their transactions are no longer in the log.
     fn fill(&mut self, state: &mut LinkState<D>) -> Result<bool, LogError> {
         while !state.waits {
             if state.out.len() >= SEND_BYTES {
@@ -198,7 +198,7 @@ impl<D: Disk> Replica<D> {
         Ok(true)
     }
 
-    // ---- what comes ----
+    // ---- receiving ----
 
     pub(super) fn read_link(&mut self, link: Link, bytes: &Bytes) -> Result<(), LogError> {
         if let Some(state) = self.links.get_mut(&link) {
@@ -207,7 +207,7 @@ impl<D: Disk> Replica<D> {
         self.go_on_reading(link)
     }
 
-    /// Takes all that has come whole. Packets of one kind that follow each other are one to the core.
+    /// Handles all complete packets. Consecutive packets of the same kind reach the core as one.
     pub(super) fn go_on_reading(&mut self, link: Link) -> Result<(), LogError> {
         let mut run: Option<Packet> = None;
         let mut carried = Vec::new();
@@ -263,7 +263,7 @@ impl<D: Disk> Replica<D> {
                     continue;
                 }
             }
-            // What came before it is dealt with first.
+            // Handle the preceding run first.
             if let Some(before) = run.take() {
                 self.hand_over(link, before, std::mem::take(&mut carried))?;
             }
@@ -302,7 +302,7 @@ impl<D: Disk> Replica<D> {
         self.carry_out_all()
     }
 
-    /// Ends a link on which something came that cannot be.
+    /// Closes a link that received invalid data.
     pub(super) fn refuse_link(&mut self, link: Link, found: &str) -> Result<(), LogError> {
         if self.drop_link(link)? {
             self.outputs.push_back(Output::CloseLink { link: LinkId(link.0) });
@@ -314,7 +314,7 @@ impl<D: Disk> Replica<D> {
     }
 }
 
-/// The transaction of a packet that is a run of one.
+/// Returns the zxid of a packet that carries a single transaction.
 fn packet_zxid(packet: &Packet) -> Option<Zxid> {
     match packet {
         Packet::Proposals(run) | Packet::Informs(run) => Some(run.begin()),
@@ -322,7 +322,7 @@ fn packet_zxid(packet: &Packet) -> Option<Zxid> {
     }
 }
 
-/// Adds a packet to the run before it, if it goes on with that.
+/// Merges `next` into `last` if it continues that run.
 fn extend(last: &mut Packet, next: Packet) -> bool {
     let (last, next) = match (last, next) {
         (Packet::Proposals(last), Packet::Proposals(next))

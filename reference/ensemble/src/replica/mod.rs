@@ -1,17 +1,17 @@
-//! A server of an ensemble without its network and without a clock.
+//! An ensemble server without a network or a clock.
 //!
-//! | part | does |
+//! | module | contents |
 //! |---|---|
-//! | here | the interface; what the Zab core wants, done in order |
-//! | `open` | recovery: the latest snapshot, what is in the log after it, the epochs |
-//! | `clients` | connections of clients, and who waits for what |
-//! | `sessions` | how a client gets its session, and goes on with it |
-//! | `requests` | what clients ask: answered here, or made a transaction by the leader |
-//! | `applying` | committed transactions: into the tree, answers, watches |
-//! | `leading` | what a leader makes of requests, and when sessions end |
+//! | this one | the interface, and carrying out the Zab core's effects in order |
+//! | `open` | recovery of the latest snapshot, the log after it, and the epochs |
+//! | `clients` | client connections and their pending requests |
+//! | `sessions` | creating and resuming sessions |
+//! | `requests` | client requests, answered locally or turned into transactions by the leader |
+//! | `applying` | applying committed transactions to the tree, with responses and watches |
+//! | `leading` | request processing and session expiry on the leader |
 //! | `links` | streams between a learner and its leader |
-//! | `snapshots` | taken in slices, sent, received |
-//! | `flushes` | files made durable on other threads |
+//! | `snapshots` | taking snapshots in slices, sending and receiving them |
+//! | `flushes` | flushing files on other threads |
 
 mod applying;
 mod clients;
@@ -47,20 +47,20 @@ use crate::wire::{read_notification, write_notification};
 
 pub use self::flushes::{Flushed, Flusher};
 
-/// A server: the Zab core and the tree over a log and snapshots on a disk.
+/// A server: the Zab core and the tree, backed by a log and snapshots on disk.
 ///
-/// Inputs and the time go in ([`Replica::handle`], [`Replica::elapse`]); what is wanted comes out of [`Replica::poll`], which has to be called until
-/// there is nothing left. What comes between two polls is written to the log at once, and goes through one flush: so a driver that is busy hands in
-/// many inputs before it polls.
+/// Pass in inputs and the time ([`Replica::handle`], [`Replica::elapse`]), then call [`Replica::poll`] until
+/// there are no more outputs. Everything that arrives between two polls shares one log write and one flush,
+/// so a busy driver should pass in many inputs before polling.
 ///
-/// - The tree is what the transactions up to the last applied one add up to; these are committed.
-/// - What a client is told is in the tree already, and is durable on a majority.
-/// - Clients are served only between the establishment of an epoch and its end as this server sees it; then all are disconnected.
-/// - After [`Output::Stopped`] nothing happens any more.
+/// - The tree is the result of the transactions applied so far, all of which are committed.
+/// - Anything a client is told is already in the tree and durable on a majority.
+/// - Clients are served only while this server sees an established epoch. When it ends, all are disconnected.
+/// - Nothing happens after [`Output::Stopped`].
 #[derive(Debug)]
 pub struct Replica<D: Disk> {
     config: Config,
-    /// The number of the members' text.
+    /// The version of the membership config.
     members_version: i64,
     disk: D,
     settings: Settings,
@@ -69,52 +69,52 @@ pub struct Replica<D: Disk> {
     database: Database,
     session_ids: SessionIds,
     role: Role,
-    /// The beginning of the epoch that it led last, since it started.
+    /// The start of the last epoch that it has led since startup.
     led: Zxid,
     now: Instant,
-    /// Transactions that came with the packet that the core is handling.
+    /// The transactions of the packet that the core is handling.
     carried: VecDeque<(Transaction, Bytes)>,
-    /// What is in the log and not in the tree: all after `unread`.
+    /// The transactions after `unread` that are logged but not yet applied.
     logged: VecDeque<Transaction>,
-    /// What is in the log up to here and not in the tree has to be read.
+    /// Unapplied transactions up to this zxid must be read from the log.
     unread: Zxid,
     clients: Clients,
     links: BTreeMap<Link, LinkState<D>>,
     flushes: Flushes<D>,
     taking: Option<Taking<D>>,
     restoring: Option<Restoring<D>>,
-    /// Transactions applied since the last snapshot was begun.
+    /// The number of transactions applied since the last snapshot began.
     since_snapshot: u32,
-    /// So many call for the next.
+    /// The number of transactions that triggers the next snapshot.
     snapshot_after: u32,
-    /// How many bytes the last snapshot has.
+    /// The size of the last snapshot.
     snapshot_bytes: u64,
     outputs: VecDeque<Output>,
-    /// Whether something has happened since the last [`Replica::say`].
+    /// Whether anything has happened since the last [`Replica::say`].
     has_news: bool,
-    /// Bodies of answers are made here.
+    /// A buffer for response bodies.
     scratch: Vec<u8>,
     stopped: bool,
 }
 
-/// What a server is to its clients.
+/// A server's role as far as clients are concerned.
 #[derive(Debug)]
 enum Role {
-    /// Nobody is served.
+    /// No clients are served.
     Looking,
-    /// Transactions are made here.
+    /// Transactions are created here.
     Leading(Box<Leading>),
-    /// Transactions are asked for there.
+    /// Writes are forwarded to the leader over this link.
     Following(Link),
 }
 
 impl<D: Disk> Replica<D> {
-    /// Takes an input.
+    /// Handles an input.
     pub fn handle(&mut self, now: Instant, input: Input) {
         self.step(now, |replica| replica.take(input));
     }
 
-    /// Lets time pass: what is due is done.
+    /// Advances the time and does whatever is due.
     pub fn elapse(&mut self, now: Instant) {
         self.step(now, |replica| {
             replica.zab.elapse(now);
@@ -124,7 +124,7 @@ impl<D: Disk> Replica<D> {
         });
     }
 
-    /// When [`Replica::elapse`] has something to do, at the latest.
+    /// The latest time by which [`Replica::elapse`] must be called.
     pub fn deadline(&self) -> Option<Instant> {
         let leading = match &self.role {
             Role::Leading(leading) => leading.deadline(&self.database),
@@ -134,7 +134,7 @@ impl<D: Disk> Replica<D> {
         deadlines.into_iter().flatten().min().filter(|_| !self.stopped)
     }
 
-    /// The next that is wanted.
+    /// Returns the next output.
     pub fn poll(&mut self) -> Option<Output> {
         if self.outputs.is_empty() && std::mem::take(&mut self.has_news) {
             self.attempt(Self::say);
@@ -142,15 +142,15 @@ impl<D: Disk> Replica<D> {
         self.outputs.pop_front()
     }
 
-    /// Does a flush that was asked for, here.
+    /// Runs a requested flush on this thread.
     pub fn flush(&mut self, now: Instant) {
         if let Some(flusher) = self.flusher() {
             self.flushed(now, flusher.run());
         }
     }
 
-    /// What does a flush that was asked for on another thread; `None` if it is superfluous by now. To be called once for each [`Output::Flush`]; two
-    /// may be under way at a time. What comes of it belongs into [`Replica::flushed`].
+    /// Returns a requested flush to run on another thread, or `None` if it is no longer needed. Call it once
+    /// for each [`Output::Flush`]. Two may run at a time. Pass the result to [`Replica::flushed`].
     pub fn flusher(&mut self) -> Option<Flusher<D>> {
         let mut flusher = None;
         self.step(self.now, |replica| {
@@ -160,12 +160,12 @@ impl<D: Disk> Replica<D> {
         flusher
     }
 
-    /// A flush has been done on another thread.
+    /// Completes a flush that ran on another thread.
     pub fn flushed(&mut self, now: Instant, flushed: Flushed) {
         self.step(now, |replica| replica.take_flushed(flushed));
     }
 
-    /// How the server stands.
+    /// The server's status.
     pub fn status(&self) -> Status {
         let counts = self.database.counts();
         let mode = match (&self.role, self.zab.role()) {
@@ -196,17 +196,17 @@ impl<D: Disk> Replica<D> {
         }
     }
 
-    /// The tree, the sessions and the watches, to be looked at. Watches are known by the numbers of connections.
+    /// The tree, sessions and watches, for inspection. Watches are keyed by connection id.
     pub fn database(&self) -> &Database {
         &self.database
     }
 
-    /// The Zab core, to be looked at.
+    /// The Zab core, for inspection.
     pub fn zab(&self) -> &Zab {
         &self.zab
     }
 
-    /// The session of a client, once it has one, and its time-out in milliseconds.
+    /// A client's session id and timeout in milliseconds, once it has a session.
     pub fn session(&self, client: ClientId) -> Option<(i64, i32)> {
         self.clients.session(client)
     }
@@ -227,14 +227,15 @@ impl<D: Disk> Replica<D> {
             return;
         }
         if let Err(error) = act(self) {
-            // What it had not said yet is not said.
+            // Discard the outputs that have not been polled yet.
             self.outputs.clear();
             self.outputs.push_back(Output::Stopped(error.to_string()));
             self.stopped = true;
         }
     }
 
-    /// Does what is done once for many inputs: transactions are appended together, and each connection gets one piece.
+    /// Does the work that is batched across inputs: one append for all transactions, and one chunk per
+    /// connection.
     fn say(&mut self) -> Result<(), LogError> {
         self.append_prepared()?;
         self.begin_snapshot_if_due()?;
@@ -285,17 +286,17 @@ impl<D: Disk> Replica<D> {
         self.outputs.push_back(Output::Report(what));
     }
 
-    /// Reports what a client did that it may not do.
+    /// Reports a misbehaving client.
     fn report_of(&mut self, client: ClientId, what: impl std::fmt::Display) {
         self.report(format!("a client at {} {what}", self.clients.place(client)));
     }
 
-    /// Milliseconds since 1970, as far as this server knows.
+    /// This server's wall-clock time, in milliseconds since 1970.
     fn time_ms(&self) -> i64 {
         self.config.clock_origin_ms.saturating_add_unsigned(self.now.0 / 1000)
     }
 
-    // ---- what the Zab core wants ----
+    // ---- effects of the Zab core ----
 
     fn carry_out_all(&mut self) -> Result<(), LogError> {
         while let Some(effect) = self.zab.poll() {
@@ -358,14 +359,15 @@ impl<D: Disk> Replica<D> {
         Ok(())
     }
 
-    /// Learners that end before this are sent the tree: the log would be longer (`zab/sync/17`).
+    /// Learners whose log ends before this zxid are sent the tree, because the log would be larger
+    /// (`zab/sync/17`).
     fn log_sent_from(&self) -> Zxid {
         let recent = u32::try_from(self.config.recent_max).unwrap_or(u32::MAX);
         let bytes = log_sent_bytes(&self.config, self.snapshot_bytes);
         self.zab.history().before_last(recent).min(self.log.before_last(bytes))
     }
 
-    /// A packet for the core, with the transactions in it.
+    /// Passes a packet and its transactions to the core.
     fn hand_over(
         &mut self,
         link: Link,
@@ -383,7 +385,7 @@ impl<D: Disk> Replica<D> {
     }
 }
 
-/// So many bytes of the log are sent to a learner rather than a snapshot of `snapshot_bytes`.
+/// Returns how many log bytes may be sent to a learner instead of a snapshot of `snapshot_bytes`.
 fn log_sent_bytes(config: &Config, snapshot_bytes: u64) -> u64 {
     match config.log_sent_permille {
         None => 0,
@@ -392,5 +394,5 @@ fn log_sent_bytes(config: &Config, snapshot_bytes: u64) -> u64 {
     }
 }
 
-/// After each piece of a snapshot others have their turn for so long.
+/// The pause after each snapshot slice, which lets other work run.
 const SLICE_PAUSE: Duration = Duration::from_millis(1);

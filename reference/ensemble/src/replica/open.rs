@@ -17,15 +17,17 @@ use crate::files::{self, LogSettings, Opened, TransactionLog, epochs};
 use crate::message::Output;
 
 impl<D: Disk> Replica<D> {
-    /// Opens the directory `dataDir` of a server, which may be blank, of ours or of ZooKeeper itself. `seed` should differ from start to start.
+    /// Opens a server's `dataDir`, which may be empty, or written by this server or by ZooKeeper. `seed`
+    /// should differ on every start.
     ///
     /// # Errors
-    /// If it is another server's, if what is on it is damaged, or the settings contradict each other. What it says is what to do.
+    /// If the directory belongs to another server or is damaged, or the settings are inconsistent. The error
+    /// says how to fix it.
     pub fn open(config: Config, disk: D, seed: u64, now: Instant) -> Result<Self, OpenError> {
         Self::open_under(Rules::default(), TreeRules::default(), config, disk, seed, now)
     }
 
-    /// The same under other rules than those of the protocol: for the suite's own tests.
+    /// Like `open`, but with non-standard protocol rules, for the suite's own tests.
     ///
     /// # Errors
     /// As [`Replica::open`].
@@ -69,7 +71,7 @@ impl<D: Disk> Replica<D> {
         let (log, Opened { history, reports: found }) = TransactionLog::open(&disk, kept, base, reach)?;
         reports.extend(found);
         let (accepted, current) = epochs::load(&disk)?;
-        // ZooKeeper takes the epoch of the log for what is missing; the core does if both are.
+        // ZooKeeper uses the log's epoch for a missing epoch file. The core does so only if both are missing.
         let last = history.last();
         let epochs = match (accepted, current) {
             (None, None) => Epochs::default(),
@@ -90,7 +92,7 @@ impl<D: Disk> Replica<D> {
         let zab = Zab::open(core, rules, Saved { epochs, history, committed: base }, now)
             .map_err(|error| OpenError { place: "the ensemble".to_owned(), message: error.to_string() })?;
         let origin_ms = config.clock_origin_ms.saturating_add_unsigned(now.0 / 1000);
-        // Servers that began together should not take snapshots together.
+        // Servers that started together should not all take snapshots at once.
         let every = config.snapshot_every.max(2);
         let snapshot_after = every / 2 + dice.below(u64::from(every / 2)) as u32;
         let mut replica = Self {
@@ -140,7 +142,8 @@ fn load<D: Disk>(disk: &D, settings: Settings, zxid: Zxid) -> Result<Database, L
         .ok_or_else(|| files::damaged("the latest snapshot", None, "no end", "one", "Remove it."))
 }
 
-/// The state of a new ensemble, as a snapshot: ZooKeeper opens no log without one.
+/// Writes the initial state of a new ensemble as a snapshot, because ZooKeeper will not open a log without
+/// one.
 fn begin<D: Disk>(disk: &D, settings: Settings) -> Result<Database, LogError> {
     if let Some(first) = files::first_log(disk)? {
         let expected = "a snapshot that it continues from";
@@ -159,7 +162,7 @@ fn begin<D: Disk>(disk: &D, settings: Settings) -> Result<Database, LogError> {
     Ok(database)
 }
 
-/// The number in the line `version=` of the members' text, in hexadecimal.
+/// Parses the hexadecimal number in the `version=` line of the membership config.
 fn members_version(members: &str) -> i64 {
     let version = members.lines().find_map(|line| line.strip_prefix("version="));
     version.and_then(|version| i64::from_str_radix(version.trim(), 16).ok()).unwrap_or(0)

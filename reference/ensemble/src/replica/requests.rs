@@ -1,4 +1,4 @@
-//! What clients ask.
+//! Client request handling.
 
 use bytes::Bytes;
 use highwater_core::coordination::{self, authenticate, is_proposed};
@@ -14,17 +14,18 @@ use super::leading::Asker;
 use super::{Replica, Role};
 use crate::message::ClientId;
 
-/// A client's next request waits while more bytes of answers than this are on their way to it.
+/// A client's next request is held back while its backlog of responses exceeds this many bytes.
 const BACKLOG_BYTES_MAX: usize = 1 << 20;
 
-/// How large a connection's identities may be together. They go to the leader with each write.
+/// The maximum total size of a connection's identities. They are sent to the leader with each write.
 const IDENTITY_BYTES_MAX: usize = 64 << 10;
 
 impl<D: Disk> Replica<D> {
-    /// Whether a client's next frame should be handed in now, given the bytes that the driver has yet to write to it.
+    /// Whether a client's next frame should be passed in now, given the bytes that the driver has yet to
+    /// write to it.
     ///
-    /// A driver that holds frames back until then bounds the memory for answers, and slows busy clients down before
-    /// their writes would be refused with `ThrottledOp` (`coordination/session/10`).
+    /// A driver that holds frames back until then bounds the memory used for responses, and slows busy
+    /// clients down before their writes would be rejected with `ThrottledOp` (`coordination/session/10`).
     pub fn has_room_for(&self, client: ClientId, unwritten_bytes: usize) -> bool {
         self.clients.get(client).is_none_or(|known| {
             let is_crowded = self.clients.waiting() >= self.config.outstanding_max / 2;
@@ -53,7 +54,7 @@ impl<D: Disk> Replica<D> {
             self.close_client(client);
             return Ok(());
         };
-        // Some are servers' own, and a condition stands in a multi only.
+        // These operations are internal to servers, except for a check, which is only valid inside a multi.
         let others = [OpCode::CreateSession, OpCode::DeleteContainer, OpCode::Check, OpCode::Error];
         let Some(op) = OpCode::from_number(op).filter(|op| !others.contains(op)) else {
             self.report_of(
@@ -112,7 +113,7 @@ impl<D: Disk> Replica<D> {
                 }
                 let session = self.clients.session(client).map_or(0, |(session, _)| session);
                 match &self.role {
-                    // As it came: the leader reads it.
+                    // Forward the raw body for the leader to parse.
                     Role::Following(link) => self.forward(*link, session, xid, op, body, client),
                     _ => self.propose(session, xid, client, request),
                 }
@@ -144,7 +145,7 @@ impl<D: Disk> Replica<D> {
         Ok(())
     }
 
-    /// The client is there.
+    /// Records that the client is alive.
     fn touch(&mut self, client: ClientId) {
         match &mut self.role {
             Role::Leading(leading) => {
@@ -156,17 +157,17 @@ impl<D: Disk> Replica<D> {
         }
     }
 
-    /// Tells a client something in its turn.
+    /// Queues a response code behind the client's pending requests.
     fn tell(&mut self, client: ClientId, xid: i32, error: i32, is_last: bool) {
         self.clients.wait(client, Waiting::Reply { xid, error, is_last });
         self.advance(client);
     }
 
-    /// Makes a transaction of a request, or asks the leader to.
+    /// Turns a request into a transaction, or forwards it to the leader.
     pub(super) fn propose(&mut self, session: i64, cxid: i32, client: ClientId, request: Request) {
         match &self.role {
             Role::Leading(_) => {
-                // Lent, not copied.
+                // Move the identities out and back to avoid a copy.
                 let lent = |client: &mut Client| std::mem::take(&mut client.identities);
                 let identities = self.clients.get_mut(client).map_or_else(Vec::new, lent);
                 self.prepare(session, cxid, self.config.id, &identities, request);
@@ -203,7 +204,7 @@ impl<D: Disk> Replica<D> {
         }
     }
 
-    /// Answers a read, or anything else that changes no node.
+    /// Answers a read, or any other request that changes no znode.
     fn answer_read(&mut self, client: ClientId, xid: i32, request: &Request) {
         let mut body = std::mem::take(&mut self.scratch);
         body.clear();
@@ -211,13 +212,13 @@ impl<D: Disk> Replica<D> {
         let session = known.session.map_or(0, |(session, _)| session);
         let who = coordination::Client { connection: client.0, session, identities: &known.identities };
         let result = self.database.read(&who, request, &mut body);
-        // Before the answer: what the client hears then, it would else take for news.
+        // Send events before the response, or the client would mistake them for later changes.
         self.deliver_notices();
         self.reply(client, xid, result, &body);
         self.scratch = body;
     }
 
-    /// Answers a client.
+    /// Sends a response to a client.
     pub(super) fn reply(&mut self, client: ClientId, xid: i32, result: Result<(), ErrorCode>, body: &[u8]) {
         let err = result.err().map_or(0, ErrorCode::number);
         let header = ReplyHeader { xid, zxid: self.database.last_zxid().into(), err };
@@ -228,7 +229,7 @@ impl<D: Disk> Replica<D> {
         self.clients.send(client, 1, &[&head, if err == 0 { body } else { &[] }]);
     }
 
-    /// Answers all of a client's line that need not wait any more.
+    /// Answers the requests at the front of a client's queue that are ready.
     pub(super) fn advance(&mut self, client: ClientId) {
         loop {
             let first = self.clients.get(client).and_then(|client| client.line.front());

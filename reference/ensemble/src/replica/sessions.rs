@@ -1,4 +1,4 @@
-//! How a client gets its session, and goes on with it at another connection or server.
+//! Creating client sessions, and resuming them on another connection or server.
 
 use bytes::Bytes;
 use highwater_core::Zxid;
@@ -16,7 +16,7 @@ use super::{Replica, Role};
 use crate::message::{ClientId, Output};
 
 impl<D: Disk> Replica<D> {
-    /// A client's first frame.
+    /// Handles a client's first frame.
     pub(super) fn connect(&mut self, client: ClientId, frame: &Bytes) {
         let request = ConnectRequest::read(&mut &frame[..]);
         let request = match request {
@@ -30,7 +30,7 @@ impl<D: Disk> Replica<D> {
                 return self.close_client(client);
             }
         };
-        // It would go back in time here (`coordination/session/8`).
+        // The client would go back in time on this server (`coordination/session/8`).
         let (seen, here) = (Zxid::from(request.last_zxid_seen), self.database.last_zxid());
         if seen > here {
             self.report_of(
@@ -76,7 +76,7 @@ impl<D: Disk> Replica<D> {
         }
     }
 
-    /// What a learner asks of its leader, or the answer.
+    /// Handles a learner's request to revalidate a session, or the leader's response.
     pub(super) fn revalidate(&mut self, link: Link, data: &[u8]) {
         match &mut self.role {
             Role::Leading(leading) => {
@@ -95,7 +95,7 @@ impl<D: Disk> Replica<D> {
         }
     }
 
-    /// The leader has said whether a session goes on.
+    /// Handles the leader's decision on whether a session is still valid.
     fn revalidated(&mut self, session: i64, goes_on: bool) {
         let Some(client) = self.clients.of_session(session) else { return };
         let first = self.clients.get(client).and_then(|client| client.line.front());
@@ -111,7 +111,7 @@ impl<D: Disk> Replica<D> {
         }
     }
 
-    /// Answers a ConnectRequest: with the session and its time-out, or that there is no such session.
+    /// Answers a ConnectRequest with the session and its timeout, or with "no such session".
     pub(super) fn answer_session(
         &mut self,
         client: ClientId,
@@ -129,7 +129,7 @@ impl<D: Disk> Replica<D> {
         self.clients.send(client, 1, &[&encode(&response)]);
     }
 
-    /// Disconnects a client, once it has been sent what there is for it.
+    /// Disconnects a client after sending its queued data.
     pub(super) fn close_client(&mut self, client: ClientId) {
         self.clients.hand_out(&mut self.outputs);
         if self.clients.remove(client).is_some() {

@@ -1,4 +1,5 @@
-//! Snapshots: of one's own, taken in slices while transactions go on; sent to a learner; received from a leader.
+//! Taking snapshots in slices while transactions continue, sending them to learners, and receiving them from
+//! a leader.
 
 use highwater_core::coordination::{Database, Loader, Snapshot};
 use highwater_core::zab::{Input as ZabInput, Link, Packet};
@@ -10,10 +11,10 @@ use super::flushes::{For, SnapshotWork};
 use super::{Replica, SLICE_PAUSE};
 use crate::files::snapshot::{self, Finished, Writer};
 
-/// What follows a snapshot on a link: a string.
+/// The string that follows a snapshot on a link.
 const SIGNATURE: &[u8; 14] = b"\0\0\0\x0aBenWasHere";
 
-/// Up to this size a snapshot is cheap, and `snapCount` alone says when the next is due.
+/// Up to this size a snapshot is cheap, and `snapCount` alone decides when the next is due.
 const SMALL_SNAPSHOT: u64 = 16 << 20;
 
 /// A snapshot that is being taken.
@@ -36,7 +37,7 @@ impl<D: Disk> Taking<D> {
 pub(super) struct Sending(pub(super) Snapshot);
 
 impl Sending {
-    /// Appends the next slice. Whether there is more.
+    /// Appends the next slice. Returns whether more remain.
     pub(super) fn write(&mut self, database: &mut Database, size: usize, out: &mut Vec<u8>) -> bool {
         let has_more = database.write_snapshot(&mut self.0, size, out);
         if !has_more {
@@ -46,17 +47,18 @@ impl Sending {
     }
 }
 
-/// A snapshot that comes from the leader: on a disk beside the one in use, and in memory beside the tree in use.
+/// A snapshot being received from the leader. It is built on disk and in memory alongside the current
+/// snapshot and tree.
 #[derive(Debug)]
 pub(super) struct Receiving<D: Disk> {
     through: Zxid,
     loader: Loader,
-    /// None once it has come, and is being flushed.
+    /// `None` once the snapshot is complete and being flushed.
     writer: Option<Writer<D>>,
     has_nodes: bool,
 }
 
-/// A snapshot that has come, and waits for the core to want it.
+/// A received snapshot, waiting for the core to accept it.
 #[derive(Debug)]
 pub(super) struct Restoring<D: Disk> {
     disk: D,
@@ -65,7 +67,8 @@ pub(super) struct Restoring<D: Disk> {
 }
 
 impl<D: Disk> Receiving<D> {
-    /// Takes what it can use: how much that is, and whether all has come. Else what is wrong with it.
+    /// Consumes what it can. Returns the number of bytes used and whether the snapshot is complete, or else
+    /// why it is invalid.
     pub(super) fn read(&mut self, bytes: &[u8]) -> Result<Result<(usize, bool), String>, LogError> {
         let Some(writer) = &mut self.writer else { return Ok(Ok((0, false))) };
         let mut used = 0;
@@ -93,9 +96,9 @@ impl<D: Disk> Receiving<D> {
 }
 
 impl<D: Disk> Replica<D> {
-    // ---- one's own ----
+    // ---- local snapshots ----
 
-    /// Begins a snapshot if there is enough that is not in the last.
+    /// Starts a snapshot if enough has changed since the last one.
     pub(super) fn begin_snapshot_if_due(&mut self) -> Result<(), LogError> {
         // Otherwise each transaction would cost time and disk in proportion to the tree (`coordination/snapshot/3`).
         let is_worth_it = self.log.grown() >= self.snapshot_bytes.saturating_sub(SMALL_SNAPSHOT) / 2;
@@ -104,7 +107,7 @@ impl<D: Disk> Replica<D> {
         if !is_due || self.taking.is_some() || self.flushes.has_snapshot() || self.since_snapshot == 0 {
             return Ok(());
         }
-        // What follows is in a file of its own, so that the files before it can go.
+        // Start a new log file, so that the earlier ones can be deleted.
         self.log.roll()?;
         self.since_snapshot = 0;
         let snapshot = self.database.begin_snapshot();
@@ -125,14 +128,14 @@ impl<D: Disk> Replica<D> {
         taking.writer.write(&self.scratch)?;
         if !has_more && let Some(Taking { snapshot, writer, .. }) = self.taking.take() {
             self.database.finish_snapshot(snapshot);
-            // It may hold what came after its beginning: that must not be missing in the log.
+            // The snapshot may include transactions applied after it began, and the log must have those too.
             let through = self.database.last_zxid();
             self.ask_for_snapshot_flush(SnapshotWork { writer, wanted: For::Itself { through } });
         }
         Ok(())
     }
 
-    /// A snapshot of its own is whole, and durable.
+    /// Publishes a local snapshot that is complete and durable.
     pub(super) fn publish_snapshot(&mut self, file: Finished, through: Zxid) -> Result<(), LogError> {
         if self.log.flushed_through() < through {
             self.log.flush()?;
@@ -158,7 +161,7 @@ impl<D: Disk> Replica<D> {
         Ok(())
     }
 
-    /// All of it has come: the core hears of it once it is durable.
+    /// Flushes a fully received snapshot. The core is told once it is durable.
     pub(super) fn received(&mut self, link: Link) -> Result<(), LogError> {
         let receiving = self.links.get_mut(&link).and_then(|link| link.receiving.as_mut());
         if let Some(writer) = receiving.and_then(|receiving| receiving.writer.take()) {
@@ -167,7 +170,7 @@ impl<D: Disk> Replica<D> {
         Ok(())
     }
 
-    /// It is.
+    /// Passes a received snapshot to the core once it is durable.
     pub(super) fn receive_snapshot(&mut self, file: Finished, link: Link) -> Result<(), LogError> {
         let receiving = self.links.get_mut(&link).and_then(|link| link.receiving.take());
         let Some(Receiving { through, loader, .. }) = receiving else { return file.discard(&self.disk) };
@@ -175,14 +178,14 @@ impl<D: Disk> Replica<D> {
         self.restoring = Some(Restoring { disk: self.disk.clone(), file, database });
         self.zab.handle(self.now, ZabInput::Packet { link, packet: Packet::Snapshot { through } });
         self.carry_out_all()?;
-        // The core may not have wanted it.
+        // The core may not have accepted it.
         if let Some(restoring) = self.restoring.take() {
             restoring.file.discard(&restoring.disk)?;
         }
         self.go_on_reading(link)
     }
 
-    /// The core wants the snapshot that has come in the place of all there is.
+    /// Replaces all state with the received snapshot, at the core's request.
     pub(super) fn restore(&mut self, through: Zxid) -> Result<(), LogError> {
         let Some(Restoring { disk, file, database }) = self.restoring.take() else { return Ok(()) };
         if let Some(taking) = self.taking.take() {
@@ -198,7 +201,7 @@ impl<D: Disk> Replica<D> {
         Ok(())
     }
 
-    /// Every server has its own text of the members in the tree.
+    /// Writes this server's own copy of the membership config into the tree.
     pub(super) fn set_members(&mut self) {
         let time_ms = self.time_ms();
         self.database.set_members(&self.config.members, self.members_version, time_ms);

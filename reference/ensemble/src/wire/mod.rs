@@ -1,4 +1,4 @@
-//! What servers say to each other, in ZooKeeper's bytes.
+//! Server-to-server messages in ZooKeeper's wire format.
 
 mod notification;
 mod packet;

@@ -1,20 +1,21 @@
-//! Notifications of fast leader election, on the election port.
+//! Fast leader election notifications, sent on the election port.
 //!
 //! ```text
 //! state 4, leader 8, zxid 8, round 8, epoch 8, version 4 (2), length 4 and text of the members
 //! ```
-//! Servers before 3.4.6 left out all from the version on, and those before 3.3 the epoch; they are not understood here.
+//! Servers before 3.4.6 omit everything from the version on, and those before 3.3 also the epoch. They are
+//! not supported.
 
 use highwater_core::ServerId;
 use highwater_core::zab::{Notification, ServerState, Vote};
 
-/// What a looking observer sends for leader, zxid and epoch.
+/// The leader, zxid and epoch that a looking observer sends.
 const NONE: i64 = i64::MIN;
 
-/// The version that has the members in it.
+/// The format version that includes the members.
 const VERSION: i32 = 2;
 
-/// The bytes of a notification, with the ensemble's members as they are configured.
+/// Encodes a notification, with the ensemble's configured members.
 pub(crate) fn encode(notification: &Notification, members: &str) -> Vec<u8> {
     let mut out = Vec::with_capacity(44 + members.len());
     let (leader, zxid, epoch) = match notification.vote {
@@ -31,7 +32,7 @@ pub(crate) fn encode(notification: &Notification, members: &str) -> Vec<u8> {
     out
 }
 
-/// Reads a notification; what is wrong with it, if it is none.
+/// Decodes a notification, or explains why it is invalid.
 pub(crate) fn decode(frame: &[u8]) -> Result<Notification, String> {
     let Some((fixed, _)) = frame.split_first_chunk::<36>() else {
         return Err(format!("a notification of {} bytes, expected at least 36", frame.len()));

@@ -1,4 +1,4 @@
-//! Packets of the quorum protocol, as the Zab core has them and as they stand on the wire.
+//! Converts quorum protocol packets between the Zab core's types and the wire format.
 
 use bytes::Bytes;
 use highwater_core::zab::{Packet, Run};
@@ -10,39 +10,39 @@ use highwater_jute::{Id, decode, encode};
 
 use super::stream::Raw;
 
-/// The version of the protocol since 3.4: Zab 1.0.
+/// The protocol version since 3.4: Zab 1.0.
 const PROTOCOL: i32 = 0x1_0000;
 
-/// UPTODATE and requests concern no transaction.
+/// The zxid of UPTODATE and of requests, which refer to no transaction.
 const NO_ZXID: Zxid = Zxid { epoch: u32::MAX, counter: u32::MAX };
 
-/// What a server adds to packets that the core knows nothing of.
+/// Packet fields that the server supplies and the core does not know about.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct LearnerNames<'a> {
-    /// The members as configured, which a leader tells its learners.
+    /// The configured members, which a leader sends to its learners.
     pub(crate) members: &'a str,
-    /// Their version, which a learner tells.
+    /// The config version, which a learner sends.
     pub(crate) members_version: i64,
 }
 
-/// What came on a link.
+/// A packet received on a link.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum Heard {
-    /// For the Zab core. Of proposals each packet is a run of one, and comes with its transaction.
+    /// A packet for the Zab core. Each proposal is a run of one, and comes with its transaction.
     Zab(Packet, Option<Bytes>),
     /// A snapshot follows.
     Snapshot(Zxid),
-    /// A learner is there, and so were these sessions.
+    /// A learner's heartbeat, with the sessions that have been active.
     Touched(Packet, Vec<SessionTimeout>),
-    /// A client's request, of a learner: session, number, operation, body, identities.
+    /// A client request forwarded by a learner.
     Request { session: i64, cxid: i32, op: i32, body: Bytes, identities: Vec<Id> },
-    /// A learner asks whether a session still is; or a leader answers: the data say.
+    /// A learner's query whether a session is still valid, or the leader's response, still encoded.
     Revalidate(Bytes),
-    /// A leader has committed what a client's sync waits for.
+    /// The leader has committed everything that a client's sync is waiting for.
     Synced,
 }
 
-/// Understands a packet; what is wrong with it, if it makes no sense.
+/// Parses a packet, or explains why it is invalid.
 pub(crate) fn read(raw: Raw, from_learner: bool) -> Result<Heard, String> {
     let Raw { kind, zxid, data, identities } = raw;
     let unfit = |what: &str| format!("a packet of kind {kind} whose {what}");
@@ -106,7 +106,7 @@ pub(crate) fn read(raw: Raw, from_learner: bool) -> Result<Heard, String> {
     Ok(Heard::Zab(packet, None))
 }
 
-/// Appends a packet that has no transactions in it.
+/// Appends a packet that carries no transactions.
 pub(crate) fn write(
     sent: Packet,
     me: ServerId,
@@ -146,7 +146,7 @@ pub(crate) fn write(
         Packet::Ping { last } => {
             let mut data = Vec::with_capacity(touched.len() * SessionTimeout::LEAST);
             touched.iter().for_each(|session| session.write(&mut data));
-            // A leader of ZooKeeper reads what a learner says, if it be nothing.
+            // A ZooKeeper leader always reads the data of a learner's ping, so send it even if empty.
             write_data(packet::PING, last, Some(&data), &[], out);
         }
         // Their transactions are written one by one.

@@ -1,4 +1,4 @@
-//! Packets of a link, cut out of its stream: they have no length in front.
+//! Splits a link's stream into packets, which have no length prefix.
 //!
 //! ```text
 //! kind 4, zxid 8, length 4 and data, count 4 and identities, each of two strings
@@ -9,48 +9,48 @@ use highwater_core::Zxid;
 use highwater_jute::codec::Record;
 use highwater_jute::{DecodeError, Id};
 
-/// No packet has more data: who says so speaks another language.
+/// The maximum data length. A peer that declares more is speaking another protocol.
 const DATA_MAX: usize = 256 << 20;
 
-/// No client has more identities.
+/// The maximum number of identities for a client.
 const IDENTITIES_MAX: usize = 1 << 16;
 
-/// A packet as it came.
+/// An unparsed packet.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Raw {
     /// One of [`packet`](highwater_jute::quorum::packet).
     pub(crate) kind: i32,
-    /// Whatever the kind means by it.
+    /// Its meaning depends on the kind.
     pub(crate) zxid: Zxid,
-    /// Likewise.
+    /// Its meaning depends on the kind.
     pub(crate) data: Bytes,
-    /// Who the client of a request is.
+    /// The identities of a request's client.
     pub(crate) identities: Vec<Id>,
 }
 
-/// What came on a link and was not taken yet.
+/// Bytes received on a link and not yet consumed.
 #[derive(Debug, Default)]
 pub(crate) struct Stream {
     bytes: BytesMut,
 }
 
 impl Stream {
-    /// More came.
+    /// Appends received bytes.
     pub(crate) fn push(&mut self, bytes: &[u8]) {
         self.bytes.extend_from_slice(bytes);
     }
 
-    /// What is there, whatever it is.
+    /// The buffered bytes.
     pub(crate) fn bytes(&self) -> &[u8] {
         &self.bytes
     }
 
-    /// So many bytes are used up.
+    /// Consumes `count` bytes.
     pub(crate) fn advance(&mut self, count: usize) {
         self.bytes.advance(count);
     }
 
-    /// The next packet, if all of it is there; what is wrong with it, if it cannot be one.
+    /// Returns the next packet if it is complete, or explains why it is invalid.
     pub(crate) fn next(&mut self) -> Result<Option<Raw>, String> {
         const HEAD: usize = 16;
         let Some((head, _)) = self.bytes.split_first_chunk::<HEAD>() else { return Ok(None) };
@@ -81,7 +81,8 @@ impl Stream {
     }
 }
 
-/// `None` if not all are there yet: to a codec, a string that has not come looks as if its length were wrong.
+/// Returns `None` if the identities are incomplete. The codec would report an incomplete string as an invalid
+/// length.
 fn read_identities(input: &mut &[u8]) -> Result<Option<Vec<Id>>, DecodeError> {
     let mut ahead = *input;
     let Ok(count) = i32::read(&mut ahead) else { return Ok(None) };
