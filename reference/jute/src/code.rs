@@ -1,4 +1,4 @@
-//! Operations and errors by name and number.
+//! Operation and error codes, with their names and numbers.
 
 use core::fmt;
 
@@ -9,10 +9,10 @@ macro_rules! codes {
         pub enum $name { $($(#[$doc])* $variant = $number,)* }
 
         impl $name {
-            /// All there are.
+            /// All codes.
             pub const ALL: &[Self] = &[$(Self::$variant,)*];
 
-            /// The one with this number.
+            /// Returns the code with this number.
             pub const fn from_number(number: i32) -> Option<Self> {
                 match number {
                     $($number => Some(Self::$variant),)*
@@ -20,12 +20,12 @@ macro_rules! codes {
                 }
             }
 
-            /// Its number in records.
+            /// Its number on the wire.
             pub const fn number(self) -> i32 {
                 self as i32
             }
 
-            /// As ZooKeeper spells it.
+            /// Its name in ZooKeeper.
             pub const fn name(self) -> &'static str {
                 match self { $(Self::$variant => $word,)* }
             }
@@ -40,139 +40,139 @@ macro_rules! codes {
 }
 
 codes! {
-    /// What a client or another server asks for, and what a transaction does (`ZooDefs.OpCode`).
+    /// The operation of a request or a transaction (`ZooDefs.OpCode`).
     pub enum OpCode {
-        /// Creates a node; the answer is its path.
+        /// Creates a node and returns its path.
         Create = 1 "create",
         /// Deletes a node without children.
         Delete = 2 "delete",
-        /// The stat of a node, if there is one.
+        /// Returns a node's stat, if it exists.
         Exists = 3 "exists",
-        /// Data and stat.
+        /// Returns a node's data and stat.
         GetData = 4 "getData",
         /// Replaces the data.
         SetData = 5 "setData",
-        /// Who may do what.
+        /// Returns the ACL.
         GetAcl = 6 "getACL",
-        /// Replaces who may do what.
+        /// Replaces the ACL.
         SetAcl = 7 "setACL",
-        /// Names of children.
+        /// Lists a node's children.
         GetChildren = 8 "getChildren",
-        /// An answer after all that was proposed before it.
+        /// Responds once all earlier proposals are committed.
         Sync = 9 "sync",
-        /// Keeps the session.
+        /// Keeps the session alive.
         Ping = 11 "ping",
-        /// Names of children, and the stat.
+        /// Lists a node's children and returns its stat.
         GetChildren2 = 12 "getChildren2",
-        /// A condition of a multi.
+        /// A condition in a multi.
         Check = 13 "check",
-        /// Several writes as one.
+        /// Applies several writes atomically.
         Multi = 14 "multi",
-        /// As create; the answer has the stat too.
+        /// Like create, but also returns the stat.
         Create2 = 15 "create2",
         /// Changes the ensemble's members.
         Reconfig = 16 "reconfig",
-        /// Whether a watch is set.
+        /// Checks whether a watch is set.
         CheckWatches = 17 "checkWatches",
         /// Removes watches.
         RemoveWatches = 18 "removeWatches",
-        /// Creates a node that goes once its last child has gone.
+        /// Creates a node that is deleted after its last child is.
         CreateContainer = 19 "createContainer",
-        /// The leader's own: deletes such a node, or one whose time is over.
+        /// Leader-internal: deletes an empty container or an expired TTL node.
         DeleteContainer = 20 "deleteContainer",
         /// Creates a node with a time to live.
         CreateTtl = 21 "createTTL",
-        /// Several reads at one moment.
+        /// Performs several reads atomically.
         MultiRead = 22 "multiRead",
-        /// Says who the client is.
+        /// Authenticates the client.
         Auth = 100 "auth",
-        /// Watches of an earlier connection.
+        /// Restores the watches of an earlier connection.
         SetWatches = 101 "setWatches",
-        /// SASL's exchange of tokens.
+        /// Exchanges SASL tokens.
         Sasl = 102 "sasl",
-        /// The session's own ephemeral nodes.
+        /// Lists the session's ephemeral nodes.
         GetEphemerals = 103 "getEphemerals",
-        /// How many nodes are below one.
+        /// Counts a node's descendants.
         GetAllChildrenNumber = 104 "getAllChildrenNumber",
-        /// Watches of an earlier connection, persistent ones too.
+        /// Restores the watches of an earlier connection, including persistent ones.
         SetWatches2 = 105 "setWatches2",
         /// Sets a persistent watch.
         AddWatch = 106 "addWatch",
-        /// Who the server takes the client for.
+        /// Returns the client's identities as the server sees them.
         WhoAmI = 107 "whoAmI",
         /// Opens a session.
         CreateSession = -10 "createSession",
         /// Ends a session.
         CloseSession = -11 "closeSession",
-        /// A transaction that does nothing but tell an error.
+        /// A transaction that only reports an error.
         Error = -1 "error",
     }
 }
 
 codes! {
-    /// Why a request was refused (`KeeperException.Code`). 0, which is none, stands for success.
+    /// Why a request failed (`KeeperException.Code`). 0 means success and is not an error code.
     pub enum ErrorCode {
-        /// The server failed; marks a range.
+        /// A server-side failure. Marks a range of codes.
         SystemError = -1 "SystemError",
-        /// Of a multi: this operation was not tried, or was taken back, since another failed.
+        /// In a multi, this operation was skipped or rolled back because another failed.
         RuntimeInconsistency = -2 "RuntimeInconsistency",
-        /// Data is not as it should be.
+        /// The data is inconsistent.
         DataInconsistency = -3 "DataInconsistency",
-        /// The connection was lost; clients use this among themselves.
+        /// The connection was lost. Client-side only.
         ConnectionLoss = -4 "ConnectionLoss",
-        /// The request could not be read.
+        /// The request could not be parsed.
         MarshallingError = -5 "MarshallingError",
-        /// There is no such operation here.
+        /// The operation is not implemented.
         Unimplemented = -6 "Unimplemented",
-        /// No answer in time; clients use this among themselves.
+        /// The operation timed out. Client-side only.
         OperationTimeout = -7 "OperationTimeout",
-        /// Such a path, number or mode cannot be.
+        /// The path, number or mode is invalid.
         BadArguments = -8 "BadArguments",
-        /// No quorum of the new members is there.
+        /// No quorum of the new members is available.
         NewConfigNoQuorum = -13 "NewConfigNoQuorum",
-        /// Members are being changed already.
+        /// A reconfiguration is already in progress.
         ReconfigInProgress = -14 "ReconfigInProgress",
-        /// No such session; servers use this among themselves.
+        /// The session is unknown. Server-side only.
         UnknownSession = -12 "UnknownSession",
-        /// The request is at fault; marks a range.
+        /// The request is at fault. Marks a range of codes.
         ApiError = -100 "APIError",
         /// No such node.
         NoNode = -101 "NoNode",
-        /// The client may not do that.
+        /// The client is not authorized.
         NoAuth = -102 "NoAuth",
-        /// The node has another version.
+        /// The node's version does not match.
         BadVersion = -103 "BadVersion",
-        /// An ephemeral node has no children.
+        /// Ephemeral nodes cannot have children.
         NoChildrenForEphemerals = -108 "NoChildrenForEphemerals",
-        /// There is such a node.
+        /// The node already exists.
         NodeExists = -110 "NodeExists",
         /// The node has children.
         NotEmpty = -111 "Directory not empty",
-        /// The session is over.
+        /// The session has expired.
         SessionExpired = -112 "Session expired",
-        /// No such callback.
+        /// The callback is invalid.
         InvalidCallback = -113 "Invalid callback",
-        /// Nobody is described by such an ACL.
+        /// The ACL is invalid.
         InvalidAcl = -114 "InvalidACL",
-        /// Who the client says it is was not believed.
+        /// Authentication failed.
         AuthFailed = -115 "AuthFailed",
-        /// The session is at another server by now.
+        /// The session has moved to another server.
         SessionMoved = -118 "Session moved",
-        /// A write to a server that only reads.
+        /// A write was sent to a read-only server.
         NotReadOnly = -119 "Not a read-only call",
-        /// An ephemeral node needs a session that all servers know.
+        /// An ephemeral node requires a global session.
         EphemeralOnLocalSession = -120 "Ephemeral node on local session",
         /// No such watch.
         NoWatcher = -121 "No such watcher",
-        /// The request took too long.
+        /// The request timed out.
         RequestTimeout = -122 "Request timeout",
-        /// Members cannot be changed here.
+        /// Reconfiguration is disabled.
         ReconfigDisabled = -123 "Reconfig is disabled",
-        /// The server insists on SASL.
+        /// The server requires SASL.
         SessionClosedRequireSaslAuth = -124 "Session closed because client failed to authenticate",
-        /// More nodes or bytes than are allowed there.
+        /// The quota of nodes or bytes is exceeded.
         QuotaExceeded = -125 "Quota has exceeded",
-        /// The server has too much to do.
+        /// The server is overloaded.
         ThrottledOp = -127 "Op throttled due to high load",
     }
 }

@@ -1,55 +1,55 @@
-//! How a record is written and read, and the two declarations by which all others in this crate are made.
+//! Record encoding and decoding, and the two macros that declare all other records in this crate.
 
 use alloc::borrow::ToOwned;
 use alloc::string::String;
 use alloc::vec::Vec;
 use core::fmt;
 
-/// Something with one form in bytes.
+/// A type with a single binary encoding.
 pub trait Record: Sized {
-    /// The fewest bytes that one takes: how many a given input can hold at most.
+    /// The minimum encoded size, which bounds how many records an input can hold.
     const LEAST: usize;
 
-    /// Appends its bytes.
+    /// Appends the encoded record.
     fn write(&self, out: &mut Vec<u8>);
 
-    /// Reads one from the beginning of `input`, which is left at what follows.
+    /// Reads a record from the start of `input` and advances past it.
     ///
     /// # Errors
-    /// If the input ends too early, or says what cannot be.
+    /// If the input is truncated or invalid.
     fn read(input: &mut &[u8]) -> Result<Self, DecodeError>;
 }
 
-/// The bytes of `record` alone.
+/// Encodes `record` into a new buffer.
 pub fn encode(record: &impl Record) -> Vec<u8> {
     let mut out = Vec::new();
     record.write(&mut out);
     out
 }
 
-/// Reads a record that is all of `input`.
+/// Decodes a record that takes up all of `input`.
 ///
 /// # Errors
-/// If it cannot be read, or something follows it.
+/// If it is invalid or is followed by trailing bytes.
 pub fn decode<R: Record>(mut input: &[u8]) -> Result<R, DecodeError> {
     let record = R::read(&mut input)?;
     if input.is_empty() { Ok(record) } else { Err(DecodeError::Trailing(input.len())) }
 }
 
-/// Why bytes are no such record.
+/// Why a record could not be decoded.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum DecodeError {
     /// The input ended within a field.
     Truncated,
     /// A length below −1.
     Length(i32),
-    /// This many bytes follow where nothing should.
+    /// This many unexpected bytes follow the record.
     Trailing(usize),
-    /// No operation has this number, or none that can stand here.
+    /// The operation number is unknown or not allowed here.
     OpCode(i32),
     /// A `multi` that both reads and writes.
     MixedMulti,
-    /// A way to create nodes that there is not.
+    /// An unknown create mode.
     CreateMode(i32),
 }
 
@@ -68,14 +68,14 @@ impl fmt::Display for DecodeError {
 
 impl core::error::Error for DecodeError {}
 
-/// The next `length` bytes of `input`.
+/// Consumes the next `length` bytes of `input`.
 pub(crate) fn take<'a>(input: &mut &'a [u8], length: usize) -> Result<&'a [u8], DecodeError> {
     let (taken, rest) = input.split_at_checked(length).ok_or(DecodeError::Truncated)?;
     *input = rest;
     Ok(taken)
 }
 
-/// A length, or `None` for −1. One that the input cannot have is refused here, before anything is allocated.
+/// Reads a length, or `None` for −1. Rejects a length that exceeds the input before anything is allocated.
 fn length(input: &mut &[u8], least: usize) -> Result<Option<usize>, DecodeError> {
     let stated = i32::read(input)?;
     if stated == -1 {
@@ -85,7 +85,8 @@ fn length(input: &mut &[u8], least: usize) -> Result<Option<usize>, DecodeError>
     if length > input.len() / least.max(1) { Err(DecodeError::Truncated) } else { Ok(Some(length)) }
 }
 
-/// Lengths are checked when frames are read; what is written was read, or is smaller than any limit.
+/// Cannot overflow: lengths are checked when frames are read, and anything written was either read or is well
+/// below the limit.
 fn write_length(length: usize, out: &mut Vec<u8>) {
     i32::try_from(length).expect("a field of less than 2 GiB").write(out);
 }
@@ -111,7 +112,7 @@ macro_rules! number {
 }
 number!(i32, i64);
 
-/// Nothing: of operations that have no body.
+/// The empty record, for operations without a body.
 impl Record for () {
     const LEAST: usize = 0;
 
@@ -134,15 +135,15 @@ impl Record for bool {
     }
 }
 
-/// What can be none (a length of −1). Outside an [`Option`] none is read as empty.
+/// A type that can be null (a length of −1). Outside an [`Option`], null is read as empty.
 pub trait Nullable: Default {
-    /// The fewest bytes of an element.
+    /// The minimum encoded size of an element.
     const ELEMENT: usize;
 
-    /// Appends length and elements.
+    /// Appends the length and the elements.
     fn write_some(&self, out: &mut Vec<u8>);
 
-    /// Reads so many elements. That the input can hold them has been checked.
+    /// Reads `length` elements. The caller has checked that the input can hold them.
     ///
     /// # Errors
     /// As [`Record::read`].
@@ -161,7 +162,7 @@ impl Nullable for Vec<u8> {
     }
 }
 
-/// What is no UTF-8 is replaced, as Java does it: such a path is then refused for its characters.
+/// Invalid UTF-8 is replaced, as in Java. Such a path is later rejected for its characters.
 impl Nullable for String {
     const ELEMENT: usize = 1;
 
@@ -229,7 +230,7 @@ impl<T: Nullable> Record for Option<T> {
     }
 }
 
-/// Writes a buffer that is not owned, or none.
+/// Writes a borrowed buffer, or null.
 pub fn write_bytes(bytes: Option<&[u8]>, out: &mut Vec<u8>) {
     match bytes {
         Some(bytes) => {
@@ -240,7 +241,7 @@ pub fn write_bytes(bytes: Option<&[u8]>, out: &mut Vec<u8>) {
     }
 }
 
-/// Declares records: their fields in the order in which they are written.
+/// Declares records, with their fields in wire order.
 macro_rules! records {
     ($($(#[$meta:meta])* $vis:vis struct $name:ident { $($(#[$doc:meta])* $field:ident: $kind:ty,)* })*) => {
         $(
@@ -264,7 +265,8 @@ macro_rules! records {
 }
 pub(crate) use records;
 
-/// Declares what stands for an operation: a variant for each [`OpCode`](crate::OpCode) of the same name, with its record.
+/// Declares an enum of operation bodies. Each variant is named after an [`OpCode`](crate::OpCode) and holds
+/// its record.
 macro_rules! operations {
     ($(#[$meta:meta])* pub enum $name:ident { $($(#[$doc:meta])* $variant:ident($kind:ty),)* }) => {
         $(#[$meta])*
@@ -272,20 +274,20 @@ macro_rules! operations {
         pub enum $name { $($(#[$doc])* $variant($kind),)* }
 
         impl $name {
-            /// Which operation this is.
+            /// The operation code.
             pub fn op(&self) -> $crate::OpCode {
                 match self { $(Self::$variant(_) => $crate::OpCode::$variant,)* }
             }
 
-            /// Appends its bytes; the operation's number is not among them.
+            /// Appends the encoded body, without the operation number.
             pub fn write(&self, out: &mut alloc::vec::Vec<u8>) {
                 match self { $(Self::$variant(record) => $crate::codec::Record::write(record, out),)* }
             }
 
-            /// Reads what stands for the operation `op`.
+            /// Reads the body of the operation `op`.
             ///
             /// # Errors
-            /// If the bytes are no such record, or there is none for the operation.
+            /// If the body is invalid, or the operation has no variant here.
             pub fn read(op: $crate::OpCode, input: &mut &[u8]) -> Result<Self, $crate::codec::DecodeError> {
                 match op {
                     $($crate::OpCode::$variant => Ok(Self::$variant($crate::codec::Record::read(input)?)),)*

@@ -1,4 +1,4 @@
-//! How a client and a server meet, and what stands before each request and answer.
+//! The client handshake, and request and response headers.
 
 use alloc::string::String;
 use alloc::vec::Vec;
@@ -10,33 +10,33 @@ records! {
     pub struct ConnectRequest {
         /// 0.
         protocol_version: i32,
-        /// The last transaction that the client has seen: a server that is behind it sends the client away.
+        /// The last transaction that the client has seen. A server that is behind it turns the client away.
         last_zxid_seen: i64,
-        /// How long the session should outlive silence, in milliseconds.
+        /// The requested session timeout, in milliseconds.
         timeout: i32,
-        /// The session to go on with; 0 for a new one.
+        /// The session to resume, or 0 for a new one.
         session_id: i64,
-        /// Proves that the session is the client's; 16 bytes.
+        /// The 16 bytes that prove ownership of the session.
         password: Vec<u8>,
-        /// Whether a server that cannot write will do. Clients before 3.4 do not say.
+        /// Whether a read-only server is acceptable. Clients before 3.4 omit it.
         read_only: Option<bool>,
     }
 
-    /// The answer to it.
+    /// The response to a `ConnectRequest`.
     pub struct ConnectResponse {
         /// 0.
         protocol_version: i32,
-        /// The time that was agreed on, in milliseconds; 0 if the session is over.
+        /// The negotiated timeout in milliseconds, or 0 if the session has expired.
         timeout: i32,
-        /// The session; 0 if it is over.
+        /// The session id, or 0 if the session has expired.
         session_id: i64,
-        /// Proves next time that the session is the client's.
+        /// Proves ownership of the session on reconnect.
         password: Vec<u8>,
-        /// Whether this server cannot write. Left out for clients that left it out.
+        /// Whether this server is read-only. Omitted if the client omitted it.
         read_only: Option<bool>,
     }
 
-    /// Before each request.
+    /// The header of each request.
     #[derive(Copy)]
     pub struct RequestHeader {
         /// The client's number for the request, or one of [`xid`].
@@ -45,10 +45,10 @@ records! {
         op: i32,
     }
 
-    /// Before each answer.
+    /// The header of each response.
     #[derive(Copy)]
     pub struct ReplyHeader {
-        /// The request's.
+        /// The request's xid.
         xid: i32,
         /// The last transaction that the server had applied.
         zxid: i64,
@@ -56,7 +56,7 @@ records! {
         err: i32,
     }
 
-    /// What a watch tells, after a [`ReplyHeader`] with [`xid::NOTIFICATION`].
+    /// A watch event, which follows a [`ReplyHeader`] with [`xid::NOTIFICATION`].
     pub struct WatcherEvent {
         /// One of [`event`].
         kind: i32,
@@ -67,9 +67,9 @@ records! {
     }
 }
 
-/// Numbers of requests and answers that are none of a client's own.
+/// Reserved xids, outside a client's own sequence.
 pub mod xid {
-    /// An event of a watch.
+    /// A watch event.
     pub const NOTIFICATION: i32 = -1;
     /// A ping.
     pub const PING: i32 = -2;
@@ -91,8 +91,8 @@ pub mod event {
     pub const NODE_CHILDREN_CHANGED: i32 = 4;
 }
 
-/// States of the client that a [`WatcherEvent`] tells.
+/// The client states that a [`WatcherEvent`] reports.
 pub mod state {
-    /// Connected, as it is for all events of nodes.
+    /// Connected. All node events have this state.
     pub const SYNC_CONNECTED: i32 = 3;
 }

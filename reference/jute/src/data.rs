@@ -1,4 +1,4 @@
-//! What requests, answers and transactions are made of.
+//! Types shared by requests, responses and transactions.
 
 use alloc::string::String;
 use alloc::vec::Vec;
@@ -6,86 +6,86 @@ use alloc::vec::Vec;
 use crate::codec::{DecodeError, Record, records};
 
 records! {
-    /// Somebody: a scheme, and a name that means something in it. `world:anyone`, `digest:NAME:HASH`.
+    /// An identity: a scheme and a name within it, such as `world:anyone` or `digest:NAME:HASH`.
     #[derive(Hash, PartialOrd, Ord)]
     pub struct Id {
-        /// How who it is was, or will be, found out.
+        /// The authentication scheme.
         scheme: String,
         /// The name.
         id: String,
     }
 
-    /// What somebody may do with a node.
+    /// An ACL entry: an identity's permissions on a node.
     #[derive(Hash, PartialOrd, Ord)]
     pub struct Acl {
         /// Bits of [`perms`].
         perms: i32,
-        /// Who.
+        /// The identity.
         id: Id,
     }
 
-    /// What is known of a node beside its data.
+    /// A node's metadata.
     #[derive(Copy, Hash)]
     pub struct Stat {
         /// The transaction that created it.
         czxid: i64,
-        /// The one that last changed its data.
+        /// The transaction that last changed its data.
         mzxid: i64,
         /// When it was created, in milliseconds since 1970, by the leader's clock.
         ctime: i64,
-        /// When its data was last changed, likewise.
+        /// When its data was last changed, by the same clock.
         mtime: i64,
-        /// How often its data was changed.
+        /// The number of changes to its data.
         version: i32,
-        /// How often its children were; see the clauses `coordination/node/5` and `6`.
+        /// The number of changes to its children. See `coordination/node/5` and `6`.
         cversion: i32,
-        /// How often its ACL was changed.
+        /// The number of changes to its ACL.
         aversion: i32,
-        /// The session whose ephemeral it is; 0 if none.
+        /// The owning session if the node is ephemeral, otherwise 0.
         ephemeral_owner: i64,
-        /// Bytes of data.
+        /// The size of its data in bytes.
         data_length: i32,
-        /// Children.
+        /// The number of children.
         num_children: i32,
         /// The transaction that last created or deleted a child.
         pzxid: i64,
     }
 
-    /// What a snapshot keeps of a [`Stat`].
+    /// The part of a [`Stat`] that a snapshot stores.
     #[derive(Copy, Hash)]
     pub struct StatPersisted {
-        /// As in [`Stat`], like all here.
+        /// The creating transaction. All fields are as in [`Stat`].
         czxid: i64,
-        /// Last change of data.
+        /// The transaction that last changed the data.
         mzxid: i64,
-        /// Created.
+        /// The creation time.
         ctime: i64,
-        /// Last change of data.
+        /// The time of the last data change.
         mtime: i64,
-        /// Changes of data.
+        /// The number of data changes.
         version: i32,
-        /// Changes of children.
+        /// The number of child changes.
         cversion: i32,
-        /// Changes of the ACL.
+        /// The number of ACL changes.
         aversion: i32,
-        /// Session, or what kind of node it is: a container, or one with a time to live.
+        /// The owning session, or a marker for a container or a TTL node.
         ephemeral_owner: i64,
-        /// Last change of children.
+        /// The transaction that last changed the children.
         pzxid: i64,
     }
 
-    /// Whom a server takes a client for.
+    /// A client identity as the server sees it.
     pub struct ClientInfo {
-        /// The scheme by which it said so.
+        /// The authentication scheme.
         auth_scheme: String,
-        /// The name without what proves it.
+        /// The user name, without credentials.
         user: String,
     }
 }
 
-/// What an [`Acl`] allows, bit by bit.
+/// The permission bits of an [`Acl`].
 pub mod perms {
-    /// Data and names of children.
+    /// Read data and list children.
     pub const READ: i32 = 1;
     /// Replace data.
     pub const WRITE: i32 = 2;
@@ -100,43 +100,43 @@ pub mod perms {
 }
 
 impl Acl {
-    /// Anybody may do what `perms` allows.
+    /// An entry that grants `perms` to anyone.
     pub fn world(perms: i32) -> Self {
         Self { perms, id: Id { scheme: "world".into(), id: "anyone".into() } }
     }
 
-    /// The list that nearly all nodes have: anybody may do anything.
+    /// The ACL that nearly all nodes have, which allows anyone to do anything.
     pub fn open() -> Vec<Self> {
         [Self::world(perms::ALL)].into()
     }
 }
 
-/// Which kind of node is created: `flags` of a request.
+/// The kind of node to create, from a request's `flags`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Default)]
 #[repr(i32)]
 pub enum CreateMode {
     /// Stays until it is deleted.
     #[default]
     Persistent = 0,
-    /// Goes with its session.
+    /// Deleted when its session ends.
     Ephemeral = 1,
-    /// Persistent, with a number after its name.
+    /// Persistent, with a sequence number appended to its name.
     PersistentSequential = 2,
-    /// Ephemeral, with a number after its name.
+    /// Ephemeral, with a sequence number appended to its name.
     EphemeralSequential = 3,
-    /// Goes some time after its last child.
+    /// Deleted some time after its last child is.
     Container = 4,
-    /// Goes when it has had no children and no change for its time to live.
+    /// Deleted once it has had no children and no changes for its TTL.
     PersistentWithTtl = 5,
-    /// The same, with a number after its name.
+    /// The same, with a sequence number appended to its name.
     PersistentSequentialWithTtl = 6,
 }
 
 impl CreateMode {
-    /// What `flags` mean.
+    /// Parses a request's `flags`.
     ///
     /// # Errors
-    /// If there is no such kind.
+    /// If they are not a valid mode.
     pub const fn from_flags(flags: i32) -> Result<Self, DecodeError> {
         Ok(match flags {
             0 => Self::Persistent,
@@ -150,17 +150,17 @@ impl CreateMode {
         })
     }
 
-    /// As requests have it.
+    /// The value of `flags` in a request.
     pub const fn flags(self) -> i32 {
         self as i32
     }
 
-    /// Whether the node goes with its session.
+    /// Whether the node is deleted when its session ends.
     pub const fn is_ephemeral(self) -> bool {
         matches!(self, Self::Ephemeral | Self::EphemeralSequential)
     }
 
-    /// Whether a number is put after the name.
+    /// Whether a sequence number is appended to the name.
     pub const fn is_sequential(self) -> bool {
         matches!(
             self,
@@ -174,7 +174,7 @@ impl CreateMode {
     }
 }
 
-/// A byte at the end that old clients leave out.
+/// A trailing byte that old clients omit.
 impl Record for Option<bool> {
     const LEAST: usize = 0;
 

@@ -1,23 +1,24 @@
 //! ZooKeeper's records, as version 3.9 writes them on the wire and on disk.
 //!
-//! The format (its authors call it jute) has no tags, no versions and no padding: fields stand one after the other in the order of their
-//! declaration, numbers big-endian. Strings, buffers and vectors begin with a 32-bit length, and −1 stands for none. So a record is
-//! declared here once, by [its fields in order](codec), and can be neither written nor read differently.
+//! The format, called jute, has no tags, versions or padding. Fields follow each other in declaration order,
+//! and numbers are big-endian. Strings, buffers and vectors begin with a 32-bit length, where −1 means null.
+//! So each record is declared once, by [its fields in order](codec), and its reader and writer cannot
+//! disagree.
 //!
-//! | module | what | where ZooKeeper has it |
+//! | module | contents | source in ZooKeeper |
 //! |---|---|---|
-//! | [`data`] | what all others are made of: [`Stat`], [`Acl`], [`Id`] | `zookeeper.jute`, module `data` |
-//! | [`code`] | operations and errors by name and number | `ZooDefs.OpCode`, `KeeperException.Code` |
-//! | [`connect`] | how a client and a server meet; headers of requests and answers | `proto` |
-//! | [`request`], [`response`] | what clients ask and are told | `proto` |
+//! | [`data`] | shared types: [`Stat`], [`Acl`], [`Id`] | `zookeeper.jute`, module `data` |
+//! | [`code`] | operation and error codes | `ZooDefs.OpCode`, `KeeperException.Code` |
+//! | [`connect`] | the client handshake, and request and response headers | `proto` |
+//! | [`request`], [`response`] | client requests and responses | `proto` |
 //! | [`txn`] | transactions, as proposed to other servers and as logged | `txn` |
 //! | [`snapshot`] | the parts of a snapshot | `FileSnap`, `DataTree` |
 //! | [`quorum`] | packets between servers | `server.quorum` |
 //!
 //! # Bad input
-//! A reader is given all of its input at once. Lengths are compared with what is left of it before anything is allocated, so that what is read is
-//! never larger than a small multiple of the input; nothing panics. How large an input may be is for who reads frames to say:
-//! [`MAX_BUFFER`] is ZooKeeper's own limit.
+//! A reader gets all of its input at once. Lengths are checked against the remaining input before anything is
+//! allocated, so a decoded record is never larger than a small multiple of the input. Nothing panics.
+//! Limiting the input size is up to the code that reads frames; [`MAX_BUFFER`] is ZooKeeper's own limit.
 #![no_std]
 
 extern crate alloc;
@@ -39,5 +40,5 @@ pub use request::Request;
 pub use response::Response;
 pub use txn::{Transaction, Txn, TxnHeader};
 
-/// The largest frame that a server takes unless told otherwise, in bytes: ZooKeeper's `jute.maxbuffer`, one less than 1 MiB.
+/// The default maximum frame size in bytes: ZooKeeper's `jute.maxbuffer`, one less than 1 MiB.
 pub const MAX_BUFFER: usize = 0xf_ffff;

@@ -1,4 +1,4 @@
-//! What clients ask, and what servers pass on for them.
+//! Client requests, which servers also forward to the leader.
 
 use alloc::string::String;
 use alloc::vec::Vec;
@@ -9,65 +9,65 @@ use crate::{Acl, CreateMode, OpCode};
 operations! {
     /// A request without its header.
     pub enum Request {
-        /// See [`OpCode`], as for all here.
+        /// Creates a node. See [`OpCode`] for this and all other variants.
         Create(CreateRequest),
         /// Deletes a node.
         Delete(DeleteRequest),
-        /// The stat of a node, if there is one.
+        /// Returns a node's stat, if it exists.
         Exists(ReadRequest),
-        /// Data and stat.
+        /// Returns a node's data and stat.
         GetData(ReadRequest),
         /// Replaces data.
         SetData(SetDataRequest),
-        /// Who may do what.
+        /// Returns the ACL.
         GetAcl(PathRequest),
-        /// Replaces who may do what.
+        /// Replaces the ACL.
         SetAcl(SetAclRequest),
-        /// Names of children.
+        /// Lists a node's children.
         GetChildren(ReadRequest),
-        /// Catch up with the leader.
+        /// Catches up with the leader.
         Sync(PathRequest),
-        /// Keeps the session.
+        /// Keeps the session alive.
         Ping(()),
-        /// Names of children, and the stat.
+        /// Lists a node's children and returns its stat.
         GetChildren2(ReadRequest),
-        /// A condition; of use in a multi only.
+        /// A condition, only valid in a multi.
         Check(CheckRequest),
-        /// Several writes as one.
+        /// Applies several writes atomically.
         Multi(MultiRequest),
-        /// Create, with the stat in the answer.
+        /// Like create, but also returns the stat.
         Create2(CreateRequest),
         /// Changes the ensemble's members.
         Reconfig(ReconfigRequest),
-        /// Whether a watch is set.
+        /// Checks whether a watch is set.
         CheckWatches(WatchesRequest),
         /// Removes watches.
         RemoveWatches(WatchesRequest),
         /// Creates a container.
         CreateContainer(CreateRequest),
-        /// The leader's own: a container, or a node whose time is over, goes.
+        /// Leader-internal: deletes a container or an expired TTL node.
         DeleteContainer(PathRequest),
         /// Creates a node with a time to live.
         CreateTtl(CreateTtlRequest),
-        /// Several reads.
+        /// Performs several reads.
         MultiRead(MultiRequest),
-        /// Says who the client is.
+        /// Authenticates the client.
         Auth(AuthRequest),
-        /// Watches of an earlier connection.
+        /// Restores the watches of an earlier connection.
         SetWatches(SetWatchesRequest),
-        /// SASL.
+        /// Exchanges SASL tokens.
         Sasl(SaslRequest),
-        /// The session's ephemeral nodes.
+        /// Lists the session's ephemeral nodes.
         GetEphemerals(PathRequest),
-        /// How many nodes are below one.
+        /// Counts a node's descendants.
         GetAllChildrenNumber(PathRequest),
-        /// Watches of an earlier connection, persistent ones too.
+        /// Restores the watches of an earlier connection, including persistent ones.
         SetWatches2(SetWatches2Request),
         /// Sets a persistent watch.
         AddWatch(AddWatchRequest),
-        /// Who the server takes the client for.
+        /// Returns the client's identities as the server sees them.
         WhoAmI(()),
-        /// A server's, for a client that connects.
+        /// Server-internal: creates a session for a connecting client.
         CreateSession(CreateSessionRequest),
         /// Ends the session.
         CloseSession(()),
@@ -77,11 +77,11 @@ operations! {
 records! {
     /// Creates a node.
     pub struct CreateRequest {
-        /// Its path; of a sequential node, what comes before the number.
+        /// Its path, or for a sequential node the prefix of its path.
         path: String,
-        /// Its data; none and empty are not the same to a reader.
+        /// Its data. Readers can tell null from empty.
         data: Option<Vec<u8>>,
-        /// Who may do what with it.
+        /// Its ACL.
         acl: Vec<Acl>,
         /// A [`CreateMode`].
         flags: i32,
@@ -89,15 +89,15 @@ records! {
 
     /// Creates a node with a time to live.
     pub struct CreateTtlRequest {
-        /// As in [`CreateRequest`], like all here but the last.
+        /// Its path. All fields but the last are as in [`CreateRequest`].
         path: String,
         /// Its data.
         data: Option<Vec<u8>>,
-        /// Who may do what with it.
+        /// Its ACL.
         acl: Vec<Acl>,
         /// A [`CreateMode`].
         flags: i32,
-        /// How long it stays without children and changes, in milliseconds.
+        /// How long it survives without children or changes, in milliseconds.
         ttl: i64,
     }
 
@@ -105,7 +105,7 @@ records! {
     pub struct DeleteRequest {
         /// The node.
         path: String,
-        /// The version that it must have; −1 for any.
+        /// The expected version, or −1 for any.
         version: i32,
     }
 
@@ -113,13 +113,13 @@ records! {
     pub struct ReadRequest {
         /// The node.
         path: String,
-        /// Whether the client wants to be told of the next change.
+        /// Whether to set a watch for the next change.
         watch: bool,
     }
 
-    /// Names a node.
+    /// A request that consists of a path.
     pub struct PathRequest {
-        /// The node; of `getEphemerals`, how the paths begin.
+        /// The node, or for `getEphemerals` the path prefix.
         path: String,
     }
 
@@ -129,41 +129,41 @@ records! {
         path: String,
         /// Its new data.
         data: Option<Vec<u8>>,
-        /// The version that it must have; −1 for any.
+        /// The expected version, or −1 for any.
         version: i32,
     }
 
-    /// Replaces who may do what.
+    /// Replaces the ACL of a node.
     pub struct SetAclRequest {
         /// The node.
         path: String,
-        /// Its new list.
+        /// Its new ACL.
         acl: Vec<Acl>,
-        /// The `aversion` that it must have; −1 for any.
+        /// The expected `aversion`, or −1 for any.
         version: i32,
     }
 
     /// A condition.
     pub struct CheckRequest {
-        /// The node, which must be there.
+        /// The node, which must exist.
         path: String,
-        /// The version that it must have; −1 for any.
+        /// The expected version, or −1 for any.
         version: i32,
     }
 
-    /// Changes members; what is none stays.
+    /// Changes the membership. Null fields change nothing.
     pub struct ReconfigRequest {
         /// Servers to add.
         joining: Option<String>,
         /// Ids to remove.
         leaving: Option<String>,
-        /// All members anew.
+        /// The complete new membership.
         members: Option<String>,
-        /// The configuration that this is based on; −1 for any.
+        /// The config version that this is based on, or −1 for any.
         current: i64,
     }
 
-    /// Asks for watches, or removes them.
+    /// Checks for watches, or removes them.
     pub struct WatchesRequest {
         /// The node.
         path: String,
@@ -171,91 +171,91 @@ records! {
         kind: i32,
     }
 
-    /// Says who the client is.
+    /// Authenticates the client.
     pub struct AuthRequest {
         /// 0.
         kind: i32,
         /// Such as `digest`.
         scheme: String,
-        /// Of `digest`: `NAME:PASSWORD`.
+        /// For `digest`, `NAME:PASSWORD`.
         auth: Vec<u8>,
     }
 
-    /// A token of SASL.
+    /// A SASL token.
     pub struct SaslRequest {
-        /// As the mechanism has it.
+        /// The mechanism-specific bytes.
         token: Option<Vec<u8>>,
     }
 
     /// Watches that a client had at another server.
     pub struct SetWatchesRequest {
-        /// The last transaction that the client has seen: what happened later is told at once.
+        /// The last transaction that the client has seen. Later changes trigger their watches immediately.
         relative_zxid: i64,
         /// Nodes whose data is watched.
         data: Vec<String>,
-        /// Nodes that were not there.
+        /// Nonexistent nodes that are watched for creation.
         exist: Vec<String>,
         /// Nodes whose children are watched.
         child: Vec<String>,
     }
 
-    /// The same with persistent watches.
+    /// Like `SetWatchesRequest`, with persistent watches.
     pub struct SetWatches2Request {
-        /// As in [`SetWatchesRequest`], like the next three.
+        /// This and the next three fields are as in [`SetWatchesRequest`].
         relative_zxid: i64,
-        /// Data.
+        /// Data watches.
         data: Vec<String>,
-        /// Existence.
+        /// Existence watches.
         exist: Vec<String>,
-        /// Children.
+        /// Child watches.
         child: Vec<String>,
         /// Persistent watches.
         persistent: Vec<String>,
-        /// Persistent watches of whole subtrees.
+        /// Persistent recursive watches.
         recursive: Vec<String>,
     }
 
     /// Sets a persistent watch.
     pub struct AddWatchRequest {
-        /// The node; it need not be there.
+        /// The node, which need not exist.
         path: String,
-        /// 0: of the node; 1: of all below it too.
+        /// 0 watches the node, and 1 also its descendants.
         mode: i32,
     }
 
-    /// A server's, for a client that connects.
+    /// Server-internal: creates a session for a connecting client.
     pub struct CreateSessionRequest {
-        /// In milliseconds, negotiated.
+        /// The negotiated timeout, in milliseconds.
         timeout: i32,
     }
 
-    /// Between the operations of a multi, and between its results.
+    /// The separator between the operations of a multi, and between its results.
     #[derive(Copy)]
     pub(crate) struct MultiHeader {
-        /// The operation; −1 at the end.
+        /// The operation, or −1 at the end.
         op: i32,
         /// Whether this is the end.
         done: bool,
-        /// An error, of results.
+        /// The error code, in results.
         err: i32,
     }
 }
 
 /// Kinds of watches, for `checkWatches` and `removeWatches`.
 pub mod watcher {
-    /// Of children.
+    /// Child watches.
     pub const CHILDREN: i32 = 1;
-    /// Of data or existence.
+    /// Data or existence watches.
     pub const DATA: i32 = 2;
-    /// Of any kind.
+    /// Watches of any kind.
     pub const ANY: i32 = 3;
-    /// Persistent.
+    /// Persistent watches.
     pub const PERSISTENT: i32 = 4;
-    /// Persistent, of the whole subtree.
+    /// Persistent recursive watches.
     pub const PERSISTENT_RECURSIVE: i32 = 5;
 }
 
-/// Several operations: all of them write, or all of them read.
+/// Several operations, either all writes or all reads.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct MultiRequest {
     /// `create`, `create2`, `createContainer`, `createTTL`, `delete`, `setData` and `check`; or `getData` and `getChildren`.
@@ -272,7 +272,7 @@ impl Record for MultiRequest {
     fn write(&self, out: &mut Vec<u8>) {
         for request in &self.ops {
             MultiHeader { op: request.op().number(), done: false, err: -1 }.write(out);
-            // Which reads of a multi want a watch is not written: none does.
+            // Reads in a multi cannot set watches.
             request.write(out);
         }
         MultiHeader::END.write(out);

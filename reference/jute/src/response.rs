@@ -1,4 +1,4 @@
-//! What clients are told.
+//! Responses to clients.
 
 use alloc::string::String;
 use alloc::vec::Vec;
@@ -9,9 +9,9 @@ use crate::request::{MultiHeader, SaslRequest};
 use crate::{Acl, OpCode, Stat};
 
 operations! {
-    /// An answer without its header. After an error there is none.
+    /// A response without its header. An error response has no body.
     pub enum Response {
-        /// The path, with its number if it has one.
+        /// The path, including any sequence number.
         Create(PathResponse),
         /// Nothing.
         Delete(()),
@@ -21,17 +21,17 @@ operations! {
         GetData(GetDataResponse),
         /// The new stat.
         SetData(Stat),
-        /// The list and the stat.
+        /// The ACL and the stat.
         GetAcl(GetAclResponse),
         /// The new stat.
         SetAcl(Stat),
-        /// Names.
+        /// The children's names.
         GetChildren(GetChildrenResponse),
-        /// The path that was asked for.
+        /// The path from the request.
         Sync(PathResponse),
         /// Nothing.
         Ping(()),
-        /// Names and stat.
+        /// The children's names and the stat.
         GetChildren2(GetChildren2Response),
         /// Nothing.
         Check(()),
@@ -39,7 +39,7 @@ operations! {
         Multi(MultiResponse),
         /// Path and stat.
         Create2(Create2Response),
-        /// The members and the stat of the node that has them.
+        /// The members, and the stat of the node that stores them.
         Reconfig(GetDataResponse),
         /// Nothing.
         CheckWatches(()),
@@ -61,13 +61,13 @@ operations! {
         Sasl(SaslRequest),
         /// Paths.
         GetEphemerals(GetChildrenResponse),
-        /// A number.
+        /// The number of descendants.
         GetAllChildrenNumber(NumberResponse),
         /// Nothing.
         SetWatches2(()),
-        /// An error that is none.
+        /// An error code that indicates success.
         AddWatch(ErrorResponse),
-        /// Who the client is.
+        /// The client's identities.
         WhoAmI(WhoAmIResponse),
         /// Nothing: the client gets a [`ConnectResponse`](crate::connect::ConnectResponse).
         CreateSession(()),
@@ -85,23 +85,23 @@ records! {
 
     /// A node that was created.
     pub struct Create2Response {
-        /// Its path, with its number if it has one.
+        /// Its path, including any sequence number.
         path: String,
         /// Its stat.
         stat: Stat,
     }
 
-    /// Data of a node.
+    /// A node's data and stat.
     pub struct GetDataResponse {
-        /// As it was set.
+        /// The data, exactly as it was set.
         data: Option<Vec<u8>>,
         /// Its stat.
         stat: Stat,
     }
 
-    /// Who may do what.
+    /// A node's ACL and stat.
     pub struct GetAclResponse {
-        /// The list.
+        /// The ACL.
         acl: Vec<Acl>,
         /// The node's stat.
         stat: Stat,
@@ -109,35 +109,35 @@ records! {
 
     /// Names of children, or paths.
     pub struct GetChildrenResponse {
-        /// In no order that means anything.
+        /// In no particular order.
         children: Vec<String>,
     }
 
     /// Names of children, and the stat.
     pub struct GetChildren2Response {
-        /// In no order that means anything.
+        /// In no particular order.
         children: Vec<String>,
         /// The node's stat.
         stat: Stat,
     }
 
-    /// How many.
+    /// A count.
     #[derive(Copy)]
     pub struct NumberResponse {
-        /// Nodes.
+        /// The number of nodes.
         number: i32,
     }
 
-    /// An error as a body.
+    /// A body that consists of an error code.
     #[derive(Copy)]
     pub struct ErrorResponse {
         /// The number of an [`ErrorCode`](crate::ErrorCode), or 0.
         err: i32,
     }
 
-    /// Whom the server takes the client for.
+    /// The client's identities as the server sees them.
     pub struct WhoAmIResponse {
-        /// All that it is.
+        /// All of its identities.
         clients: Vec<ClientInfo>,
     }
 }
@@ -149,12 +149,12 @@ pub struct MultiResponse {
     pub results: Vec<OpResult>,
 }
 
-/// What became of one operation of a multi.
+/// The result of one operation in a multi.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum OpResult {
-    /// Created, by `create`.
+    /// Created by `create`.
     Create(PathResponse),
-    /// Created, by any other.
+    /// Created by any other create operation.
     Create2(Create2Response),
     /// Deleted.
     Delete,
@@ -162,17 +162,18 @@ pub enum OpResult {
     SetData(Stat),
     /// The condition holds.
     Check,
-    /// Names.
+    /// The children's names.
     GetChildren(GetChildrenResponse),
     /// Data and stat.
     GetData(GetDataResponse),
-    /// The number of an [`ErrorCode`](crate::ErrorCode), or 0 for an operation that went well before another failed.
+    /// The number of an [`ErrorCode`](crate::ErrorCode), or 0 for an operation that succeeded before another
+    /// failed.
     Error(i32),
 }
 
 impl OpResult {
-    /// Appends what stands before the result of `op`, for who writes the body without a record. `err` is 0 unless `op` is
-    /// [`Error`](OpCode::Error).
+    /// Appends the header for a result of `op`, for callers that write the body without a record. `err` is 0
+    /// unless `op` is [`Error`](OpCode::Error).
     pub fn write_header(op: OpCode, err: i32, out: &mut Vec<u8>) {
         MultiHeader { op: op.number(), done: false, err }.write(out);
     }

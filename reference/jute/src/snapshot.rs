@@ -1,5 +1,9 @@
-//! The parts of a snapshot, in the order in which they stand: [`FileHeader`]; how many sessions, and [`SessionTimeout`] for each; how many lists, and
-//! [`AclEntry`] for each; a path and a [`NodeRecord`] for each node, parents before children; the path `/`, which ends it.
+//! The parts of a snapshot, in file order:
+//! - a [`FileHeader`]
+//! - the session count, and a [`SessionTimeout`] for each session
+//! - the ACL count, and an [`AclEntry`] for each ACL
+//! - a path and a [`NodeRecord`] for each node, parents before children
+//! - the path `/` as the end marker
 
 use alloc::vec::Vec;
 
@@ -11,11 +15,11 @@ use crate::data::StatPersisted;
 pub const SNAPSHOT_MAGIC: i32 = i32::from_be_bytes(*b"ZKSN");
 /// The magic of a transaction log: `ZKLG`.
 pub const LOG_MAGIC: i32 = i32::from_be_bytes(*b"ZKLG");
-/// The version of both.
+/// The format version of both.
 pub const FILE_VERSION: i32 = 2;
 
 records! {
-    /// Begins a log and a snapshot.
+    /// The header of a log or a snapshot.
     #[derive(Copy)]
     pub struct FileHeader {
         /// [`SNAPSHOT_MAGIC`] or [`LOG_MAGIC`].
@@ -26,7 +30,7 @@ records! {
         dbid: i64,
     }
 
-    /// A session and how long it outlives silence. Learners report those they have heard of in the same form.
+    /// A session and its timeout. Learners report active sessions in the same form.
     #[derive(Copy)]
     pub struct SessionTimeout {
         /// The session.
@@ -35,11 +39,11 @@ records! {
         timeout: i32,
     }
 
-    /// A list that nodes refer to by number.
+    /// An ACL that nodes refer to by id.
     pub struct AclEntry {
-        /// The number; never −1, which stands for "anybody may do anything".
+        /// The id. Never −1, which means "anyone may do anything".
         id: i64,
-        /// The list.
+        /// The ACL.
         acl: Vec<Acl>,
     }
 
@@ -49,7 +53,7 @@ records! {
         data: Option<Vec<u8>>,
         /// An [`AclEntry`], or −1.
         acl: i64,
-        /// What is known of it.
+        /// Its metadata.
         stat: StatPersisted,
     }
 }

@@ -1,4 +1,4 @@
-//! Transactions: what a leader makes of a request, proposes to the other servers, and all of them log and apply.
+//! Transactions. The leader creates them from requests and proposes them, and all servers log and apply them.
 
 use alloc::string::String;
 use alloc::vec::Vec;
@@ -6,22 +6,22 @@ use alloc::vec::Vec;
 use crate::codec::{DecodeError, Record, operations, records};
 use crate::{Acl, OpCode};
 
-/// A transaction as it is proposed and logged: header, body, and what the tree should be after it.
+/// A transaction as it is proposed and logged: a header, a body, and a digest of the resulting tree.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Transaction {
-    /// Which, whose, when. Its `op` is always that of `txn`.
+    /// The header. Its `op` always matches `txn`.
     pub header: TxnHeader,
-    /// What is done.
+    /// The body.
     pub txn: Txn,
-    /// A checksum of the tree after it, by servers from 3.6 on.
+    /// A checksum of the resulting tree, added by servers since 3.6.
     pub digest: Option<TxnDigest>,
 }
 
 records! {
-    /// Before each transaction.
+    /// The header of each transaction.
     #[derive(Copy)]
     pub struct TxnHeader {
-        /// The session that asked for it.
+        /// The session that requested it.
         session_id: i64,
         /// The client's number for the request.
         cxid: i32,
@@ -36,7 +36,7 @@ records! {
     /// A checksum of the tree.
     #[derive(Copy)]
     pub struct TxnDigest {
-        /// How it is computed; 2 since 3.6.
+        /// The algorithm version, which is 2 since 3.6.
         version: i32,
         /// The checksum.
         tree: i64,
@@ -44,25 +44,25 @@ records! {
 
     /// A node is created.
     pub struct CreateTxn {
-        /// The whole path, with its number if it has one.
+        /// The full path, including any sequence number.
         path: String,
         /// Its data.
         data: Option<Vec<u8>>,
-        /// Its list.
+        /// Its ACL.
         acl: Vec<Acl>,
-        /// Whether it goes with the session of the header.
+        /// Whether it is ephemeral, owned by the session in the header.
         ephemeral: bool,
-        /// The parent's `cversion` afterwards; −1 if nobody has said, from servers before 3.4.
+        /// The parent's new `cversion`, or −1 from servers before 3.4, which omit it.
         parent_cversion: i32,
     }
 
     /// A node with a time to live is created.
     pub struct CreateTtlTxn {
-        /// As in [`CreateTxn`], like all here but the last.
+        /// The full path. All fields but the last are as in [`CreateTxn`].
         path: String,
         /// Its data.
         data: Option<Vec<u8>>,
-        /// Its list.
+        /// Its ACL.
         acl: Vec<Acl>,
         /// The parent's `cversion` afterwards.
         parent_cversion: i32,
@@ -72,11 +72,11 @@ records! {
 
     /// A container is created.
     pub struct CreateContainerTxn {
-        /// As in [`CreateTxn`], like all here.
+        /// The full path. All fields are as in [`CreateTxn`].
         path: String,
         /// Its data.
         data: Option<Vec<u8>>,
-        /// Its list.
+        /// Its ACL.
         acl: Vec<Acl>,
         /// The parent's `cversion` afterwards.
         parent_cversion: i32,
@@ -98,32 +98,32 @@ records! {
         version: i32,
     }
 
-    /// A condition held when the leader looked.
+    /// A condition held when the leader checked it.
     pub struct CheckVersionTxn {
         /// The node.
         path: String,
-        /// The version that was asked for.
+        /// The expected version.
         version: i32,
     }
 
-    /// A list is replaced.
+    /// An ACL is replaced.
     pub struct SetAclTxn {
         /// The node.
         path: String,
-        /// Its new list.
+        /// Its new ACL.
         acl: Vec<Acl>,
         /// Its `aversion` afterwards.
         version: i32,
     }
 
-    /// The session of the header begins.
+    /// The session in the header is created.
     #[derive(Copy)]
     pub struct CreateSessionTxn {
         /// In milliseconds.
         timeout: i32,
     }
 
-    /// The request of the header failed: it takes its turn all the same, so that its client is told in order.
+    /// The request in the header failed. It is still sequenced, so that its client gets responses in order.
     #[derive(Copy)]
     pub struct ErrorTxn {
         /// The number of an [`ErrorCode`](crate::ErrorCode).
@@ -132,11 +132,11 @@ records! {
 }
 
 operations! {
-    /// What a transaction does.
+    /// The body of a transaction.
     pub enum Txn {
-        /// A node is created; the answer is its path.
+        /// A node is created, and the response has its path.
         Create(CreateTxn),
-        /// The same; the answer has its stat too.
+        /// The same, but the response also has its stat.
         Create2(CreateTxn),
         /// A container is created.
         CreateContainer(CreateContainerTxn),
@@ -144,38 +144,39 @@ operations! {
         CreateTtl(CreateTtlTxn),
         /// A node is deleted.
         Delete(DeleteTxn),
-        /// The same, by the leader's own decision.
+        /// The same, on the leader's own initiative.
         DeleteContainer(DeleteTxn),
         /// Data is replaced.
         SetData(SetDataTxn),
-        /// The node with the ensemble's members is.
+        /// The data of the membership node is replaced.
         Reconfig(SetDataTxn),
-        /// A list is replaced.
+        /// An ACL is replaced.
         SetAcl(SetAclTxn),
-        /// A condition of a multi.
+        /// A condition in a multi.
         Check(CheckVersionTxn),
-        /// All of these, or errors only.
+        /// Several operations that all succeed, or are all errors.
         Multi(MultiTxn),
-        /// The session of the header begins.
+        /// The session in the header is created.
         CreateSession(CreateSessionTxn),
-        /// It ends.
+        /// The session in the header is closed.
         CloseSession(CloseSessionTxn),
         /// The request failed.
         Error(ErrorTxn),
     }
 }
 
-/// The session of the header ends.
+/// The session in the header is closed.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct CloseSessionTxn {
-    /// Its ephemeral nodes, which go with it. Servers before 3.6 left that to whoever applies it: none.
+    /// Its ephemeral nodes, which are deleted with it. `None` from servers before 3.6, which work them out
+    /// when applying.
     pub paths: Option<Vec<String>>,
 }
 
-/// Several transactions as one.
+/// Several transactions applied atomically.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct MultiTxn {
-    /// None of them a multi. If one is an error, all are.
+    /// The parts, none of which is a multi. If one is an error, all are.
     pub txns: Vec<Txn>,
 }
 
@@ -194,7 +195,7 @@ impl Record for CloseSessionTxn {
 }
 
 records! {
-    /// One of several: its number, and its bytes in a buffer.
+    /// One part of a multi: its operation number and its encoded body.
     struct Part {
         op: i32,
         data: Vec<u8>,
@@ -228,7 +229,7 @@ impl Record for MultiTxn {
 }
 
 impl Transaction {
-    /// Appends its bytes: what a proposal carries, and an entry of the log.
+    /// Appends the encoded transaction, as used in proposals and log entries.
     pub fn write(&self, out: &mut Vec<u8>) {
         self.header.write(out);
         self.txn.write(out);
@@ -237,16 +238,16 @@ impl Transaction {
         }
     }
 
-    /// Reads a transaction that is all of `input`.
+    /// Reads a transaction that takes up all of `input`.
     ///
     /// # Errors
-    /// If the bytes are none.
+    /// If the bytes are not a valid transaction.
     pub fn read(mut input: &[u8]) -> Result<Self, DecodeError> {
         let header = TxnHeader::read(&mut input)?;
         let op = OpCode::from_number(header.op).ok_or(DecodeError::OpCode(header.op))?;
         let body = input;
         let txn = match Txn::read(op, &mut input) {
-            // A create of a server before 3.4 ends without the parent's cversion.
+            // A create from a server before 3.4 lacks the parent's cversion.
             Err(DecodeError::Truncated) if op == OpCode::Create => {
                 let padded = [body, &(-1_i32).to_be_bytes()].concat();
                 input = &[];

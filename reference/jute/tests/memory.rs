@@ -1,5 +1,5 @@
-//! Every record takes any bytes: no panic, nothing allocated by a length that was not checked. A process of its own, since it counts
-//! what the process allocates.
+//! Every record must handle arbitrary bytes without panicking or allocating from an unchecked length. This is
+//! a separate binary because it counts the process's allocations.
 
 #[path = "records/samples.rs"]
 mod samples;
@@ -13,7 +13,7 @@ use samples::samples;
 #[global_allocator]
 static ALLOCATOR: Cap<System> = Cap::new(System, usize::MAX);
 
-/// What `run` allocates in all.
+/// Returns the total number of bytes that `run` allocates.
 fn allocated<T>(run: impl FnOnce() -> T) -> usize {
     let before = ALLOCATOR.total_allocated();
     drop(run());
@@ -31,7 +31,8 @@ fn no_damage_panics_or_allocates_beyond_the_input() {
     for (name, reader, bytes) in samples() {
         let mut check = |bytes: &[u8]| {
             let allocated = allocated(|| refused += usize::from(reader(bytes).is_err()));
-            // An element of a vector is four bytes at least, and up to 56 in memory. What was read is written, and read again.
+            // A vector element takes at least 4 bytes encoded and up to 56 in memory. Each record is also
+            // written and read again.
             let limit = 1024 + 64 * bytes.len();
             assert!(allocated <= limit, "{name} allocates {allocated} bytes for {bytes:02x?}");
         };

@@ -6,12 +6,12 @@ use highwater_core::Instant;
 
 use crate::Lab;
 
-/// More steps than this at one instant are a livelock.
+/// More steps than this at one instant count as a livelock.
 const STEPS_PER_INSTANT_MAX: u32 = 200_000;
 
 /// Owns a [`Lab`] and some state machines. It passes events and time to them, and turns their outputs into writes and new events.
 pub trait Driver: Sized {
-    /// Names a process.
+    /// Identifies a process.
     type Id: Copy + Ord;
     /// A message, or anything else that happens at a set time.
     type Event;

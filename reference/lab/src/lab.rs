@@ -24,7 +24,7 @@ pub struct Lab<Id, E, V = String> {
     pub isolated: BTreeSet<Id>,
     /// Links that are cut in one direction, as (from, to).
     pub cuts: BTreeSet<(Id, Id)>,
-    /// What happened, if it is being recorded.
+    /// The trace of the run, if it is being recorded.
     pub story: Story,
     /// Every process that ever ran, ordered by id.
     pub(crate) processes: Vec<Process<Id>>,
@@ -57,7 +57,7 @@ impl<Id: Copy + Ord, E, V> Lab<Id, E, V> {
         }
     }
 
-    /// A number that no earlier call returned, to match a response with its request.
+    /// Returns a unique number, for matching a response with its request.
     pub fn token(&mut self) -> u64 {
         self.last_token += 1;
         self.last_token
@@ -110,7 +110,7 @@ impl<Id: Copy + Ord, E, V> Lab<Id, E, V> {
         self.queue.entries.retain(|entry| entry.owner != Some(id));
     }
 
-    /// Delays the timers and events of a running process until then.
+    /// Delays the timers and events of a running process until `until`.
     pub fn pause(&mut self, id: Id, until: Instant) {
         let Some(runs_from) = self.runs_from(id) else { return };
         *runs_from = until.max(*runs_from);

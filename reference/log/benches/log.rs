@@ -1,12 +1,14 @@
-//! What the log costs beside the bytes themselves.
+//! Measures the log's overhead over plain file I/O.
 //!
-//! `cargo bench -p highwater-log --bench log` prints the machine, then in one run
-//! - appends and sequential reads through the log, beside writing and reading a plain file of the same bytes in pieces of the same size;
-//! - how long it takes to look through 1 GiB after a crash;
-//! - how fast batches are checked, taken apart and made.
+//! `cargo bench -p highwater-log --bench log` describes the machine, then measures in one run:
+//! - appends and sequential reads through the log, against writing and reading the same bytes in a plain file
+//!   with the same chunk size;
+//! - the time to scan 1 GiB after a crash;
+//! - the speed of validating, parsing and building batches.
 //!
-//! Nothing is synced on either side, so that the page cache is what both write to. `HIGHWATER_BENCH_DIRECTORY` says where; by default
-//! it is in the target directory. Ratios count, of runs that took turns; the best of three of each.
+//! Neither side syncs, so both write to the page cache. `HIGHWATER_BENCH_DIRECTORY` sets the location, which
+//! defaults to the target directory. What matters is the ratios. The two sides alternate, and each reports
+//! its best of three runs.
 
 #![allow(clippy::print_stdout, reason = "a benchmark prints its figures")]
 
@@ -30,7 +32,8 @@ const GIB: u64 = 1 << 30;
 const ROUNDS: usize = 3;
 
 fn main() {
-    // Cargo passes this when it benchmarks; `cargo test --all-targets` runs this too, and wants no figures.
+    // Cargo passes this flag when benchmarking. `cargo test --all-targets` also runs this binary, but should
+    // not measure anything.
     if !std::env::args().any(|argument| argument == "--bench") {
         return;
     }
@@ -47,7 +50,7 @@ fn main() {
     fs::remove_dir_all(&directory).expect("the directory is removed");
 }
 
-/// A batch of records with values that do not repeat.
+/// Builds a batch of records with distinct values.
 fn sample(records: usize, value_bytes: usize) -> Vec<u8> {
     let mut batch = BatchBuilder::new(0, 0);
     for record in 0..records {
@@ -101,7 +104,7 @@ fn codec() {
     }
 }
 
-/// What a world pays for its logs: batches of a record, on a disk in memory.
+/// Measures the cost of a log in a simulation: single-record batches on an in-memory disk.
 fn simulated() {
     const TIMES: usize = 200_000;
     let config = LogConfig { segment_bytes: 64 * 1024, ..LogConfig::default() };
@@ -132,7 +135,7 @@ fn simulated() {
 
 fn append_and_read(directory: &Path, what: &str, records: usize, value_bytes: usize) {
     let template = sample(records, value_bytes);
-    // One append is what a request brings: some batches.
+    // Each append holds several batches, like a request.
     let batches = (64 * 1024 / template.len()).clamp(1, 64);
     let piece = template.repeat(batches);
     let appends = 512 * MIB / piece.len();
@@ -141,7 +144,7 @@ fn append_and_read(directory: &Path, what: &str, records: usize, value_bytes: us
         let file = fresh(&directory.join("plain"));
         timed(|| {
             for index in 0..appends {
-                // As the log has to: the offsets change from piece to piece.
+                // Rewrite the offset in each chunk, as the log has to.
                 let mut piece = piece.clone();
                 piece[..8].copy_from_slice(&index.to_be_bytes());
                 file.write_all_at(&piece, (index * piece.len()) as u64).expect("written");

@@ -1,8 +1,9 @@
-//! Writes logs for Kafka's tools to read, and reads logs that Kafka wrote. For `.ci/kafka-log`.
+//! Writes logs for Kafka's tools to read, and reads logs that Kafka wrote. Used by `.ci/kafka-log`.
 //!
-//! `kafka_log write DIRECTORY` makes a data directory and prints `FILES RECORDS` for each log in it;
-//! `kafka_log read DIRECTORY` opens a data directory and prints for each log its bounds, records, and what recovery had to do;
-//! `kafka_log append DIRECTORY TOPIC-PARTITION COUNT` adds records to a log there.
+//! - `kafka_log write DIRECTORY` creates a data directory and prints `FILES RECORDS` for each log in it.
+//! - `kafka_log read DIRECTORY` opens a data directory and prints each log's bounds, its records, and what
+//!   recovery had to do.
+//! - `kafka_log append DIRECTORY TOPIC-PARTITION COUNT` appends records to one of its logs.
 
 #![allow(clippy::print_stdout, reason = "an example prints")]
 
@@ -30,7 +31,7 @@ fn main() -> Outcome {
         ["write", directory] => write(directory),
         ["read", directory] => read(directory),
         ["append", directory, log, count] => append(directory, log, count.parse()?),
-        // Cargo runs nothing of this by itself.
+        // Cargo never runs this example on its own.
         _ => Err("kafka_log write DIRECTORY | read DIRECTORY | append DIRECTORY LOG COUNT".into()),
     }
 }
@@ -46,7 +47,7 @@ fn write(path: &str) -> Outcome {
     let config = LogConfig { segment_bytes: 20_000, index_interval_bytes: 1000, ..LogConfig::default() };
     let (mut ours, _) = Log::open(&disk, "ours-0", config.clone(), directory.recorded("ours-0"))?;
     fill(&mut ours, 0, 400)?;
-    // Cut in the midst of a segment, and go on in a later epoch: indexes and epochs must follow.
+    // Truncate mid-segment and continue in a later epoch. The indexes and epochs must follow.
     let cut = ours.truncate(ours.view().end() * 2 / 3)?;
     fill(&mut ours, 9, 200)?;
     println!("ours-0 cut at {cut}, then {}", describe(&ours)?);
@@ -71,7 +72,8 @@ fn write(path: &str) -> Outcome {
     Ok(())
 }
 
-/// Appends batches of many shapes: sizes, headers, keys and values that are null, timestamps that go back, several in one append.
+/// Appends varied batches: different sizes, headers, null keys and values, decreasing timestamps, and several
+/// batches per append.
 fn fill(log: &mut Log<RealDisk>, epoch_base: Epoch, appends: usize) -> Outcome {
     for round in 0..appends {
         let epoch = epoch_base + (round / 100) as Epoch;
@@ -170,7 +172,8 @@ fn read(path: &str) -> Outcome {
     Ok(())
 }
 
-/// Bounds of a log, and its records as its batches and, where they are not compressed, their contents say.
+/// Describes a log's bounds and its records, based on the batch headers and the contents of uncompressed
+/// batches.
 fn describe(log: &Log<RealDisk>) -> Outcome<String> {
     let view = log.view();
     let (mut records, mut control, mut compressed) = (0, 0, 0);

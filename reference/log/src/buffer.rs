@@ -6,7 +6,7 @@ use bytes::Bytes;
 
 /// The size of a reused buffer: the default of `max.partition.fetch.bytes` and `replica.fetch.max.bytes`.
 const SIZE: usize = 1 << 20;
-/// The allocator does well enough with smaller reads.
+/// Smaller reads are left to the allocator.
 const REUSED_FROM: usize = SIZE / 4;
 /// How many unused buffers the process keeps.
 const SPARE_MAX: usize = 16;
@@ -17,7 +17,7 @@ fn spare() -> MutexGuard<'static, Vec<Vec<u8>>> {
     SPARE.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
-/// A buffer that goes back to the spare ones when it is dropped, and how much of it was filled.
+/// A buffer that returns to the pool when dropped, and its filled length.
 struct Reused {
     bytes: Vec<u8>,
     length: usize,
@@ -38,7 +38,8 @@ impl Drop for Reused {
     }
 }
 
-/// Gives `fill` a buffer of `size` bytes, which may hold an earlier read. It returns how many of the bytes that it has written are the result.
+/// Calls `fill` with a buffer of `size` bytes, which may hold data from an earlier read. `fill` returns the
+/// length of its result.
 pub(crate) fn filled<E>(size: usize, fill: &dyn Fn(&mut [u8]) -> Result<usize, E>) -> Result<Bytes, E> {
     if !(REUSED_FROM..=SIZE).contains(&size) {
         let mut bytes = vec![0; size];
@@ -49,7 +50,7 @@ pub(crate) fn filled<E>(size: usize, fill: &dyn Fn(&mut [u8]) -> Result<usize, E
     let bytes = spare().pop();
     let mut buffer = Reused { bytes: bytes.unwrap_or_else(|| vec![0; SIZE]), length: 0 };
     buffer.length = fill(&mut buffer.bytes[..size])?;
-    // A short result should not keep a whole buffer.
+    // A short result should not pin a whole buffer.
     Ok(if buffer.length < REUSED_FROM {
         Bytes::copy_from_slice(buffer.as_ref())
     } else {

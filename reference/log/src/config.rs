@@ -1,62 +1,67 @@
-//! How a log is kept. The names in Kafka's configuration stand beside.
+//! Log configuration. Kafka's name for each setting is in parentheses.
 
 use highwater_core::{Epoch, Offset};
 
-/// How a log is kept.
+/// A log's settings.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub struct LogConfig {
-    /// A segment holds at most so many bytes, or one batch (`segment.bytes`). At most 2^31 - 1.
+    /// The maximum segment size in bytes, unless it holds a single batch (`segment.bytes`). At most 2^31 - 1.
     pub segment_bytes: u32,
-    /// A segment spans at most so much time by its records' timestamps, in milliseconds (`segment.ms`).
+    /// The maximum span of a segment's record timestamps, in milliseconds (`segment.ms`).
     pub segment_ms: Option<u64>,
-    /// After so many bytes there is an entry in the indexes (`index.interval.bytes`).
+    /// The number of bytes between index entries (`index.interval.bytes`).
     pub index_interval_bytes: u32,
-    /// An index of a segment holds at most so many bytes; a segment whose index is full ends (`segment.index.bytes`).
+    /// The maximum size of a segment's index in bytes. A segment rolls when its index is full
+    /// (`segment.index.bytes`).
     pub index_bytes_max: u32,
     /// When a flush is due.
     pub flush: FlushPolicy,
-    /// What [`Log::retain`](crate::Log::retain) forgets.
+    /// What [`Log::retain`](crate::Log::retain) deletes.
     pub retention: Retention,
 }
 
-/// When a flush is due: at the earlier of both, or never by itself. Segments are flushed before the next one begins in any case.
+/// When a flush is due: at whichever limit is reached first, or never if neither is set. A segment is always
+/// flushed before the next one begins.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Default)]
 pub struct FlushPolicy {
-    /// When so many records are not flushed (`flush.messages`); 1 for every append.
+    /// The number of unflushed records that makes a flush due (`flush.messages`). 1 flushes after every
+    /// append.
     pub records: Option<u64>,
-    /// When a record is not flushed for so long, in milliseconds (`flush.ms`).
+    /// How long a record may stay unflushed, in milliseconds (`flush.ms`).
     pub interval_ms: Option<u64>,
 }
 
-/// How much of a log is kept. Segments are forgotten whole, oldest first, the last one included.
+/// How much of a log is kept. Whole segments are deleted, oldest first, including the last one.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Default)]
 pub struct Retention {
-    /// At least so many bytes are kept (`retention.bytes`).
+    /// The minimum number of bytes to keep (`retention.bytes`).
     pub bytes: Option<u64>,
-    /// A segment is kept until its newest record is so old, in milliseconds (`retention.ms`).
+    /// A segment is kept until its newest record reaches this age, in milliseconds (`retention.ms`).
     pub ms: Option<u64>,
 }
 
-/// What the data directory recorded about a log, outside of the log's own directory. By default nothing.
+/// The data directory's checkpoints for a log, stored outside the log's own directory. Empty by default.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Default)]
 pub struct Recorded {
-    /// Whether the process stopped in good order: then nothing needs to be scanned (`.kafka_cleanshutdown`).
+    /// Whether the process shut down cleanly, so that nothing needs to be scanned (`.kafka_cleanshutdown`).
     pub clean: bool,
-    /// Records below were flushed (`recovery-point-offset-checkpoint`): damage among them is no torn write.
+    /// Records below this offset were flushed, so damage to them is not a torn write
+    /// (`recovery-point-offset-checkpoint`).
     pub recovery_point: Offset,
-    /// Records below were forgotten (`log-start-offset-checkpoint`).
+    /// Records below this offset were deleted (`log-start-offset-checkpoint`).
     pub start: Offset,
-    /// What a process that died left in the page cache stays as it is, and counts as not flushed. By default it is flushed as the log is
-    /// opened.
+    /// Whether data that a crashed process left in the page cache stays unflushed, and counts as such. By
+    /// default it is flushed when the log is opened.
     pub leaves_unflushed: bool,
-    /// The record before this offset was of this epoch (of a snapshot that ends there).
+    /// An offset and the epoch of the record before it, from a snapshot that ends there.
     pub base: Option<(Offset, Epoch)>,
 }
 
 impl FlushPolicy {
     /// After every append.
     pub const EVERY_APPEND: Self = Self { records: Some(1), interval_ms: None };
-    /// Never by itself: the page cache and the other replicas suffice. Kafka's default for topics.
+    /// Never flush automatically, and rely on the page cache and the other replicas. Kafka's default for
+    /// topics.
     pub const NEVER: Self = Self { records: None, interval_ms: None };
 }
 

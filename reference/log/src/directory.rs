@@ -1,4 +1,4 @@
-//! A data directory: whose it is, which logs it holds, and what it records about them.
+//! A data directory: its owner, its logs, and their checkpoints.
 
 use highwater_core::{NodeId, Offset, Uuid};
 
@@ -16,7 +16,7 @@ pub const METADATA: &str = "__cluster_metadata-0";
 /// The suffix of a log that was set aside: kept, but not served.
 const STRAY: &str = "-stray";
 
-/// Whether Kafka or the file system keeps a directory of this name beside the logs that are served.
+/// Whether this is a directory that Kafka or the file system keeps alongside the served logs.
 fn is_passed_over(name: &str) -> bool {
     ["-delete", "-future", STRAY].iter().any(|suffix| name.ends_with(suffix))
         || [METADATA, "lost+found", "remote-log-index-cache"].contains(&name)
@@ -31,10 +31,11 @@ pub(crate) fn parse_name(name: &str) -> Option<(&str, i32)> {
     (!topic.is_empty() && directory_name(topic, partition) == name).then_some((topic, partition))
 }
 
-/// A data directory that is this node's, opened.
+/// This node's open data directory.
 ///
 /// - While it is open there is no `.kafka_cleanshutdown`.
-/// - An offset is recorded only of a log whose directory is there, and none is above an end that the log was cut to since.
+/// - Offsets are checkpointed only for logs whose directory exists, and none is above an offset that the log
+///   has since been truncated to.
 #[derive(Debug)]
 pub struct DataDirectory<D: Disk> {
     disk: D,
@@ -53,7 +54,7 @@ pub struct PartitionDirectory {
     pub topic: String,
     /// The partition's index.
     pub partition: i32,
-    /// The topic's id, if it was written; of the metadata log it is known.
+    /// The topic's id, if it was written. The metadata log's id is always known.
     pub topic_id: Option<Uuid>,
 }
 
@@ -70,9 +71,9 @@ pub fn directory_name(topic: &str, partition: i32) -> String {
 }
 
 impl<D: Disk> DataDirectory<D> {
-    /// Makes an empty directory this node's. Nothing happens if it already is.
+    /// Formats an empty directory for this node. Does nothing if it is already formatted for it.
     ///
-    /// Refused if it is another's.
+    /// Fails if it belongs to another node or cluster.
     pub fn format(disk: &D, properties: &MetaProperties) -> Result<(), LogError> {
         match meta_properties::load(disk)? {
             None => meta_properties::save(disk, properties),
@@ -80,10 +81,11 @@ impl<D: Disk> DataDirectory<D> {
         }
     }
 
-    /// Opens the directory of this node.
+    /// Opens this node's directory.
     ///
-    /// Refused if it was not formatted, or if it is another cluster's or node's; then nothing is changed. The marker of a clean stop is
-    /// taken away: if a log is refused afterwards, [`DataDirectory::close`] puts it back, and the next try finds all as it was.
+    /// Fails without changing anything if it is unformatted or belongs to another cluster or node. Removes
+    /// the clean shutdown marker. If a log then fails to open, [`DataDirectory::close`] restores the marker,
+    /// so the next attempt finds everything as it was.
     pub fn open(disk: &D, cluster_id: &str, node_id: NodeId) -> Result<Self, LogError> {
         let Some(properties) = meta_properties::load(disk)? else {
             let cure = "Format the directory first, or mount the right one: a node that starts on an empty disk may have \
@@ -113,17 +115,18 @@ impl<D: Disk> DataDirectory<D> {
         &self.disk
     }
 
-    /// Whose it is.
+    /// The cluster and node that own it.
     pub fn properties(&self) -> &MetaProperties {
         &self.properties
     }
 
-    /// How the process before stopped, if it was in good order.
+    /// The previous process's shutdown marker, if it shut down cleanly.
     pub fn clean_shutdown(&self) -> Option<CleanShutdown> {
         self.clean
     }
 
-    /// What was recorded about the log in the directory `name` when this was opened or last wrote it, for [`Log::open`].
+    /// The checkpoints of the log in the directory `name`, as loaded at open or last written, for
+    /// [`Log::open`].
     pub fn recorded(&self, name: &str) -> Recorded {
         let offset = |file: &OffsetFile| file.get(name).unwrap_or(0);
         Recorded {
@@ -135,28 +138,28 @@ impl<D: Disk> DataDirectory<D> {
         }
     }
 
-    /// Whether the checkpoint of recovery points names the log in the directory `name`.
+    /// Whether the recovery point checkpoint lists the log in the directory `name`.
     pub fn is_recorded(&self, name: &str) -> bool {
         self.recovery_points.get(name).is_some()
     }
 
-    /// The high watermark that was recorded of the log in the directory `name`; 0 if none was.
+    /// The checkpointed high watermark of the log in the directory `name`, or 0 if there is none.
     pub fn high_watermark(&self, name: &str) -> Offset {
         self.high_watermarks.get(name).unwrap_or(0)
     }
 
-    /// How far the log in the directory `name` was recorded to be compacted, for [`Log::resume_compaction`].
+    /// The checkpointed cleaner offset of the log in the directory `name`, for [`Log::resume_compaction`].
     pub fn cleaned_to(&self, name: &str) -> Offset {
         self.cleaner_offsets.get(name).unwrap_or(0)
     }
 
-    /// The logs of partitions that it holds, by name. The metadata log is not among them.
+    /// Lists its partition logs, sorted by name. The metadata log is excluded.
     ///
-    /// Refused if there is a directory that is no log's.
+    /// Fails if it contains a directory that is not a log.
     pub fn partitions(&self) -> Result<Vec<PartitionDirectory>, LogError> {
         let mut found = Vec::new();
         for name in self.disk.list("").map_err(LogError::io("", "list the data directory"))? {
-            // Before it is listed: only root may look into `lost+found`.
+            // Skip it before listing it, because only root may read `lost+found`.
             if is_passed_over(&name) {
                 continue;
             }
@@ -181,10 +184,10 @@ impl<D: Disk> DataDirectory<D> {
         Ok(found)
     }
 
-    /// Makes the directory of a partition's log, with its topic's id. It is durable with the first flush of the log
-    /// ([`Log::create`]). Whether there was none.
+    /// Creates the directory of a partition's log, with its topic's id. It becomes durable with the log's
+    /// first flush ([`Log::create`]). Returns whether it is new.
     ///
-    /// Refused if it is there and another topic's of the same name.
+    /// Fails if it exists and belongs to another topic of the same name.
     pub fn create(&mut self, topic: &str, partition: i32, topic_id: Uuid) -> Result<bool, LogError> {
         let name = directory_name(topic, partition);
         match partition_metadata::load(&self.disk, &name)? {
@@ -195,7 +198,8 @@ impl<D: Disk> DataDirectory<D> {
                 let cure = "The topic was deleted and recreated: remove the directory.";
                 return Err(Damage::new(&name, found, expected, cure).into());
             }
-            // Whoever removed the directory by hand, as an error may tell to, left what was recorded about the log.
+            // An operator may have removed the directory by hand, as some errors advise, and left its
+            // checkpoints behind.
             None => self.forget(&[&name])?,
         }
         self.disk.create_directory(&name).map_err(LogError::io(&name, "create the directory"))?;
@@ -203,12 +207,13 @@ impl<D: Disk> DataDirectory<D> {
         Ok(true)
     }
 
-    /// Removes the logs in the directories of these names, and what is recorded about them.
+    /// Removes the logs in these directories, and their checkpoints.
     pub fn remove(&mut self, names: &[&str]) -> Result<(), LogError> {
         if names.is_empty() {
             return Ok(());
         }
-        // What is recorded goes first: after a crash it must not be held against another log of this name.
+        // Remove the checkpoints first, so that after a crash they cannot apply to a new log of the same
+        // name.
         self.forget(names)?;
         for name in names {
             self.disk.remove_directory(name).map_err(LogError::io(name, "remove the directory"))?;
@@ -225,7 +230,7 @@ impl<D: Disk> DataDirectory<D> {
         Ok(stray)
     }
 
-    /// Forgets what is recorded about the logs in these directories.
+    /// Removes the checkpoints of the logs in these directories.
     fn forget(&mut self, names: &[&str]) -> Result<(), LogError> {
         let Self { disk, recovery_points, log_starts, high_watermarks, cleaner_offsets, .. } = self;
         [recovery_points, log_starts, high_watermarks, cleaner_offsets]
@@ -233,7 +238,8 @@ impl<D: Disk> DataDirectory<D> {
             .try_for_each(|file| file.forget(disk, names))
     }
 
-    /// Records how far these logs are flushed and compacted, where they start, and their high watermarks. Others stay as they were.
+    /// Checkpoints the recovery points, cleaner offsets, start offsets and high watermarks of these logs.
+    /// Other logs' entries are unchanged.
     pub fn checkpoint<'l>(
         &mut self,
         logs: impl IntoIterator<Item = (&'l Log<D>, Offset)>,
@@ -257,7 +263,8 @@ impl<D: Disk> DataDirectory<D> {
         Ok(())
     }
 
-    /// Says that all logs were closed: the last thing before a stop in good order. What was recorded about logs counts.
+    /// Marks all logs as closed, so that their checkpoints are trusted. This is the last step of a clean
+    /// shutdown.
     pub fn close(self, broker_epoch: Option<i64>) -> Result<(), LogError> {
         clean_shutdown::note(&self.disk, CleanShutdown { broker_epoch })
     }

@@ -1,4 +1,4 @@
-//! What must be so after every step.
+//! The invariants checked after every step.
 
 use std::collections::BTreeMap;
 
@@ -6,16 +6,16 @@ use highwater_core::zab::RoleName;
 use highwater_ensemble::{Replica, ServerId, Zxid};
 use highwater_log::disk::SimulatedDisk;
 
-/// What is known of the whole ensemble.
+/// The checker's state for the whole ensemble.
 #[derive(Default)]
 pub(crate) struct Checks {
-    /// The tree as of each last transaction.
+    /// The tree digest at each zxid.
     trees: BTreeMap<Zxid, i64>,
-    /// Who led each epoch.
+    /// The leader of each epoch.
     leaders: BTreeMap<u32, ServerId>,
-    /// The last transaction that a client was told of.
+    /// The last transaction acknowledged to a client.
     acknowledged: Zxid,
-    /// The last that anybody has applied.
+    /// The last transaction that any server has applied.
     pub(crate) applied: Zxid,
 }
 
@@ -30,11 +30,11 @@ impl std::fmt::Debug for Checks {
     }
 }
 
-/// What is known of one server since its start.
+/// The checker's state for one server since it started.
 #[derive(Debug, Default)]
 pub(crate) struct Seen {
     zxid: Zxid,
-    /// Its tree may hold more than it says until here: it comes of a snapshot.
+    /// Until this zxid its tree may be ahead of the zxid it reports, because it was loaded from a snapshot.
     exact_from: Zxid,
     /// Where its log begins.
     base: Zxid,
@@ -42,19 +42,19 @@ pub(crate) struct Seen {
 }
 
 impl Seen {
-    /// Of a server that starts when the ensemble is at `applied`.
+    /// The state for a server that starts when the ensemble is at `applied`.
     pub(crate) fn from(applied: Zxid) -> Self {
         Self { zxid: Zxid::ZERO, exact_from: applied, ..Self::default() }
     }
 }
 
 impl Checks {
-    /// A client was told of a write.
+    /// Records that a write was acknowledged to a client.
     pub(crate) fn acknowledge(&mut self, zxid: Zxid) {
         self.acknowledged = self.acknowledged.max(zxid);
     }
 
-    /// Looks at a server after a step.
+    /// Checks a server after a step.
     pub(crate) fn look(&mut self, seen: &mut Seen, replica: &Replica<SimulatedDisk>) -> Result<(), String> {
         let (zab, database) = (replica.zab(), replica.database());
         let me = zab.config().me;
@@ -82,7 +82,8 @@ impl Checks {
         if zxid < seen.zxid {
             return Err(format!("{me} went back from {} to {zxid}", seen.zxid));
         }
-        // A snapshot of the leader's replaces the tree: it may hold what the leader had applied since.
+        // A snapshot from the leader replaces the tree, and may include transactions that the leader applied
+        // later.
         let base = zab.history().base();
         if base != seen.base && zab.role() == RoleName::Joining {
             seen.exact_from = self.applied.max(zxid);
@@ -90,7 +91,8 @@ impl Checks {
         seen.base = base;
         seen.zxid = zxid;
         self.applied = self.applied.max(zxid);
-        // Looking at a whole tree takes as long as all else: one transaction of four will do, the same for all servers.
+        // Checking a whole tree costs as much as everything else, so check every fourth transaction, the same
+        // ones on all servers.
         if zxid < seen.exact_from || !zxid.counter.is_multiple_of(4) {
             return Ok(());
         }

@@ -1,4 +1,5 @@
-//! A client with a history: it writes numbers into a node of its own, reads them, makes nodes that go with its session, and looks at what others do.
+//! A client that checks its own history. It writes numbers to its own znode, reads them back, creates
+//! ephemeral znodes, and reads those of other clients.
 
 use std::collections::VecDeque;
 
@@ -13,15 +14,15 @@ use highwater_jute::{Acl, CreateMode, ErrorCode, OpCode, Request, Response, enco
 
 use crate::checks::Checks;
 
-/// So many requests are under way at most.
+/// The maximum number of requests in flight.
 const PIPELINE: usize = 6;
 
 #[derive(Debug)]
 pub(crate) struct Client {
     number: usize,
-    /// The connection that it uses, numbered by the world.
+    /// Its current connection, numbered by the world.
     pub(crate) connection: Option<u64>,
-    /// When it gives its connection up, if it hears nothing.
+    /// When it abandons its connection if it receives nothing.
     pub(crate) patience: u64,
     session: Option<(i64, Vec<u8>)>,
     timeout_ms: i32,
@@ -30,10 +31,10 @@ pub(crate) struct Client {
     last_seen: i64,
     next_xid: i32,
     under_way: VecDeque<(i32, Asked)>,
-    /// The last number that it sent, and the last that it was told of.
+    /// The last number that it sent, and the last that was acknowledged.
     sent: u64,
     acknowledged: u64,
-    /// Writes that it was told of since the world was healed.
+    /// The number of writes acknowledged since the world was healed.
     pub(crate) answers: u64,
 }
 
@@ -67,7 +68,7 @@ impl Client {
         }
     }
 
-    /// Its first frame on a new connection.
+    /// Returns its first frame on a new connection.
     pub(crate) fn connect(&mut self, connection: u64, wanted_ms: i32) -> Vec<u8> {
         self.connection = Some(connection);
         self.is_connected = false;
@@ -89,7 +90,7 @@ impl Client {
         self.is_connected = false;
     }
 
-    /// What it asks next, if it may.
+    /// Returns its next request, if it may send one.
     pub(crate) fn ask(&mut self, dice: &mut Dice, clients: usize) -> Option<Vec<u8>> {
         if !self.is_connected || self.under_way.len() >= PIPELINE {
             return None;
@@ -139,7 +140,7 @@ impl Client {
         Some(frame)
     }
 
-    /// Bytes came. Whether the session is over.
+    /// Handles received bytes. Returns whether the session has expired.
     pub(crate) fn take(&mut self, bytes: &[u8], checks: &mut Checks) -> Result<bool, String> {
         self.came.extend_from_slice(bytes);
         while let Some(length) =
@@ -165,7 +166,7 @@ impl Client {
         Ok(false)
     }
 
-    /// How long it waits for an answer, in microseconds.
+    /// Its response timeout, in microseconds.
     pub(crate) fn timeout(&self) -> u64 {
         u64::try_from(self.timeout_ms.max(200)).unwrap_or_default() * 1000
     }
@@ -187,7 +188,7 @@ impl Client {
         }
         self.last_seen = header.zxid;
         let error = ErrorCode::from_number(header.err);
-        // What the client is right to ask is refused for what others did, never for how it was passed on.
+        // A valid request may fail because of what others did, but never because of how it was forwarded.
         if !matches!(
             error,
             None | Some(

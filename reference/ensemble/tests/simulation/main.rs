@@ -1,19 +1,21 @@
-//! Ensembles from a seed: three to five servers on simulated disks, a network that fails, clients with histories, and every promise checked after
-//! each step.
+//! Seeded ensemble simulations: three to five servers on simulated disks, a faulty network, and clients that
+//! check their histories. Every guarantee is checked after each step.
 //!
-//! `HIGHWATER_SEEDS=0..100000` for other seeds than the usual ones; `HIGHWATER_TRACE=1` tells all that happens (with one seed).
+//! `HIGHWATER_SEEDS=0..100000` overrides the default seeds. `HIGHWATER_TRACE=1` prints a trace (use it with
+//! one seed).
 //!
 //! # What is checked
-//! - Servers that have applied the same last transaction have the same tree, whenever and however they came to it.
-//! - An epoch has one leader that serves, and all that was acknowledged to any client is in its log.
-//! - A client is answered in the order in which it asked, and never goes back in time, whichever server it is connected to.
-//! - What a client wrote last and was told of is what it reads, or something that it wrote later.
-//! - A node of a session is there only while the session is.
-//! - Once nothing breaks any more there is one leader, all servers follow it, and all clients are served.
+//! - Servers that have applied the same last transaction have the same tree, however they got there.
+//! - Each epoch has one serving leader, whose log contains everything acknowledged to any client.
+//! - A client gets responses in request order and never goes back in time, even across servers.
+//! - A client reads its last acknowledged write or one of its later writes.
+//! - An ephemeral znode exists only while its session does.
+//! - Once the faults stop there is one leader, all servers follow it, and all clients are served.
 //!
-//! # What breaks
-//! Servers crash, with or without what they had not flushed (tails, single sectors); they stand still; connections break; servers are cut off, in
-//! both directions or in one; disks are full for a while, and servers stop over that. Disks do not decay: the tests of `src/files` have that.
+//! # Faults
+//! Servers pause, or crash with or without losing unflushed data (tails, single sectors). Connections break.
+//! Servers are partitioned in one or both directions. Disks fill up for a while, which stops their servers.
+//! Disk corruption is covered by the tests in `src/files` instead.
 
 mod checks;
 mod client;
@@ -66,7 +68,7 @@ fn ensembles_keep_their_promises_whatever_breaks() {
     assert!(steps > 0, "a run in which nothing happened proves nothing");
 }
 
-/// `zab/sync/17`: a follower is down while the others go on and take snapshots; they may start anew, too.
+/// `zab/sync/17`: a follower is down while the others continue, take snapshots, and optionally restart.
 #[test]
 fn learner_behind_its_leaders_snapshot_gets_the_log_if_that_is_less() {
     let is_sent_the_log = |log_sent_permille, starts_anew: bool| {
@@ -95,7 +97,7 @@ fn learner_behind_its_leaders_snapshot_gets_the_log_if_that_is_less() {
         world.run_for(1_000_000)?;
         let node = world.node(0).expect("it runs");
         assert_eq!(node.status().mode, Mode::Following);
-        // What came as a snapshot is not in its log.
+        // Transactions received in a snapshot are not in its log.
         Ok::<_, String>(node.zab().history().base() <= last)
     };
     for starts_anew in [false, true] {

@@ -19,7 +19,7 @@ use crate::client::Client;
 
 use self::faults::FAULTS_END;
 
-/// The ensemble must have recovered by then, in microseconds.
+/// The deadline for the ensemble to recover, in microseconds.
 const END: u64 = 60_000_000;
 
 type Node = Replica<SimulatedDisk>;
@@ -29,7 +29,7 @@ pub(crate) struct World {
     servers: Vec<Server>,
     /// Connections between servers.
     connections: Vec<Connection>,
-    /// Connections of clients, by number.
+    /// Client connections, by id.
     client_connections: BTreeMap<u64, ClientConnection>,
     clients: Vec<Client>,
     /// The latest undeliverable notification from each server to each other.
@@ -53,9 +53,9 @@ struct Connection {
     ends: [(usize, LinkId); 2],
     /// When the last bytes arrive at each end.
     last: [u64; 2],
-    /// Whether each end still has it.
+    /// Whether each end is still open.
     open: [bool; 2],
-    /// Nothing arrives any more.
+    /// Whether the connection has stopped delivering.
     is_broken: bool,
 }
 
@@ -69,7 +69,7 @@ struct ClientConnection {
 pub(crate) enum Event {
     Input(usize, Input),
     Flush(usize, Flusher<SimulatedDisk>),
-    /// From the first server to the second.
+    /// The first server dials the second.
     Dial(usize, usize),
     Start(usize),
     /// The server's disk has room again.
@@ -218,7 +218,7 @@ impl World {
         self.lab.schedule_for(server, Instant(at), Event::Input(server, input));
     }
 
-    /// A server, if it runs.
+    /// Returns a server if it is running.
     pub(crate) fn node(&self, server: usize) -> Option<&Node> {
         self.servers[server].node.as_ref()
     }
@@ -230,7 +230,7 @@ impl World {
         }
     }
 
-    /// How long a message takes.
+    /// Returns a random message latency.
     fn latency(&mut self) -> u64 {
         let slow = self.lab.dice.below(50) == 0;
         50 + self.lab.dice.below(if slow { 30_000 } else { 800 })

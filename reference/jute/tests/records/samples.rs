@@ -1,4 +1,4 @@
-//! What ZooKeeper's own classes wrote, and which of our records stands for which of theirs.
+//! Samples written by ZooKeeper's own classes, and the mapping from their records to ours.
 
 use highwater_jute::connect::{ConnectRequest, ConnectResponse, ReplyHeader, RequestHeader, WatcherEvent};
 use highwater_jute::data::{Acl, ClientInfo, Id, Stat, StatPersisted};
@@ -11,7 +11,7 @@ use highwater_jute::{DecodeError, Record, decode, encode};
 
 const SAMPLES: &str = include_str!("samples.txt");
 
-/// Reads bytes as some record, writes it, and reads that again.
+/// Decodes bytes as some record, encodes it, and decodes it again.
 pub(crate) type Reader = fn(&[u8]) -> Result<Vec<u8>, DecodeError>;
 
 fn reader<R: Record + PartialEq + std::fmt::Debug>(bytes: &[u8]) -> Result<Vec<u8>, DecodeError> {
@@ -21,7 +21,7 @@ fn reader<R: Record + PartialEq + std::fmt::Debug>(bytes: &[u8]) -> Result<Vec<u
     Ok(written)
 }
 
-/// ZooKeeper's name of each record, and ours.
+/// Each record's name in ZooKeeper, with the reader for our type.
 pub(crate) const READERS: &[(&str, Reader)] = &[
     ("Id", reader::<Id>),
     ("ACL", reader::<Acl>),

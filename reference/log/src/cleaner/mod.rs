@@ -19,22 +19,23 @@ use rewrite::Rewriter;
 pub(crate) use rewrite::{delete_horizon, placeholder};
 use transactions::Transactions;
 
-/// How many bytes a step reads, and about how many it handles once they are decompressed. A larger batch gets a step of its own.
+/// How many bytes a step reads, and roughly how many it processes after decompression. A larger batch gets a
+/// step of its own.
 pub(crate) const STEP_BYTES: usize = 256 << 10;
 
-/// How a log is compacted. The default is Kafka's.
+/// Compaction settings. The defaults are Kafka's.
 #[derive(Debug, Clone, Copy, PartialEq)]
 #[non_exhaustive]
 pub struct Compaction {
     /// A pass is due when more than this share of the cleanable bytes is dirty (`min.cleanable.dirty.ratio`).
     pub min_dirty_ratio: f64,
-    /// How long a tombstone stays after its first pass, in milliseconds (`delete.retention.ms`).
+    /// How long a tombstone is kept after its first pass, in milliseconds (`delete.retention.ms`).
     pub delete_retention_ms: i64,
-    /// Younger records are not compacted, in milliseconds (`min.compaction.lag.ms`).
+    /// The minimum age of a record before it is compacted, in milliseconds (`min.compaction.lag.ms`).
     pub min_lag_ms: i64,
-    /// An older dirty record makes a pass due, in milliseconds (`max.compaction.lag.ms`).
+    /// The age at which a dirty record makes a pass due, in milliseconds (`max.compaction.lag.ms`).
     pub max_lag_ms: Option<i64>,
-    /// The most memory that the offset map takes (`log.cleaner.dedupe.buffer.size`).
+    /// The memory limit of the offset map (`log.cleaner.dedupe.buffer.size`).
     pub map_bytes: u64,
 }
 
@@ -50,12 +51,12 @@ impl Default for Compaction {
     }
 }
 
-/// The codecs of compressed batches, which this crate does not depend on.
+/// Compression codecs, supplied by the caller so that this crate does not depend on them.
 pub trait Compression {
-    /// The records of a batch; `None` if they do not decompress.
+    /// Decompresses a batch's records. Returns `None` on failure.
     fn decompress(&self, codec: Codec, payload: &[u8]) -> Option<Vec<u8>>;
 
-    /// The payload of a batch with these records, or why there is none.
+    /// Compresses records into a batch payload, or says why it cannot.
     fn compress(&self, codec: Codec, records: &[u8]) -> Result<Vec<u8>, String>;
 }
 
@@ -63,7 +64,7 @@ pub trait Compression {
 enum Phase {
     /// Maps the keys of the dirty records.
     Map,
-    /// Looks ahead for the markers of transactions, and then maps on from `resume`.
+    /// Looks ahead for transaction markers, then resumes mapping at `resume`.
     Markers { resume: Offset },
     /// Copies what is kept.
     Copy,
@@ -76,7 +77,7 @@ pub(crate) struct Pass {
     phase: Phase,
     /// The next offset to read.
     pub(crate) next: Offset,
-    /// Only records below are removed. It is lowered if the map fills.
+    /// Only records below this offset are removed. It is lowered if the map fills up.
     pub(crate) end: Offset,
     high_watermark: Offset,
     now_ms: i64,
@@ -84,7 +85,7 @@ pub(crate) struct Pass {
     horizon_ms: i64,
     map: OffsetMap,
     transactions: Option<Transactions>,
-    /// Whether an unreadable batch was copied. It may hold any key, so no later tombstone may go.
+    /// Whether an unreadable batch was copied. It may hold any key, so no later tombstone may be removed.
     copied_unreadable: bool,
 }
 
@@ -111,7 +112,7 @@ impl Pass {
         }
     }
 
-    /// Up to where [`Pass::map`] wants batches; `None` once the map is complete.
+    /// The offset up to which [`Pass::map`] needs batches, or `None` once the map is complete.
     pub(crate) fn maps_to(&self) -> Option<Offset> {
         match self.phase {
             Phase::Map => Some(self.end),
@@ -120,7 +121,8 @@ impl Pass {
         }
     }
 
-    /// Takes the batches from [`Pass::next`] on; none if there are no more before [`Pass::maps_to`].
+    /// Maps the batches starting at [`Pass::next`]. `bytes` is empty if there are no more before
+    /// [`Pass::maps_to`].
     pub(crate) fn map(&mut self, bytes: &[u8], codecs: &dyn Compression) -> Result<(), LogError> {
         if bytes.is_empty() {
             match self.phase {
@@ -171,7 +173,8 @@ impl Pass {
         payload.len()
     }
 
-    /// Takes the batches from [`Pass::next`] on, and appends what stays of them to `kept`. Returns whether anything changed.
+    /// Filters the batches starting at [`Pass::next`], and appends what is retained to `kept`. Returns
+    /// whether anything changed.
     pub(crate) fn copy(
         &mut self,
         bytes: &[u8],
@@ -183,7 +186,7 @@ impl Pass {
         for batch in batches(bytes) {
             let batch = batch.map_err(|error| self.damage(&error))?;
             let (header, before) = (batch.header(), kept.len());
-            // `compaction/keep/6`: markers stay.
+            // `compaction/keep/6`: markers are kept.
             if header.is_control() || header.base_offset >= self.end {
                 kept.extend_from_slice(batch.bytes());
             } else if let Some(payload) = readable(&batch, codecs) {
@@ -213,7 +216,8 @@ impl Pass {
         kept: &mut Vec<u8>,
     ) -> Result<(), LogError> {
         let header = batch.header();
-        // Older values of a tombstone's key are gone only if the tombstone was mapped. The horizon is that of the whole batch.
+        // Older values of a tombstone's key are gone only if the tombstone was mapped. The horizon applies to
+        // the whole batch.
         let is_mapped = header.end_offset() <= self.end;
         let horizon = delete_horizon(header);
         let has_expired = is_mapped && !self.copied_unreadable && horizon.is_some_and(|at| at <= self.now_ms);
@@ -238,7 +242,7 @@ impl Pass {
         rewriter.write(codecs, kept).map_err(|why| self.damage(&why))
     }
 
-    /// Whether a batch stays even without records (`compaction/keep/5`).
+    /// Whether a batch must be kept even if it has no records left (`compaction/keep/5`).
     fn must_stay(&self, header: &BatchHeader, producers: &Producers) -> bool {
         // A producer's batches above the high watermark may still be truncated.
         let last_committed = producers.get(header.producer_id).and_then(|producer| {

@@ -10,7 +10,7 @@ const SHARDS: usize = 256;
 /// A slot takes 24 bytes, and a shard that has just grown is 70 % full.
 const BYTES_PER_KEY: u64 = 36;
 
-/// A key's 128-bit hash stands for the key.
+/// Keys are represented by their 128-bit hash.
 type Digest = [u64; 2];
 
 const EMPTY: Slot = Slot { digest: [0; 2], offset: -1 };
@@ -28,7 +28,8 @@ struct Shard {
     len: usize,
 }
 
-/// Offsets by key. The hash is seeded at random, so nobody can choose keys that collide. No result depends on the seed.
+/// Offsets by key. The hash is randomly seeded, so colliding keys cannot be crafted. No result depends on the
+/// seed.
 #[derive(Debug)]
 pub(super) struct OffsetMap {
     hasher: RandomState,
@@ -38,13 +39,13 @@ pub(super) struct OffsetMap {
 }
 
 impl OffsetMap {
-    /// An empty map that grows to about `bytes`. It has room for one key at least.
+    /// Creates an empty map that grows to about `bytes`, with room for at least one key.
     pub(super) fn new(bytes: u64) -> Self {
         let shards = vec![Shard::default(); SHARDS];
         Self { hasher: RandomState::new(), shards, room: (bytes / BYTES_PER_KEY).max(1) }
     }
 
-    /// Sets a key's offset, which is not negative. Returns false if the key is new and the map is full.
+    /// Sets a key's offset, which must not be negative. Returns false if the key is new and the map is full.
     pub(super) fn put(&mut self, key: &[u8], offset: Offset) -> bool {
         let digest = self.digest(key);
         let shard = &mut self.shards[digest[0] as usize % SHARDS];

@@ -1,4 +1,5 @@
-//! Writes a batch again with some of its records. Offsets, timestamps, the producer and its sequence numbers stay as they were.
+//! Rewrites a batch with a subset of its records. Offsets, timestamps, the producer and its sequence numbers
+//! are preserved.
 
 use highwater_core::batch::{
     BatchBuilder, BatchHeader, Codec, HEADER_SIZE, RecordBatch, SIZE_FIELD_END, TimestampType, seal,
@@ -12,12 +13,12 @@ const CODEC_MASK: i16 = 0x07;
 const DELETE_HORIZON: i16 = 0x40;
 const NO_TIMESTAMP: i64 = -1;
 
-/// When the tombstones of a batch may go, in milliseconds since 1970.
+/// When a batch's tombstones may be removed, in milliseconds since 1970.
 pub(crate) fn delete_horizon(header: &BatchHeader) -> Option<i64> {
     (header.attributes & DELETE_HORIZON != 0).then_some(header.base_timestamp)
 }
 
-/// A batch without records that takes one offset.
+/// Builds an empty batch that occupies one offset.
 pub(crate) fn placeholder(offset: Offset, epoch: Epoch) -> Vec<u8> {
     let mut builder = BatchBuilder::new(offset, epoch);
     builder.record(NO_TIMESTAMP, None, None);
@@ -27,12 +28,12 @@ pub(crate) fn placeholder(offset: Offset, epoch: Epoch) -> Vec<u8> {
     batch
 }
 
-/// A batch, and what is to become of it.
+/// A batch and the changes to make to it.
 pub(super) struct Rewriter<'a> {
     pub(super) batch: &'a RecordBatch<'a>,
     /// Its records, decompressed and checked.
     pub(super) payload: &'a [u8],
-    /// For each record, whether it stays.
+    /// For each record, whether it is kept.
     pub(super) stays: &'a [bool],
     pub(super) horizon: Option<i64>,
 }
@@ -44,7 +45,7 @@ impl Rewriter<'_> {
         let (mut rest, mut records, mut delta) = (self.payload, Vec::new(), Vec::new());
         let (mut base, mut latest, mut count) = (self.horizon, NO_TIMESTAMP, 0);
         for stays in self.stays {
-            // A record is its length, a byte of attributes, its timestamp less the base, and fields that do not change.
+            // A record is its length, an attribute byte, its timestamp delta, and fields that do not change.
             let length = take_varlong(&mut rest) as usize;
             let record;
             (record, rest) = rest.split_at(length);
@@ -67,7 +68,7 @@ impl Rewriter<'_> {
         } else if header.codec() != Codec::None {
             records = codecs.compress(header.codec(), &records)?;
         }
-        // The maximum of an empty batch tells when its producer expires.
+        // An empty batch's max timestamp determines when its producer expires.
         if count == 0 || header.timestamp_type() == TimestampType::LogAppendTime {
             latest = header.max_timestamp;
         }
@@ -90,7 +91,7 @@ fn finish(batch: &mut [u8], attributes: i16, [base_timestamp, max_timestamp]: [i
     seal(batch);
 }
 
-/// Reads a zigzag varint that was checked.
+/// Reads a zigzag varint that has already been validated.
 fn take_varlong(bytes: &mut &[u8]) -> i64 {
     let (mut value, mut shift) = (0_u64, 0);
     while let Some((byte, rest)) = bytes.split_first() {

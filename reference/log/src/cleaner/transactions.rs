@@ -1,18 +1,20 @@
-//! Which transactional batches are committed, in a log that Kafka wrote. The markers tell; `.txnindex` files are not read.
+//! Determines which transactional batches are committed in a log that Kafka wrote. Uses the markers, not the
+//! `.txnindex` files.
 
 use highwater_core::Offset;
 use highwater_core::batch::{BatchHeader, ControlRecord, RecordBatch, Records};
 
 use super::OffsetMap;
 
-/// The outcomes of the transactions from some offset on. It takes memory for each producer and each aborted transaction.
+/// The outcomes of the transactions from some offset on. Memory grows with the number of producers and
+/// aborted transactions.
 #[derive(Debug)]
 pub(super) struct Transactions {
-    /// By producer, the end of its last marker.
+    /// The end offset of each producer's last marker.
     last_marker: OffsetMap,
-    /// Aborted transactions, by producer and the end of its marker before.
+    /// Aborted transactions, keyed by producer and the end of its previous marker.
     aborted: OffsetMap,
-    /// By producer, the end of the last marker that [`Transactions::is_committed_data`] has seen.
+    /// The end offset of each producer's last marker that [`Transactions::is_committed_data`] has seen.
     passed: OffsetMap,
 }
 
@@ -22,7 +24,7 @@ impl Transactions {
         Self { last_marker: unbounded(), aborted: unbounded(), passed: unbounded() }
     }
 
-    /// Takes each batch up to the high watermark, in order.
+    /// Must be called for each batch up to the high watermark, in order.
     pub(super) fn look_ahead(&mut self, batch: &RecordBatch<'_>) {
         let header = batch.header();
         if !header.is_control() || !header.is_transactional() {
@@ -36,7 +38,8 @@ impl Transactions {
         self.last_marker.put(&producer, header.end_offset());
     }
 
-    /// Takes the transactional ones of the same batches again. Whether this one has committed records (`compaction/keep/6`).
+    /// Whether this batch has committed records (`compaction/keep/6`). Must be called for each transactional
+    /// batch, in a second pass over the same batches.
     pub(super) fn is_committed_data(&mut self, header: &BatchHeader) -> bool {
         let producer = header.producer_id.to_be_bytes();
         if header.is_control() {

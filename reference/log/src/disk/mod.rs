@@ -1,12 +1,12 @@
-//! What a log needs of a disk, and the two that there are.
+//! The disk interface that a log needs, and its two implementations.
 //!
-//! A [`Disk`] is one data directory: paths are relative to it, with `/` between their parts. What is durable after a crash of the
-//! machine, and nothing else:
-//! - bytes that a file held when [`File::sync`] returned;
-//! - names (of new, renamed and removed files) of a directory when [`Disk::sync_directory`] returned.
+//! A [`Disk`] is one data directory. Paths are relative to it and separated by `/`. Only these are guaranteed
+//! to survive a machine crash:
+//! - the bytes that a file held when [`File::sync`] returned;
+//! - a directory's entries (created, renamed and removed files) as of when [`Disk::sync_directory`] returned.
 //!
-//! A rename within a directory is atomic: after a crash either the old file or the new one has the name. [`replace`] makes the whole
-//! of a small file so.
+//! A rename within a directory is atomic: after a crash the name refers to either the old file or the new
+//! one. [`replace`] uses this to replace a small file atomically.
 
 mod real;
 mod simulated;
@@ -19,69 +19,71 @@ use std::os::fd::BorrowedFd;
 pub use real::{RealDisk, RealFile};
 pub use simulated::{Failure, Loss, Operation, Operations, SimulatedDisk, SimulatedFile};
 
-/// A data directory. Clones are handles of the same.
+/// A data directory. Clones refer to the same directory.
 pub trait Disk: fmt::Debug + Clone + Send + Sync + 'static {
     /// An open file.
     type File: File;
 
-    /// The names in a directory, of files and of directories, sorted.
+    /// Lists the files and subdirectories in a directory, sorted by name.
     fn list(&self, directory: &str) -> io::Result<Vec<String>>;
 
-    /// Makes a directory, and those above it. Not durable before [`Disk::sync_directory`] of the one above. Fine if it is there.
+    /// Creates a directory and its parents, if they do not exist. Not durable until [`Disk::sync_directory`]
+    /// is called on its parent.
     fn create_directory(&self, path: &str) -> io::Result<()>;
 
-    /// Opens a file that is there, for reading and writing.
+    /// Opens an existing file for reading and writing.
     fn open(&self, path: &str) -> io::Result<Self::File>;
 
-    /// Makes a new file, empty, and forgets what had this name.
+    /// Creates an empty file, replacing any file of that name.
     fn create(&self, path: &str) -> io::Result<Self::File>;
 
-    /// Gives a file another name in the same directory, and forgets what had that.
+    /// Renames a file within its directory, replacing any file of the new name.
     fn rename(&self, from: &str, to: &str) -> io::Result<()>;
 
-    /// Removes a file. Whoever has it open can still read it.
+    /// Removes a file. Open handles can still read it.
     fn remove(&self, path: &str) -> io::Result<()>;
 
-    /// Removes a directory and all that is in it.
+    /// Removes a directory and its contents.
     fn remove_directory(&self, path: &str) -> io::Result<()>;
 
-    /// Makes the names in a directory durable. The data directory itself is `""`.
+    /// Makes a directory's entries durable. The data directory itself is `""`.
     fn sync_directory(&self, path: &str) -> io::Result<()>;
 
-    /// As [`Disk::sync_directory`], though not before [`Disk::end_deferral`] if there is one.
+    /// Like [`Disk::sync_directory`], but during a deferral it is postponed until [`Disk::end_deferral`].
     fn sync_directory_soon(&self, path: &str) -> io::Result<()>;
 
-    /// From now on until [`Disk::end_deferral`] what is to be synced soon is not: for who has much to sync, and relies on none of it
-    /// before all is.
+    /// Postpones the `_soon` syncs until [`Disk::end_deferral`]. For callers that have much to sync and rely
+    /// on none of it until all is durable.
     fn begin_deferral(&self);
 
-    /// Makes everything durable that was put off, all at once.
+    /// Performs all postponed syncs at once.
     fn end_deferral(&self) -> io::Result<()>;
 
-    /// The ids of further directories that a broker registers beside its own (KIP-858).
+    /// The ids of additional directories that a broker registers besides its own (KIP-858).
     fn adopted_directories(&self) -> Vec<highwater_core::Uuid> {
         Vec::new()
     }
 }
 
-/// An open file. All methods may be called by several threads; who reads what another just writes gets the one or the other.
+/// An open file. All methods are thread-safe. A read that races with a write sees either the old or the new
+/// data.
 pub trait File: fmt::Debug + Send + Sync + 'static {
-    /// How many bytes it holds.
+    /// The size in bytes.
     fn size(&self) -> io::Result<u64>;
 
-    /// Reads from `position` on, until the buffer is full or the file ends. How many bytes were read.
+    /// Reads from `position` until the buffer is full or the file ends. Returns the number of bytes read.
     fn read_at(&self, position: u64, buffer: &mut [u8]) -> io::Result<usize>;
 
     /// Writes all of `bytes` at `position`, which is at most the file's size.
     fn write_at(&self, position: u64, bytes: &[u8]) -> io::Result<()>;
 
-    /// Cuts the file to `size`.
+    /// Truncates the file to `size`.
     fn truncate(&self, size: u64) -> io::Result<()>;
 
     /// Makes the bytes durable.
     fn sync(&self) -> io::Result<()>;
 
-    /// As [`File::sync`], though not before [`Disk::end_deferral`] if there is one.
+    /// Like [`File::sync`], but during a deferral it is postponed until [`Disk::end_deferral`].
     fn sync_soon(&self) -> io::Result<()>;
 
     /// When it was last written, in milliseconds since 1970; `None` on a disk without a clock.
@@ -99,7 +101,7 @@ pub trait File: fmt::Debug + Send + Sync + 'static {
     }
 }
 
-/// The whole of a file; `None` if there is no such file. Refused if it holds more than `size_max` bytes.
+/// Reads a whole file, or returns `None` if it does not exist. Fails if it is larger than `size_max` bytes.
 pub fn read_whole<D: Disk>(disk: &D, path: &str, size_max: u64) -> io::Result<Option<Vec<u8>>> {
     let file = match disk.open(path) {
         Ok(file) => file,
@@ -117,7 +119,8 @@ pub fn read_whole<D: Disk>(disk: &D, path: &str, size_max: u64) -> io::Result<Op
     Ok(Some(bytes))
 }
 
-/// Makes `bytes` the whole of a file, durably and atomically: after a crash at any moment it holds all of the old or all of the new.
+/// Durably and atomically replaces a file's contents with `bytes`. After a crash at any point it holds either
+/// the old or the new contents in full.
 pub fn replace<D: Disk>(disk: &D, path: &str, bytes: &[u8]) -> io::Result<()> {
     let temporary = format!("{path}{TEMPORARY}");
     let file = disk.create(&temporary)?;
@@ -127,8 +130,9 @@ pub fn replace<D: Disk>(disk: &D, path: &str, bytes: &[u8]) -> io::Result<()> {
     disk.sync_directory(parent(path))
 }
 
-/// As [`replace`], though durable not before [`Disk::end_deferral`] if there is one: after a crash before that the file holds all of the old, all or a
-/// part of the new, or is not there. For what can be made anew.
+/// Like [`replace`], but during a deferral it is not durable until [`Disk::end_deferral`]. After a crash
+/// before then, the file may hold the old contents, hold all or part of the new, or be missing. For files
+/// that can be rebuilt.
 pub fn replace_soon<D: Disk>(disk: &D, path: &str, bytes: &[u8]) -> io::Result<()> {
     let temporary = format!("{path}{TEMPORARY}");
     let file = disk.create(&temporary)?;
@@ -138,7 +142,7 @@ pub fn replace_soon<D: Disk>(disk: &D, path: &str, bytes: &[u8]) -> io::Result<(
     disk.sync_directory_soon(parent(path))
 }
 
-/// What the names of files end in while they are being written.
+/// The suffix of files that are being written.
 pub const TEMPORARY: &str = ".tmp";
 
 /// The directory of a path; `""` for the data directory.
@@ -154,7 +158,8 @@ pub fn join(directory: &str, name: &str) -> String {
 /// The longest file name, in bytes.
 const NAME_MAX: usize = 255;
 
-/// `path` with `suffix` appended. A name that would get too long loses its front: its end has the partition's index.
+/// Appends `suffix` to `path`. A name that would get too long is shortened at the front, because its end
+/// holds the partition index.
 pub(crate) fn with_suffix(path: &str, suffix: &str) -> String {
     let mut name = path.rsplit('/').next().unwrap_or(path).chars();
     while name.as_str().len() + suffix.len() > NAME_MAX && name.next().is_some() {}
