@@ -1,4 +1,4 @@
-//! What can be wrong with a log, and what to do about it.
+//! Log errors and their remedies.
 
 use std::fmt;
 use std::io;
@@ -10,58 +10,58 @@ use highwater_core::{Offset, OutOfOrder};
 /// A file that cannot be used as it is. Nothing was changed.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Damage {
-    /// Which file (or directory), relative to the data directory.
+    /// The file or directory, relative to the data directory.
     pub file: String,
-    /// Where in it, in bytes, if that can be told.
+    /// The byte position in it, if known.
     pub position: Option<u64>,
-    /// What stands there.
+    /// What was found.
     pub found: String,
-    /// What should.
+    /// What was expected.
     pub expected: String,
-    /// What to do.
+    /// How to fix it.
     pub cure: String,
 }
 
-/// Why a log did not do what it was asked to.
+/// Why a log operation failed.
 #[derive(Debug, Clone)]
 pub enum LogError {
-    /// The disk gave an error. If it was a write or a sync, the log is of no more use.
+    /// An I/O error. After a failed write or sync, the log is unusable.
     Io {
-        /// Which file.
+        /// The file.
         file: String,
-        /// What was tried.
+        /// The operation that was attempted.
         doing: &'static str,
-        /// What the disk said.
+        /// The underlying error.
         error: Arc<io::Error>,
     },
-    /// A file holds what it should not. Nothing was changed.
+    /// A file has invalid contents. Nothing was changed.
     Damaged(Box<Damage>),
-    /// A write or a sync failed earlier: what the log holds is not known any more, until it is opened anew.
+    /// An earlier write or sync failed, so the log's contents are unknown until it is reopened.
     Poisoned {
-        /// What failed.
+        /// The original failure.
         because: Arc<str>,
     },
-    /// Batches that are not sound.
+    /// Invalid batches.
     Batch(BatchError),
-    /// Batches that do not fit the end of the log.
+    /// Batches that do not continue from the end of the log.
     OutOfOrder(OutOfOrder),
     /// An offset that the log does not hold.
     OutOfRange {
-        /// Which.
+        /// The requested offset.
         offset: Offset,
-        /// Where the log starts.
+        /// The log start offset.
         start: Offset,
-        /// Where it ends.
+        /// The log end offset.
         end: Offset,
     },
-    /// A log was to be truncated in the midst of a batch: it was cut before that.
+    /// The truncation offset was inside a batch, so the log was truncated before that batch.
     NoBoundary {
-        /// Where.
+        /// The requested offset.
         wanted: Offset,
-        /// Where it ends now.
+        /// The new log end offset.
         end: Offset,
     },
-    /// A reader came too late: what it wanted was truncated while it read.
+    /// The data was truncated while it was being read.
     Truncated,
 }
 
@@ -71,7 +71,7 @@ impl LogError {
     }
 }
 
-/// What a person can do about an error of the disk: a sentence.
+/// Returns a sentence of advice for the operator about a disk error.
 pub fn cure(error: &io::Error) -> &'static str {
     use io::ErrorKind;
     match error.kind() {
@@ -181,7 +181,7 @@ mod tests {
         let told = |number| {
             LogError::io("orders-0/0.log", "write it")(io::Error::from_raw_os_error(number)).to_string()
         };
-        // ENOSPC, EROFS and EIO of Linux.
+        // Linux's ENOSPC, EROFS and EIO.
         let full = "No space left on device (os error 28). Free up space or raise the limit, then restart.";
         assert_eq!(told(28), format!("orders-0/0.log: could not write it: {full}"));
         assert!(told(30).ends_with("Give this process's user access to it, then restart."));

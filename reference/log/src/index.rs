@@ -1,13 +1,14 @@
-//! The indexes of a segment: files of entries of one size, in order, in Kafka's own formats.
+//! A segment's indexes: files of sorted, fixed-size entries in Kafka's own formats.
 //!
 //! | file | entry |
 //! |---|---|
-//! | `.index` | offset less the segment's base (4 bytes), position in the `.log` (4): a batch at that position ends with that offset, or a later one does |
-//! | `.timeindex` | timestamp (8), offset less the segment's base (4): no record up to that offset has a later timestamp |
+//! | `.index` | offset relative to the segment's base (4 bytes), position in the `.log` (4). The batch at that position, or a later one, ends with that offset |
+//! | `.timeindex` | timestamp (8), offset relative to the segment's base (4). No record up to that offset has a later timestamp |
 //!
-//! Both are sparse, and hold nothing that the batches do not say: they are never synced while a segment grows, and are made anew when in
-//! doubt. Entries of the segment that grows are in memory, and are written when it is flushed for good; of others they are read from the
-//! file as they are needed. No file stays open for it: of indexes there are many, and most are never asked.
+//! Both are sparse and can be derived from the batches, so they are never synced while a segment grows, and
+//! are rebuilt when in doubt. The active segment's entries are kept in memory and written at its final flush.
+//! Other segments' entries are read from the file on demand. Index files are not kept open, because there are
+//! many and most are never used.
 
 use std::marker::PhantomData;
 use std::sync::Arc;
@@ -15,35 +16,35 @@ use std::sync::Arc;
 use crate::LogError;
 use crate::disk::{Disk, File};
 
-/// An entry of an index.
+/// An index entry.
 pub(crate) trait Entry: Copy {
-    /// How many bytes it takes.
+    /// The encoded size in bytes.
     const SIZE: usize;
 
     fn put(self, bytes: &mut Vec<u8>);
 
-    /// Reads it from `SIZE` bytes.
+    /// Decodes an entry from `SIZE` bytes.
     fn get(bytes: &[u8]) -> Self;
 
-    /// Whether `next` may stand after this one.
+    /// Whether `next` may follow this entry.
     fn precedes(&self, next: &Self) -> bool;
 }
 
-/// Where a batch is.
+/// An offset index entry, which locates a batch.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct OffsetEntry {
-    /// Its last offset less the segment's base.
+    /// Its last offset, relative to the segment's base.
     pub(crate) relative: u32,
     /// Its position.
     pub(crate) position: u32,
 }
 
-/// When a batch was.
+/// A time index entry.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct TimeEntry {
     /// The latest timestamp so far.
     pub(crate) timestamp: i64,
-    /// The last offset of the batch that has it, less the segment's base.
+    /// The last offset of the batch with that timestamp, relative to the segment's base.
     pub(crate) relative: u32,
 }
 
@@ -52,7 +53,7 @@ pub(crate) struct TimeEntry {
 pub(crate) struct Index<E, D: Disk> {
     path: String,
     disk: D,
-    /// All entries, while the segment grows.
+    /// All entries, while the segment is active.
     memory: Option<Vec<E>>,
     count: usize,
     /// How many of them are in the file.
@@ -60,7 +61,7 @@ pub(crate) struct Index<E, D: Disk> {
     entry: PhantomData<E>,
 }
 
-/// An index that does not grow any more, as readers hold it.
+/// A reader's handle to an index that no longer grows.
 #[derive(Debug)]
 pub(crate) struct Frozen<E, D: Disk> {
     path: String,
@@ -116,7 +117,7 @@ impl Entry for TimeEntry {
 }
 
 impl<E: Entry, D: Disk> Index<E, D> {
-    /// A new one, of a segment that grows.
+    /// Creates an empty index for an active segment.
     pub(crate) fn create(disk: &D, path: String) -> Result<Self, LogError> {
         disk.create(&path).map_err(LogError::io(&path, "create it"))?;
         Ok(Self {
@@ -129,7 +130,7 @@ impl<E: Entry, D: Disk> Index<E, D> {
         })
     }
 
-    /// One that is there; `None` if it is not, or if its size or its last entries cannot be those of an index.
+    /// Opens an existing index. Returns `None` if it is missing, or if its size or last entries are invalid.
     pub(crate) fn open(disk: &D, path: String) -> Result<Option<Self>, LogError> {
         let file = match disk.open(&path) {
             Ok(file) => file,
@@ -156,12 +157,12 @@ impl<E: Entry, D: Disk> Index<E, D> {
         self.disk.open(&self.path).map_err(LogError::io(&self.path, "open it"))
     }
 
-    /// Its file has this path now.
+    /// Updates the path after the file was renamed.
     pub(crate) fn renamed(&mut self, path: String) {
         self.path = path;
     }
 
-    /// How many entries it has.
+    /// The number of entries.
     pub(crate) fn count(&self) -> usize {
         self.count
     }
@@ -175,7 +176,8 @@ impl<E: Entry, D: Disk> Index<E, D> {
         }
     }
 
-    /// The last entry before the first that `after` holds of; it holds of none before one that it does not hold of.
+    /// Returns the last entry for which `after` is false. `after` must be false for a prefix of the entries
+    /// and true for the rest.
     pub(crate) fn last_before(&self, after: impl Fn(&E) -> bool) -> Result<Option<E>, LogError> {
         if let Some(memory) = &self.memory {
             return last_before(self.count, |index| Ok(memory[index]), after);
@@ -187,7 +189,8 @@ impl<E: Entry, D: Disk> Index<E, D> {
         last_before(self.count, |index| read_entry(&self.path, &file, index), after)
     }
 
-    /// What readers get of it, if it does not grow: a file of their own, which stays readable while it is removed.
+    /// Returns a reader's handle if the index no longer grows. It has its own open file, which stays readable
+    /// after removal.
     pub(crate) fn frozen(&self) -> Option<Result<Frozen<E, D>, LogError>> {
         self.memory.is_none().then(|| {
             let (path, file) = (self.path.clone(), Arc::new(self.file()?));
@@ -195,12 +198,12 @@ impl<E: Entry, D: Disk> Index<E, D> {
         })
     }
 
-    /// Entries from the one at `index` on, of an index that grows.
+    /// The entries from `index` on, if the index is in memory.
     pub(crate) fn entries_from(&self, index: usize) -> impl Iterator<Item = E> + '_ {
         self.memory.as_deref().and_then(|memory| memory.get(index..)).unwrap_or_default().iter().copied()
     }
 
-    /// Adds an entry, if it may stand after the last.
+    /// Adds an entry if it may follow the last one.
     pub(crate) fn push(&mut self, entry: E) {
         let Some(memory) = &mut self.memory else { return };
         if memory.last().is_none_or(|last| last.precedes(&entry)) {
@@ -209,7 +212,7 @@ impl<E: Entry, D: Disk> Index<E, D> {
         }
     }
 
-    /// Takes all entries into memory, so that the index can grow and shrink.
+    /// Loads all entries into memory, so that the index can grow and shrink.
     pub(crate) fn thaw(&mut self) -> Result<(), LogError> {
         if self.memory.is_none() {
             let mut bytes = vec![0; self.count * E::SIZE];
@@ -222,7 +225,8 @@ impl<E: Entry, D: Disk> Index<E, D> {
         Ok(())
     }
 
-    /// Drops entries from the first that `from` holds of on; only of an index in memory.
+    /// Drops the first entry that matches `from`, and all later ones. Does nothing unless the index is in
+    /// memory.
     pub(crate) fn truncate(&mut self, from: impl Fn(&E) -> bool) -> Result<(), LogError> {
         let Some(memory) = &mut self.memory else { return Ok(()) };
         let kept = memory.iter().position(from).unwrap_or(memory.len());
@@ -245,13 +249,13 @@ impl<E: Entry, D: Disk> Index<E, D> {
         Ok(())
     }
 
-    /// Writes what is not in the file yet, and syncs it.
+    /// Writes any unwritten entries and syncs the file.
     pub(crate) fn flush(&mut self) -> Result<(), LogError> {
         let file = self.write()?;
         file.sync().map_err(LogError::io(&self.path, "sync it"))
     }
 
-    /// The same, though synced only soon. Nothing is done where there is nothing to write.
+    /// Like `flush`, but the sync may be deferred. Does nothing if there is nothing to write.
     pub(crate) fn flush_soon(&mut self) -> Result<(), LogError> {
         if self.memory.as_ref().is_none_or(|memory| self.written == memory.len()) {
             return Ok(());
@@ -274,7 +278,7 @@ impl<E: Entry, D: Disk> Index<E, D> {
         Ok(file)
     }
 
-    /// Flushes, and lets go of the memory: the segment grows no more.
+    /// Flushes and frees the in-memory entries, once the segment has stopped growing.
     pub(crate) fn freeze(&mut self) -> Result<(), LogError> {
         self.flush()?;
         self.memory = None;

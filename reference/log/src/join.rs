@@ -15,10 +15,11 @@ use crate::{LogError, METADATA};
 
 const CHECKPOINTS: [&str; 3] = [LOG_STARTS, HIGH_WATERMARKS, RECOVERY_POINTS];
 
-/// One disk over `main` and `others`, each given with its `meta.properties`.
+/// Returns one disk that spans `main` and `others`, each given with its `meta.properties`.
 ///
 /// # Errors
-/// A sentence that names the directory, if one is missing or another node's, or a partition is in two. Nothing is changed then.
+/// If a directory is missing or belongs to another node, or a partition is in two directories. The message
+/// names the directory, and nothing is changed.
 pub fn join_directories(
     (main, identity): &(RealDisk, MetaProperties),
     others: &[(RealDisk, MetaProperties)],
@@ -62,7 +63,8 @@ pub fn join_directories(
     if now != known {
         log_directories::save(main, &now).map_err(in_directory(main))?;
     }
-    // So that none of them starts as the main directory, with an empty metadata log.
+    // Point each one back at the main directory, so that none can start as the main one with an empty
+    // metadata log.
     let mut back = log_directories::LogDirectories::default();
     back.members.extend(identity.directory_id.map(|id| (id, main.path().display().to_string())));
     for other in &others {
@@ -76,7 +78,7 @@ fn in_directory<E: std::fmt::Display>(disk: &RealDisk) -> impl Fn(E) -> String {
     move |error| format!("{}: {error}", disk.path().display())
 }
 
-/// The id of a further directory, if it may be one of this node.
+/// Checks that an additional directory can belong to this node, and returns its id.
 fn check(disk: &RealDisk, found: &MetaProperties, identity: &MetaProperties) -> Result<Uuid, String> {
     crate::directory::check(found, &identity.cluster_id, identity.node_id)
         .map_err(|error| error.to_string())?;
@@ -100,7 +102,7 @@ fn has_checkpoints(disk: &RealDisk) -> bool {
     CHECKPOINTS.iter().any(|name| disk.path().join(name).exists())
 }
 
-/// Takes over the checkpoints that Kafka keeps in each directory. Safe to repeat after a crash.
+/// Merges the checkpoints that Kafka keeps in each directory into the main one. Safe to repeat after a crash.
 fn move_checkpoints(from: &RealDisk, main: &RealDisk) -> Result<(), LogError> {
     let was_clean = clean_shutdown::take(from)?.is_some();
     if !has_checkpoints(from) {

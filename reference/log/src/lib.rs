@@ -1,56 +1,60 @@
-//! Kafka's log on a disk: record batches as they came, in segments, with their indexes and checkpoints.
+//! Kafka's on-disk log: record batches stored verbatim in segments, with their indexes and checkpoints.
 //!
 //! ```text
 //! data directory                      one [`DataDirectory`]
-//!   meta.properties                   whose it is
-//!   recovery-point-offset-checkpoint  and three more: offsets by log
-//!   .kafka_cleanshutdown              the last stop was in good order
+//!   meta.properties                   its owner
+//!   recovery-point-offset-checkpoint  and three more: an offset per log
+//!   .kafka_cleanshutdown              the last shutdown was clean
 //!   topic-0/                          one [`Log`]
-//!     00000000000000000000.log        batches, as they came
-//!     00000000000000000000.index      offset to position, now and then
-//!     00000000000000000000.timeindex  timestamp to offset, now and then
+//!     00000000000000000000.log        batches, stored verbatim
+//!     00000000000000000000.index      sparse map from offset to position
+//!     00000000000000000000.timeindex  sparse map from timestamp to offset
 //!     leader-epoch-checkpoint         where leader epochs begin
-//!     00000000000000000000.snapshot   the idempotent producers of what is below
+//!     00000000000000000000.snapshot   idempotent producer state below this offset
 //!   __cluster_metadata-0/             the same, and
 //!     quorum-state                    the vote
 //!     OFFSET-EPOCH.checkpoint         snapshots
 //! ```
-//! All formats are Kafka's own: its tools read what this writes, and this opens what Kafka wrote (`.ci/kafka-log`).
+//! All formats are Kafka's own. Kafka's tools read what this crate writes, and this crate opens what Kafka
+//! wrote (`.ci/kafka-log`).
 //!
-//! # What is durable when
-//! | after | a crash of the machine loses |
+//! # Durability
+//! | after | a machine crash loses |
 //! |---|---|
-//! | [`Log::create`] | perhaps the log: it is as durable as the records in it |
-//! | [`Log::append`] | perhaps what was appended since the last flush: the end of it, or all, or any sectors of it |
-//! | [`Log::flush`], [`Log::truncate`], [`Log::restart`], [`Log::forget_before`] | nothing of what they say |
-//! | a segment's end | nothing of that segment, its indexes and its leader epochs |
-//! | a step of [`Log::compact`] | perhaps the work of its pass; no record that the pass would keep |
-//! | any of [`files`] | nothing: they are replaced as a whole |
+//! | [`Log::create`] | possibly the log, which is only as durable as its records |
+//! | [`Log::append`] | possibly data since the last flush: its tail, all of it, or any sectors |
+//! | [`Log::flush`], [`Log::truncate`], [`Log::restart`], [`Log::forget_before`] | nothing that they cover |
+//! | a segment roll | nothing of that segment, its indexes or its leader epochs |
+//! | a step of [`Log::compact`] | possibly the work of its pass, but no record that the pass would keep |
+//! | writing any of [`files`] | nothing: they are replaced atomically |
 //!
-//! So only the last segment can be torn, and opening a log looks through that one alone. It cuts the tail at the first batch
-//! that is not sound and says so ([`Recovery`]). What no crash explains (damage in an earlier segment, or among records that are known
-//! to have been flushed) is refused: file, position, what was found, what was expected, what to do ([`Damage`]), and nothing is changed.
+//! So only the last segment can be torn, and opening a log scans only that one. It truncates the tail at the
+//! first invalid batch and reports this ([`Recovery`]). Damage that a crash cannot explain (in an earlier
+//! segment, or in records known to have been flushed) is an error, and nothing is changed. The error gives
+//! the file, the position, what was found, what was expected and how to fix it ([`Damage`]).
 //!
 //! # Invariants
-//! - Nothing enters a log whose checksum, offsets and leader epochs were not checked.
-//! - After a write or a sync failed, the log does nothing any more: what reached the disk is not known (and to sync again
-//!   would not tell).
-//! - The real disk and the simulated one ([`disk`]) behave alike while nothing fails.
+//! - A batch enters a log only after its checksum, offsets and leader epoch are checked.
+//! - After a failed write or sync the log is unusable, because it is unknown what reached the disk, and
+//!   syncing again would not tell.
+//! - The real and the simulated disk ([`disk`]) behave the same as long as nothing fails.
 //!
 //! # Sources
-//! Kafka's record batch format 2 (KIP-98), leader epochs (KIP-101, KIP-279), snapshots (KIP-630), `quorum-state` (KIP-595, KIP-853),
-//! directory ids (KIP-858), clean shutdown with the broker epoch (KIP-966). Formats were taken from Kafka's sources and are held against
-//! Kafka 4.3.1.
+//! Kafka's record batch format 2 (KIP-98), leader epochs (KIP-101, KIP-279), snapshots (KIP-630),
+//! `quorum-state` (KIP-595, KIP-853), directory ids (KIP-858), clean shutdown with the broker epoch
+//! (KIP-966). The formats were taken from Kafka's sources and are tested against Kafka 4.3.1.
 //!
 //! # Not implemented
-//! - Transactions' indexes (`.txnindex`): Kafka's are left alone, and not written.
-//! - The base offset of a batch is outside of its checksum. In the very last batch, a flipped bit that makes it a little larger looks like a gap.
-//! - The leader epoch of a batch is outside of its checksum. Below the recovery point it is held against the checkpoint; above it a
-//!   flipped bit that makes it larger is not seen.
-//! - In the last segment above the recovery point, decay cannot be told from a torn write: it is cut, with a note that sound
-//!   batches follow ([`Cut::sound_behind`]). What was lost so must come back from other replicas.
+//! - Transaction indexes (`.txnindex`) are not written. Kafka's are left alone.
+//! - A batch's checksum does not cover its base offset. In the very last batch, a bit flip that increases it
+//!   slightly looks like a gap.
+//! - A batch's checksum does not cover its leader epoch. Below the recovery point it is checked against the
+//!   checkpoint. Above it, a bit flip that increases it goes undetected.
+//! - In the last segment above the recovery point, bit rot cannot be told from a torn write. The log is
+//!   truncated there, with a note that valid batches follow ([`Cut::sound_behind`]). The lost records must be
+//!   recovered from other replicas.
 //! - More than one data directory, remote storage, memory maps, preallocation.
-//! - A segment is flushed in the append that ends it: who appends waits for that, as long as the disk takes.
+//! - A segment is flushed by the append that rolls it, so that append blocks on the disk.
 
 mod buffer;
 mod cleaner;

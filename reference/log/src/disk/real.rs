@@ -1,4 +1,4 @@
-//! A directory of the file system.
+//! A disk backed by a directory in the file system.
 
 use std::fs;
 use std::io;
@@ -15,16 +15,16 @@ use rustix::process::{Resource, getrlimit};
 use super::spread::Spread;
 use super::{Disk, File, parent, with_suffix};
 
-/// The file whose lock says that a process uses the directory: Kafka's name.
+/// The lock file that marks the directory as in use. The name is Kafka's.
 const LOCK: &str = ".lock";
 
-/// What the name of a directory ends in that is being removed: Kafka's way.
+/// The suffix of a directory that is being removed, as in Kafka.
 const REMOVED: &str = ".0-delete";
 
-/// A directory of the file system, locked against other processes.
+/// A directory in the file system, locked against other processes.
 #[derive(Debug, Clone)]
 pub struct RealDisk {
-    /// Set if partitions are spread over further directories.
+    /// Set if partitions are spread over additional directories.
     spread: Option<Arc<Spread>>,
     root: Arc<Root>,
 }
@@ -32,17 +32,17 @@ pub struct RealDisk {
 #[derive(Debug)]
 struct Root {
     path: PathBuf,
-    /// What is to be synced soon is put off.
+    /// Whether `_soon` syncs are being deferred.
     defers: AtomicBool,
-    /// Something was.
+    /// Whether any sync has been deferred.
     deferred: AtomicBool,
     /// How many more long-lived files may hold a descriptor.
     descriptors: AtomicU64,
-    /// Held, and let go of with the last handle.
+    /// The directory lock, released when the last handle is dropped.
     _lock: fs::File,
 }
 
-/// A file of the file system.
+/// A file in the file system.
 #[derive(Debug)]
 pub struct RealFile {
     descriptor: Descriptor,
@@ -52,9 +52,9 @@ pub struct RealFile {
 
 #[derive(Debug)]
 enum Descriptor {
-    /// Of a short-lived handle.
+    /// The descriptor of a short-lived handle.
     Uncounted(fs::File),
-    /// One of [`Root::descriptors`].
+    /// A descriptor that counts against [`Root::descriptors`].
     Counted(fs::File),
     /// The file is opened for each use.
     Closed,
@@ -79,14 +79,14 @@ impl Drop for RealFile {
 
 fn open(path: &Path) -> io::Result<fs::File> {
     match fs::OpenOptions::new().read(true).write(true).open(path) {
-        // Kafka takes the right to write from its snapshots.
+        // Kafka makes its snapshots read-only.
         Err(error) if error.kind() == io::ErrorKind::PermissionDenied => fs::File::open(path),
         other => other,
     }
 }
 
 impl Root {
-    /// Whether something is put off now.
+    /// Defers a sync if a deferral is active, and returns whether it did.
     fn defer(&self) -> bool {
         let defers = self.defers.load(Ordering::Acquire);
         if defers {
@@ -97,17 +97,19 @@ impl Root {
 }
 
 impl RealDisk {
-    /// Uses a directory, which is made if it is not there.
+    /// Opens a directory, creating it if necessary.
     ///
-    /// [`io::ErrorKind::WouldBlock`] if another process uses it.
+    /// Fails with [`io::ErrorKind::WouldBlock`] if another process is using it.
     ///
-    /// Clients decide how many segments there are, so segments hold at most half of the process's file descriptors.
+    /// Clients control the number of segments, so segments may hold at most half of the process's file
+    /// descriptors.
     pub fn open(path: impl Into<PathBuf>) -> io::Result<Self> {
         let limit = getrlimit(Resource::Nofile).current.unwrap_or(u64::MAX);
         Self::open_with_descriptors(path, limit / 2)
     }
 
-    /// As [`RealDisk::open`], with at most `descriptors` segments held open. The others are opened for each use.
+    /// Like [`RealDisk::open`], but keeps at most `descriptors` segments open. The others are opened for each
+    /// use.
     pub fn open_with_descriptors(path: impl Into<PathBuf>, descriptors: u64) -> io::Result<Self> {
         let path = path.into();
         fs::create_dir_all(&path)?;
@@ -132,12 +134,12 @@ impl RealDisk {
         })
     }
 
-    /// Where it is.
+    /// The directory's path.
     pub fn path(&self) -> &Path {
         &self.root.path
     }
 
-    /// One disk over this directory and `others`.
+    /// Returns one disk that spans this directory and `others`.
     pub(crate) fn spanning(
         &self,
         others: &[Self],
@@ -151,7 +153,7 @@ impl RealDisk {
         })
     }
 
-    /// Each directory by itself.
+    /// The individual directories.
     fn parts(&self) -> &[Self] {
         self.spread.as_ref().map_or(std::slice::from_ref(self), |spread| &spread.disks)
     }
@@ -168,7 +170,7 @@ impl Disk for RealDisk {
     fn list(&self, directory: &str) -> io::Result<Vec<String>> {
         let mut names = Vec::new();
         for entry in fs::read_dir(self.at(directory))? {
-            // Names of ours are ASCII; what is not cannot be one.
+            // Our file names are ASCII, so a name that is not UTF-8 is not ours.
             if let Ok(name) = entry?.file_name().into_string() {
                 names.push(name);
             }
@@ -194,7 +196,7 @@ impl Disk for RealDisk {
 
     fn create(&self, path: &str) -> io::Result<RealFile> {
         let path = self.at(path);
-        // A new file: who has the old one open keeps it as it was.
+        // Unlink the old file first, so that its open handles see it unchanged.
         match fs::remove_file(&path) {
             Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(error),
             _ => {}
@@ -218,7 +220,7 @@ impl Disk for RealDisk {
         if let Some(spread) = &self.spread {
             return spread.disk_of(path).remove_directory(path).map(|()| spread.forget(path));
         }
-        // All at once, as far as anybody can see: first it gets a name that says what it is.
+        // Rename it to mark it as deleted, so that the removal appears atomic.
         let removed = self.at(&with_suffix(path, REMOVED));
         fs::rename(self.at(path), &removed)?;
         fs::File::open(self.at(parent(path)))?.sync_all()?;
@@ -254,13 +256,13 @@ impl Disk for RealDisk {
     }
 }
 
-/// Makes durable what is in this directory, and with it all of its file system: one call, however much it is.
+/// Syncs the whole file system that holds this directory, in one call.
 #[cfg(target_os = "linux")]
 fn sync_all_of(path: &Path) -> io::Result<()> {
     Ok(rustix::fs::syncfs(fs::File::open(path)?)?)
 }
 
-/// Makes durable what is in this directory, one after the other.
+/// Syncs everything in this directory, one file at a time.
 #[cfg(not(target_os = "linux"))]
 fn sync_all_of(path: &Path) -> io::Result<()> {
     for entry in fs::read_dir(path)? {
@@ -302,7 +304,7 @@ impl File for RealFile {
 
     fn sync(&self) -> io::Result<()> {
         match self.with(fs::File::sync_data) {
-            // The segment was deleted while its flush was queued: nothing is left to sync.
+            // The segment was deleted while its flush was queued, so there is nothing to sync.
             Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
             synced => synced,
         }

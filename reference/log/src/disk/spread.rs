@@ -1,4 +1,4 @@
-//! Which of several log directories holds each partition.
+//! Maps each partition to one of several log directories.
 
 use std::collections::HashMap;
 use std::io;
@@ -17,7 +17,7 @@ pub(super) struct Spread {
     pub(super) adopted: Vec<Uuid>,
     /// New partitions go to the disks from this index on.
     first_open: usize,
-    /// Folders of the main directory that contain another of the directories.
+    /// Folders in the main directory that contain another log directory.
     nested: Vec<String>,
     places: Mutex<Places>,
 }
@@ -41,8 +41,8 @@ fn is_partition(path: &str) -> bool {
     path != METADATA && !path.contains('/') && parse_name(path).is_some()
 }
 
-/// The folders of the first directory that lead to the others. A directory must not look like a partition of another, since it
-/// would be deleted as a leftover.
+/// Returns the folders of the first directory that lead to the others. A directory must not look like a
+/// partition of another, since it would be deleted as a leftover.
 fn nested(disks: &[RealDisk]) -> io::Result<Vec<String>> {
     let paths = disks.iter().map(|disk| disk.path().canonicalize()).collect::<io::Result<Vec<_>>>()?;
     let mut names = Vec::new();
@@ -99,13 +99,13 @@ impl Spread {
         &self.disks[self.places().of.get(name).copied().unwrap_or(0)]
     }
 
-    /// Turns a listing of the main directory into one of the whole disk.
+    /// Extends a listing of the main directory to cover the whole disk.
     pub(super) fn complete(&self, names: &mut Vec<String>) {
         names.retain(|name| !self.nested.contains(name));
         names.extend(self.places().of.iter().filter(|(_, index)| **index > 0).map(|(name, _)| name.clone()));
     }
 
-    /// Gives a new partition to the disk that has the fewest, as Kafka does.
+    /// Assigns a new partition to the disk that has the fewest, as Kafka does.
     pub(super) fn place(&self, path: &str) {
         let mut places = self.places();
         if is_partition(path) && !places.of.contains_key(path) {
@@ -116,7 +116,7 @@ impl Spread {
         }
     }
 
-    /// Notes that a path is gone.
+    /// Records that a path was removed.
     pub(super) fn forget(&self, path: &str) {
         let mut places = self.places();
         if let Some(index) = places.of.remove(path) {

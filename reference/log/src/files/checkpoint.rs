@@ -2,13 +2,13 @@
 
 use std::fmt::{Display, Write as _};
 
-/// The only version there is.
+/// The only format version.
 const VERSION: &str = "0";
 
-/// The lines of the entries, checked against their count; or what was found instead.
+/// Returns the entry lines after checking their count, or describes what was found instead.
 pub(super) fn parse(bytes: &[u8]) -> Result<Vec<&str>, String> {
     let text = std::str::from_utf8(bytes).map_err(|_| "invalid UTF-8".to_owned())?;
-    // A file that was made and never written: Kafka reads it as one without entries.
+    // The file was created but never written. Kafka reads that as no entries.
     if text.is_empty() {
         return Ok(Vec::new());
     }
@@ -36,8 +36,8 @@ pub(super) fn format(count: usize, entries: impl Iterator<Item = impl Display>) 
     text.into_bytes()
 }
 
-/// What the format is, for who finds something else.
+/// A description of the format, for error messages.
 pub(super) const EXPECTED: &str = "a checkpoint: version 0, the entry count, and one line per entry";
 
-/// No checkpoint is larger.
+/// The maximum size of a checkpoint.
 pub(super) const SIZE_MAX: u64 = 64 << 20;

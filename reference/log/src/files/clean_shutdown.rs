@@ -1,4 +1,4 @@
-//! `.kafka_cleanshutdown`: that the process stopped in good order, so that nothing needs to be looked through.
+//! `.kafka_cleanshutdown`: marks a clean shutdown, after which nothing needs to be scanned.
 
 use serde::Deserialize;
 
@@ -9,7 +9,7 @@ use crate::disk::{Disk, read_whole, replace};
 /// The file's name, in the data directory.
 pub const NAME: &str = ".kafka_cleanshutdown";
 
-/// A stop in good order.
+/// A clean shutdown.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Default)]
 pub struct CleanShutdown {
     /// The broker epoch of the process that stopped (KIP-966), if it is known.
@@ -22,24 +22,25 @@ struct Content {
     broker_epoch: Option<i64>,
 }
 
-/// Reads the bytes of the file: whatever they are, the stop was in good order.
+/// Parses the file. The shutdown was clean whatever it contains.
 pub fn decode(bytes: &[u8]) -> CleanShutdown {
     let content: Option<Content> = serde_json::from_slice(bytes).ok();
     CleanShutdown { broker_epoch: content.and_then(|content| content.broker_epoch) }
 }
 
-/// The bytes of the file.
+/// Encodes the file.
 pub fn encode(shutdown: CleanShutdown) -> Vec<u8> {
     let epoch = shutdown.broker_epoch.unwrap_or(-1);
     format!("{{\"version\":0,\"brokerEpoch\":{epoch}}}").into_bytes()
 }
 
-/// Says that all logs are closed: the last thing that a process does.
+/// Marks all logs as closed. This is the last thing that a process does.
 pub fn note<D: Disk>(disk: &D, shutdown: CleanShutdown) -> Result<(), LogError> {
     replace(disk, NAME, &encode(shutdown)).map_err(LogError::io(NAME, "replace it"))
 }
 
-/// Reads the file and removes it, durably: what happens from now on is no longer in good order. `None` if there is none.
+/// Reads the file and durably removes it, so that a later crash counts as unclean. Returns `None` if it does
+/// not exist.
 pub fn take<D: Disk>(disk: &D) -> Result<Option<CleanShutdown>, LogError> {
     let bytes = read_whole(disk, NAME, SIZE_MAX).map_err(LogError::io(NAME, "read it"))?;
     let Some(bytes) = bytes else { return Ok(None) };

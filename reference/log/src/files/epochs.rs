@@ -9,7 +9,7 @@ use crate::disk::{Disk, join, read_whole, replace_soon};
 /// The file's name, in the directory of the log.
 pub const NAME: &str = "leader-epoch-checkpoint";
 
-/// Reads the bytes of the file; what was found instead, if they are none.
+/// Parses the file, or describes what was found instead.
 pub fn decode(bytes: &[u8]) -> Result<EpochCache, String> {
     let mut starts = Vec::new();
     for line in checkpoint::parse(bytes)? {
@@ -24,13 +24,13 @@ pub fn decode(bytes: &[u8]) -> Result<EpochCache, String> {
     EpochCache::from_starts(starts).ok_or_else(|| "epochs or offsets that do not increase".to_owned())
 }
 
-/// The bytes of the file.
+/// Encodes the file.
 pub fn encode(epochs: &EpochCache) -> Vec<u8> {
     let starts = epochs.starts();
     checkpoint::format(starts.len(), starts.iter().map(|entry| format!("{} {}", entry.epoch, entry.start)))
 }
 
-/// What is saved of a log: its epochs, and before them that of the record before its start, if that is known.
+/// The epochs to save for a log, preceded by the epoch of the record before its start, if known.
 pub(crate) fn of(view: &LogView) -> EpochCache {
     let (base_epoch, before) = (view.base_epoch(), view.start() - 1);
     let mut starts = Vec::new();
@@ -41,14 +41,14 @@ pub(crate) fn of(view: &LogView) -> EpochCache {
     EpochCache::from_starts(starts).unwrap_or_default()
 }
 
-/// Reads it; `None` if it is not there or is damaged, since the batches say the same.
+/// Loads the file. Returns `None` if it is missing or damaged, since it can be rebuilt from the batches.
 pub(crate) fn load<D: Disk>(disk: &D, directory: &str) -> Result<Option<EpochCache>, LogError> {
     let path = join(directory, NAME);
     let bytes = read_whole(disk, &path, checkpoint::SIZE_MAX).map_err(LogError::io(&path, "read it"))?;
     Ok(bytes.and_then(|bytes| decode(&bytes).ok()))
 }
 
-/// Saves it: durable soon, since the batches say the same.
+/// Saves the file. The sync may be deferred, since it can be rebuilt from the batches.
 pub(crate) fn save<D: Disk>(disk: &D, directory: &str, epochs: &EpochCache) -> Result<(), LogError> {
     let path = join(directory, NAME);
     replace_soon(disk, &path, &encode(epochs)).map_err(LogError::io(&path, "replace it"))

@@ -14,18 +14,19 @@ pub const NAME: &str = "log-directories";
 
 const VERSION: &str = "version 1";
 
-/// What the file says.
+/// The file's contents.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 #[non_exhaustive]
 pub struct LogDirectories {
     /// `member ID PATH`: directories without which the node must not start. The path is for messages.
     pub members: BTreeMap<Uuid, String>,
-    /// `adopted ID`: directories that came with replicas. The controller may know those by this id (KIP-858), so the broker
-    /// registers it. All other replicas count as being in the main directory.
+    /// `adopted ID`: directories that were added with replicas already in them. The controller may know those
+    /// replicas by this id (KIP-858), so the broker registers it. All other replicas count as being in the
+    /// main directory.
     pub adopted: BTreeSet<Uuid>,
 }
 
-/// Reads the bytes of the file; what was found instead, if they are none.
+/// Parses the file, or describes what was found instead.
 pub fn decode(bytes: &[u8]) -> Result<LogDirectories, String> {
     let text = String::from_utf8_lossy(bytes);
     let mut lines = text.lines().filter(|line| !line.trim().is_empty());
@@ -44,7 +45,7 @@ pub fn decode(bytes: &[u8]) -> Result<LogDirectories, String> {
     Ok(found)
 }
 
-/// The bytes of the file.
+/// Encodes the file.
 pub fn encode(directories: &LogDirectories) -> Vec<u8> {
     let mut text = format!("{VERSION}\n");
     for (id, path) in &directories.members {
@@ -56,7 +57,7 @@ pub fn encode(directories: &LogDirectories) -> Vec<u8> {
     text.into_bytes()
 }
 
-/// Reads it; empty for a node that has one directory.
+/// Loads the file. The result is empty for a node with one directory.
 pub fn load<D: Disk>(disk: &D) -> Result<LogDirectories, LogError> {
     let bytes = read_whole(disk, NAME, SIZE_MAX).map_err(LogError::io(NAME, "read it"))?;
     let Some(bytes) = bytes else { return Ok(LogDirectories::default()) };
@@ -65,7 +66,7 @@ pub fn load<D: Disk>(disk: &D) -> Result<LogDirectories, LogError> {
     Ok(decode(&bytes).map_err(|found| Damage::new(NAME, found, expected, cure))?)
 }
 
-/// Replaces it.
+/// Replaces the file.
 pub(crate) fn save<D: Disk>(disk: &D, directories: &LogDirectories) -> Result<(), LogError> {
     replace(disk, NAME, &encode(directories)).map_err(LogError::io(NAME, "replace it"))
 }

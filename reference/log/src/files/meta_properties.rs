@@ -1,4 +1,4 @@
-//! `meta.properties`: whose data directory this is.
+//! `meta.properties`: the cluster and node that own a data directory.
 
 use std::collections::BTreeMap;
 
@@ -13,18 +13,18 @@ pub const NAME: &str = "meta.properties";
 
 const EXPECTED: &str = "version=1, cluster.id and node.id, one property per line";
 
-/// What the file says, version 1.
+/// The file's contents, in version 1.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub struct MetaProperties {
-    /// The cluster: 22 characters, or whatever it was formatted with.
+    /// The cluster id: 22 characters, or whatever it was formatted with.
     pub cluster_id: String,
     /// The node.
     pub node_id: NodeId,
-    /// The directory, which a disk that was lost does not have any more (KIP-858, KIP-853).
+    /// The directory id, which is lost along with the disk (KIP-858, KIP-853).
     pub directory_id: Option<Uuid>,
 }
 
-/// Reads the bytes of the file; what was found instead, if they are none.
+/// Parses the file, or describes what was found instead.
 pub fn decode(bytes: &[u8]) -> Result<MetaProperties, String> {
     let text = std::str::from_utf8(bytes).map_err(|_| "invalid UTF-8".to_owned())?;
     let mut properties = BTreeMap::new();
@@ -51,8 +51,8 @@ pub fn decode(bytes: &[u8]) -> Result<MetaProperties, String> {
     Ok(MetaProperties { cluster_id: property("cluster.id")?.clone(), node_id: NodeId(node_id), directory_id })
 }
 
-/// A property of a Java properties file: key and value, with `=`, `:` or a space between, and backslashes before what is meant
-/// literally. A value that goes on in the next line is refused.
+/// Parses a line of a Java properties file: a key and a value separated by `=`, `:` or a space, with
+/// backslash escapes. Line continuations are rejected.
 fn property(line: &str) -> Option<(String, String)> {
     let (mut key, mut value) = (String::new(), String::new());
     let mut in_value = false;
@@ -89,7 +89,7 @@ fn property(line: &str) -> Option<(String, String)> {
     Some((key, value))
 }
 
-/// The bytes of the file.
+/// Encodes the file.
 pub fn encode(properties: &MetaProperties) -> Vec<u8> {
     let mut text = "#\n".to_owned();
     text += &format!("cluster.id={}\n", escaped(&properties.cluster_id));
@@ -114,7 +114,7 @@ fn escaped(value: &str) -> String {
     text
 }
 
-/// Reads it; `None` if the directory was not formatted.
+/// Loads the file, or returns `None` if the directory is not formatted.
 pub fn load<D: Disk>(disk: &D) -> Result<Option<MetaProperties>, LogError> {
     let bytes = read_whole(disk, NAME, SIZE_MAX).map_err(LogError::io(NAME, "read it"))?;
     let Some(bytes) = bytes else { return Ok(None) };
@@ -126,7 +126,7 @@ pub fn load<D: Disk>(disk: &D) -> Result<Option<MetaProperties>, LogError> {
     Ok(Some(decoded))
 }
 
-/// Writes it into a directory that is being formatted.
+/// Writes the file into a directory that is being formatted.
 pub fn save<D: Disk>(disk: &D, properties: &MetaProperties) -> Result<(), LogError> {
     replace(disk, NAME, &encode(properties)).map_err(LogError::io(NAME, "replace it"))
 }

@@ -1,19 +1,21 @@
-//! The small files beside segments, in Kafka's own formats. Each is replaced as a whole: after a crash it is the old one or the new.
+//! The small files stored alongside segments, in Kafka's own formats. Each is replaced atomically, so a crash
+//! leaves either the old or the new version.
 //!
-//! | file | says | if it is damaged |
+//! | file | contents | if it is damaged |
 //! |---|---|---|
-//! | `meta.properties` | whose data directory this is | refused |
-//! | `quorum-state` | epoch, leader and vote of the quorum | refused |
-//! | `leader-epoch-checkpoint` | where leader epochs begin in a log | made anew from the batches |
-//! | `recovery-point-offset-checkpoint`, `log-start-offset-checkpoint`, `replication-offset-checkpoint`, `cleaner-offset-checkpoint` | an offset for each log | refused |
-//! | `partition.metadata` | the topic's id | refused |
-//! | `.kafka_cleanshutdown` | that the last stop was in good order | taken for such without a broker epoch |
-//! | `OFFSET-EPOCH.checkpoint` | a snapshot | refused |
-//! | `OFFSET.snapshot` | the idempotent producers of a log below an offset | removed: an older one is taken, or the log |
-//! | `log-directories` (ours) | which further directories the node has | refused |
-//! | `restart-offset` (ours; Kafka leaves it alone) | that the log is being dropped, and where it goes on | refused |
+//! | `meta.properties` | the owner of the data directory | error |
+//! | `quorum-state` | the quorum's epoch, leader and vote | error |
+//! | `leader-epoch-checkpoint` | where leader epochs begin in a log | rebuilt from the batches |
+//! | `recovery-point-offset-checkpoint`, `log-start-offset-checkpoint`, `replication-offset-checkpoint`, `cleaner-offset-checkpoint` | an offset for each log | error |
+//! | `partition.metadata` | the topic's id | error |
+//! | `.kafka_cleanshutdown` | marks the last shutdown as clean | still counts, without a broker epoch |
+//! | `OFFSET-EPOCH.checkpoint` | a snapshot | error |
+//! | `OFFSET.snapshot` | a log's idempotent producers below an offset | removed; an older one or the log is used |
+//! | `log-directories` (ours) | the node's other directories | error |
+//! | `restart-offset` (ours; Kafka ignores it) | marks that the log is being dropped, and where it restarts | error |
 //!
-//! Each has a `decode`, which takes any bytes and says in words what it found instead, and an `encode`.
+//! Each has an `encode` and a `decode`. `decode` accepts any bytes, and describes what it found if they are
+//! invalid.
 
 mod checkpoint;
 pub mod clean_shutdown;
@@ -29,5 +31,5 @@ pub(crate) mod restart;
 pub mod snapshot;
 pub mod uuid;
 
-/// No small file that is not a checkpoint is larger.
+/// The maximum size of these files, except for checkpoints.
 const SIZE_MAX: u64 = 1 << 20;

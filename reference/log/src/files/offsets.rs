@@ -1,4 +1,4 @@
-//! The offset checkpoints of a data directory: an offset for each log, by the name of its directory.
+//! A data directory's offset checkpoints. Each holds one offset per log, keyed by the log's directory name.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -9,9 +9,9 @@ use super::checkpoint;
 use crate::disk::{Disk, read_whole, replace};
 use crate::{Damage, LogError};
 
-/// Up to where each log is flushed.
+/// How far each log is flushed.
 pub const RECOVERY_POINTS: &str = "recovery-point-offset-checkpoint";
-/// Where each log starts, if not with its first segment.
+/// Each log's start offset, if it differs from that of its first segment.
 pub const LOG_STARTS: &str = "log-start-offset-checkpoint";
 /// The high watermark of each log.
 pub const HIGH_WATERMARKS: &str = "replication-offset-checkpoint";
@@ -21,7 +21,7 @@ pub const CLEANER_OFFSETS: &str = "cleaner-offset-checkpoint";
 /// Offsets by the log's directory, such as `topic-0`.
 pub type OffsetMap = BTreeMap<String, Offset>;
 
-/// Reads the bytes of such a file; what was found instead, if they are none.
+/// Parses an offset checkpoint, or describes what was found instead.
 pub fn decode(bytes: &[u8]) -> Result<OffsetMap, String> {
     let mut offsets = OffsetMap::new();
     for line in checkpoint::parse(bytes)? {
@@ -40,7 +40,7 @@ pub fn decode(bytes: &[u8]) -> Result<OffsetMap, String> {
     Ok(offsets)
 }
 
-/// The bytes of such a file. Names that are no topic and partition are left out.
+/// Encodes an offset checkpoint. Names that are not a topic and partition are omitted.
 pub fn encode(offsets: &OffsetMap) -> Vec<u8> {
     let entries = || offsets.iter().filter_map(|(name, offset)| Some((name.rsplit_once('-')?, offset)));
     let lines = entries().map(|((topic, partition), offset)| Line { topic, partition, offset: *offset });
@@ -59,7 +59,7 @@ impl fmt::Display for Line<'_> {
     }
 }
 
-/// Reads one of these files; empty if it is not there.
+/// Loads one of these files. The result is empty if it does not exist.
 pub fn load<D: Disk>(disk: &D, name: &str) -> Result<OffsetMap, LogError> {
     parse(name, &read(disk, name)?)
 }

@@ -9,7 +9,7 @@ use crate::{Damage, LogError};
 /// The file's name, in the directory of the log.
 pub const NAME: &str = "partition.metadata";
 
-/// Reads the bytes of the file; what was found instead, if they are none.
+/// Parses the file, or describes what was found instead.
 pub fn decode(bytes: &[u8]) -> Result<Uuid, String> {
     let text = std::str::from_utf8(bytes).map_err(|_| "invalid UTF-8".to_owned())?;
     let mut lines = text.lines();
@@ -26,17 +26,17 @@ pub fn decode(bytes: &[u8]) -> Result<Uuid, String> {
     uuid::parse(&topic).filter(|id| *id != Uuid::ZERO).ok_or_else(|| format!("topic_id {topic:?}"))
 }
 
-/// The bytes of the file.
+/// Encodes the file.
 pub fn encode(topic: Uuid) -> Vec<u8> {
     format!("version: 0\ntopic_id: {}", uuid::format(topic)).into_bytes()
 }
 
-/// What the file begins with.
+/// The text before the topic id.
 const FRONT: &str = "version: 0\ntopic_id: ";
-/// How many characters an id has.
+/// The length of an id in characters.
 const ID_LENGTH: usize = 22;
 
-/// Whether a crash may have left this of a file that was being written: a part of its front, and zeros where bytes never came.
+/// Whether this could be a torn write: a prefix of a valid file, followed by any number of zeros.
 fn is_torn(bytes: &[u8]) -> bool {
     let written = bytes.len() - bytes.iter().rev().take_while(|byte| **byte == 0).count();
     match bytes[..written].strip_prefix(FRONT.as_bytes()) {
@@ -48,7 +48,8 @@ fn is_torn(bytes: &[u8]) -> bool {
     }
 }
 
-/// Reads it; `None` if it is not there, or was being written when the machine crashed: it is durable before anything else of the log is.
+/// Loads the file. Returns `None` if it is missing or was torn by a crash, which is safe because it becomes
+/// durable before the rest of the log.
 pub fn load<D: Disk>(disk: &D, directory: &str) -> Result<Option<Uuid>, LogError> {
     let path = join(directory, NAME);
     let bytes = read_whole(disk, &path, SIZE_MAX).map_err(LogError::io(&path, "read it"))?;
@@ -61,14 +62,14 @@ pub fn load<D: Disk>(disk: &D, directory: &str) -> Result<Option<Uuid>, LogError
     Ok(Some(decoded))
 }
 
-/// Writes it, of a directory that has none. It is durable with the first flush of the log.
+/// Writes the file in a directory that has none. It becomes durable with the log's first flush.
 pub fn save<D: Disk>(disk: &D, directory: &str, topic: Uuid) -> Result<(), LogError> {
     let path = join(directory, NAME);
     let file = disk.create(&path).map_err(LogError::io(&path, "create it"))?;
     file.write_at(0, &encode(topic)).map_err(LogError::io(&path, "write it"))
 }
 
-/// Makes it durable soon, if it is there; not its name.
+/// Syncs the file if it exists, but not its directory entry. The sync may be deferred.
 pub(crate) fn sync_soon<D: Disk>(disk: &D, directory: &str) -> Result<(), LogError> {
     let path = join(directory, NAME);
     match disk.open(&path) {

@@ -1,7 +1,7 @@
-//! `OFFSET.snapshot`: the producers of a log as of its records below this offset (KIP-98).
+//! `OFFSET.snapshot`: a log's producer state as of the records below this offset (KIP-98).
 //!
-//! One is written when a segment ends, and one when the log is closed. Opening a log takes the newest that can be used, and the batches
-//! behind it: [`LogProducers`](crate::LogProducers).
+//! One is written when a segment rolls and when the log is closed. Opening a log loads the newest usable
+//! snapshot and replays the batches after it. See [`LogProducers`](crate::LogProducers).
 
 use highwater_core::Offset;
 use highwater_core::producer::Snapshot;
@@ -11,7 +11,7 @@ use crate::{Damage, LogError};
 
 const SUFFIX: &str = ".snapshot";
 
-/// No snapshot is larger: 46 bytes for each of a million producers are less.
+/// The maximum snapshot size, enough for a million producers at 46 bytes each.
 const SIZE_MAX: u64 = 64 << 20;
 
 const CURE: &str = "Remove it: the state is rebuilt from an older snapshot and the log.";
@@ -21,7 +21,7 @@ pub fn name(offset: Offset) -> String {
     format!("{offset:020}{SUFFIX}")
 }
 
-/// The offset that a file's name says.
+/// Parses the offset from a file name.
 pub fn parse_name(name: &str) -> Option<Offset> {
     let digits = name.strip_suffix(SUFFIX)?;
     let is_number = digits.len() == 20 && digits.bytes().all(|byte| byte.is_ascii_digit());
@@ -37,10 +37,10 @@ pub fn list<D: Disk>(disk: &D, directory: &str) -> Result<Vec<Offset>, LogError>
     }
 }
 
-/// Reads one.
+/// Loads a snapshot.
 ///
 /// # Errors
-/// If it is damaged, or not there.
+/// If it is damaged or missing.
 pub fn load<D: Disk>(disk: &D, directory: &str, offset: Offset) -> Result<Snapshot, LogError> {
     let path = join(directory, &name(offset));
     let damage = |found: String| Damage::new(&path, found, "a producer snapshot of version 1", CURE).into();
@@ -54,14 +54,14 @@ pub fn load<D: Disk>(disk: &D, directory: &str, offset: Offset) -> Result<Snapsh
     Snapshot::decode(&bytes).map_err(|error| damage(error.to_string()))
 }
 
-/// Writes one, durably, though not before the end of a deferral ([`Disk::begin_deferral`]) if there is one: a crash before that may leave a part of
-/// it, which is not read for sound.
+/// Writes a snapshot durably. During a deferral ([`Disk::begin_deferral`]) it is not durable until the
+/// deferral ends. A crash before then may leave a partial file, which fails validation.
 pub fn save<D: Disk>(disk: &D, directory: &str, offset: Offset, snapshot: &Snapshot) -> Result<(), LogError> {
     let path = join(directory, &name(offset));
     replace_soon(disk, &path, &snapshot.encode()).map_err(LogError::io(&path, "replace it"))
 }
 
-/// Removes these, durably, though not before the end of a deferral if there is one.
+/// Removes these snapshots durably. During a deferral the removal is not durable until the deferral ends.
 pub fn remove<D: Disk>(disk: &D, directory: &str, offsets: &[Offset]) -> Result<(), LogError> {
     if offsets.is_empty() {
         return Ok(());

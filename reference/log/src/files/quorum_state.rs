@@ -13,7 +13,7 @@ pub const NAME: &str = "quorum-state";
 
 const EXPECTED: &str = "one JSON object of data_version 0 or 1";
 const VERSION_MAX: i16 = 1;
-/// Stands for no leader and no vote.
+/// The id that means no leader or no vote.
 const NOBODY: i32 = -1;
 
 #[derive(Deserialize)]
@@ -27,7 +27,7 @@ struct Content {
     voted_directory_id: Option<String>,
 }
 
-/// Reads the bytes of the file, version 0 or 1; what was found instead, if they are none.
+/// Parses the file in version 0 or 1, or describes what was found instead.
 pub fn decode(bytes: &[u8]) -> Result<ElectionState, String> {
     let content: Content =
         serde_json::from_slice(bytes).map_err(|error| format!("something else: {error}"))?;
@@ -56,7 +56,7 @@ pub fn decode(bytes: &[u8]) -> Result<ElectionState, String> {
     })
 }
 
-/// The bytes of the file, version 1.
+/// Encodes the file in version 1.
 pub fn encode(state: &ElectionState) -> Vec<u8> {
     let leader = state.leader.map_or(NOBODY, |id| id.0);
     let (voted, directory) = state.voted.map_or((NOBODY, Uuid::ZERO), |key| (key.id.0, key.directory));
@@ -69,7 +69,7 @@ pub fn encode(state: &ElectionState) -> Vec<u8> {
     .into_bytes()
 }
 
-/// The bytes of the file, version 0, which does not know directories and names the voters.
+/// Encodes the file in version 0, which lists the voters and has no directory ids.
 pub fn encode_version_0(state: &ElectionState, voters: &[NodeId]) -> Vec<u8> {
     let leader = state.leader.map_or(NOBODY, |id| id.0);
     let voted = state.voted.map_or(NOBODY, |key| key.id.0);
@@ -82,7 +82,7 @@ pub fn encode_version_0(state: &ElectionState, voters: &[NodeId]) -> Vec<u8> {
     .into_bytes()
 }
 
-/// Reads it; `None` if there is none, which is so before the first election only.
+/// Loads the file. Returns `None` if it does not exist, which only happens before the first election.
 pub fn load<D: Disk>(disk: &D, directory: &str) -> Result<Option<ElectionState>, LogError> {
     let path = join(directory, NAME);
     let bytes = read_whole(disk, &path, SIZE_MAX).map_err(LogError::io(&path, "read it"))?;
@@ -95,7 +95,7 @@ pub fn load<D: Disk>(disk: &D, directory: &str) -> Result<Option<ElectionState>,
     Ok(Some(decoded))
 }
 
-/// Makes it durable, atomically.
+/// Saves the file durably and atomically.
 pub fn save<D: Disk>(disk: &D, directory: &str, state: &ElectionState) -> Result<(), LogError> {
     let path = join(directory, NAME);
     replace(disk, &path, &encode(state)).map_err(LogError::io(&path, "replace it"))

@@ -1,5 +1,6 @@
-//! `restart-offset`: that all records of a log are being dropped, and where it goes on. There only while that lasts: who finds it when it
-//! opens the log does what was begun.
+//! `restart-offset`: records that all of a log's records are being dropped, and the offset at which it
+//! restarts. It exists only during that operation. If it is found when the log is opened, the operation is
+//! completed.
 
 use highwater_core::Offset;
 
@@ -10,20 +11,20 @@ use crate::{Damage, LogError};
 /// The file's name, in the directory of the log.
 const NAME: &str = "restart-offset";
 
-/// Says what is about to be done.
+/// Records the intent to restart at `start`.
 pub(crate) fn intend<D: Disk>(disk: &D, directory: &str, start: Offset) -> Result<(), LogError> {
     let path = join(directory, NAME);
     replace(disk, &path, format!("{start}\n").as_bytes()).map_err(LogError::io(&path, "replace it"))
 }
 
-/// Says that it is done.
+/// Marks the restart as complete.
 pub(crate) fn done<D: Disk>(disk: &D, directory: &str) -> Result<(), LogError> {
     let path = join(directory, NAME);
     disk.remove(&path).map_err(LogError::io(&path, "remove it"))?;
     disk.sync_directory(directory).map_err(LogError::io(directory, "sync the directory"))
 }
 
-/// Where the log was to go on; `None` if nothing was begun.
+/// Returns the offset of an unfinished restart, if there is one.
 pub(crate) fn begun<D: Disk>(disk: &D, directory: &str) -> Result<Option<Offset>, LogError> {
     let path = join(directory, NAME);
     let bytes = read_whole(disk, &path, SIZE_MAX).map_err(LogError::io(&path, "read it"))?;

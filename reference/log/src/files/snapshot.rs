@@ -1,7 +1,9 @@
-//! Snapshots of the metadata log (KIP-630): `OFFSET-EPOCH.checkpoint`, batches between a header and a footer.
+//! Snapshots of the metadata log (KIP-630): `OFFSET-EPOCH.checkpoint`, with batches between a header and a
+//! footer.
 //!
-//! Whether it is taken here or comes from the leader piece by piece, a snapshot grows under another name (`.part`), and gets its own
-//! when it is whole, checked and durable. So one that has the name can be used.
+//! Whether it is taken locally or fetched from the leader in chunks, a snapshot is written under a temporary
+//! name (`.part`). It is renamed once it is complete, validated and durable, so any snapshot with its final
+//! name is usable.
 
 use highwater_core::batch::{
     self, BatchBuilder, BatchError, ControlRecord, HEADER_SIZE, Voter, control_batch,
@@ -14,10 +16,10 @@ use crate::{Damage, LogError};
 
 const SUFFIX: &str = ".checkpoint";
 const PART: &str = ".checkpoint.part";
-/// A batch of a snapshot takes about so many bytes.
+/// The approximate size of a snapshot's batches, in bytes.
 const BATCH_SIZE: usize = 1 << 16;
 
-/// The snapshot that `storage format` writes. It holds the initial voters, and stands for no record of the log.
+/// The snapshot that `storage format` writes. It holds the initial voters and covers no log records.
 pub const INITIAL: SnapshotId = SnapshotId { end: 0, epoch: 0 };
 
 const CURE: &str = "Remove it: the state is rebuilt from an older snapshot and the log, or from the leader.";
@@ -27,7 +29,7 @@ pub fn name(id: SnapshotId) -> String {
     format!("{:020}-{:010}{SUFFIX}", id.end, id.epoch)
 }
 
-/// The snapshot that a file's name says it is.
+/// Parses a snapshot id from a file name.
 pub fn parse_name(name: &str) -> Option<SnapshotId> {
     let (end, rest) = name.split_at_checked(20)?;
     let epoch = rest.strip_prefix('-')?.strip_suffix(SUFFIX)?;
@@ -38,8 +40,8 @@ pub fn parse_name(name: &str) -> Option<SnapshotId> {
     Some(SnapshotId { end: end.parse().ok()?, epoch: epoch.parse().ok()? })
 }
 
-/// The bytes of a snapshot that holds these records (their values, in order). Timestamps are in milliseconds since 1970; the last
-/// contained is that of the log's last record in it.
+/// Encodes a snapshot with these record values, in order. Timestamps are in milliseconds since 1970.
+/// `last_contained_timestamp` is that of the last log record that the snapshot covers.
 pub fn encode<V: AsRef<[u8]>>(
     id: SnapshotId,
     now: i64,
@@ -49,7 +51,7 @@ pub fn encode<V: AsRef<[u8]>>(
     encode_with_voters(id, now, last_contained_timestamp, None, values)
 }
 
-/// As [`encode`], with the voter set of a quorum at `kraft.version` 1 (KIP-853).
+/// Like [`encode`], with the voter set of a quorum at `kraft.version` 1 (KIP-853).
 pub fn encode_with_voters<V: AsRef<[u8]>>(
     id: SnapshotId,
     now: i64,
@@ -80,8 +82,9 @@ pub fn encode_with_voters<V: AsRef<[u8]>>(
     bytes
 }
 
-/// Goes through the bytes of a snapshot: sound batches, the header first, the footer last. `take` gets the records between, but no
-/// control records. The last contained timestamp, or what was found instead, and at which byte.
+/// Decodes a snapshot, which must consist of valid batches from a header to a footer. Passes the non-control
+/// records to `take`. Returns the last contained timestamp, or the byte position and a description of the
+/// problem.
 pub fn decode(bytes: &[u8], mut take: impl FnMut(&Record<'_>)) -> Result<i64, (u64, String)> {
     let mut batches = batch::batches(bytes);
     let mut last_contained = None;
@@ -114,7 +117,7 @@ pub fn decode(bytes: &[u8], mut take: impl FnMut(&Record<'_>)) -> Result<i64, (u
                 ControlRecord::SnapshotHeader { .. } => return Err(fault(&"a second header")),
                 _ if last_contained.is_none() => return Err(fault(&"another record before the header")),
                 ControlRecord::SnapshotFooter => footer = true,
-                // Voters and their protocol's version (KIP-853) are for the quorum to read.
+                // The voters and their protocol version (KIP-853) are read by the quorum.
                 _ => {}
             }
         }
@@ -140,7 +143,7 @@ pub fn latest<D: Disk>(disk: &D, directory: &str) -> Result<Option<SnapshotId>, 
     Ok(list(disk, directory)?.into_iter().max().filter(|id| *id != INITIAL))
 }
 
-/// Writes [`INITIAL`] with these voters, durably, into a directory that it creates if need be.
+/// Durably writes [`INITIAL`] with these voters, creating the directory if necessary.
 pub fn save_initial<D: Disk>(disk: &D, directory: &str, now: i64, voters: &[Voter]) -> Result<(), LogError> {
     let created = disk.create_directory(directory).and_then(|()| disk.sync_directory(parent(directory)));
     created.map_err(LogError::io(directory, "create it"))?;
@@ -149,7 +152,7 @@ pub fn save_initial<D: Disk>(disk: &D, directory: &str, now: i64, voters: &[Vote
     writer.finish()
 }
 
-/// Removes what is left of snapshots that never became whole.
+/// Removes incomplete snapshots.
 pub fn remove_parts<D: Disk>(disk: &D, directory: &str) -> Result<(), LogError> {
     for name in disk.list(directory).map_err(LogError::io(directory, "list it"))? {
         if name.ends_with(PART) {
@@ -187,7 +190,7 @@ pub struct SnapshotWriter<D: Disk> {
 }
 
 impl<D: Disk> SnapshotReader<D> {
-    /// Opens one that is there; `None` if it is not.
+    /// Opens a snapshot, or returns `None` if it does not exist.
     pub fn open(disk: &D, directory: &str, id: SnapshotId) -> Result<Option<Self>, LogError> {
         let path = join(directory, &name(id));
         let file = match disk.open(&path) {
@@ -199,12 +202,12 @@ impl<D: Disk> SnapshotReader<D> {
         Ok(Some(Self { path, file, size }))
     }
 
-    /// How many bytes it holds.
+    /// The size in bytes.
     pub fn size(&self) -> u64 {
         self.size
     }
 
-    /// At most `bytes_max` bytes from `position` on, for a follower that asks for them.
+    /// Reads at most `bytes_max` bytes at `position`, for a follower's fetch.
     pub fn read_at(&self, position: u64, bytes_max: usize) -> Result<Vec<u8>, LogError> {
         let left = usize::try_from(self.size.saturating_sub(position)).unwrap_or(usize::MAX);
         let mut bytes = vec![0; bytes_max.min(left)];
@@ -213,7 +216,8 @@ impl<D: Disk> SnapshotReader<D> {
         Ok(bytes)
     }
 
-    /// All of it, checked: `take` gets the records. The last contained timestamp.
+    /// Reads and validates the whole snapshot, passing its records to `take`. Returns the last contained
+    /// timestamp.
     pub fn load(&self, take: impl FnMut(&Record<'_>)) -> Result<i64, LogError> {
         let bytes = self.read_at(0, usize::MAX)?;
         check(&self.path, &bytes, take)
@@ -221,31 +225,32 @@ impl<D: Disk> SnapshotReader<D> {
 }
 
 impl<D: Disk> SnapshotWriter<D> {
-    /// Begins one.
+    /// Starts a snapshot.
     pub fn create(disk: &D, directory: &str, id: SnapshotId) -> Result<Self, LogError> {
         let path = format!("{}.part", join(directory, &name(id)));
         let file = disk.create(&path).map_err(LogError::io(&path, "create it"))?;
         Ok(Self { disk: disk.clone(), directory: directory.to_owned(), id, path, file, size: 0 })
     }
 
-    /// Which.
+    /// The snapshot's id.
     pub fn id(&self) -> SnapshotId {
         self.id
     }
 
-    /// How many bytes it has so far: where the next ones go.
+    /// The number of bytes written so far, which is the next write position.
     pub fn size(&self) -> u64 {
         self.size
     }
 
-    /// Adds bytes at its end.
+    /// Appends bytes.
     pub fn write(&mut self, bytes: &[u8]) -> Result<(), LogError> {
         self.file.write_at(self.size, bytes).map_err(LogError::io(&self.path, "write it"))?;
         self.size += bytes.len() as u64;
         Ok(())
     }
 
-    /// Checks it, makes it durable and gives it its name. If it is not sound it does not get it.
+    /// Validates the snapshot, makes it durable and gives it its final name. An invalid snapshot is not
+    /// renamed.
     pub fn finish(self) -> Result<(), LogError> {
         let size = usize::try_from(self.size).unwrap_or(usize::MAX);
         let mut bytes = vec![0; size];

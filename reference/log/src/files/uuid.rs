@@ -1,13 +1,13 @@
-//! Identities as Kafka writes them: 16 bytes in URL-safe base64 without padding, 22 characters.
+//! UUIDs as Kafka writes them: 16 bytes in URL-safe base64 without padding, which is 22 characters.
 
 use highwater_core::Uuid;
 
 const ALPHABET: &[u8; 64] = b"ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_";
 const LENGTH: usize = 22;
 
-/// An identity as text.
+/// Formats a UUID.
 pub fn format(uuid: Uuid) -> String {
-    // 132 bits for 22 characters: the identity, and four zeros at the end.
+    // 22 characters hold 132 bits: the UUID followed by four zero bits.
     let digit = |index: usize| {
         let shift = 126 - 6 * index.min(21);
         let bits = if index == LENGTH - 1 { uuid.0 << 4 } else { uuid.0 >> (shift - 4) };
@@ -16,7 +16,7 @@ pub fn format(uuid: Uuid) -> String {
     (0..LENGTH).map(digit).collect()
 }
 
-/// The identity that a text is.
+/// Parses a UUID.
 pub fn parse(text: &str) -> Option<Uuid> {
     let text = text.strip_suffix("==").unwrap_or(text);
     if text.len() != LENGTH {
@@ -36,7 +36,7 @@ mod tests {
 
     #[test]
     fn uuid_formats_as_kafka_does() {
-        // The example of Kafka's own quorum-state.
+        // The example from Kafka's own quorum-state.
         let text = "J8aAPcfLQt2bqs1JT_rMgQ";
         assert_eq!(parse(text).map(format).as_deref(), Some(text));
         assert_eq!(parse(text), Some(Uuid(0x27c6_803d_c7cb_42dd_9baa_cd49_4ffa_cc81)));

@@ -15,23 +15,23 @@ use crate::files::offsets::{self, CLEANER_OFFSETS, RECOVERY_POINTS};
 use crate::index::{Entry, OffsetEntry, TimeEntry};
 use crate::segment::{SIZE_MAX, Segment, parse_name};
 
-/// At most so many segments are merged at once: one step removes them all.
+/// The maximum number of segments merged at once, since one step removes them all.
 const GROUP_MAX: usize = 32;
 
 /// A new segment is synced whenever it has grown by this much, so that no step waits long for the disk.
 const SYNC_BYTES: u64 = 4 << 20;
 
-/// What a step of [`Log::compact`] did.
+/// The result of a step of [`Log::compact`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 #[non_exhaustive]
 pub struct CompactionStep {
-    /// How many bytes it read and wrote.
+    /// The number of bytes read and written.
     pub bytes: u64,
-    /// Whether the pass is over.
+    /// Whether the pass is complete.
     pub is_done: bool,
 }
 
-/// How far a log is compacted.
+/// A log's compaction progress.
 #[derive(Debug)]
 pub(super) struct Cleaning<D: Disk> {
     /// The first dirty offset. `cleaner-offset-checkpoint` never has a higher one.
@@ -72,17 +72,19 @@ impl<D: Disk> Log<D> {
         self.cleaning.cleaned_to
     }
 
-    /// Tells a log that was just opened what [`DataDirectory::cleaned_to`](crate::DataDirectory::cleaned_to) recorded.
+    /// Restores the checkpointed [`DataDirectory::cleaned_to`](crate::DataDirectory::cleaned_to) of a log
+    /// that was just opened.
     pub fn resume_compaction(&mut self, cleaned_to: Offset) -> Result<(), LogError> {
         if cleaned_to > self.active().base() {
-            // It is about other records than these.
+            // The checkpoint refers to records that this log no longer has.
             return offsets::lower(&self.disk, CLEANER_OFFSETS, &self.directory, 0);
         }
         self.cleaning.cleaned_to = cleaned_to;
         Ok(())
     }
 
-    /// Ends the active segment if its first batch is older than the maximum lag (`compaction/when/4`). Returns whether it did.
+    /// Rolls the active segment if its first batch is older than the maximum lag (`compaction/when/4`).
+    /// Returns whether it did.
     pub fn roll_for_compaction(&mut self, settings: &Compaction, now_ms: i64) -> Result<bool, LogError> {
         self.sound()?;
         let is_due =
@@ -139,11 +141,13 @@ impl<D: Disk> Log<D> {
         Ok(is_due)
     }
 
-    /// Does a bounded part of the running pass. The log may be used in any way between two steps; a truncation ends the pass.
+    /// Does a bounded part of the running pass. The log may be used freely between steps, but a truncation
+    /// ends the pass.
     ///
     /// # Errors
-    /// The pass is over, and nothing is lost. Call [`Log::cancel_compaction`] to free its disk space and to learn whether the log
-    /// is still usable: it is, unless the error came while segments were being replaced.
+    /// An error ends the pass without losing data. Call [`Log::cancel_compaction`] to free its disk space and
+    /// to check whether the log is still usable. It is, unless the error occurred while segments were being
+    /// replaced.
     pub fn compact(
         &mut self,
         producers: &Producers,
@@ -192,7 +196,8 @@ impl<D: Disk> Log<D> {
             self.cleaning.cleaned_to = base;
         }
         if self.cleaning.has_swapped && base < self.active().base() {
-            // Recovery would take a recovery point inside a new gap of the last segment for a damaged offset.
+            // Otherwise recovery could find the recovery point inside a new gap in the last segment, and
+            // mistake that for a damaged offset.
             offsets::lower(&self.disk, RECOVERY_POINTS, &self.directory, base)?;
         }
         Ok(())
@@ -221,7 +226,7 @@ impl<D: Disk> Log<D> {
         let mut group = match slot.take() {
             Some(group) if group.output.base() >= self.segments[0].base() => group,
             Some(_) => {
-                // Retention or DeleteRecords took the front of the group.
+                // Retention or DeleteRecords removed the start of the group.
                 pass.next = 0;
                 return self.sweep().map(|_| CompactionStep::default());
             }
@@ -252,7 +257,8 @@ impl<D: Disk> Log<D> {
         Ok(CompactionStep { bytes: (bytes.len() + kept.len()) as u64, is_done: false })
     }
 
-    /// The segment at index `first`, and as many of those that begin before `end` as fit into one with it (`compaction/keep/7`).
+    /// Groups the segment at index `first` with as many following ones as fit into one segment and begin
+    /// before `end` (`compaction/keep/7`).
     fn group(&self, first: usize, end: Offset, pinned: &[Offset]) -> Result<Group<D>, LogError> {
         let base = self.segments[first].base();
         let (mut count, mut bytes, mut offsets, mut times) = (0, 0, 0, 0);

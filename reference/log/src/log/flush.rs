@@ -1,4 +1,4 @@
-//! Flushes: by the log's owner, or by another thread while the owner goes on.
+//! Flushing, either by the log's owner or on another thread while the owner continues.
 
 use std::sync::Arc;
 
@@ -9,9 +9,10 @@ use crate::LogError;
 use crate::disk::{Disk, File};
 use crate::segment::SegmentFile;
 
-/// Makes durable what a log held when this was made, on whatever thread, while the log goes on.
+/// Makes durable what a log held when the flusher was created. It can run on any thread while the log is in
+/// use.
 ///
-/// - It holds the file that was active then: all segments before were flushed as they ended.
+/// - It holds only the segment that was active then, since earlier segments were flushed when they rolled.
 #[derive(Debug)]
 pub struct Flusher<D: Disk> {
     segment: Arc<SegmentFile<D>>,
@@ -19,7 +20,7 @@ pub struct Flusher<D: Disk> {
     truncations: u64,
 }
 
-/// What came of a [`Flusher`]'s work, for [`Log::flushed`].
+/// The result of a [`Flusher`], for [`Log::flushed`].
 #[derive(Debug, Clone)]
 pub struct Flushed {
     through: Offset,
@@ -28,12 +29,12 @@ pub struct Flushed {
 }
 
 impl<D: Disk> Flusher<D> {
-    /// Up to where it flushes.
+    /// The offset up to which it flushes.
     pub fn through(&self) -> Offset {
         self.through
     }
 
-    /// Does it: takes as long as the disk takes.
+    /// Flushes, blocking on the disk.
     pub fn flush(self) -> Flushed {
         let Self { segment, through, truncations } = self;
         let failed = segment.file.sync().map_err(LogError::io(&segment.path, "sync it")).err();
@@ -42,15 +43,15 @@ impl<D: Disk> Flusher<D> {
 }
 
 impl Flushed {
-    /// Up to where it was flushed, as long as nothing was truncated since; or why it was not.
+    /// The flushed offset, which is valid if nothing has been truncated since, or the error.
     pub fn through(&self) -> Result<Offset, &LogError> {
         self.failed.as_ref().map_or(Ok(self.through), Err)
     }
 }
 
 impl<D: Disk> Log<D> {
-    /// What makes durable all that was appended so far; `None` if it is already. That there is this log, and leader epochs that are
-    /// not saved yet, this call makes durable itself: that is once in an epoch.
+    /// Returns a flusher for everything appended so far, or `None` if that is already durable. This call
+    /// itself syncs the log's creation and any unsaved leader epochs, which happens once per epoch.
     pub fn flusher(&mut self) -> Result<Option<Flusher<D>>, LogError> {
         self.sound()?;
         if self.view.flushed() >= self.view.end() {
@@ -64,11 +65,12 @@ impl<D: Disk> Log<D> {
         Ok(Some(Flusher { segment: self.active().log.clone(), through, truncations }))
     }
 
-    /// Takes what a flusher of this log did, and says up to where the log is flushed. What was truncated meanwhile is not claimed: it has been
-    /// flushed as far as it was left, and what was appended since has not.
+    /// Records the result of one of this log's flushers, and returns the flushed offset. A flush that started
+    /// before a truncation is ignored: the truncation flushed what it kept, and later appends are not
+    /// covered.
     ///
     /// # Errors
-    /// If the flush failed: what the log holds is not known any more, and it is of no more use.
+    /// If the flush failed. The log's contents are then unknown, and it is unusable.
     pub fn flushed(&mut self, flushed: Flushed) -> Result<Offset, LogError> {
         self.sound()?;
         if let Some(error) = flushed.failed {
@@ -83,7 +85,8 @@ impl<D: Disk> Log<D> {
         Ok(self.view.flushed())
     }
 
-    /// Makes all that was appended durable (in a deferral at its end), and says up to where that is.
+    /// Makes everything appended so far durable, and returns the flushed offset. During a deferral it becomes
+    /// durable when the deferral ends.
     pub fn flush(&mut self) -> Result<Offset, LogError> {
         self.sound()?;
         if self.view.flushed() < self.view.end() || self.epochs_changed {

@@ -28,37 +28,42 @@ use crate::segment::{LOG, OFFSET_INDEX, SCAN_CHUNK, Segment, SegmentFile, TIME_I
 use crate::shared::{LogReader, Shared};
 use compact::Cleaning;
 
-/// The log of one replica, in a directory of its own: segments, oldest first, the last of which grows.
+/// The log of one replica, in its own directory. It is a sequence of segments, oldest first, and the last one
+/// is active.
 ///
 /// # Invariants
-/// - What it holds is whole, sound batches, whose offsets grow (with gaps only where it was compacted) and whose leader epochs never fall.
-/// - All segments but the last are flushed, indexes and leader epochs too: after a crash only the last needs to be looked through.
-/// - After a write or a sync failed nothing is read or written any more ([`LogError::Poisoned`]).
-/// - What the data directory records of it is lowered, durably, before bytes are changed that it speaks of: recovery point and high watermark
-///   are at most the least end since they were recorded, its start at most that of the log.
+/// - It holds only complete, valid batches. Their offsets increase, with gaps only from compaction, and their
+///   leader epochs never decrease.
+/// - All segments but the last are flushed, including indexes and leader epochs, so only the last must be
+///   scanned after a crash.
+/// - After a failed write or sync, nothing more is read or written ([`LogError::Poisoned`]).
+/// - Its checkpoints are durably lowered before any bytes that they cover are changed. The recovery point and
+///   high watermark never exceed the lowest log end since they were written, and the checkpointed start never
+///   exceeds the log's.
 #[derive(Debug)]
 pub struct Log<D: Disk> {
     disk: D,
     directory: String,
     config: LogConfig,
-    /// Never empty, bases ascending.
+    /// Never empty, and sorted by base offset.
     segments: Vec<Segment<D>>,
     view: LogView,
-    /// Whether `leader-epoch-checkpoint` does not have the epochs of the view.
+    /// Whether `leader-epoch-checkpoint` is out of date with the view.
     epochs_changed: bool,
-    /// When it was first seen that something is not flushed, in milliseconds of the driver's clock.
+    /// When unflushed data was first noticed, in milliseconds on the driver's clock.
     dirty_since_ms: Option<u64>,
     poison: Option<Arc<str>>,
-    /// Whether its directory, the files in that, and whose it is are durable: from the first flush on.
+    /// Whether its directory, that directory's entries and its topic id are durable. True from the first
+    /// flush on.
     is_settled: bool,
-    /// Counts truncations and restarts: what a flusher of before says of offsets means nothing after.
+    /// The number of truncations and restarts. Each one invalidates the offsets of earlier flushers.
     truncations: u64,
-    /// What readers see, if there ever was one.
+    /// The state shared with readers, once there has been one.
     shared: Option<Arc<Shared<D>>>,
     cleaning: Cleaning<D>,
 }
 
-/// The record that a timestamp leads to.
+/// The result of a timestamp lookup.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub struct TimestampOffset {
     /// Its timestamp, in milliseconds since 1970.
@@ -70,9 +75,9 @@ pub struct TimestampOffset {
 }
 
 impl<D: Disk> Log<D> {
-    /// Opens the log in `directory`, which is made if it is not there, and says what had to be done for it.
+    /// Opens the log in `directory`, creating the directory if necessary, and reports what recovery did.
     ///
-    /// Damage that no crash explains is refused, and nothing is changed ([`LogError::Damaged`]).
+    /// Damage that a crash cannot explain is an error, and nothing is changed ([`LogError::Damaged`]).
     pub fn open(
         disk: &D,
         directory: &str,
@@ -82,8 +87,9 @@ impl<D: Disk> Log<D> {
         recovery::open(disk, directory, config, recorded)
     }
 
-    /// Makes the log of a new replica in `directory`, which is there and holds no log. Nothing of it is durable before the first flush: a
-    /// crash before that takes records and log, as it would take the records alone.
+    /// Creates the log of a new replica in `directory`, which must exist and hold no log. Nothing is durable
+    /// until the first flush. A crash before then may lose the log along with its records, which it could
+    /// have lost anyway.
     pub fn create(disk: &D, directory: &str, config: LogConfig) -> Result<Self, LogError> {
         Ok(Self {
             disk: disk.clone(),
@@ -111,27 +117,27 @@ impl<D: Disk> Log<D> {
         &self.directory
     }
 
-    /// How it is kept.
+    /// Its configuration.
     pub fn config(&self) -> &LogConfig {
         &self.config
     }
 
-    /// Changes how it is kept, from now on.
+    /// Replaces its configuration.
     pub fn set_config(&mut self, config: LogConfig) {
         self.config = config;
     }
 
-    /// How many bytes its batches take.
+    /// The total size of its batches in bytes.
     pub fn size(&self) -> u64 {
         self.segments.iter().map(|segment| segment.size).sum()
     }
 
-    /// The offsets at which its segments begin.
+    /// The base offsets of its segments.
     pub fn segment_bases(&self) -> impl Iterator<Item = Offset> + '_ {
         self.segments.iter().map(Segment::base)
     }
 
-    /// A reader, for another thread.
+    /// Returns a reader for another thread.
     #[deprecated(note = "no server reads a log from another thread; use `Log::read`")]
     pub fn reader(&mut self) -> LogReader<D> {
         let (segments, view) = (&self.segments, &self.view);
@@ -140,7 +146,7 @@ impl<D: Disk> Log<D> {
         LogReader::new(shared.clone())
     }
 
-    /// Tells readers the high watermark.
+    /// Publishes the high watermark to readers.
     #[deprecated(note = "no server reads a log from another thread; use `Log::read`")]
     pub fn publish_high_watermark(&self, high_watermark: Offset) {
         if let Some(shared) = &self.shared {
@@ -148,23 +154,25 @@ impl<D: Disk> Log<D> {
         }
     }
 
-    /// Appends whole batches, whose offsets and leader epochs are assigned and go on where the log ends. All or nothing, as far as
-    /// the batches are at fault. Not flushed, except what [`FlushPolicy`](crate::FlushPolicy) does not decide: ended segments.
+    /// Appends whole batches, whose offsets and leader epochs are already assigned and continue from the log
+    /// end. If any batch is invalid, none is appended. Does not flush, except for segments that roll, which
+    /// are flushed regardless of [`FlushPolicy`](crate::FlushPolicy).
     pub fn append(&mut self, bytes: &[u8]) -> Result<(), LogError> {
         self.sound()?;
         self.check(bytes, self.view.end(), false)?;
         self.append_checked(bytes)
     }
 
-    /// As [`Log::append`], for a follower that copies its leader's log. That log may have gaps, and it may start inside a batch:
-    /// an empty log takes the whole batch that holds its start, and keeps the start.
+    /// Like [`Log::append`], for a follower that copies its leader's log. That log may have gaps and may
+    /// start inside a batch. An empty log accepts the whole batch that contains its start offset, and keeps
+    /// that start offset.
     pub fn append_replicated(&mut self, bytes: &[u8]) -> Result<(), LogError> {
         self.sound()?;
         let (start, end) = (self.view.start(), self.view.end());
         match BatchHeader::parse(bytes) {
             Ok(first) if start == end && first.base_offset < start && start < first.end_offset() => {
                 self.check(bytes, first.base_offset, true)?;
-                // No segment holds offsets below its name.
+                // A segment cannot hold offsets below its base.
                 self.restart(first.base_offset, NO_EPOCH)?;
                 self.append_checked(bytes)?;
                 self.forget_before(start)
@@ -189,7 +197,7 @@ impl<D: Disk> Log<D> {
         Ok(())
     }
 
-    /// Whether all of these may be appended at `end`.
+    /// Checks that all these batches may be appended at `end`.
     fn check(&self, bytes: &[u8], mut end: Offset, allow_gaps: bool) -> Result<(), LogError> {
         let mut last_epoch = self.view.last_epoch().max(0);
         for batch in batches(bytes) {
@@ -204,7 +212,7 @@ impl<D: Disk> Log<D> {
     }
 
     fn write(&mut self, bytes: &[u8]) -> Result<(), LogError> {
-        // From `from` to `to` are batches that go to the active segment.
+        // `bytes[from..to]` holds the batches that go to the active segment.
         let (mut from, mut to) = (0, 0);
         while to < bytes.len() {
             let header = BatchHeader::parse(&bytes[to..])?;
@@ -215,7 +223,8 @@ impl<D: Disk> Log<D> {
             {
                 self.write_to_active(&bytes[from..to])?;
                 from = to;
-                // A gap goes into the new segment. Should a crash leave that empty, the log still ends with a batch.
+                // A gap goes into the new segment, so if a crash leaves that empty, the log still ends with a
+                // batch.
                 let end = self.view.end();
                 let fits = self.active().base() < end && header.last_offset() - end <= i64::from(i32::MAX);
                 self.roll(if fits { end } else { header.base_offset })?;
@@ -242,7 +251,7 @@ impl<D: Disk> Log<D> {
         Ok(())
     }
 
-    /// Ends the active segment; the next begins at `base`.
+    /// Seals the active segment and starts a new one at `base`.
     fn roll(&mut self, base: Offset) -> Result<(), LogError> {
         self.active_mut().seal()?;
         self.settle()?;
@@ -273,7 +282,8 @@ impl<D: Disk> Log<D> {
         let found = self.segments[kept - 1].locate(end)?;
         let end = found.map_or(end, |(_, header)| header.base_offset.min(end));
         if end <= self.view.start() {
-            // The log's start may be in the midst of a batch that must go: the next one begins there.
+            // The log start may be inside a batch that must be removed. The next batch then begins at the log
+            // start.
             let (start, base_epoch) = (self.view.start(), self.view.base_epoch());
             self.drop_all(start, base_epoch)?;
             return Ok(start);
@@ -297,7 +307,7 @@ impl<D: Disk> Log<D> {
             self.write(&batch)?;
             self.active().sync()?;
         }
-        // The segment may never have been flushed as far as this; now it is.
+        // The truncation has flushed the segment up to here, even if it was not before.
         self.view.flush_to(end);
         self.epochs_changed = true;
         self.save_epochs()?;
@@ -305,14 +315,15 @@ impl<D: Disk> Log<D> {
         Ok(end)
     }
 
-    /// Lowers what the data directory records to be flushed and committed, before anything at or behind `end` is changed: what comes to
-    /// stand there is neither at first, and of other leader epochs than those that a recovery point vouches for.
+    /// Lowers the checkpointed recovery point and high watermark before anything at or after `end` changes.
+    /// New records there are at first neither flushed nor committed, and have other leader epochs than the
+    /// recovery point vouches for.
     fn lower_recorded(&self, end: Offset) -> Result<(), LogError> {
         offsets::lower(&self.disk, RECOVERY_POINTS, &self.directory, end)?;
         offsets::lower(&self.disk, HIGH_WATERMARKS, &self.directory, end)
     }
 
-    /// Moves the log's start up to `start` (at most the end), and removes segments that are wholly before.
+    /// Advances the log start to `start` (at most the end), and removes segments that lie entirely before it.
     pub fn forget_before(&mut self, start: Offset) -> Result<(), LogError> {
         self.sound()?;
         let end = self.view.end();
@@ -326,7 +337,7 @@ impl<D: Disk> Log<D> {
     }
 
     fn drop_before(&mut self, start: Offset) -> Result<(), LogError> {
-        // What is forgotten counts as flushed, and after a crash the log must not end before it starts.
+        // Deleted records count as flushed, and after a crash the log must not end before it starts.
         if start > self.view.flushed() {
             self.flush()?;
         }
@@ -346,8 +357,8 @@ impl<D: Disk> Log<D> {
         Ok(())
     }
 
-    /// Drops all records: the log goes on, empty, at `start`, after a record of `base_epoch` (a snapshot's last). After a crash
-    /// nothing was dropped, or all.
+    /// Drops all records and restarts the log at `start`, after a record of `base_epoch` (the last in a
+    /// snapshot). This is atomic with respect to crashes.
     pub fn restart(&mut self, start: Offset, base_epoch: Epoch) -> Result<(), LogError> {
         self.sound()?;
         self.truncations += 1;
@@ -358,7 +369,7 @@ impl<D: Disk> Log<D> {
         self.settle()?;
         self.reopening(0)?;
         self.lower_recorded(start.min(self.view.start()))?;
-        // Else the next to open it would look for a log that starts later, and drop this one.
+        // Otherwise the next open would expect a log that starts later, and drop this one.
         offsets::lower(&self.disk, LOG_STARTS, &self.directory, start)?;
         restart::intend(&self.disk, &self.directory, start)?;
         while let Some(last) = self.segments.pop() {
@@ -373,7 +384,7 @@ impl<D: Disk> Log<D> {
         restart::done(&self.disk, &self.directory)
     }
 
-    /// Whether a flush is due by the log's policy, at this time of the driver's clock, in milliseconds.
+    /// Whether the flush policy calls for a flush. `now_ms` is in milliseconds on the driver's clock.
     pub fn flush_is_due(&mut self, now_ms: u64) -> bool {
         let unflushed = self.view.end().abs_diff(self.view.flushed());
         if unflushed == 0 {
@@ -385,8 +396,9 @@ impl<D: Disk> Log<D> {
             || policy.interval_ms.is_some_and(|interval| now_ms.saturating_sub(since) >= interval)
     }
 
-    /// Forgets what retention says may be forgotten, below `limit` (the high watermark). `now_ms` is in milliseconds since 1970. Whether
-    /// segments were removed. If the last segment goes too, an empty one takes its place.
+    /// Deletes the segments below `limit` (the high watermark) that retention allows, and returns whether
+    /// there were any. `now_ms` is in milliseconds since 1970. If the last segment is deleted too, an empty
+    /// one replaces it.
     pub fn retain(&mut self, now_ms: i64, limit: Offset) -> Result<bool, LogError> {
         self.sound()?;
         let retention = self.config.retention;
@@ -414,14 +426,15 @@ impl<D: Disk> Log<D> {
         Ok(true)
     }
 
-    /// A segment that compaction emptied does not hold up those behind it.
+    /// A segment that compaction emptied counts as old, so that it does not hold up later ones.
     fn is_too_old(&self, segment: &Segment<D>, now_ms: i64) -> Result<bool, LogError> {
         let Some(ms) = self.config.retention.ms else { return Ok(false) };
         let is_old = |latest| i128::from(now_ms) - i128::from(latest) > i128::from(ms);
         Ok(segment.size == 0 || self.written_at(segment)?.is_some_and(is_old))
     }
 
-    /// A segment is as old as its newest record; without timestamps, as its file.
+    /// Returns the timestamp of a segment's newest record, or its file's modification time if it has no
+    /// timestamps.
     fn written_at(&self, segment: &Segment<D>) -> Result<Option<i64>, LogError> {
         let SegmentFile { file, path, .. } = &*segment.log;
         match self.latest_of(segment)?.filter(|latest| *latest >= 0) {
@@ -437,7 +450,7 @@ impl<D: Disk> Log<D> {
         }
     }
 
-    /// The latest timestamp of all records, in milliseconds since 1970; `None` without any.
+    /// The latest timestamp of any record, in milliseconds since 1970, or `None` if there is none.
     pub fn latest_timestamp(&self) -> Result<Option<i64>, LogError> {
         self.sound()?;
         let mut latest = None;
@@ -447,12 +460,13 @@ impl<D: Disk> Log<D> {
         Ok(latest)
     }
 
-    /// The first record, at or behind the log's start, whose timestamp is at least this. Of a compressed batch that holds it, its first.
+    /// Finds the first record at or after the log start whose timestamp is at least `timestamp`. For a
+    /// compressed batch, returns the batch's first record.
     pub fn offset_for_timestamp(&self, timestamp: i64) -> Result<Option<TimestampOffset>, LogError> {
         self.offset_for_timestamp_from(timestamp, self.view.start())
     }
 
-    /// As [`Log::offset_for_timestamp`], among the records from `start` on.
+    /// Like [`Log::offset_for_timestamp`], among the records from `start` on.
     pub fn offset_for_timestamp_from(
         &self,
         timestamp: i64,
@@ -513,14 +527,15 @@ impl<D: Disk> Log<D> {
         Ok(None)
     }
 
-    /// Makes all durable, indexes too, for a stop in good order. The marker is the data directory's.
+    /// Makes everything durable, including indexes, for a clean shutdown. The data directory writes the
+    /// marker.
     pub fn close(mut self) -> Result<LogView, LogError> {
         self.close_files()?;
         Ok(self.view)
     }
 
-    /// As [`Log::close`], for who still wants to read. Nothing may be appended any more. All is durable soon: after
-    /// [`Disk::end_deferral`], if there is a deferral.
+    /// Like [`Log::close`], but the log can still be read. Nothing may be appended afterwards. During a
+    /// deferral, it is durable only after [`Disk::end_deferral`].
     pub fn close_files(&mut self) -> Result<(), LogError> {
         self.stop_cleaning()?;
         self.flush()?;
@@ -534,7 +549,7 @@ impl<D: Disk> Log<D> {
         })
     }
 
-    /// Makes durable that there is this log, and whose it is.
+    /// Makes the log's existence and its topic id durable.
     fn settle(&mut self) -> Result<(), LogError> {
         if !self.is_settled {
             partition_metadata::sync_soon(&self.disk, &self.directory)?;
@@ -559,7 +574,7 @@ impl<D: Disk> Log<D> {
         self.disk.sync_directory(&self.directory).map_err(LogError::io(&self.directory, "sync the directory"))
     }
 
-    /// Removes the files of a segment, durably: so no crash leaves a hole among segments.
+    /// Durably removes a segment's files, so that a crash cannot leave a hole between segments.
     fn remove_files(&self, base: Offset) -> Result<(), LogError> {
         self.remove_segment_files(base, "")?;
         self.sync_directory()
@@ -593,7 +608,7 @@ impl<D: Disk> Log<D> {
         }
     }
 
-    /// Does what writes; if it fails, the log is of no more use.
+    /// Runs a write operation, and poisons the log if it fails.
     fn poisoning<T>(&mut self, write: impl FnOnce(&mut Self) -> Result<T, LogError>) -> Result<T, LogError> {
         let result = write(self);
         if let Err(error) = &result {
@@ -605,7 +620,7 @@ impl<D: Disk> Log<D> {
         result
     }
 
-    /// The same, for what changes bytes that readers may be reading.
+    /// Like `poisoning`, for operations that change bytes that readers may be reading.
     fn changing_bytes<T>(
         &mut self,
         write: impl FnOnce(&mut Self) -> Result<T, LogError>,
@@ -621,7 +636,7 @@ impl<D: Disk> Log<D> {
     }
 }
 
-/// The records of a batch.
+/// The epoch and offset range of a batch.
 fn extent(header: &BatchHeader) -> Extent {
     Extent { epoch: header.leader_epoch, base: header.base_offset, end: header.end_offset() }
 }

@@ -1,22 +1,22 @@
-//! Opens a log: finds its segments, looks through those that a crash may have torn, and mends what may be mended.
+//! Opens a log: finds its segments, scans those that a crash may have torn, and repairs what it safely can.
 //!
-//! Everything is looked at before anything is changed, so that who is refused finds all as it was. Only an interrupted
-//! compaction is finished first.
+//! Everything is checked before anything is changed, so a failed open leaves the log as it was. The only
+//! exception is an interrupted compaction, which is finished first.
 //!
-//! | found | what is done |
+//! | found | action |
 //! |---|---|
-//! | last segment, after a crash: a batch that is not sound, at or behind the recovery point | cut there, and said so |
-//! | any other batch that is not sound; segments that overlap | refused |
-//! | a gap between the offsets of sound batches, as compaction leaves | kept; in the metadata log it is damage |
-//! | intact records in a format that is not read here | refused, never cut |
-//! | an index that is missing or cannot be one | made anew |
+//! | an invalid batch in the last segment, at or after the recovery point, after a crash | truncated there, and reported |
+//! | any other invalid batch, or overlapping segments | error |
+//! | an offset gap between valid batches, as compaction leaves | kept, except in the metadata log, where it is damage |
+//! | intact records in an unsupported format | error, never truncated |
+//! | a missing or invalid index | rebuilt |
 //! | an index without a log; `.deleted`, `.tmp`, `.cleaned` | removed |
-//! | `.swap`: a compaction that was cut off | [completed or discarded](super::swap) |
-//! | leader epochs missing, or not those of the batches | made anew |
-//! | an end below the recovery point: a segment was removed by hand | both recorded offsets that are above are lowered |
+//! | `.swap`: an interrupted compaction | [completed or discarded](super::swap) |
+//! | leader epochs that are missing or do not match the batches | rebuilt |
+//! | a log end below the recovery point, because a segment was removed by hand | both checkpointed offsets are lowered if they are above it |
 //!
-//! What a checksum does not cover is held against what else is known: batches must not overlap; leader epochs must not
-//! fall, and below the recovery point must be those of `leader-epoch-checkpoint`.
+//! Fields that no checksum covers are cross-checked. Batches must not overlap. Leader epochs must not
+//! decrease, and below the recovery point they must match `leader-epoch-checkpoint`.
 
 use std::sync::Arc;
 
@@ -35,51 +35,52 @@ use crate::segment::{
 };
 use crate::{Damage, LogError, METADATA};
 
-/// What had to be done to open a log.
+/// What recovery did to open a log.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Recovery {
-    /// How many bytes of batches were looked through with their checksums.
+    /// How many bytes of batches were scanned and checksummed.
     pub scanned_bytes: u64,
-    /// What was cut off the end.
+    /// The tail that was truncated.
     pub cut: Option<Cut>,
-    /// Indexes that were made anew because they were missing or damaged.
+    /// Indexes that were rebuilt because they were missing or damaged.
     pub rebuilt: Vec<String>,
     /// Files that were removed.
     pub removed: Vec<String>,
-    /// Whether the leader epochs had to be made anew from all batches.
+    /// Whether the leader epochs had to be rebuilt from all batches.
     pub epochs_rebuilt: bool,
 }
 
-/// The torn end of a log.
+/// The torn tail of a log.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Cut {
-    /// Which file.
+    /// The file.
     pub file: String,
-    /// From which byte on.
+    /// The byte position of the truncation.
     pub position: u64,
-    /// How many bytes were cut.
+    /// How many bytes were removed.
     pub bytes: u64,
-    /// What was wrong with the first batch of them.
+    /// What was wrong with the first removed batch.
     pub found: BatchError,
-    /// Whether behind that batch stands a sound one. A crash may do that, where sectors were written out of order; so may decay.
+    /// Whether a valid batch follows that one. This can result from bit rot, or from a crash after sectors
+    /// were written out of order.
     pub sound_behind: bool,
 }
 
-/// The files of a log, by what they are.
+/// A log's files, by kind.
 #[derive(Debug, Default)]
 struct Names {
     /// Bases of the segments, ascending.
     bases: Vec<Offset>,
-    /// Files of segments.
+    /// Segment files.
     files: Vec<String>,
-    /// What is of no use.
+    /// Files to remove.
     leftovers: Vec<String>,
 }
 
-/// What a segment was found to hold.
+/// The result of inspecting a segment.
 #[derive(Debug, Default)]
 struct Contents {
-    /// How many bytes of sound batches, from the front.
+    /// The size of its prefix of valid batches.
     size: u64,
     end: Offset,
     notes: Notes,
@@ -89,19 +90,19 @@ struct Contents {
     epochs: Vec<EpochStart>,
 }
 
-/// A segment as it was found.
+/// A segment as found on disk.
 struct Found<D: Disk> {
     log: Arc<SegmentFile<D>>,
     contents: Contents,
-    /// Its indexes, if they are there and can be used as they are.
+    /// Its indexes, if they exist and are usable as they are.
     indexes: Option<(Index<OffsetEntry, D>, Index<TimeEntry, D>)>,
 }
 
-/// What bounds the contents of a segment.
+/// Limits on a segment's contents.
 #[derive(Debug, Clone, Copy)]
 struct Bounds {
     next_base: Option<Offset>,
-    /// No epoch may be below.
+    /// The lowest allowed epoch.
     epoch: Epoch,
     file_size: u64,
 }
@@ -135,7 +136,7 @@ pub(super) fn open<D: Disk>(
         found.push(looker.segment(&names.bases, index, epoch)?);
     }
     let epochs = looker.epochs(&found)?;
-    // From here on things are changed.
+    // Nothing has been modified until this point.
     mend(disk, directory, &names, &mut recovery)?;
     let mut segments = Vec::with_capacity(found.len().max(1));
     let count = found.len();
@@ -146,7 +147,7 @@ pub(super) fn open<D: Disk>(
     if is_new {
         segments.push(Segment::create(disk, directory, restart.unwrap_or(recorded.start).max(0))?);
     }
-    // After a clean stop all is durable, as long as nothing had to be done about it.
+    // After a clean shutdown everything is durable, unless it needed repair.
     let is_settled = recorded.clean && !is_new && recovery.rebuilt.is_empty() && recovery.removed.is_empty();
     let view = view(directory, &segments, &epochs, recorded)?;
     let mut log = Log {
@@ -168,13 +169,13 @@ pub(super) fn open<D: Disk>(
         log.restart(recorded.start, NO_EPOCH)?;
     }
     if log.view.end() < recorded.recovery_point {
-        // Somebody removed what was there.
+        // Flushed records were removed by hand.
         log.lower_recorded(log.view.end())?;
     }
     if recorded.leaves_unflushed && !is_settled {
         log.view.flushed_only_to(recorded.recovery_point.max(log.active().base()));
     } else {
-        // What a process that died left in the page cache counts as flushed from now on.
+        // Flush whatever a crashed process left in the page cache, so that it counts as flushed.
         if !is_settled {
             log.active().sync()?;
             log.settle()?;
@@ -221,14 +222,14 @@ impl Names {
         Ok(found)
     }
 
-    /// The log is being dropped: nothing in it counts.
+    /// Marks all segments for removal, because the log is being dropped.
     fn drop_segments(&mut self) {
         self.bases.clear();
         self.leftovers.append(&mut self.files);
     }
 }
 
-/// Looks at segments, and changes nothing.
+/// Inspects segments without changing anything.
 struct Looker<'a, D: Disk> {
     disk: &'a D,
     directory: &'a str,
@@ -273,7 +274,7 @@ impl<D: Disk> Looker<'_, D> {
         Ok(Found { log, contents, indexes: None })
     }
 
-    /// What a segment that was flushed holds, as far as its indexes tell; `None` if they do not fit the file.
+    /// Derives a flushed segment's contents from its indexes. Returns `None` if they do not match the file.
     fn trusting(
         &self,
         log: &SegmentFile<D>,
@@ -292,7 +293,7 @@ impl<D: Disk> Looker<'_, D> {
             contents.end = next;
             return Ok(Some(contents));
         }
-        // The end of the last segment is nowhere written.
+        // The end of the last segment is not recorded anywhere.
         let mut scan = Scan::new(&log.file, near, bounds.file_size, SCAN_CHUNK);
         let mut is_first = true;
         loop {
@@ -313,7 +314,7 @@ impl<D: Disk> Looker<'_, D> {
                 Err(error) => return Err(log.fault(error, position)),
             }
         }
-        // After a clean stop the log ends at its recovery point, if it has one.
+        // After a clean shutdown the log ends at its recovery point, if it has one.
         if ![0, contents.end].contains(&self.recorded.recovery_point) {
             return Ok(None);
         }
@@ -324,7 +325,7 @@ impl<D: Disk> Looker<'_, D> {
         Ok(Some(contents))
     }
 
-    /// What a segment holds, by its batches alone.
+    /// Derives a segment's contents from its batches alone.
     fn scan(&mut self, log: &SegmentFile<D>, bounds: Bounds) -> Result<Contents, LogError> {
         let mut contents = Contents { end: log.base, ..Contents::default() };
         let mut scan = Scan::new(&log.file, 0, bounds.file_size, SCAN_CHUNK);
@@ -382,7 +383,8 @@ impl<D: Disk> Looker<'_, D> {
         Ok(contents)
     }
 
-    /// Whether a sound batch that begins after `end` follows a gap. If not, its base offset, which no checksum covers, is damaged.
+    /// Whether a valid batch that begins after `end` follows a real gap. If not, its base offset, which no
+    /// checksum covers, is damaged.
     fn may_follow_gap(
         &self,
         log: &SegmentFile<D>,
@@ -396,18 +398,19 @@ impl<D: Disk> Looker<'_, D> {
         }
         let after = position + header.size as u64;
         match Scan::new(&log.file, after, bounds.file_size, 0).header() {
-            // The next batch fits what came before this one, and not this one.
+            // It is damaged if the next batch fits after the previous one but not after this one.
             Ok(Some(next)) => Ok(!(end + 1..header.end_offset()).contains(&next.base_offset)),
             // Compaction may have removed the batch that ended at the recovery point.
             Ok(None) if bounds.next_base.is_some() => Ok(true),
-            // With one bit of its base offset cleared, it would follow without a gap and end where the log was flushed.
+            // It is damaged if clearing one bit of its base offset would close the gap and make it end at the
+            // recovery point.
             Ok(None) | Err(ScanError::Batch(_)) => Ok((header.base_offset ^ end).count_ones() != 1
                 || header.end_offset() - header.base_offset + end != self.recorded.recovery_point),
             Err(error) => Err(log.fault(error, after)),
         }
     }
 
-    /// Below the recovery point a batch is of the leader epoch that the checkpoint says.
+    /// Checks that a batch below the recovery point has the leader epoch given by the checkpoint.
     fn hold_against_saved(
         &self,
         log: &SegmentFile<D>,
@@ -430,8 +433,8 @@ impl<D: Disk> Looker<'_, D> {
         }
     }
 
-    /// Where leader epochs begin in all of the log: of segments that were looked through as their batches say, of others as saved, if
-    /// that is believable.
+    /// Returns the epoch starts of the whole log. They come from the batches for scanned segments, and from
+    /// the checkpoint for the others if it is plausible.
     fn epochs(&mut self, found: &[Found<D>]) -> Result<Vec<EpochStart>, LogError> {
         let none = EpochCache::default();
         let saved = self.saved_epochs.unwrap_or(&none);
@@ -441,10 +444,11 @@ impl<D: Disk> Looker<'_, D> {
         let mut from = Offset::MIN;
         for found in found {
             let Contents { size, end, epochs, .. } = &found.contents;
-            // Before the first segment there is the epoch of the record before it.
+            // The checkpoint also has the epoch of the record before the first segment.
             let known_to = if found.is_scanned() { found.log.base } else { *end };
             if believed {
-                // An epoch may begin in a scanned segment that compaction left none of its batches in.
+                // An epoch may begin in a scanned segment from which compaction removed all of that epoch's
+                // batches.
                 if let Some(epoch) = saved.epoch_at(from).filter(|_| from < known_to) {
                     push_epoch(&mut starts, EpochStart { epoch, start: from });
                 }
@@ -459,9 +463,9 @@ impl<D: Disk> Looker<'_, D> {
         Ok(starts)
     }
 
-    /// Whether saved epochs are those with which segments begin.
+    /// Whether the saved epochs match each segment's first batch.
     fn agrees(&self, saved: &EpochCache, found: &[Found<D>]) -> Result<bool, LogError> {
-        // A crash may bring back the start of a log whose epochs were forgotten already.
+        // A crash may bring back the start of a log after its epochs were dropped from the checkpoint.
         let start = found.first().map_or(0, |found| found.log.base).max(self.recorded.start);
         let holds_start = found.iter().any(|found| !found.is_scanned() && found.contents.end > start);
         if holds_start && saved.epoch_at(start).is_none() {
@@ -470,7 +474,7 @@ impl<D: Disk> Looker<'_, D> {
         for found in found.iter().filter(|found| !found.is_scanned()) {
             let mut scan = Scan::new(&found.log.file, 0, found.contents.size, 0);
             let first = scan.header().map_err(|error| found.log.fault(error, 0))?;
-            // The log's start may be in the midst of its first segment, and then epochs before are forgotten.
+            // The log start may be inside its first segment, in which case earlier epochs have been dropped.
             let Some(first) = first.filter(|first| first.base_offset >= self.recorded.start) else {
                 continue;
             };
@@ -503,12 +507,12 @@ impl Contents {
 }
 
 impl<D: Disk> Found<D> {
-    /// Whether its batches were looked through; else its indexes were believed.
+    /// Whether its batches were scanned, as opposed to trusting its indexes.
     fn is_scanned(&self) -> bool {
         self.indexes.is_none()
     }
 
-    /// Makes it a segment: cuts what is no part of it, and writes the indexes that were not as they should be.
+    /// Turns it into a segment, truncating any invalid tail and rewriting indexes that were unusable.
     fn into_segment(self, disk: &D, directory: &str, is_last: bool) -> Result<Segment<D>, LogError> {
         let Self { log, contents, indexes } = self;
         let size = log.file.size().map_err(LogError::io(&log.path, "read its size"))?;
@@ -540,7 +544,7 @@ impl<D: Disk> Found<D> {
 }
 
 impl<D: Disk> SegmentFile<D> {
-    /// Where leader epochs begin in it.
+    /// Appends the segment's epoch starts to `starts`.
     fn epochs(&self, size: u64, starts: &mut Vec<EpochStart>) -> Result<(), LogError> {
         let mut scan = Scan::new(&self.file, 0, size, SCAN_CHUNK);
         loop {
@@ -560,7 +564,7 @@ fn push_epoch(starts: &mut Vec<EpochStart>, entry: EpochStart) {
     }
 }
 
-/// Whether a sound batch may stand where it does.
+/// Checks that a valid batch's offsets and epoch fit its place in the log.
 fn fits(
     header: &BatchHeader,
     end: Offset,
@@ -583,7 +587,7 @@ fn fits(
     Ok(())
 }
 
-/// Whether what was refused at `position` is intact data of an old Kafka, and so no torn write.
+/// Whether the data rejected at `position` is intact data from an old Kafka version, and so not a torn write.
 fn is_of_old_kafka<D: Disk>(
     log: &SegmentFile<D>,
     error: BatchError,
@@ -609,10 +613,10 @@ fn is_of_old_kafka<D: Disk>(
     Ok(message.split_first_chunk().is_some_and(|(sum, rest)| u32::from_be_bytes(*sum) == crc.checksum(rest)))
 }
 
-/// How far behind damage a sound batch is looked for, in bytes.
+/// How many bytes past the damage to search for a valid batch.
 const LOOK_BEHIND: u64 = 1 << 16;
 
-/// Whether a sound batch that belongs behind `end` follows the damage at `position`.
+/// Whether a valid batch with offsets after `end` follows the damage at `position`.
 fn sound_behind<D: Disk>(
     log: &SegmentFile<D>,
     position: u64,
@@ -631,7 +635,7 @@ fn sound_behind<D: Disk>(
     Ok((1..bytes.len()).any(is_sound))
 }
 
-/// Removes what is of no use, and makes the directory if there is none.
+/// Removes leftover files, and creates the directory if it does not exist.
 fn mend<D: Disk>(disk: &D, directory: &str, names: &Names, recovery: &mut Recovery) -> Result<(), LogError> {
     disk.create_directory(directory).map_err(LogError::io(directory, "create the directory"))?;
     for path in &names.leftovers {
@@ -641,7 +645,7 @@ fn mend<D: Disk>(disk: &D, directory: &str, names: &Names, recovery: &mut Recove
     Ok(())
 }
 
-/// The view of a log with these segments.
+/// Builds the view of a log with these segments.
 fn view<D: Disk>(
     directory: &str,
     segments: &[Segment<D>],
@@ -656,7 +660,8 @@ fn view<D: Disk>(
         start = end;
     }
     let before = epochs.iter().rev().find(|entry| entry.start < start).map(|entry| entry.epoch);
-    // A crash may bring back records that a snapshot stands for, but not the epoch before them, which diverging replicas need.
+    // A crash may bring back records that a snapshot covers, but not the epoch before them, which diverging
+    // replicas need.
     if let Some((offset, _)) = recorded.base
         && before.is_none()
         && (start.max(1)..=end).contains(&offset)
@@ -667,7 +672,7 @@ fn view<D: Disk>(
         Some((offset, epoch)) if offset == start => epoch,
         _ => before.unwrap_or(NO_EPOCH),
     };
-    // The epoch that holds the start begins there.
+    // The epoch that contains the log start is recorded as beginning there.
     let holding = epochs.partition_point(|entry| entry.start <= start).saturating_sub(1);
     let mut starts = epochs.get(holding..).unwrap_or_default().to_vec();
     if let Some(first) = starts.first_mut() {

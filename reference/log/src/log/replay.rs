@@ -1,4 +1,4 @@
-//! Goes over the batches of a log again, for who keeps a sum of them.
+//! Replays a log's batches, for callers that derive state from them.
 
 use highwater_core::Offset;
 use highwater_core::batch::BatchHeader;
@@ -8,12 +8,12 @@ use crate::LogError;
 use crate::disk::Disk;
 use crate::scan::Scan;
 
-/// How much is read at a time. Payloads are passed over, so a large batch costs a small read.
+/// The size of each read. Payloads are skipped, so a large batch costs only a small read.
 const REPLAY_CHUNK: usize = 1 << 14;
 
 impl<D: Disk> Log<D> {
-    /// Goes over all batches from the one that holds `from` on, in order. `take` gets the header, and of a control batch (which is
-    /// checked) the payload too.
+    /// Replays all batches in order, starting with the one that contains `from`. `take` gets each header. For
+    /// a control batch, which is validated, it also gets the payload.
     pub fn replay(&self, from: Offset, mut take: impl FnMut(&BatchHeader, &[u8])) -> Result<(), LogError> {
         self.sound()?;
         let after = self.segments.partition_point(|segment| segment.base() <= from);
@@ -35,7 +35,7 @@ impl<D: Disk> Log<D> {
         Ok(())
     }
 
-    /// Where its active segment begins.
+    /// The base offset of its active segment.
     pub fn active_base(&self) -> Offset {
         self.active().base()
     }

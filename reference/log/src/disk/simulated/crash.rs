@@ -1,4 +1,4 @@
-//! What a crash leaves of a disk.
+//! Simulates data loss in a crash.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -7,11 +7,11 @@ use highwater_core::Dice;
 
 use super::{Entry, Inode, Loss, State, parent};
 
-/// What a disk writes at once or not at all.
+/// The unit that a disk writes atomically.
 const SECTOR: usize = 512;
 
 impl State {
-    /// The power goes, and comes back.
+    /// Simulates a power cycle.
     pub(super) fn crash(&mut self, loss: Loss) {
         self.failures.clear();
         self.power = u64::MAX;
@@ -41,7 +41,7 @@ impl State {
                 };
             }
         }
-        // A directory that never came to be took along what was in it.
+        // A directory whose creation was lost takes its contents with it.
         let names = self.names.clone();
         self.names.retain(|name, _| {
             let mut above = parent(name);
@@ -69,7 +69,7 @@ impl State {
 }
 
 impl Inode {
-    /// What is left after a crash.
+    /// Reduces the file to what survives a crash.
     fn crash(&mut self, loss: Loss, dice: &mut Dice) {
         let new = core::mem::take(&mut self.bytes);
         let old: &[u8] = self.durable.as_ref().map_or(&new[..self.synced.min(new.len())], |old| &old[..]);
@@ -96,7 +96,8 @@ impl Inode {
     }
 }
 
-/// The new bytes up to some byte, the old ones after it. Of a file that only grew: the old ones and some of what was appended.
+/// Keeps the new bytes up to a random position and the old bytes after it. An append-only file keeps its old
+/// bytes and a prefix of the appended ones.
 fn tail_lost(old: &[u8], new: &[u8], dice: &mut Dice) -> Vec<u8> {
     let same = old.iter().zip(new).take_while(|(old, new)| old == new).count();
     let longest = old.len().max(new.len());
@@ -106,7 +107,8 @@ fn tail_lost(old: &[u8], new: &[u8], dice: &mut Dice) -> Vec<u8> {
     left
 }
 
-/// Each sector old or new, zeros where there is neither, up to a size between the old and the new.
+/// Picks old or new data for each sector, with zeros where there is none, and a size between the old and the
+/// new.
 fn sectors_lost(old: &[u8], new: &[u8], dice: &mut Dice) -> Vec<u8> {
     let (shorter, longer) = (old.len().min(new.len()), old.len().max(new.len()));
     let size = shorter + dice.below((longer - shorter) as u64 + 1) as usize;

@@ -1,16 +1,18 @@
-//! A disk in memory that fails as disks do, from a seed.
+//! An in-memory disk with realistic, seeded failures.
 //!
-//! What was not synced is lost at [`SimulatedDisk::crash`], wholly or in part: bytes by sectors or torn at any byte, zeros where a
-//! sector never came, sizes that were set before their bytes; names by directory, the later before the earlier. Between
-//! crashes it can be full, give read, write and sync errors, lose its power after any number of operations, and flip bits.
+//! [`SimulatedDisk::crash`] loses some or all unsynced data. Writes may be lost by sector or torn at any
+//! byte, unwritten sectors read as zeros, and a file's size may be updated before its data. Each directory
+//! loses its latest changes first. Between crashes the disk can fill up, fail reads, writes and syncs, lose
+//! power after any number of operations, and flip bits.
 //!
 //! # Invariants
-//! - Bytes that were synced are there after any crash; so are names whose directory was synced.
-//! - The same calls on disks of the same seed give the same bytes.
-//! - Handles from before a crash give errors after it, and change nothing.
+//! - Synced bytes survive any crash, as do the entries of synced directories.
+//! - The same calls on disks with the same seed give the same bytes.
+//! - Handles from before a crash fail afterwards, and change nothing.
 //!
 //! # Not simulated
-//! A sync that says yes and did nothing; sectors that decay by themselves (see [`SimulatedDisk::flip_bit`]).
+//! Syncs that report success without doing anything, and spontaneous sector decay (see
+//! [`SimulatedDisk::flip_bit`]).
 
 mod crash;
 
@@ -24,61 +26,62 @@ use highwater_core::Dice;
 use super::{Disk, File, parent};
 use crate::sync::{Mutex, MutexGuard};
 
-/// What a crash loses of what was not synced.
+/// How much unsynced data a crash loses.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub enum Loss {
-    /// Nothing: only the process died. What was not synced still is not, and the next crash may take it.
+    /// Nothing, because only the process died. Unsynced data stays unsynced, and the next crash may lose it.
     Nothing,
     /// All of it.
     Everything,
-    /// Of each file, the end, from any byte on.
+    /// The tail of each file, from a random byte.
     Tail,
-    /// Of each file, any sectors, and of its new size anything: where bytes never came there are zeros.
+    /// Random sectors of each file, and any part of its size change. Bytes that were never written read as
+    /// zeros.
     Sectors,
-    /// Any of these, rolled for each file.
+    /// One of the above, chosen at random for each file.
     Any,
 }
 
-/// What a process can do to a disk.
+/// A kind of disk operation.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Operation {
-    /// Reads of bytes.
+    /// Reads.
     Read,
     /// Writes and truncations.
     Write,
     /// Syncs of files and directories.
     Sync,
-    /// Changes of names: made, renamed, removed.
+    /// Directory changes: creates, renames and removals.
     Name,
 }
 
 /// Operations that will fail.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub struct Failure {
-    /// Which kind.
+    /// The kind of operation.
     pub operation: Operation,
-    /// On paths that begin so; all begin with `""`.
+    /// The path prefix to match. `""` matches everything.
     pub path: String,
-    /// How many will succeed before.
+    /// How many succeed first.
     pub after: u64,
-    /// How many will fail then; `u64::MAX` for all.
+    /// How many then fail, or `u64::MAX` for all.
     pub times: u64,
 }
 
-/// How many operations there were.
+/// Operation counts.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Default)]
 pub struct Operations {
-    /// Reads of bytes.
+    /// Reads.
     pub reads: u64,
     /// Writes and truncations.
     pub writes: u64,
     /// Syncs of files and directories.
     pub syncs: u64,
-    /// Changes of names.
+    /// Directory changes.
     pub names: u64,
 }
 
-/// A disk in memory. Clones are handles of the same; [`SimulatedDisk::snapshot`] is another.
+/// An in-memory disk. Clones refer to the same disk, and [`SimulatedDisk::snapshot`] makes a copy.
 #[derive(Debug, Clone)]
 pub struct SimulatedDisk {
     state: Arc<Mutex<State>>,
@@ -95,19 +98,19 @@ pub struct SimulatedFile {
 #[derive(Debug, Clone)]
 struct State {
     names: BTreeMap<Arc<str>, Entry>,
-    /// Changes of names that are not durable, oldest first.
+    /// Directory changes that are not durable yet, oldest first.
     changes: Vec<Change>,
     inodes: BTreeMap<u64, Inode>,
     next_inode: u64,
     dice: Dice,
-    /// Counts crashes: handles of an earlier life are dead.
+    /// The number of crashes. Handles from an earlier life are invalid.
     life: u64,
     capacity: u64,
     used: u64,
     failures: Vec<Failure>,
     power: u64,
     operations: Operations,
-    /// What is to be synced soon is put off.
+    /// Whether `_soon` syncs are being deferred.
     defers: bool,
 }
 
@@ -117,7 +120,7 @@ enum Entry {
     File(u64),
 }
 
-/// What names were before a change, all in one directory.
+/// The previous state of the entries affected by a change, all in one directory.
 #[derive(Debug, Clone)]
 struct Change {
     directory: Arc<str>,
@@ -128,9 +131,9 @@ struct Change {
 struct Inode {
     path: Arc<str>,
     bytes: Arc<Vec<u8>>,
-    /// How many bytes from the front are durable, if all changes since the last sync were made behind them.
+    /// The length of the durable prefix, if all changes since the last sync came after it.
     synced: usize,
-    /// What is durable, if not.
+    /// Otherwise, the durable contents.
     durable: Option<Arc<Vec<u8>>>,
     handles: u32,
 }
@@ -155,12 +158,13 @@ impl SimulatedDisk {
         Self { state: Arc::new(Mutex::new(state)) }
     }
 
-    /// The power goes, and comes back: what was not synced is lost as `loss` says, handles are dead, what was failing works again.
+    /// Simulates a power cycle. Unsynced data is lost according to `loss`, handles become invalid, and
+    /// injected failures are cleared.
     pub fn crash(&self, loss: Loss) {
         self.state().crash(loss);
     }
 
-    /// A disk of its own that now is as this one, in a life of its own: handles of this one are none of its.
+    /// Returns an independent copy of this disk. Existing handles do not refer to the copy.
     pub fn snapshot(&self) -> Self {
         let mut state = self.state().clone();
         for inode in state.inodes.values_mut() {
@@ -169,37 +173,37 @@ impl SimulatedDisk {
         Self { state: Arc::new(Mutex::new(state)) }
     }
 
-    /// How many bytes fit on it, in all files; what does not fit fails with [`io::ErrorKind::StorageFull`].
+    /// Sets the total capacity in bytes. Writes that do not fit fail with [`io::ErrorKind::StorageFull`].
     pub fn set_capacity(&self, bytes: u64) {
         self.state().capacity = bytes;
     }
 
-    /// How many bytes all files hold.
+    /// The total size of all files.
     pub fn used(&self) -> u64 {
         self.state().used
     }
 
-    /// Lets operations fail, until the next crash or [`SimulatedDisk::heal`].
+    /// Makes operations fail until the next crash or [`SimulatedDisk::heal`].
     pub fn fail(&self, failure: Failure) {
         self.state().failures.push(failure);
     }
 
-    /// Ends all failures.
+    /// Clears all injected failures.
     pub fn heal(&self) {
         self.state().failures.clear();
     }
 
-    /// The power goes after this many operations that change something: all that come later fail, until the crash.
+    /// Cuts the power after this many mutating operations. All later operations fail until the crash.
     pub fn cut_power_after(&self, operations: u64) {
         self.state().power = operations;
     }
 
-    /// Whether the power is gone.
+    /// Whether the power has been cut.
     pub fn is_off(&self) -> bool {
         self.state().power == 0
     }
 
-    /// Flips a bit, as decay would: synced or not, it is the other from now on. Nothing if there is no such byte.
+    /// Permanently flips a bit, synced or not, to simulate bit rot. Does nothing if the byte does not exist.
     pub fn flip_bit(&self, path: &str, position: u64, bit: u8) {
         let mut state = self.state();
         let Some(Entry::File(id)) = state.names.get(path).copied() else { return };
@@ -212,17 +216,17 @@ impl SimulatedDisk {
         }
     }
 
-    /// Whether this file, or directory, is there.
+    /// Whether this file or directory exists.
     pub fn exists(&self, path: &str) -> bool {
         self.state().names.contains_key(path)
     }
 
-    /// How many operations there were.
+    /// The operation counts so far.
     pub fn operations(&self) -> Operations {
         self.state().operations
     }
 
-    /// All files and their bytes.
+    /// All files and their contents.
     pub fn files(&self) -> BTreeMap<String, Vec<u8>> {
         let state = self.state();
         let bytes = |id: &u64| state.inodes.get(id).map_or_else(Vec::new, |inode| inode.bytes.to_vec());
@@ -242,7 +246,7 @@ fn from(name: &str) -> (Bound<&str>, Bound<&str>) {
     (Bound::Included(name), Bound::Unbounded)
 }
 
-/// A panic elsewhere leaves the state as it was between two operations.
+/// Ignores poisoning, because a panic elsewhere leaves the state between two operations.
 fn lock(state: &Mutex<State>) -> MutexGuard<'_, State> {
     state.lock().unwrap_or_else(PoisonError::into_inner)
 }
@@ -382,7 +386,7 @@ impl SimulatedDisk {
 }
 
 impl SimulatedFile {
-    /// The state, if the file can be used, for an operation of this kind.
+    /// Starts an operation on the file, and returns the locked state if the handle is still usable.
     fn begin(&self, operation: Operation) -> io::Result<MutexGuard<'_, State>> {
         let mut state = lock(&self.state);
         if state.life != self.life {
@@ -483,7 +487,7 @@ impl Inode {
         all.extend_from_slice(&bytes[over..]);
     }
 
-    /// Keeps what is durable apart, if bytes from `from` on are about to change and some of them are durable.
+    /// Saves a copy of the durable bytes if a change starting at `from` is about to overwrite some of them.
     fn keep_durable(&mut self, from: usize) {
         if from < self.synced && self.durable.is_none() {
             let mut durable = self.bytes.clone();
@@ -511,7 +515,7 @@ impl State {
         } += 1;
     }
 
-    /// Counts an operation, and fails it if it is to fail.
+    /// Counts an operation and applies any injected failure.
     fn begin(&mut self, operation: Operation, path: &str) -> io::Result<()> {
         self.count(operation);
         if self.power == 0 {
@@ -568,7 +572,7 @@ impl State {
         self.changes.push(Change { directory: directory.into(), before });
     }
 
-    /// Moves a directory with all that is in it. The names in it become durable.
+    /// Moves a directory and its contents. Its entries become durable.
     fn rename_directory(&mut self, old: &str, new: &str) -> io::Result<()> {
         if self.names.contains_key(new) {
             return Err(io::ErrorKind::AlreadyExists.into());
@@ -612,7 +616,7 @@ impl State {
         }
     }
 
-    /// Forgets a file that nobody can come to any more.
+    /// Frees a file if it is no longer reachable.
     fn discard(&mut self, id: u64) {
         let file = Some(Entry::File(id));
         let open = self.inodes.get(&id).is_none_or(|inode| inode.handles > 0);
