@@ -1,4 +1,4 @@
-//! The producers of a log: their state, beside the log that it is the sum of.
+//! A log's producer state, which is derived from its batches.
 
 use highwater_core::Offset;
 use highwater_core::producer::Producers;
@@ -7,33 +7,33 @@ use crate::disk::Disk;
 use crate::files::producers as files;
 use crate::{Damage, Log, LogError};
 
-/// How many snapshots are kept: the newest, and one to go back to.
+/// How many snapshots are kept: the newest and a fallback.
 const KEPT: usize = 2;
 
-/// The producers of one log, and the snapshots of them in its directory.
+/// The producer state of one log, and its snapshots in the log's directory.
 ///
-/// Whoever changes the log says so here, before anything else is done to it: [`LogProducers::append`], [`LogProducers::truncated`] and so on.
+/// Every change to the log must be reported here before the log is used again: [`LogProducers::append`],
+/// [`LogProducers::truncated`] and so on.
 ///
 /// # Invariants
-/// - The state is that of all records of the log (as far as they were not deleted before its start), or better: what was deleted since the
-///   log was opened is remembered.
-/// - No snapshot is above the end of a log that grows: it is removed, durably, when the log was cut or opened. So what has a name at or
-///   below the end was taken of these very records.
-/// - At most two snapshots are kept, once one was written.
+/// - The state reflects all records from the log start on, and also those deleted since the log was opened.
+/// - No snapshot is above the end of a growing log. Such a snapshot is durably removed when the log is
+///   truncated or opened, so any snapshot at or below the end was taken of the current records.
+/// - At most two snapshots are kept, once one has been written.
 #[derive(Debug, Default)]
 pub struct LogProducers {
     state: Producers,
     /// Offsets of the snapshots, ascending.
     snapshots: Vec<Offset>,
-    /// Where the active segment begins, as far as a snapshot was taken of it.
+    /// The base of the active segment, as of the last roll that was handled here.
     active: Offset,
 }
 
 impl LogProducers {
-    /// The state of a log that was just opened: the newest snapshot that can be used, and all batches behind it. Damaged snapshots are
-    /// removed, and said.
+    /// Loads the state of a log that was just opened, from the newest usable snapshot and all batches after
+    /// it. Damaged snapshots are removed and returned.
     ///
-    /// After a clean stop, a log without any snapshot has no producers: nothing is read.
+    /// After a clean shutdown, a log without snapshots has no producers, so nothing is read.
     pub fn open<D: Disk>(log: &Log<D>, clean: bool) -> Result<(Self, Vec<Damage>), LogError> {
         let (start, end) = (log.view().start(), log.view().end());
         let snapshots = files::list(log.disk(), log.directory())?;
@@ -52,7 +52,8 @@ impl LogProducers {
         &self.state
     }
 
-    /// These batches were appended to the log. If a segment ended with that, a snapshot is taken where the next begins.
+    /// Applies batches that were appended to the log. If a segment rolled, takes a snapshot at the base of
+    /// the next.
     pub fn append<D: Disk>(&mut self, log: &Log<D>, batches: &[u8]) -> Result<(), LogError> {
         if log.active_base() == self.active {
             self.state.append(batches);
@@ -68,7 +69,7 @@ impl LogProducers {
         Ok(())
     }
 
-    /// The log was cut, and nothing was appended since. Damaged snapshots are removed, and said.
+    /// Handles a truncation, before anything else is appended. Damaged snapshots are removed and returned.
     pub fn truncated<D: Disk>(&mut self, log: &Log<D>) -> Result<Vec<Damage>, LogError> {
         let end = log.view().end();
         self.drop_snapshots(log, |offset| offset > end)?;
@@ -77,46 +78,47 @@ impl LogProducers {
             return Ok(Vec::new());
         }
         if self.state.is_empty() {
-            // Fewer records have no more producers.
+            // Removing records cannot add producers.
             self.state = Producers::new(end);
             return Ok(Vec::new());
         }
         self.rebuild(log)
     }
 
-    /// The log is about to drop all of its records.
+    /// Called before the log drops all of its records.
     pub fn restarting<D: Disk>(&mut self, log: &Log<D>) -> Result<(), LogError> {
         self.drop_snapshots(log, |_| true)
     }
 
-    /// The log dropped all of its records, and goes on elsewhere.
+    /// Called after the log has dropped all of its records and restarted at another offset.
     pub fn restarted<D: Disk>(&mut self, log: &Log<D>) {
         self.state = Producers::new(log.view().end());
         self.active = log.active_base();
     }
 
-    /// The log forgot records before its start. Their producers are remembered until the log is opened anew.
+    /// Called after the log start has advanced. The producers of the deleted records are remembered until the
+    /// log is reopened.
     pub fn forgotten<D: Disk>(&mut self, log: &Log<D>) -> Result<(), LogError> {
         let start = log.view().start();
         if log.active_base() > self.active && !self.state.is_empty() {
-            // Retention took the last segment: a retry after a crash must still be recognised.
+            // Retention deleted the last segment, but a retry after a crash must still be recognised.
             self.save(log)?;
         }
         self.active = log.active_base();
         self.drop_snapshots(log, |offset| offset < start)
     }
 
-    /// Forgets producers that are silent: see [`Producers::expire`].
+    /// Expires idle producers. See [`Producers::expire`].
     pub fn expire(&mut self, now_ms: i64, expiration_ms: u64) {
         self.state.expire(now_ms, expiration_ms);
     }
 
-    /// The log is closed in good order: takes a snapshot at its end, unless there is nothing to say.
+    /// Takes a snapshot at the log end on a clean shutdown, unless there are no producers and no snapshots.
     pub fn close<D: Disk>(&mut self, log: &Log<D>) -> Result<(), LogError> {
         if self.state.is_empty() && self.snapshots.is_empty() { Ok(()) } else { self.save(log) }
     }
 
-    /// Takes a snapshot of the state as it is, and removes those that are too many.
+    /// Takes a snapshot of the current state, and removes surplus old ones.
     fn save<D: Disk>(&mut self, log: &Log<D>) -> Result<(), LogError> {
         let offset = self.state.end();
         if self.snapshots.last() == Some(&offset) {
@@ -141,7 +143,7 @@ impl LogProducers {
         Ok(())
     }
 
-    /// The state from the newest snapshot on.
+    /// Rebuilds the state from the newest snapshot and the batches after it.
     fn rebuild<D: Disk>(&mut self, log: &Log<D>) -> Result<Vec<Damage>, LogError> {
         let mut damages = Vec::new();
         self.state = Producers::new(log.view().start());

@@ -1,4 +1,5 @@
-//! Bytes of records that go from log to log: checked before a core hears of them, cut where no more may be sent.
+//! Helpers for replicated record bytes: validating them before a core sees them, and trimming them to what
+//! may be sent.
 
 use bytes::Bytes;
 use highwater_core::batch::{self, BatchError, BatchHeader};
@@ -7,10 +8,10 @@ use highwater_core::{Epoch, EpochEnd, Extent, Offset};
 use crate::disk::Disk;
 use crate::{Log, LogError};
 
-/// Checks what came in answer to a fetch from `offset` of a leader in `epoch`: as [`check`], and of no epoch above the leader's.
+/// Like [`check`], for a fetch from a leader in `epoch`. Also rejects epochs above the leader's.
 ///
 /// # Errors
-/// What is wrong with the first batch that is.
+/// The error of the first invalid batch.
 pub fn check_of_epoch(bytes: &[u8], offset: Offset, epoch: Epoch) -> Result<Vec<Extent>, BatchError> {
     let extents = check(bytes, offset)?;
     match extents.last() {
@@ -19,11 +20,12 @@ pub fn check_of_epoch(bytes: &[u8], offset: Offset, epoch: Epoch) -> Result<Vec<
     }
 }
 
-/// Checks what came in answer to a fetch from `offset`: whole batches with right checksums, consecutive from `offset` on, of epochs that
-/// do not fall. Up to which epoch the quorum takes them is its core's to say.
+/// Validates the response to a fetch from `offset`. It must hold whole batches with correct checksums,
+/// consecutive offsets starting at `offset`, and non-decreasing epochs. The quorum's core decides the highest
+/// epoch to accept.
 ///
 /// # Errors
-/// What is wrong with the first batch that is.
+/// The error of the first invalid batch.
 pub fn check(bytes: &[u8], offset: Offset) -> Result<Vec<Extent>, BatchError> {
     let extents = batch::extents(bytes)?;
     if let Some(first) = extents.first()
@@ -34,12 +36,13 @@ pub fn check(bytes: &[u8], offset: Offset) -> Result<Vec<Extent>, BatchError> {
     Ok(extents)
 }
 
-/// Checks what the leader of a partition in `epoch` answered to a fetch from `offset`, for [`Log::append_replicated`]. The extents run
-/// from `offset` on without a gap: a gap in the batches counts as part of the batch after it. The first batch may begin before `offset`
-/// only if the follower's log `is_empty`, and no gap may end after `gaps_to`.
+/// Validates the response of a partition leader in `epoch` to a fetch from `offset`, for
+/// [`Log::append_replicated`]. The extents are contiguous from `offset`, because a gap counts as part of the
+/// batch after it. The first batch may begin before `offset` only if the follower's log `is_empty`, and no
+/// gap may end after `gaps_to`.
 ///
 /// # Errors
-/// What is wrong with the first batch that is.
+/// The error of the first invalid batch.
 pub fn check_replicated(
     bytes: &[u8],
     offset: Offset,
@@ -70,7 +73,7 @@ pub fn check_replicated(
     Ok(extents)
 }
 
-/// Cuts extents at `end`: what of them is really sent.
+/// Trims extents at `end`, to match what is actually sent.
 pub fn cut(extents: &mut Vec<Extent>, end: Offset) {
     extents.retain(|extent| extent.base < end);
     if let Some(last) = extents.last_mut() {
@@ -78,7 +81,8 @@ pub fn cut(extents: &mut Vec<Extent>, end: Offset) {
     }
 }
 
-/// The part of these checked batches from the one that begins at `from` to before the one that begins at `end`; empty if there is none.
+/// Slices validated batches from the one that begins at `from` up to, but excluding, the one that begins at
+/// `end`. The result may be empty.
 pub fn between(bytes: &Bytes, from: Offset, end: Offset) -> Bytes {
     let (mut start, mut position) = (None, 0);
     while let Ok(header) = BatchHeader::parse(&bytes[position..]) {
@@ -94,7 +98,7 @@ pub fn between(bytes: &Bytes, from: Offset, end: Offset) -> Bytes {
     bytes.slice(start.unwrap_or(stop)..stop)
 }
 
-/// The end of the last of these checked batches.
+/// Returns the end offset of the last of these validated batches.
 pub fn end(bytes: &[u8]) -> Option<Offset> {
     let (mut end, mut position) = (None, 0);
     while let Ok(header) = BatchHeader::parse(&bytes[position..]) {
@@ -104,8 +108,8 @@ pub fn end(bytes: &[u8]) -> Option<Offset> {
     end
 }
 
-/// Moves the offset at which a leader says that logs diverge back to where a batch of the own log begins: batches are never torn apart, and what
-/// is cut too much is fetched again.
+/// Moves the leader's diverging offset back to a batch boundary in the local log. Batches are never split,
+/// and any extra records that get truncated are fetched again.
 pub fn align<D: Disk>(log: &Log<D>, diverging: &mut Option<EpochEnd>) -> Result<(), LogError> {
     let view = log.view();
     if let Some(diverging) = diverging
@@ -120,10 +124,10 @@ pub fn align<D: Disk>(log: &Log<D>, diverging: &mut Option<EpochEnd>) -> Result<
     Ok(())
 }
 
-/// Cuts a log where its core believes that it ends now.
+/// Truncates a log at the offset where its core believes it now ends.
 ///
-/// Fails where a batch stands across that offset: [`align`] keeps cores from asking for it, and a core that believes in records that are
-/// not there must not go on.
+/// Fails if that offset is inside a batch. [`align`] keeps cores from asking for that, and a core that counts
+/// on missing records must not continue.
 pub fn truncate<D: Disk>(log: &mut Log<D>, end: Offset) -> Result<(), LogError> {
     let cut = log.truncate(end)?;
     if cut == end { Ok(()) } else { Err(LogError::NoBoundary { wanted: end, end: cut }) }
@@ -137,7 +141,7 @@ mod tests {
 
     use super::*;
 
-    /// Batches of these numbers of records, from offset 10 on, in epoch 1.
+    /// Builds batches with these record counts, starting at offset 10, in epoch 1.
     fn batches(counts: &[u32]) -> Bytes {
         let (mut bytes, mut base) = (Vec::new(), 10);
         for &count in counts {
@@ -226,7 +230,7 @@ mod tests {
         assert_eq!(aligned(13), Some(12));
         assert_eq!(aligned(12), Some(12));
         assert_eq!(aligned(11), Some(10));
-        // What is not in the log is left to the core.
+        // Offsets outside the log are left to the core.
         assert_eq!((aligned(15), aligned(99), aligned(-1)), (Some(15), Some(99), Some(-1)));
     }
 }

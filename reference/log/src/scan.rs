@@ -1,4 +1,4 @@
-//! Goes through the batches of a file, front to back.
+//! Scans the batches of a file sequentially.
 
 use std::io;
 
@@ -6,31 +6,31 @@ use highwater_core::batch::{BatchError, BatchHeader, HEADER_SIZE, RecordBatch};
 
 use crate::disk::File;
 
-/// A position in a file of batches, and a part of the file in memory.
+/// A buffered cursor in a file of batches.
 ///
-/// - `position <= end`, and bytes behind `end` are never looked at.
+/// - `position <= end`, and bytes after `end` are never read.
 #[derive(Debug)]
 pub(crate) struct Scan<'f, F: File> {
     file: &'f F,
     end: u64,
     position: u64,
     buffer: Vec<u8>,
-    /// Where in the file the buffer begins.
+    /// The file position of the buffer.
     buffered_from: u64,
     chunk: usize,
 }
 
-/// Why a scan cannot go on.
+/// Why a scan cannot continue.
 #[derive(Debug)]
 pub(crate) enum ScanError {
-    /// The disk gave an error.
+    /// An I/O error.
     Io(io::Error),
-    /// What is there is no sound batch.
+    /// The data is not a valid batch.
     Batch(BatchError),
 }
 
 impl<'f, F: File> Scan<'f, F> {
-    /// Goes from `position` on to `end`, and reads about `chunk` bytes at a time.
+    /// Scans from `position` to `end`, reading about `chunk` bytes at a time.
     pub(crate) fn new(file: &'f F, position: u64, end: u64, chunk: usize) -> Self {
         let position = position.min(end);
         Self {
@@ -43,12 +43,13 @@ impl<'f, F: File> Scan<'f, F> {
         }
     }
 
-    /// Where it stands.
+    /// The current position.
     pub(crate) fn position(&self) -> u64 {
         self.position
     }
 
-    /// The header of the batch at the position; `None` at the end. The whole batch is before the end; its checksum was not looked at.
+    /// Returns the header of the current batch, or `None` at the end. Checks that the whole batch is before
+    /// the end, but not its checksum.
     pub(crate) fn header(&mut self) -> Result<Option<BatchHeader>, ScanError> {
         if self.position >= self.end {
             return Ok(None);
@@ -62,18 +63,18 @@ impl<'f, F: File> Scan<'f, F> {
         Ok(Some(header))
     }
 
-    /// The batch at the position, checked with its checksum; `None` at the end.
+    /// Returns the current batch after verifying its checksum, or `None` at the end.
     pub(crate) fn batch(&mut self) -> Result<Option<RecordBatch<'_>>, ScanError> {
         let Some(header) = self.header()? else { return Ok(None) };
         RecordBatch::parse(self.bytes(header.size)?).map(Some).map_err(ScanError::Batch)
     }
 
-    /// Goes behind a batch of this size.
+    /// Advances past a batch of this size.
     pub(crate) fn pass(&mut self, size: usize) {
         self.position = self.position.saturating_add(size as u64).min(self.end);
     }
 
-    /// `count` bytes from the position on, less at the end.
+    /// Returns `count` bytes at the current position, or fewer at the end.
     fn bytes(&mut self, count: usize) -> Result<&[u8], ScanError> {
         let left = usize::try_from(self.end - self.position).unwrap_or(usize::MAX);
         let count = count.min(left);

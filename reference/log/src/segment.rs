@@ -1,4 +1,4 @@
-//! A segment: a file of batches and its two indexes, all named by the offset at which it begins.
+//! A segment: a file of batches and its two indexes, all named after its base offset.
 
 use std::sync::Arc;
 
@@ -17,7 +17,7 @@ pub(crate) const LOG: &str = ".log";
 pub(crate) const OFFSET_INDEX: &str = ".index";
 pub(crate) const TIME_INDEX: &str = ".timeindex";
 
-/// Positions and relative offsets are Kafka's signed 32 bits.
+/// Positions and relative offsets are signed 32-bit integers in Kafka.
 pub(crate) const SIZE_MAX: u64 = i32::MAX as u64;
 
 /// How much is read at a time where a batch is looked for.
@@ -36,7 +36,7 @@ pub(crate) struct SegmentFile<D: Disk> {
 
 /// A segment.
 ///
-/// - Its batches are whole, and take `size` bytes: what is behind is no part of it.
+/// - Its batches are complete and take `size` bytes. Any bytes after that are not part of it.
 /// - All offsets are at least `base` and below `end`.
 #[derive(Debug)]
 pub(crate) struct Segment<D: Disk> {
@@ -46,11 +46,11 @@ pub(crate) struct Segment<D: Disk> {
     pub(crate) offsets: Index<OffsetEntry, D>,
     pub(crate) times: Index<TimeEntry, D>,
     pub(crate) notes: Notes,
-    /// The base offset and the position of the batch that was appended last: most reads are of that.
+    /// The base offset and position of the last appended batch, which most reads ask for.
     last: Option<(Offset, u64)>,
 }
 
-/// What is noted of a segment's batches as they come, from the first on.
+/// A running summary of a segment's batches.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub(crate) struct Notes {
     /// The latest timestamp of the first batch.
@@ -62,7 +62,7 @@ pub(crate) struct Notes {
 }
 
 impl Notes {
-    /// Notes a batch that stands at `position`; whether the indexes shall have entries, and which.
+    /// Records a batch at `position`. Returns the index entries to add, if any are due.
     pub(crate) fn note(
         &mut self,
         base: Offset,
@@ -86,17 +86,18 @@ impl Notes {
     }
 }
 
-/// The name that files of a segment begin with.
+/// The file name of a segment, without a suffix.
 pub(crate) fn stem(base: Offset) -> String {
     format!("{base:020}")
 }
 
-/// The path of a segment's file of this kind. `stage` is empty, or the suffix that compaction gives it for a while.
+/// The path of a segment's file of this kind. `stage` is empty, or the temporary suffix that compaction gives
+/// it.
 pub(crate) fn file_path(directory: &str, base: Offset, kind: &str, stage: &str) -> String {
     join(directory, &format!("{}{kind}{stage}", stem(base)))
 }
 
-/// The base offset and the suffix of a file of a segment, if it is named as one.
+/// Parses the base offset and the suffix from a segment's file name.
 pub(crate) fn parse_name(name: &str) -> Option<(Offset, &str)> {
     let (digits, suffix) = name.split_at_checked(20)?;
     if !digits.bytes().all(|byte| byte.is_ascii_digit()) {
@@ -106,24 +107,24 @@ pub(crate) fn parse_name(name: &str) -> Option<(Offset, &str)> {
 }
 
 impl<D: Disk> Segment<D> {
-    /// A new, empty one. Its names are not durable yet.
+    /// Creates an empty segment. Its directory entries are not durable yet.
     pub(crate) fn create(disk: &D, directory: &str, base: Offset) -> Result<Self, LogError> {
         Self::create_as(disk, directory, base, "")
     }
 
-    /// The same, with `stage` after the names of its files.
+    /// Like `create`, with `stage` appended to the file names.
     pub(crate) fn create_as(disk: &D, directory: &str, base: Offset, stage: &str) -> Result<Self, LogError> {
         let path = |kind: &str| file_path(directory, base, kind, stage);
         let log_path = path(LOG);
         let offsets = Index::create(disk, path(OFFSET_INDEX))?;
         let times = Index::create(disk, path(TIME_INDEX))?;
-        // The log comes last: an index without a log is removed, a log without an index gets one.
+        // Create the log last. Recovery removes an index without a log, and rebuilds a log's missing index.
         let file = disk.create(&log_path).map_err(LogError::io(&log_path, "create it"))?;
         let log = SegmentFile::new(base, log_path, file);
         Ok(Self { log, size: 0, end: base, offsets, times, notes: Notes::default(), last: None })
     }
 
-    /// One that is there, and was looked at.
+    /// Wraps an existing segment that recovery has inspected.
     pub(crate) fn found(
         log: Arc<SegmentFile<D>>,
         size: u64,
@@ -161,14 +162,14 @@ impl<D: Disk> Segment<D> {
         size + batch.size as u64 > u64::from(bytes_max).min(SIZE_MAX) || too_far || too_long
     }
 
-    /// Whether one of its indexes has no room for another entry, and the one that ends it.
+    /// Whether either index lacks room for another entry plus the final one.
     pub(crate) fn indexes_are_full(&self, bytes_max: u32) -> bool {
-        // One that has none yet takes one in any case: else no segment would ever hold anything.
+        // An empty index is never full, or no segment could hold anything.
         let is_full = |count: usize, size: usize| count > 0 && (count + 2) * size > bytes_max as usize;
         is_full(self.offsets.count(), OffsetEntry::SIZE) || is_full(self.times.count(), TimeEntry::SIZE)
     }
 
-    /// Notes a batch that is about to be written at `position`.
+    /// Records a batch that is about to be written at `position`.
     pub(crate) fn note(&mut self, batch: &BatchHeader, position: u64, interval: u32) {
         if let Some((offset, time)) = self.notes.note(self.log.base, batch, position, interval) {
             self.offsets.push(offset);
@@ -180,7 +181,7 @@ impl<D: Disk> Segment<D> {
         self.last = Some((batch.base_offset, position));
     }
 
-    /// Ends it: indexes are complete and all is durable.
+    /// Completes the indexes and makes everything durable.
     pub(crate) fn seal(&mut self) -> Result<(), LogError> {
         self.sync()?;
         if let Some(latest) = self.notes.latest {
@@ -198,7 +199,7 @@ impl<D: Disk> Segment<D> {
         self.log.file.sync_soon().map_err(LogError::io(&self.log.path, "sync it"))
     }
 
-    /// The first batch that ends behind `offset`, and its position.
+    /// Finds the first batch that ends after `offset`, and its position.
     pub(crate) fn locate(&self, offset: Offset) -> Result<Option<(u64, BatchHeader)>, LogError> {
         if let Some((base, position)) = self.last
             && offset >= base
@@ -211,8 +212,8 @@ impl<D: Disk> Segment<D> {
         self.log.locate(position, self.size, offset)
     }
 
-    /// Forgets what is at and behind `position`, where `offset` is now the end; the indexes grow again. Returns where its last
-    /// batch ends, which is before `offset` if that is in a gap.
+    /// Truncates the segment at `position`, making `offset` its end, and lets the indexes grow again. Returns
+    /// where its last batch ends, which is before `offset` if that is in a gap.
     pub(crate) fn truncate(&mut self, position: u64, offset: Offset) -> Result<Offset, LogError> {
         self.log.sending.invalidate();
         let file = &self.log.file;
@@ -226,7 +227,7 @@ impl<D: Disk> Segment<D> {
         self.size = position;
         self.end = offset;
         self.last = None;
-        // From the last entry on the notes are taken anew.
+        // Recompute the notes from the last index entry on.
         let near = self.offsets.last()?.map_or(0, |entry| u64::from(entry.position));
         let mut notes = Notes { latest: self.times.last()?, ..Notes::default() };
         let mut scan = Scan::new(&self.log.file, 0, position, LOCATE_CHUNK);
@@ -251,7 +252,8 @@ impl<D: Disk> SegmentFile<D> {
         Arc::new(Self { base, path, file, sending: Sending::default() })
     }
 
-    /// The first batch that ends behind `offset`, and its position; looked for from `near` on, which is the position of some batch.
+    /// Finds the first batch that ends after `offset`, and its position. The search starts at `near`, the
+    /// position of some batch.
     pub(crate) fn locate(
         &self,
         near: u64,
@@ -264,7 +266,7 @@ impl<D: Disk> SegmentFile<D> {
             match scan.header() {
                 Ok(None) => return Ok(None),
                 Ok(Some(header)) if header.last_offset() >= offset => {
-                    // An index that led too far, or to no batch at all, is not believed.
+                    // Ignore an index entry that points too far, or not at a batch.
                     if is_first && near > 0 && header.base_offset > offset {
                         return self.locate(0, size, offset);
                     }
@@ -278,8 +280,8 @@ impl<D: Disk> SegmentFile<D> {
         }
     }
 
-    /// Whole batches from `position` on, the first of which takes `first` bytes: as many as end at or before `limit` and take at most
-    /// `bytes_max` bytes, though the first in any case.
+    /// Reads whole batches from `position` that end at or before `limit`, up to `bytes_max` bytes. The batch
+    /// at `position`, whose header is `first`, is included regardless of its size.
     pub(crate) fn read(
         &self,
         position: u64,
@@ -310,7 +312,7 @@ impl<D: Disk> SegmentFile<D> {
         Ok(whole)
     }
 
-    /// What a scan found, as an error about this file.
+    /// Converts a scan error into an error about this file.
     pub(crate) fn fault(&self, error: ScanError, position: u64) -> LogError {
         match error {
             ScanError::Io(error) => LogError::io(&self.path, "read it")(error),

@@ -11,13 +11,13 @@ pub(crate) use std::sync::{
     atomic::{AtomicBool, AtomicI64, Ordering},
 };
 
-/// A moment in which other threads may do something: loom tries what, and else nothing is done about it.
+/// A preemption point at which loom tries running other threads.
 #[cfg(loom)]
 pub(crate) fn moment() {
     loom::thread::yield_now();
 }
 
-/// A moment in which other threads may do something: loom tries what, and else nothing is done about it.
+/// A preemption point for loom. Does nothing in other builds.
 #[cfg(not(loom))]
 #[inline(always)]
 pub(crate) fn moment() {}

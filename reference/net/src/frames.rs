@@ -2,19 +2,21 @@
 
 use bytes::{Buf, Bytes, BytesMut};
 
-/// The size of a frame's length.
+/// The size of a frame's length prefix.
 const PREFIX: usize = 4;
-/// The least room for a read. Allocators keep blocks of this size at hand.
+/// The minimum buffer for a read. Allocators cache blocks of this size.
 const SMALL_READ: usize = 1_000;
 
-/// Cuts a stream of bytes into frames. It holds no memory between frames, and reserves memory as bytes arrive, not by the length that a frame claims.
+/// Splits a byte stream into frames. It holds no memory between frames, and reserves memory as bytes arrive,
+/// not based on a frame's declared length.
 #[derive(Debug)]
 pub struct Incoming {
     bytes: BytesMut,
     max: usize,
-    /// The most room that is made for the start of a frame, and for the rest of a large one.
+    /// The maximum reservations for the start of a frame, and for the rest of a large one.
     read: (usize, usize),
-    /// The room for the start of a frame. It follows the size of recent reads, because a frame keeps its whole buffer alive.
+    /// The reservation for the start of a frame. It tracks the size of recent reads, because a frame keeps
+    /// its whole buffer alive.
     usual: usize,
 }
 
@@ -24,7 +26,7 @@ impl Incoming {
         Self { bytes: BytesMut::new(), max, read: (8 << 10, 256 << 10), usual: SMALL_READ }
     }
 
-    /// For frames of at most `max` bytes that carry record batches: a usual batch arrives in one read.
+    /// For frames of at most `max` bytes that carry record batches. A typical batch arrives in one read.
     pub fn for_batches(max: usize) -> Self {
         Self { read: (32 << 10, 1 << 20), ..Self::new(max) }
     }
@@ -68,7 +70,7 @@ impl Incoming {
     pub fn room(&mut self) -> &mut BytesMut {
         let (least, most) = self.read;
         let wanted = match self.length() {
-            // Doubling moves a large frame rarely, and a length without bytes costs little.
+            // With doubling, a large frame is rarely moved, and a length prefix without data costs little.
             Ok(Some(length)) => {
                 let left = (PREFIX + length).saturating_sub(self.bytes.len());
                 left.min(self.bytes.len().clamp(least, most)).max(1)

@@ -1,4 +1,5 @@
-//! What the broker and the coordination server share of their sockets: listeners, connection limits and length-prefixed frames.
+//! Socket code shared by the broker and the coordination server: listeners, connection limits and
+//! length-prefixed frames.
 
 mod frames;
 mod log_limit;

@@ -1,4 +1,4 @@
-//! Limits on client connections: in all, per address, and by the process's file descriptors.
+//! Limits on client connections: in total, per address, and by available file descriptors.
 
 use std::collections::HashMap;
 use std::net::IpAddr;
@@ -33,7 +33,7 @@ pub enum Refusal {
     Total(usize),
     /// The address has this many connections, which is its limit.
     PerAddress(usize),
-    /// The process is short of file descriptors: the message for the operator.
+    /// The process is short of file descriptors. Holds the message for the operator.
     Descriptors(String),
 }
 
@@ -86,7 +86,8 @@ impl Drop for Slot {
     }
 }
 
-/// Keeps the last eighth of the process's file descriptors from connections, since a server that cannot open a file stops.
+/// Refuses connections that would use the last eighth of the process's file descriptors, since a server stops
+/// if it cannot open a file.
 ///
 /// The kernel hands out the lowest free descriptor, so all below this socket's are in use.
 fn leaves_descriptors(socket: BorrowedFd<'_>) -> Result<(), Refusal> {

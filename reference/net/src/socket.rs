@@ -16,7 +16,7 @@ const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
 /// Binds a non-blocking listener to the first address of `host` that works.
 ///
 /// # Errors
-/// The last address's error, or that the name has none.
+/// The last address's error, or an error if the name has no address.
 pub fn bind(host: &str, port: u16, backlog: u32) -> io::Result<StdListener> {
     let mut last = io::Error::new(io::ErrorKind::NotFound, "the name has no address");
     for address in (host, port).to_socket_addrs()? {

@@ -4,7 +4,7 @@ use std::pin::Pin;
 
 use tokio::task::JoinHandle;
 
-/// Like `tokio::spawn`, for one more allocation and an indirect call on each poll.
+/// Like `tokio::spawn`, at the cost of one more allocation and an indirect call on each poll.
 pub fn spawn(future: impl Future<Output = ()> + Send + 'static) -> JoinHandle<()> {
     spawn_boxed(Box::pin(future))
 }

@@ -1,15 +1,15 @@
-//! Figures of one node over a real disk: `cargo bench -p highwater-node --bench node [-- WHAT...]`, where WHAT is among those below; all by
-//! default.
+//! Benchmarks of a node on a real disk: `cargo bench -p highwater-node --bench node [-- WHAT...]`. WHAT
+//! selects from the table below, and defaults to all.
 //!
 //! | what | measures |
 //! |---|---|
-//! | produce | batches of 16 KiB of 100-byte records through `Node::handle`, acks=1 |
-//! | fetch | a consumer that reads them back, 1 MiB at a time |
-//! | partitions | 10,000 partitions on one node: created, held, stopped, opened again |
-//! | followers | records acknowledged by all on one partition of two nodes, beside 9,000 that idle (each has a file open, twice) |
-//! | election | three nodes with 1,000 partitions led by one, which dies: the steps of the others |
+//! | produce | 16 KiB batches of 100-byte records through `Node::handle`, acks=1 |
+//! | fetch | a consumer reading them back, 1 MiB at a time |
+//! | partitions | creating, holding, stopping and reopening 10,000 partitions on one node |
+//! | followers | acks=all on one partition of two nodes, alongside 9,000 idle ones (each has a file open on both nodes) |
+//! | election | the work of the other two nodes when one of three dies while leading 1,000 partitions |
 //!
-//! The node alone is measured: no sockets, no wire format.
+//! Only the node is measured, without sockets or the wire format.
 #![allow(clippy::print_stdout, reason = "that is what a bench is for")]
 
 mod cluster;
@@ -168,7 +168,7 @@ fn followers(idle: i32) {
     }
 }
 
-/// What it takes both nodes to have a batch acknowledged by all.
+/// Measures the time that both nodes spend on one batch with acks=all.
 fn acknowledged_by_all(cluster: &mut Cluster, partition: TopicPartition) -> Duration {
     let (records, _) = batch();
     let batches = 200;

@@ -1,4 +1,4 @@
-//! The broker half of a node: its replicas, and what it asks of others for them.
+//! The broker half of a node: its replicas, and the requests that it sends on their behalf.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
@@ -23,51 +23,54 @@ use crate::sessions::Sessions;
 use crate::waiting::WaitingFetches;
 use crate::{KRAFT_FEATURE, KRAFT_VERSION};
 
-/// The feature of eligible leader replicas (KIP-966).
+/// The feature flag for eligible leader replicas (KIP-966).
 pub(crate) const ELR_FEATURE: &str = "eligible.leader.replicas.version";
 
-/// Features that Kafka 4 switches on when it formats a directory, with their highest levels. They only govern requests that this broker
-/// refuses at any level, so it can serve a cluster that has them. It does not offer them to a cluster that has not.
+/// Features that Kafka 4 enables when it formats a directory, with their highest levels. They only govern
+/// requests that this broker rejects at any level, so it can serve a cluster that has them. It does not
+/// advertise them to a cluster that lacks them.
 const TOLERATED_FEATURES: [(&str, i16); 4] =
     [("group.version", 1), ("share.version", 1), ("streams.version", 1), ("transaction.version", 2)];
 
 /// A broker.
 ///
-/// - No replica has a role before the broker has applied its own registration: `published` is the broker epoch of that.
-/// - At most one batch of AlterPartition is open.
+/// - No replica has a role until the broker has applied its own registration. `published` is that
+///   registration's broker epoch.
+/// - At most one AlterPartition batch is in flight.
 #[derive(Debug)]
 pub(crate) struct Broker<D: Disk> {
     pub(crate) lifecycle: Lifecycle,
     /// See [`Disk::adopted_directories`].
     adopted_directories: Vec<Uuid>,
     pub(crate) replicas: BTreeMap<TopicPartition, Replica<D>>,
-    /// Logs that wait for their topic's id.
+    /// Logs whose topic id is not known yet.
     pub(crate) unidentified: Vec<PartitionDirectory>,
     pub(crate) fetchers: Fetchers,
     pub(crate) sessions: Sessions,
     pub(crate) waiting: WaitingFetches,
     pub(crate) produces: Produces,
     pub(crate) deletes: Deletes,
-    /// Fetches that wait, and partitions that have something for them.
+    /// Waiting fetches, each with a partition that has new data for it.
     pub(crate) woken: VecDeque<(Token, TopicPartition)>,
-    /// Fetches that wait and are to be answered, whatever there is.
+    /// Waiting fetches that must be answered now, with whatever data there is.
     pub(crate) overdue: Vec<Token>,
     pub(crate) dirty: Dirty,
-    /// Partitions that are new here, and whose files are made when the timer for them runs out.
+    /// New partitions whose files are created when their timer fires.
     pub(crate) to_make: BTreeSet<TopicPartition>,
     pub(crate) to_make_armed: Option<Instant>,
     pub(crate) published: Option<i64>,
-    /// A log's start moved in this step. It is checkpointed before anybody hears of it.
+    /// Whether a log start moved in this step. It is checkpointed before it becomes visible to anyone.
     pub(crate) start_moved: bool,
-    /// Whether its driver can follow voters that change, so that it registers with support for `kraft.version` 1.
+    /// Whether its driver supports a dynamic voter set, in which case it registers with support for
+    /// `kraft.version` 1.
     pub(crate) offers_kraft_version: bool,
     alterations: Alterations,
 }
 
-/// What changed in the metadata since the broker last acted upon it.
+/// The metadata changes that the broker has not acted on yet.
 #[derive(Debug, Default)]
 pub(crate) struct Dirty {
-    /// All of it: a snapshot was loaded, or nothing was acted upon yet.
+    /// Everything is dirty, because a snapshot was loaded or nothing has been acted on yet.
     pub(crate) all: bool,
     pub(crate) partitions: BTreeSet<TopicPartition>,
     pub(crate) removed: BTreeSet<Uuid>,
@@ -75,18 +78,18 @@ pub(crate) struct Dirty {
     pub(crate) configs: BTreeSet<ConfigKey>,
 }
 
-/// Changes of ISR on their way to the controller.
+/// ISR changes on their way to the controller.
 #[derive(Debug, Default)]
 struct Alterations {
-    /// Asked for and not sent yet, the newest of each partition.
+    /// The latest unsent request for each partition.
     pending: BTreeMap<TopicPartition, AlterPartition>,
-    /// Sent and not answered.
+    /// The batch in flight.
     open: Option<(u64, Vec<(TopicPartition, AlterPartition)>)>,
     number: u64,
 }
 
 impl Dirty {
-    /// Notes what a record changed.
+    /// Marks the part of the metadata that a record changed.
     pub(crate) fn note(&mut self, change: Change) {
         match change {
             Change::Partition(topic, partition) => {
@@ -108,7 +111,7 @@ impl Dirty {
         }
     }
 
-    /// Whether there is anything.
+    /// Whether anything is dirty.
     pub(crate) fn any(&self) -> bool {
         self.all
             || self.brokers
@@ -147,7 +150,7 @@ impl<D: Disk> Broker<D> {
         }
     }
 
-    /// Carries out what a replica's core wants.
+    /// Carries out the effects of a replica's core.
     pub(crate) fn drain(
         &mut self,
         ports: &mut Ports,
@@ -171,7 +174,7 @@ impl<D: Disk> Broker<D> {
         Ok(())
     }
 
-    /// What a replica's core has due is done.
+    /// Fires the due timers of a replica's core.
     pub(crate) fn elapse(&mut self, ports: &mut Ports, id: TopicPartition) -> Result<(), Fatal> {
         if let Some(replica) = self.replicas.get_mut(&id) {
             replica.armed = None;
@@ -180,7 +183,7 @@ impl<D: Disk> Broker<D> {
         self.drain(ports, id, &Bytes::new())
     }
 
-    /// What the broker has to ask of its controller now, if anything.
+    /// Returns the broker's next request to its controller, if any.
     pub(crate) fn next_call(
         &mut self,
         ports: &mut Ports,
@@ -218,7 +221,8 @@ impl<D: Disk> Broker<D> {
         Some((Caller::AlterPartitions(number), ControllerRequest::AlterPartitions(asks)))
     }
 
-    /// The controller has answered what [`Broker::next_call`] asked, or will not.
+    /// Handles the controller's response to a request from [`Broker::next_call`], or `None` if there will be
+    /// none.
     pub(crate) fn controller_answered(
         &mut self,
         ports: &mut Ports,
@@ -227,7 +231,7 @@ impl<D: Disk> Broker<D> {
     ) -> Result<(), Fatal> {
         match (caller, response) {
             (Caller::Register(attempt), Some(ControllerResponse::RegisterBroker(answer))) => {
-                // The registration may have been applied before it is answered.
+                // The registration may have been applied before its response arrives.
                 self.dirty.brokers = true;
                 self.lifecycle.registered(ports, attempt, answer)
             }
@@ -272,7 +276,7 @@ impl<D: Disk> Broker<D> {
     }
 }
 
-/// What a registration says of a broker apart from the identity of this start.
+/// Builds a broker's registration, without the fields that identify this incarnation.
 fn registration(config: &NodeConfig) -> RegisterBroker {
     let versions = (MetadataVersion::LOWEST.0, MetadataVersion::HIGHEST.0);
     let features = [(MetadataVersion::FEATURE, versions), (ELR_FEATURE, (0, 1))];

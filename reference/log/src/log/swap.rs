@@ -1,8 +1,8 @@
-//! Replaces segments by a compacted one, as Kafka does, and finishes that after a crash.
+//! Replaces segments with a compacted one, as Kafka does, and completes the swap after a crash.
 //!
 //! 1. The new segment is written and synced as `.cleaned`. After a crash it is removed.
 //! 2. It is renamed to `.swap`. Once no `.cleaned` file is left, recovery completes the swap.
-//! 3. The old segments are removed, oldest first: a value never outlives its tombstone.
+//! 3. The old segments are removed, oldest first, so that a value never outlives its tombstone.
 //! 4. The new segment loses its suffix.
 
 use highwater_core::Offset;
@@ -21,7 +21,8 @@ pub(super) const SWAP: &str = ".swap";
 pub(super) const TRANSACTION_INDEX: &str = ".txnindex";
 
 impl<D: Disk> Log<D> {
-    /// Puts a sealed `.cleaned` segment in the place of those from its base to `end` (`compaction/crash/1`).
+    /// Replaces the segments from `new`'s base to `end` with `new`, a sealed `.cleaned` segment
+    /// (`compaction/crash/1`).
     pub(super) fn swap(&mut self, mut new: Segment<D>, end: Offset) -> Result<(), LogError> {
         let base = new.base();
         self.rename_segment_files(base, CLEANED, SWAP)?;
@@ -49,8 +50,9 @@ impl<D: Disk> Log<D> {
     }
 }
 
-/// Completes or discards the swaps among the files `names` of a directory, ours or Kafka's (`compaction/crash/2`).
-/// Returns the files that it removed. A damaged `.log.swap` is refused before anything is changed.
+/// Completes or discards the swaps among a directory's files `names`, whether ours or Kafka's
+/// (`compaction/crash/2`). Returns the files that it removed. A damaged `.log.swap` fails before anything is
+/// changed.
 pub(super) fn recover<D: Disk>(disk: &D, directory: &str, names: &[String]) -> Result<Vec<String>, LogError> {
     let mut swaps = Vec::new();
     for base in complete_swaps(names) {
@@ -85,7 +87,7 @@ pub(super) fn recover<D: Disk>(disk: &D, directory: &str, names: &[String]) -> R
     Ok(removed)
 }
 
-/// A swap at or above this base was not committed.
+/// Returns the lowest base of a `.cleaned` file. A swap at or above it was not committed.
 fn first_cleaned(names: &[String]) -> Offset {
     let cleaned = names.iter().filter(|name| name.ends_with(CLEANED));
     cleaned.filter_map(|name| parse_name(name)).map(|(base, _)| base).min().unwrap_or(Offset::MAX)

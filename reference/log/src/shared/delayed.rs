@@ -1,4 +1,4 @@
-//! Requests that wait until something has gone far enough, or until their time is up: Kafka's purgatory.
+//! Requests that wait for an offset or a timeout, like Kafka's purgatory.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::PoisonError;
@@ -7,11 +7,11 @@ use highwater_core::{Instant, Offset, Token};
 
 use crate::sync::{Mutex, MutexGuard};
 
-/// Requests that wait for an offset to be reached (by a high watermark, by the end of a log).
+/// Requests that wait for a high watermark or a log end to reach an offset.
 ///
-/// - Every token that [`Delayed::register`] took comes out of one call once: of [`Delayed::reached`], [`Delayed::expired`] or
-///   [`Delayed::forget`].
-/// - A request is registered and what it waits for is looked at in one step: nothing comes between.
+/// - Every token accepted by [`Delayed::register`] is completed exactly once, by [`Delayed::reached`],
+///   [`Delayed::expired`] or [`Delayed::forget`].
+/// - Registering a request and checking its condition are one atomic step.
 #[derive(Debug, Default)]
 #[deprecated(note = "no server uses it; the node keeps its waiting requests itself")]
 pub struct Delayed {
@@ -21,18 +21,18 @@ pub struct Delayed {
 #[derive(Debug)]
 struct Waiting {
     reached: Offset,
-    /// What each waits for, and its deadline.
+    /// Each request's target offset and deadline.
     tokens: BTreeMap<Token, (Offset, Instant)>,
     by_target: BTreeSet<(Offset, Token)>,
     by_deadline: BTreeSet<(Instant, Token)>,
 }
 
-/// What became of a request.
+/// The result of registering a request.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub enum Registered {
-    /// It waits.
+    /// It is waiting.
     Waits,
-    /// What it wants has been reached: answer it now.
+    /// Its target has already been reached, so answer it now.
     Reached,
 }
 
@@ -48,12 +48,13 @@ impl Default for Waiting {
 }
 
 impl Delayed {
-    /// None waits.
+    /// Creates an empty set.
     pub fn new() -> Self {
         Self::default()
     }
 
-    /// Lets a request wait until `target` is reached, or the deadline is past. A token that waits already waits for this instead.
+    /// Makes a request wait until `target` is reached or the deadline passes. Replaces any earlier
+    /// registration of the token.
     pub fn register(&self, token: Token, target: Offset, deadline: Instant) -> Registered {
         let mut waiting = self.lock();
         waiting.take(token);
@@ -66,7 +67,8 @@ impl Delayed {
         Registered::Waits
     }
 
-    /// Notes that `offset` was reached (it never falls), and gives all who waited for it, nearest first.
+    /// Records that `offset` was reached, and returns the requests that were waiting for it, lowest target
+    /// first. The reached offset never decreases.
     pub fn reached(&self, offset: Offset) -> Vec<Token> {
         let mut waiting = self.lock();
         waiting.reached = waiting.reached.max(offset);
@@ -82,7 +84,7 @@ impl Delayed {
         woken
     }
 
-    /// Gives all whose deadline is not after `now`, earliest first.
+    /// Returns the requests whose deadline is at or before `now`, earliest first.
     pub fn expired(&self, now: Instant) -> Vec<Token> {
         let mut waiting = self.lock();
         let mut expired = Vec::new();
@@ -97,12 +99,12 @@ impl Delayed {
         expired
     }
 
-    /// Gives up a request: whether it still waited.
+    /// Cancels a request. Returns whether it was still waiting.
     pub fn forget(&self, token: Token) -> bool {
         self.lock().take(token)
     }
 
-    /// When the next deadline is.
+    /// The next deadline.
     pub fn deadline(&self) -> Option<Instant> {
         self.lock().by_deadline.first().map(|(deadline, _)| *deadline)
     }

@@ -1,17 +1,18 @@
-//! What a log's owner shares with other threads: its bounds, its records, and requests that wait for it.
+//! What a log's owner shares with other threads: its bounds, its records, and the requests waiting on it.
 //!
-//! The broker uses none of this: its node reads the log and keeps the waiting requests itself. It stays for programs that use it.
+//! The broker uses none of this, because its node reads the log and tracks waiting requests itself. It is
+//! kept for other programs.
 //!
-//! A log has one owner, who appends, truncates and rolls. Others may
-//! - see how far it goes: [`Published`], two numbers and no lock;
-//! - read it: [`LogReader`], which finds a batch under a lock and reads its bytes without;
-//! - wait until it goes further: [`Delayed`].
+//! A log has one owner, which appends, truncates and rolls. Other threads may:
+//! - get its bounds from [`Published`], without a lock;
+//! - read it with [`LogReader`], which locates a batch under a lock and reads its bytes without one;
+//! - wait for it to advance with [`Delayed`].
 //!
 //! # Invariants
-//! - A reader never sees a high watermark above the end, nor one that falls.
-//! - A reader never gets bytes that were not all in the log at one moment: what was truncated while it read is an error.
-//! - A reader's files stay readable while they are removed.
-//! - A request that waits is answered once: not never, not twice.
+//! - A reader never sees a high watermark that is above the end or that decreases.
+//! - A reader only gets bytes that were all in the log at one moment. A truncation during a read is an error.
+//! - A reader's files stay readable after they are removed.
+//! - A waiting request is answered exactly once.
 //!
 //! `tests/loom/readers.rs` checks these.
 

@@ -1,16 +1,16 @@
-//! How far a log goes, for whoever wants to know.
+//! A log's bounds, published to other threads.
 
 use highwater_core::Offset;
 
 use crate::sync::{AtomicBool, AtomicI64, Ordering};
 
-/// The high watermark and the end of a log, as its owner last told.
+/// A log's high watermark and end, as last published by its owner.
 ///
-/// - `high_watermark <= end` in every answer, and from answer to answer the high watermark never falls.
+/// - Every read has `high_watermark <= end`, and the high watermark never decreases between reads.
 ///
-/// So the owner raises the end before the high watermark, and a reader looks at the high watermark before the end: by the time
-/// it sees the end, that is at least what the high watermark was. Where a high watermark must fall (an unclean election lost what was
-/// committed) there is no such order: the owner retires these and publishes others.
+/// To ensure this, the owner raises the end before the high watermark, and a reader loads the high watermark
+/// before the end. If the high watermark must decrease (an unclean election lost committed records), no
+/// ordering works, so the owner retires this instance and publishes a new one.
 #[derive(Debug)]
 pub struct Published {
     end: AtomicI64,
@@ -18,17 +18,17 @@ pub struct Published {
     retired: AtomicBool,
 }
 
-/// How far a log goes.
+/// A log's high watermark and end.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub struct Bounds {
-    /// Records below are committed.
+    /// Records below this offset are committed.
     pub high_watermark: Offset,
-    /// Records below are there. At least the high watermark.
+    /// The log end offset, which is at least the high watermark.
     pub end: Offset,
 }
 
 impl Published {
-    /// Of a log that goes so far. The high watermark is at most the end.
+    /// Publishes these bounds, capping the high watermark at the end.
     pub fn new(bounds: Bounds) -> Self {
         Self {
             end: AtomicI64::new(bounds.end),
@@ -37,14 +37,15 @@ impl Published {
         }
     }
 
-    /// How far it goes; `None` if these bounds do not count any more and others have to be asked for.
+    /// Returns the bounds, or `None` if this instance was retired and the caller must get its replacement.
     pub fn bounds(&self) -> Option<Bounds> {
         let high_watermark = self.high_watermark.load(Ordering::Acquire);
         let end = self.end.load(Ordering::Acquire);
         (!self.retired.load(Ordering::Acquire)).then_some(Bounds { high_watermark, end })
     }
 
-    /// The owner appended, or truncated (never below the high watermark: then it has to [`Published::retire`] these).
+    /// Sets the end after an append or a truncation. To truncate below the high watermark, the owner must
+    /// [`Published::retire`] this instance instead.
     pub fn set_end(&self, end: Offset) {
         debug_assert!(
             end >= self.high_watermark.load(Ordering::Relaxed),
@@ -53,7 +54,7 @@ impl Published {
         self.end.store(end, Ordering::Release);
     }
 
-    /// The owner learned a high watermark. One that is lower than before, or above the end, is as good as that.
+    /// Raises the high watermark. The value is clamped between the previous high watermark and the end.
     pub fn raise_high_watermark(&self, high_watermark: Offset) {
         // Only the owner stores, so what it loads is what it stored last.
         let end = self.end.load(Ordering::Relaxed);
@@ -61,7 +62,7 @@ impl Published {
         self.high_watermark.store(high_watermark.min(end).max(before), Ordering::Release);
     }
 
-    /// The high watermark will fall: whoever has these has to ask for others.
+    /// Retires this instance before the high watermark decreases. Its holders must get the replacement.
     pub fn retire(&self) {
         self.retired.store(true, Ordering::Release);
     }

@@ -1,4 +1,4 @@
-//! Reads a log beside its owner.
+//! Reads a log concurrently with its owner.
 
 use std::sync::{Arc, PoisonError};
 
@@ -18,7 +18,7 @@ pub struct LogReader<D: Disk> {
     shared: Arc<Shared<D>>,
 }
 
-/// What the owner of a log shows to readers.
+/// The state that a log's owner shares with readers.
 #[derive(Debug)]
 pub(crate) struct Shared<D: Disk> {
     table: RwLock<Table<D>>,
@@ -26,11 +26,12 @@ pub(crate) struct Shared<D: Disk> {
 
 #[derive(Debug)]
 struct Table<D: Disk> {
-    /// As the log's, oldest first.
+    /// The log's segments, oldest first.
     segments: Vec<Shown<D>>,
     start: Offset,
     published: Arc<Published>,
-    /// Counts beginnings and ends of truncations: odd while bytes change. What was found at another count may be other bytes now.
+    /// Incremented at the start and end of each truncation, so it is odd while bytes are changing. A position
+    /// found at another count may be stale.
     truncations: u64,
     /// The log failed, or its owner is gone.
     is_closed: bool,
@@ -44,16 +45,16 @@ struct Shown<D: Disk> {
     index: ShownIndex<D>,
 }
 
-/// Where the batches of a segment are, roughly.
+/// A segment's offset index.
 #[derive(Debug)]
 enum ShownIndex<D: Disk> {
-    /// Of the segment that grows.
+    /// The in-memory index of the active segment.
     Growing(Vec<OffsetEntry>),
-    /// Of one that does not: in its file.
+    /// The index file of a sealed segment.
     Frozen(Frozen<OffsetEntry, D>),
 }
 
-/// Where a read begins, and what must be so still when it ends.
+/// Where a read starts, and the state that must be unchanged when it ends.
 struct Found<D: Disk> {
     log: Arc<SegmentFile<D>>,
     near: u64,
@@ -75,18 +76,19 @@ impl<D: Disk> LogReader<D> {
         Self { shared }
     }
 
-    /// How far the log goes.
+    /// The log's bounds.
     pub fn bounds(&self) -> Bounds {
         loop {
             let published = self.shared.read(|table| table.published.clone());
-            // Retired bounds have been replaced before they were retired.
+            // Bounds are always replaced before they are retired.
             if let Some(bounds) = published.bounds() {
                 return bounds;
             }
         }
     }
 
-    /// As [`Log::read`](crate::Log::read); [`LogError::Truncated`] if the owner truncated meanwhile, and nobody knows what the bytes were.
+    /// Like [`Log::read`](crate::Log::read). Fails with [`LogError::Truncated`] if the owner truncated during
+    /// the read, which makes the bytes unreliable.
     pub fn read(&self, from: Offset, limit: Offset, bytes_max: usize) -> Result<Bytes, LogError> {
         let mut next = Some(from);
         while let Some(from) = next {
@@ -150,7 +152,7 @@ impl<D: Disk> Table<D> {
 }
 
 impl<D: Disk> Shared<D> {
-    /// Of a log with these segments.
+    /// Creates the shared state of a log with these segments.
     pub(crate) fn new(segments: &[Segment<D>], start: Offset, end: Offset) -> Self {
         let published = Arc::new(Published::new(Bounds { high_watermark: start.min(end), end }));
         let segments = shown(segments);
@@ -165,7 +167,7 @@ impl<D: Disk> Shared<D> {
         change(&mut self.table.write().unwrap_or_else(PoisonError::into_inner))
     }
 
-    /// The active segment, still the same one, has grown; the log now ends at `end`.
+    /// Publishes an append that did not roll the active segment. The log now ends at `end`.
     pub(crate) fn grown(&self, active: &Segment<D>, end: Offset) {
         self.write(|table| {
             if let Some(last) = table.segments.last_mut() {
@@ -178,7 +180,7 @@ impl<D: Disk> Shared<D> {
         });
     }
 
-    /// Segments were added, or removed from the front.
+    /// Publishes that segments were added, or removed from the front.
     pub(crate) fn rearranged(&self, segments: &[Segment<D>], start: Offset, end: Offset) {
         self.write(|table| {
             table.segments = shown(segments);
@@ -187,12 +189,12 @@ impl<D: Disk> Shared<D> {
         });
     }
 
-    /// Before bytes of the log change: whoever reads them has read in vain.
+    /// Called before the log's bytes change. Invalidates reads in progress.
     pub(crate) fn truncating(&self) {
         self.write(|table| table.truncations += 1);
     }
 
-    /// The log was truncated, or restarted.
+    /// Called after the log was truncated or restarted.
     pub(crate) fn truncated(&self, segments: &[Segment<D>], start: Offset, end: Offset) {
         self.write(|table| {
             table.segments = shown(segments);
@@ -215,7 +217,7 @@ impl<D: Disk> Shared<D> {
         self.read(|table| table.published.raise_high_watermark(high_watermark));
     }
 
-    /// The log failed: nobody knows what its files hold.
+    /// Marks the log as failed, since the contents of its files are unknown.
     pub(crate) fn close(&self) {
         self.write(|table| table.is_closed = true);
     }
@@ -225,7 +227,7 @@ fn shown<D: Disk>(segments: &[Segment<D>]) -> Vec<Shown<D>> {
     let show = |segment: &Segment<D>| {
         let index = match segment.offsets.frozen() {
             Some(Ok(frozen)) => ShownIndex::Frozen(frozen),
-            // Without an index it is looked for from the segment's front on: slower, and found.
+            // Without an index, reads scan from the start of the segment, which is slower but correct.
             Some(Err(_)) => ShownIndex::Growing(Vec::new()),
             None => ShownIndex::Growing(segment.offsets.entries_from(0).collect()),
         };

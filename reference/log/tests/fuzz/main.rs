@@ -1,12 +1,16 @@
-//! Every decoder takes any bytes: no panic, no hang, nothing allocated by an unchecked count.
+//! Every decoder must handle arbitrary bytes without panicking, hanging, or allocating from an unchecked
+//! count.
 //!
-//! Each target runs over a kept corpus (`tests/corpus/TARGET/`: files that once were a find, or that reach far) and over inputs made
-//! from it and from sound examples: bits flipped, bytes cut, joined, repeated, numbers replaced by extreme ones. `HIGHWATER_EFFORT=1000`
-//! runs that many times longer. It is a harness of our own, on stable Rust and in `cargo test`, since coverage-guided engines (libFuzzer
-//! through bolero or cargo-fuzz) want nightly or a build of their own; the targets are functions from bytes to nothing, and would serve
-//! them as they are. What it lacks against them is guidance: it finds what lies near sound inputs, which it is given for that reason.
+//! Each target runs on a saved corpus (`tests/corpus/TARGET/`: inputs that found a bug or reach deep code),
+//! and on mutations of the corpus and of valid examples. Mutations flip bits, truncate, splice and repeat
+//! bytes, and replace numbers with extreme values. `HIGHWATER_EFFORT=1000` runs that many times longer.
 //!
-//! What decodes must also come out the same again, where there is an encoder: [`targets`].
+//! This custom harness runs on stable Rust under `cargo test`, whereas coverage-guided engines (libFuzzer
+//! through bolero or cargo-fuzz) need nightly or a separate build. The targets are plain functions of bytes,
+//! so those engines could use them unchanged. Without coverage guidance it only finds bugs near valid inputs,
+//! which is why it is given examples.
+//!
+//! Where there is an encoder, decoded values must also round-trip. See [`targets`].
 
 #[path = "../support/mod.rs"]
 #[allow(unused_imports, unused_macros, reason = "shared with the tests of the log")]
@@ -20,16 +24,16 @@ use highwater_core::Dice;
 /// A decoder under test.
 pub(crate) struct Target {
     pub(crate) name: &'static str,
-    /// Sound inputs to start from.
+    /// Valid inputs to start from.
     pub(crate) examples: fn() -> Vec<Vec<u8>>,
-    /// Decodes, and checks what must hold of what was decoded.
+    /// Decodes an input and checks the result's invariants.
     pub(crate) run: fn(&[u8]),
 }
 
-/// Random inputs a target in an ordinary run.
+/// The number of random inputs per target in a normal run.
 const INPUTS: u32 = 4_000;
 
-/// Numbers at which decoders break.
+/// Boundary values that tend to break decoders.
 const EXTREMES: [u64; 9] =
     [0, 1, 0x7f, 0x80, 0xff, 0x7fff_ffff, 0x8000_0000, 0xffff_ffff, 0x7fff_ffff_ffff_ffff];
 
@@ -50,12 +54,12 @@ fn decoders_take_any_bytes() {
     }
 }
 
-/// The same inputs in every run, others for every target.
+/// Returns a seed that is fixed across runs and differs for each target.
 fn seed(name: &str) -> u64 {
     name.bytes().fold(1, |seed: u64, byte| seed.wrapping_mul(31).wrapping_add(u64::from(byte)))
 }
 
-/// What was kept for a target.
+/// Loads a target's saved corpus.
 fn corpus(name: &str) -> Vec<Vec<u8>> {
     let directory = std::path::Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/corpus").join(name);
     let Ok(entries) = std::fs::read_dir(directory) else { return Vec::new() };
@@ -64,7 +68,7 @@ fn corpus(name: &str) -> Vec<Vec<u8>> {
     paths.iter().map(|path| std::fs::read(path).expect("a file of the corpus")).collect()
 }
 
-/// An input near those that are known.
+/// Returns a mutation of the known inputs.
 fn mutated(known: &[Vec<u8>], dice: &mut Dice) -> Vec<u8> {
     let pick = |dice: &mut Dice| known[dice.below(known.len() as u64) as usize].clone();
     let mut input = pick(dice);
@@ -81,7 +85,7 @@ fn mutated(known: &[Vec<u8>], dice: &mut Dice) -> Vec<u8> {
                 input.splice(at.., other[from..].iter().copied()).for_each(drop);
             }
             5 | 6 => {
-                // A number of some width becomes an extreme one.
+                // Overwrite a number of random width with an extreme value.
                 let value = EXTREMES[dice.below(EXTREMES.len() as u64) as usize].to_be_bytes();
                 let width = [1, 2, 4, 8][dice.below(4) as usize];
                 let end = (at + width).min(input.len());
@@ -95,14 +99,14 @@ fn mutated(known: &[Vec<u8>], dice: &mut Dice) -> Vec<u8> {
             }
         }
     }
-    // Checksums would keep out nearly everything: half of the inputs get right ones.
+    // Checksums would reject nearly everything, so fix them in half of the inputs.
     if dice.below(2) == 0 {
         resealed(&mut input);
     }
     input
 }
 
-/// Gives each batch the checksum that fits it, as far as sizes lead.
+/// Recomputes each batch's checksum, for as long as the sizes are plausible.
 fn resealed(input: &mut [u8]) {
     let mut position = 0;
     while let Some(bytes) = input.get_mut(position..)

@@ -1,4 +1,4 @@
-//! How much a decoder allocates and how long it takes for an input.
+//! Limits on a decoder's memory and time for one input.
 
 use std::alloc::System;
 use std::time::{Duration, Instant};
@@ -8,14 +8,14 @@ use cap::Cap;
 #[global_allocator]
 static ALLOCATOR: Cap<System> = Cap::new(System, usize::MAX);
 
-/// What a run may allocate in all, whatever the input: disks and buffers of the harness too.
+/// The fixed allocation budget of a run, including the harness's disks and buffers.
 const BYTES_FIXED: usize = 16 << 20;
-/// And for each byte of input.
+/// The additional budget per byte of input.
 const BYTES_EACH: usize = 1000;
-/// Far more than any run takes, on a machine that is busy with others.
+/// Far longer than any run takes, even on a busy machine.
 const TIME: Duration = Duration::from_secs(5);
 
-/// Runs a target, and says the input if the target does not hold its bounds, or panics.
+/// Runs a target, and prints the input if the target panics or exceeds its limits.
 pub(crate) fn limited(name: &str, input: &[u8], run: fn(&[u8])) {
     let (before, began) = (ALLOCATOR.total_allocated(), Instant::now());
     let outcome = std::panic::catch_unwind(|| run(input));

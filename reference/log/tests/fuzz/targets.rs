@@ -1,4 +1,4 @@
-//! The decoders.
+//! The fuzz targets, one per decoder.
 
 use highwater_core::batch::{
     self, BatchBuilder, BatchHeader, ControlRecord, RecordBatch, Voter, VoterEndpoint, control_batch,
@@ -22,7 +22,7 @@ use highwater_log::{Log, LogConfig, Recorded};
 use crate::Target;
 use crate::support::batch;
 
-/// All of them.
+/// All targets.
 pub(crate) const ALL: &[Target] = &[
     Target { name: "batch", examples: buffers, run: run_batch },
     Target { name: "record", examples: payloads, run: run_record },
@@ -67,7 +67,7 @@ fn run_batch(input: &[u8]) {
     assert!(count == input.len() || last_is_error);
     assert!(whole.is_err() || whole == Ok(&input[..count]));
     let _ = batch::extents(input);
-    // What a client may append, it can be given offsets.
+    // Anything that a client may append can be assigned offsets.
     if let Ok(count) = batch::produced(input) {
         let mut bytes = input.to_vec();
         let extent = batch::assign(&mut bytes, 1000, 5).expect("it was checked");
@@ -134,7 +134,7 @@ fn sound_controls() -> Vec<ControlRecord> {
     ]
 }
 
-/// Key and value, one after the other.
+/// Control records, each as its key followed by its value.
 fn controls() -> Vec<Vec<u8>> {
     sound_controls().iter().map(|control| [&control.key()[..], &control.value()].concat()).collect()
 }
@@ -154,7 +154,7 @@ fn run_control(input: &[u8]) {
     }
 }
 
-/// A log of one segment with this file in the place of one of its own.
+/// Opens a single-segment log with one of its files replaced by `input`.
 fn opened_with(suffix: &str, input: &[u8], clean: bool) {
     let disk = SimulatedDisk::new(1);
     let config = LogConfig { index_interval_bytes: 0, ..LogConfig::default() };
@@ -280,7 +280,7 @@ fn run_snapshot(input: &[u8]) {
     }
 }
 
-/// Of nobody; of some producers, with numbers at their limits.
+/// An empty snapshot, and one with producers whose numbers are at their limits.
 fn producer_snapshots() -> Vec<Vec<u8>> {
     let mut some = Producers::new(0);
     for (id, epoch, sequence) in [(7, 0, 0), (i64::MAX, i16::MAX, i32::MAX), (0, 3, 5)] {
@@ -292,7 +292,7 @@ fn producer_snapshots() -> Vec<Vec<u8>> {
 }
 
 fn run_producers(input: &[u8]) {
-    // As it is, and with the checksum that would let it pass.
+    // Try the input as it is, and with a corrected checksum.
     let mut resealed = input.to_vec();
     if let Some((head, rest)) = resealed.split_at_mut_checked(6) {
         head[2..].copy_from_slice(&batch::crc32c(rest).to_be_bytes());
@@ -332,7 +332,8 @@ fn run_names(input: &[u8]) {
     let _ = BatchHeader::parse(input);
 }
 
-/// A record of each kind and version, as Kafka's own dump reads them: each line the bytes, a blank, what they say.
+/// A record of each kind and version, as read by Kafka's dump tool. Each line has the bytes, a space, and
+/// their meaning.
 fn metadata() -> Vec<Vec<u8>> {
     let samples = include_str!("../../../core/tests/controller/samples.txt");
     let byte = |pair: &[u8]| {
@@ -347,7 +348,8 @@ fn metadata() -> Vec<Vec<u8>> {
 
 fn run_metadata(input: &[u8]) {
     let Ok(record) = MetadataRecord::decode(input) else { return };
-    // Frame version, key and version come first, and are a byte each unless they are written at needless length.
+    // The frame version, key and version come first, and take one byte each unless their encoding is
+    // overlong.
     let Some(&[1, key, version]) = input.first_chunk() else { return };
     if key < 0x80 && version < 0x80 {
         let mut again = Vec::new();
@@ -356,8 +358,8 @@ fn run_metadata(input: &[u8]) {
     }
 }
 
-/// Records of `__consumer_offsets` as Kafka writes them: the key, after a byte that says how long it is, then the value. And what members
-/// tell each other.
+/// Records of `__consumer_offsets` as Kafka writes them, each as a key length byte, the key and the value.
+/// Also the messages that group members exchange.
 fn groups() -> Vec<Vec<u8>> {
     let samples = include_str!("../../../core/tests/group/samples.txt");
     let bytes = |digits: &str| -> Vec<u8> {
@@ -412,7 +414,7 @@ fn run_group(input: &[u8]) {
         };
         assert_eq!(same, record);
     }
-    // A coordinator takes what it says, and goes on from there.
+    // A coordinator must be able to load the record and keep running.
     let mut groups = Groups::open(group::Config::default(), Dice::new(1), Instant(0));
     if groups.load([(Some(key), value), (Some(key), value)]).is_ok() {
         groups.lead(Instant(0), 1);

@@ -1,4 +1,4 @@
-//! The small files: what is written is read, what is not theirs is refused with its cure.
+//! The small files round-trip, and invalid contents are rejected with advice on how to fix them.
 
 use highwater_core::batch::{ControlRecord, control_batch};
 use highwater_core::quorum::{ElectionState, ReplicaKey, SnapshotId};
@@ -25,7 +25,7 @@ fn write(disk: &impl Disk, path: &str, bytes: &[u8]) {
     disk.create(path).and_then(|file| file.write_at(0, bytes)).expect("written");
 }
 
-/// What an error says.
+/// Returns the error's message.
 fn told<T: std::fmt::Debug>(result: Result<T, LogError>) -> String {
     result.expect_err("refused").to_string()
 }

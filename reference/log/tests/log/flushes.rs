@@ -1,4 +1,4 @@
-//! Flushes beside the owner, logs that are not durable yet, and syncs that are put off.
+//! Background flushes, logs that are not durable yet, and deferred syncs.
 
 use highwater_core::Uuid;
 use highwater_log::disk::{Disk, Loss, SimulatedDisk};
@@ -38,7 +38,7 @@ fn flusher_claims_nothing_after_a_truncation() {
     let flusher = log.flusher().expect("sound").expect("something to flush");
     let flushed = flusher.flush();
     log.truncate(2).expect("truncated");
-    // Other records, which were never flushed, stand where those stood.
+    // Unflushed records take the place of the truncated ones.
     log.append(&batch(2, 2, 1)).expect("appended");
     assert_eq!(log.flushed(flushed).expect("taken"), 2);
 }
@@ -104,7 +104,7 @@ fn file_of_a_topics_id_that_a_crash_tore_counts_as_missing_and_other_damage_is_r
     for at in 0..whole.len() {
         let mut flipped = whole.clone();
         flipped[at] ^= 1;
-        // Another id is another topic's; anything else is damage.
+        // A flip gives either another topic's id or damage, never a torn file.
         assert!(!matches!(write(&flipped), Ok(None)), "byte {at} flipped");
     }
     assert!(matches!(write(&whole), Ok(Some(Uuid(7)))));
@@ -153,7 +153,7 @@ fn syncs_that_are_put_off_are_done_at_the_end_of_the_deferral() {
 fn segment_ends_when_an_index_is_full() {
     let disk = SimulatedDisk::new(1);
     let mut log = created(&disk);
-    // Room for two entries of the time index, one of which ends it.
+    // Room for two time index entries, one of which is the final one.
     log.set_config(LogConfig { index_interval_bytes: 0, index_bytes_max: 24, ..LogConfig::default() });
     for base in 0..20 {
         log.append(&batch(base, 1, 0)).expect("appended");

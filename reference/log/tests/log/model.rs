@@ -1,4 +1,4 @@
-//! A log as a list of batches, and what is done to both it and a real one.
+//! A model of a log as a list of batches, and the operations applied to both it and a real log.
 
 use highwater_core::{Epoch, Offset};
 use highwater_log::disk::Disk;
@@ -7,10 +7,11 @@ use proptest::prelude::*;
 
 use crate::support::{all, batch_at, shape};
 
-/// What is done to a log.
+/// An operation on a log.
 #[derive(Debug, Clone, Copy)]
 pub(crate) enum Step {
-    /// Appends so many batches at once, so much later in epochs, each of so many records of so many bytes.
+    /// Advances the epoch by `epochs`, then appends `batches` batches at once, each with `records` records of
+    /// `size` bytes.
     Append {
         batches: usize,
         epochs: Epoch,
@@ -18,15 +19,15 @@ pub(crate) enum Step {
         size: usize,
     },
     Flush,
-    /// Truncates where so many of 100 parts of the log are left.
+    /// Truncates the log to this percentage of its length.
     Truncate {
         percent: i64,
     },
-    /// Forgets so many of 100 parts.
+    /// Deletes this percentage of the log from its start.
     Forget {
         percent: i64,
     },
-    /// Drops all and goes on so much further, or earlier.
+    /// Drops everything and restarts this far after the end, or before it if negative.
     Restart {
         further: i64,
     },
@@ -46,7 +47,7 @@ pub(crate) fn step() -> impl Strategy<Value = Step> {
 /// A log as a list of batches.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Model {
-    /// All that was not truncated, also what was forgotten: base offset and bytes.
+    /// The base offset and bytes of each batch that was not truncated, including those before the log start.
     pub(crate) batches: Vec<(Offset, Vec<u8>)>,
     pub(crate) start: Offset,
     pub(crate) end: Offset,
@@ -55,7 +56,7 @@ pub(crate) struct Model {
 }
 
 impl Model {
-    /// What the log holds from `from` on, of batches that end at or before `to`.
+    /// The bytes of the batches from `from` on that end at or before `to`.
     pub(crate) fn bytes(&self, from: Offset, to: Offset) -> Vec<u8> {
         let mut bytes = Vec::new();
         for (index, (base, batch)) in self.batches.iter().enumerate() {
@@ -71,7 +72,7 @@ impl Model {
         base + shape(bytes).iter().map(|(.., count)| i64::from(*count)).sum::<i64>()
     }
 
-    /// Does it here, and gives what has to be done to a log.
+    /// Applies a step to the model, and returns the matching action for a real log.
     pub(crate) fn apply(&mut self, step: Step) -> Action {
         let part = |model: &Self, percent: i64| model.start + (model.end - model.start) * percent / 100;
         match step {
@@ -79,7 +80,7 @@ impl Model {
                 self.epoch += epochs;
                 let mut bytes = Vec::new();
                 for _ in 0..batches {
-                    // Timestamps go back now and then.
+                    // Timestamps occasionally decrease.
                     let timestamp = 1000 + self.end - (self.end % 7) * 20;
                     let batch = batch_at(self.end, self.epoch, records, size, timestamp);
                     bytes.extend_from_slice(&batch);
@@ -119,7 +120,7 @@ impl Model {
     }
 }
 
-/// What is done to a log, in its own terms.
+/// A step with concrete arguments for a real log.
 #[derive(Debug, Clone)]
 pub(crate) enum Action {
     Append(Vec<u8>),
@@ -141,7 +142,7 @@ impl Action {
     }
 }
 
-/// The log holds what the model does.
+/// Asserts that the log matches the model.
 pub(crate) fn assert_same<D: Disk>(log: &Log<D>, model: &Model) {
     let view = log.view();
     assert_eq!((view.start(), view.end()), (model.start, model.end));
@@ -149,7 +150,7 @@ pub(crate) fn assert_same<D: Disk>(log: &Log<D>, model: &Model) {
     assert_epochs(log);
 }
 
-/// The log's epochs are those of its batches.
+/// Asserts that the log's epochs match its batches.
 pub(crate) fn assert_epochs<D: Disk>(log: &Log<D>) {
     for (base, epoch, _) in shape(&all(log)) {
         let at = base.max(log.view().start());

@@ -1,4 +1,4 @@
-//! What a log does while nothing fails, on both disks.
+//! Log operations without failures, on both disks.
 
 use highwater_core::Offset;
 use highwater_core::batch::BatchError;
@@ -172,7 +172,8 @@ on_both_disks! {
         for from in 0..40 {
             assert_eq!(reader.read(from, 40, 300).expect("read"), log.read(from, 40, 300).expect("read"));
         }
-        // Who holds it can go on reading what is removed only if it was found before; then it is out of range.
+        // A reader can only finish reading removed data that it had already located. A new read is out of
+        // range.
         log.forget_before(20).expect("forgotten");
         assert!(matches!(reader.read(0, 40, 300), Err(LogError::OutOfRange { start: 20, .. })));
     }

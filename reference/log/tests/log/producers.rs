@@ -1,4 +1,4 @@
-//! The producers of a log: what is known of them is what the log says, whatever was done to it, and whatever a crash left.
+//! A log's producer state must match its contents after any operation or crash.
 
 use highwater_core::batch::BatchBuilder;
 use highwater_core::producer::Producers;
@@ -12,14 +12,15 @@ use crate::support::{all, cases, on_both_disks, small};
 
 const DIRECTORY: &str = "topic-0";
 
-/// A log with its producers, kept in step as a replica does.
+/// A log and its producer state, kept in sync as in a replica.
 struct Pair<D: Disk> {
     log: Log<D>,
     producers: LogProducers,
     damages: Vec<Damage>,
-    /// Counts batches: each has a sequence of its own.
+    /// A batch counter that gives each batch its own sequence number.
     serial: i32,
-    /// What is below was deleted. A log that is opened anew may have it again, and need not know the producers of it.
+    /// Records below this offset were deleted. A reopened log may have them again, but need not know their
+    /// producers.
     deleted: Offset,
 }
 
@@ -30,7 +31,7 @@ impl<D: Disk> Pair<D> {
         Ok(Self { log, producers, damages, serial: 0, deleted: 0 })
     }
 
-    /// Appends batches, each of another of four producers.
+    /// Appends batches, rotating among four producers.
     fn append(&mut self, batches: usize, size: usize) -> Result<(), LogError> {
         let (mut end, mut bytes) = (self.log.view().end(), Vec::new());
         for _ in 0..batches {
@@ -71,7 +72,8 @@ impl<D: Disk> Pair<D> {
         self.producers.close(&self.log)
     }
 
-    /// Of every producer with a batch in the log the newest is known, and others only of what was deleted before its start.
+    /// Checks that the state has the newest batch of every producer in the log, and other producers only from
+    /// deleted records.
     fn check(&self) {
         let (start, end) = (self.log.view().start(), self.log.view().end());
         let start = start.max(self.deleted.min(end));
@@ -157,7 +159,7 @@ on_both_disks! {
         assert!(told.starts_with(&path) && told.contains("the checksum"), "{told}");
         assert_eq!(snapshots(disk), taken[..1]);
         pair.check();
-        // And without any, the log itself is read, even after a clean stop.
+        // Without any snapshot the log itself is read, even after a clean shutdown.
         drop(pair);
         let path = format!("{DIRECTORY}/{}", files::name(taken[0]));
         disk.create(&path).expect("emptied");
@@ -202,7 +204,8 @@ on_both_disks! {
         let end = pair.log.view().end();
         assert!(snapshots(disk).last() < Some(&end));
         drop(pair);
-        // What is deleted now is behind the newest snapshot: by that the next batch of a producer would have a sequence that is too high.
+        // The deleted records extend past the newest snapshot. Trusting it would make a producer's next
+        // sequence look too high.
         let recorded = Recorded { start: end, ..Recorded::default() };
         let (log, _) = Log::open(disk, DIRECTORY, small(), recorded).expect("opened");
         assert_eq!((log.view().start(), log.view().end()), (end, end));
@@ -244,7 +247,7 @@ enum Step {
     },
     Close,
     Crash(Loss),
-    /// The power goes after so many operations of what follows.
+    /// Cuts the power after this many more disk operations.
     PowerCut {
         after: u64,
     },

@@ -1,4 +1,5 @@
-//! A log against a list of batches, on random steps: on both disks, across restarts, through crashes at any operation.
+//! Checks a log against a list of batches under random steps, on both disks, across restarts, and with
+//! crashes at any operation.
 
 use highwater_core::{NodeId, Offset, Uuid};
 use highwater_log::disk::{Disk, Loss, SimulatedDisk};
@@ -13,7 +14,8 @@ fn config(segment_bytes: u32, index_interval_bytes: u32) -> LogConfig {
     LogConfig { segment_bytes, index_interval_bytes, ..LogConfig::default() }
 }
 
-/// What the data directory would record of a log: its start, and the epoch before it, which a snapshot knows.
+/// The checkpoints that the data directory would hold for a log: its start, and the preceding epoch, which
+/// comes from a snapshot.
 fn recorded(log: &Log<impl Disk>, clean: bool) -> Recorded {
     let view = log.view();
     let recovery_point = if clean { view.flushed() } else { 0 };
@@ -108,23 +110,23 @@ proptest! {
     }
 }
 
-/// What is done in a data directory with a log and a neighbour.
+/// An operation in a data directory that holds the log and a neighbour.
 #[derive(Debug, Clone, Copy)]
 enum Event {
     Step(Step),
-    /// What is known of the neighbour is recorded; of the log, too, or not.
+    /// Checkpoints the neighbour, and also the log if `both`.
     Checkpoint {
         both: bool,
     },
-    /// The neighbour is removed if it is there, or made.
+    /// Removes the neighbour if it exists, and otherwise creates it.
     Neighbour,
 }
 
-/// From one crash to the next.
+/// The run between two crashes.
 #[derive(Debug, Clone)]
 struct Life {
     events: Vec<Event>,
-    /// After so many operations the power goes.
+    /// The number of disk operations until the power is cut.
     power: u64,
     loss: Loss,
 }
@@ -144,7 +146,7 @@ const CLUSTER: &str = "c";
 const NODE: NodeId = NodeId(1);
 const NEIGHBOUR: &str = "neighbour-0";
 
-/// Lives, each until the power goes, and holds what comes back after each against what was known.
+/// Runs each life until its power cut, and checks the recovered log against the model.
 fn live(lives: &[Life], seed: u64, config: &LogConfig) {
     let disk = SimulatedDisk::new(seed);
     let properties = MetaProperties { cluster_id: CLUSTER.into(), node_id: NODE, directory_id: None };
@@ -192,7 +194,8 @@ fn reopen(disk: &SimulatedDisk, config: &LogConfig) -> (DataDirectory<SimulatedD
     (directory, log)
 }
 
-/// What came back after a crash. The step that was cut off, from `before` to `after`, may be done, in part, or not.
+/// Checks and returns the state recovered after a crash. The interrupted step, from `before` to `after`, may
+/// be complete, partial or lost.
 fn recovered(disk: &SimulatedDisk, config: &LogConfig, before: &Model, after: &Model) -> Model {
     let kept = before.flushed.min(after.flushed).min(after.end);
     let (directory, log) = reopen(disk, config);
@@ -211,7 +214,7 @@ fn recovered(disk: &SimulatedDisk, config: &LogConfig, before: &Model, after: &M
     assert!(bytes.is_empty() || from <= model.start.max(kept));
     assert!(directory.recorded("topic-0").recovery_point <= end);
     assert_epochs(&log);
-    // What came back is there to stay.
+    // The recovered state must itself be durable.
     let view = log.view().clone();
     drop(log);
     disk.crash(Loss::Everything);
@@ -221,7 +224,7 @@ fn recovered(disk: &SimulatedDisk, config: &LogConfig, before: &Model, after: &M
     Model { start, end, flushed: end, epoch: before.epoch.max(after.epoch), ..model }
 }
 
-/// The records of a log whose offset is at least its start: offset and timestamp.
+/// The offset and timestamp of each record at or after the log start.
 fn records(log: &Log<impl Disk>) -> Vec<(Offset, i64)> {
     let bytes = all(log);
     let mut records = Vec::new();

@@ -1,5 +1,5 @@
-//! What the data directory records about logs, which must never say more than is true: whoever opens a log after a crash holds it
-//! against that.
+//! The data directory's checkpoints must never overstate, because recovery checks each log against them after
+//! a crash.
 
 use highwater_core::{NodeId, Offset, Uuid};
 use highwater_log::disk::{Disk, Loss, SimulatedDisk};
@@ -27,7 +27,8 @@ fn open(disk: &SimulatedDisk) -> Log<SimulatedDisk> {
     Log::open(disk, LOG, small(), directory(disk).recorded(LOG)).expect("opened").0
 }
 
-/// Records 0 to 10 in two batches of epoch 0, flushed; the start is 2, the high watermark 8, and all of that is recorded.
+/// A flushed log with offsets 0 to 10 in two batches of epoch 0. Its start of 2 and high watermark of 8 are
+/// checkpointed.
 fn recorded_log(disk: &SimulatedDisk) -> (DataDirectory<SimulatedDisk>, Log<SimulatedDisk>) {
     let mut directory = directory(disk);
     directory.create("topic", 0, Uuid(6)).expect("made");
@@ -81,7 +82,8 @@ fn restart_earlier_lowers_what_is_recorded() {
     assert_eq!(shape(&all(&open(&disk))), [(1, 1, 1)]);
 }
 
-/// Found by simulation, seed 8624: what the directory had read when it was opened it wrote back over what the log had lowered.
+/// Found by simulation, seed 8624: the directory wrote the offsets it had read at open back over those that
+/// the log had lowered.
 #[test]
 fn records_rewritten_after_a_truncation_are_not_held_against_what_was_recorded_before() {
     for by_removal in [true, false] {
@@ -98,7 +100,7 @@ fn records_rewritten_after_a_truncation_are_not_held_against_what_was_recorded_b
             directory.checkpoint([(&other, 0)]).expect("recorded");
         }
         assert_eq!(recorded(&disk), (5, 2, 5));
-        // The process dies before the log is flushed, so that its leader epochs on disk are those of before.
+        // The process dies before the log is flushed, so its leader epochs on disk are stale.
         disk.crash(Loss::Nothing);
         assert_eq!(shape(&all(&open(&disk))), [(0, 0, 5), (5, 1, 1)]);
     }
@@ -142,7 +144,8 @@ fn recovery_point_behind_the_end_is_lowered_when_the_log_is_opened() {
     assert_eq!(recorded(&disk), (2, 2, 2));
 }
 
-/// Found by simulation, seed 201014: a leader that did not know the epoch before its first record had no snapshot for who diverged there.
+/// Found by simulation, seed 201014: a leader that did not know the epoch before its first record had no
+/// snapshot for a replica that diverged there.
 #[test]
 fn start_that_a_crash_brought_back_without_the_epoch_before_goes_on_to_the_snapshot() {
     let disk = SimulatedDisk::new(1);

@@ -1,4 +1,4 @@
-//! What opening a log does about what a crash, a disk or somebody left there.
+//! How opening a log handles the effects of crashes, disk faults and manual changes.
 
 use highwater_core::Offset;
 use highwater_core::batch::BatchError;
@@ -98,9 +98,10 @@ proptest! {
     ) {
         let disk = SimulatedDisk::new(1);
         let (bytes, ends) = one_segment(&disk);
-        // The format leaves the leader epoch out of the checksum: there a flip cannot be seen.
+        // The checksum does not cover the leader epoch, so a flip there is undetectable.
         let in_epoch = |at: u64| ends.iter().any(|start| (start + 12..start + 16).contains(&(at as usize)));
-        // Nor does it cover the base offset. Only the next batch shows that one is too large, and no gap: see `foreign`.
+        // Nor does it cover the base offset. Only the next batch can show that a larger one is damage and not
+        // a gap. See `foreign`.
         let in_base = |at: u64| ends.iter().any(|start| (start + 4..start + 8).contains(&(at as usize)));
         for (at, bit) in flips.iter().filter(|(at, _)| !in_epoch(*at) && !in_base(*at)) {
             disk.flip_bit(LAST, *at, *bit);
@@ -122,7 +123,7 @@ proptest! {
             disk.flip_bit(name, at, bit);
         }
         let recorded = Recorded { clean, ..Recorded::default() };
-        // Opened or refused, and read or refused.
+        // Opening and reading may fail, but must not panic.
         if let Ok((log, _)) = Log::open(&disk, "topic-0", small(), recorded) {
             // A flipped bit in the last base offset reads as a gap, which may be billions of offsets wide.
             let (start, end) = (log.view().start(), log.view().end());
@@ -211,7 +212,7 @@ on_both_disks! {
     fn index_that_leads_astray_is_not_believed(disk) {
         let (bytes, bases) = many_segments(disk);
         for base in &bases {
-            // Entries that grow, and are all wrong.
+            // Entries that increase but are all wrong.
             let entries: Vec<u8> = (1..5_u32).flat_map(|at| [at.to_be_bytes(), (at * 60).to_be_bytes()].concat()).collect();
             disk.create(&path(*base, ".index")).and_then(|file| file.write_at(0, &entries)).expect("written");
         }
@@ -272,7 +273,7 @@ fn write_that_fails_poisons_the_log() {
         disk.fail(Failure { operation, path: String::new(), after: 0, times: 1 });
         let first = log.append(&batch(1, 0, 1, 10)).and_then(|()| log.flush().map(|_| ()));
         assert!(matches!(first, Err(LogError::Io { .. })), "{first:?}");
-        // The disk is sound again; what the log holds is not known, though.
+        // The disk works again, but the log's contents are unknown.
         assert!(matches!(log.append(&batch(1, 0, 1, 10)), Err(LogError::Poisoned { .. })));
         assert!(matches!(log.read(0, Offset::MAX, 1), Err(LogError::Poisoned { .. })));
         assert!(matches!(log.flush(), Err(LogError::Poisoned { .. })));

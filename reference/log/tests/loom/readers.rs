@@ -10,7 +10,7 @@ use loom::thread;
 
 use crate::{TWO_BATCHES, batch, explore, log_on};
 
-/// Reads all from `from` on; `None` where the reader has to come again.
+/// Reads everything from `from` on. Returns `None` if the reader has to retry.
 fn read(reader: &LogReader<SimulatedDisk>, from: Offset) -> Option<Vec<u8>> {
     match reader.read(from, Offset::MAX, 1000) {
         Ok(bytes) => Some(bytes.to_vec()),
@@ -37,7 +37,7 @@ fn bounds_never_contradict_and_the_high_watermark_never_falls() {
         published.raise_high_watermark(1);
         published.set_end(3);
         published.raise_high_watermark(2);
-        // Truncated, down to what is committed.
+        // Truncate down to the high watermark.
         published.set_end(2);
         reader.join().expect("joined");
     });
@@ -54,7 +54,7 @@ fn bounds_that_must_fall_are_retired_first() {
             let bounds = other.bounds();
             assert!(bounds.high_watermark <= bounds.end, "{bounds:?}");
         });
-        // An unclean election: what was committed goes.
+        // An unclean election removes committed records.
         log.truncate(0).expect("truncated");
         thread.join().expect("joined");
         assert_eq!(reader.bounds(), Bounds { high_watermark: 0, end: 0 });
@@ -68,14 +68,15 @@ fn read_beside_appends_and_a_truncation_gives_what_was_there_at_one_moment() {
         let reader = log.reader();
         let thread = thread::spawn(move || {
             let (first, second, third) = (batch(1, 1), batch(1, 2), batch(2, 2));
-            // The last two came at once: nobody sees one without the other.
+            // The last two batches were appended together, so a reader sees both or neither.
             let allowed = [vec![], first, [second, third].concat()];
             let mut seen = 0;
             for _ in 0..2 {
                 if let Some(bytes) = read(&reader, 1) {
                     let state = allowed.iter().position(|allowed| *allowed == bytes);
                     let state = state.unwrap_or_else(|| panic!("{bytes:?} were never there"));
-                    // Empty it was at first and after the truncation; else time does not go back.
+                    // The result is empty at first and after the truncation. Otherwise states must not go
+                    // backwards.
                     assert!(state == 0 || state >= seen, "{state} after {seen}");
                     seen = seen.max(state);
                 }
@@ -101,7 +102,7 @@ fn read_beside_rolls_and_removed_segments_gives_the_batch_or_says_that_it_is_gon
                 }
             }
         });
-        // The third goes to the next segment, and then the first segment goes.
+        // The third batch starts a new segment, and then the first segment is deleted.
         for base in 1..3 {
             log.append(&batch(base, 1)).expect("appended");
         }

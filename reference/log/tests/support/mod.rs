@@ -1,4 +1,4 @@
-//! What tests of the log share: batches, and a disk of each kind.
+//! Shared helpers for the log's tests: batches, and a disk of each kind.
 
 #![allow(dead_code, reason = "each test uses a part")]
 
@@ -11,12 +11,12 @@ use highwater_log::disk::{Disk, RealDisk};
 use highwater_log::{Log, LogConfig, Recorded, Recovery};
 use proptest::prelude::ProptestConfig;
 
-/// A batch of `count` records, each with a value of `size` bytes that tells its offset.
+/// A batch of `count` records, each with a value of `size` bytes that contains its offset.
 pub(crate) fn batch(base: Offset, epoch: Epoch, count: usize, size: usize) -> Vec<u8> {
     batch_at(base, epoch, count, size, 1_000 + base)
 }
 
-/// The same, with the timestamp of its first record; the others follow by a millisecond each.
+/// Like `batch`, with the first record's timestamp. Each later record adds a millisecond.
 pub(crate) fn batch_at(base: Offset, epoch: Epoch, count: usize, size: usize, timestamp: i64) -> Vec<u8> {
     let mut batch = BatchBuilder::new(base, epoch);
     for index in 0..count {
@@ -27,7 +27,7 @@ pub(crate) fn batch_at(base: Offset, epoch: Epoch, count: usize, size: usize, ti
     batch.build()
 }
 
-/// Base offset and leader epoch of each batch.
+/// The base offset, leader epoch and record count of each batch.
 pub(crate) fn shape(bytes: &[u8]) -> Vec<(Offset, Epoch, i32)> {
     batches(bytes)
         .map(|batch| {
@@ -37,7 +37,7 @@ pub(crate) fn shape(bytes: &[u8]) -> Vec<(Offset, Epoch, i32)> {
         .collect()
 }
 
-/// Small segments, and an index entry for nearly each batch.
+/// Small segments, with an index entry for nearly every batch.
 pub(crate) fn small() -> LogConfig {
     LogConfig { segment_bytes: 1000, index_interval_bytes: 100, ..LogConfig::default() }
 }
@@ -58,13 +58,13 @@ pub(crate) fn all<D: Disk>(log: &Log<D>) -> Vec<u8> {
     }
 }
 
-/// How much longer than usual to try: `HIGHWATER_EFFORT=100` for a hundred times the random cases.
+/// The multiplier for random cases. `HIGHWATER_EFFORT=100` runs a hundred times as many.
 pub(crate) fn effort() -> u32 {
     std::env::var("HIGHWATER_EFFORT")
         .map_or(1, |effort| effort.parse().expect("HIGHWATER_EFFORT is a number"))
 }
 
-/// So many random cases, times the effort.
+/// Runs `count` random cases, multiplied by the effort.
 pub(crate) fn cases(count: u32) -> ProptestConfig {
     ProptestConfig {
         cases: count.saturating_mul(effort()),
@@ -73,7 +73,7 @@ pub(crate) fn cases(count: u32) -> ProptestConfig {
     }
 }
 
-/// A directory of its own in the target directory, removed at the end.
+/// A unique directory in the target directory, removed on drop.
 pub(crate) struct Directory(pub(crate) PathBuf);
 
 impl Directory {

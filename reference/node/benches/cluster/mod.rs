@@ -1,4 +1,4 @@
-//! The cluster of the tests, on real disks in a temporary directory.
+//! The test cluster, on real disks in a temporary directory.
 
 #[allow(dead_code, reason = "the tests use the rest")]
 #[path = "../../tests/node/cluster/driver.rs"]

@@ -25,7 +25,7 @@ fn pass(replica: &mut Replica) -> Result<(), LogError> {
     replica.checkpoint()
 }
 
-/// Opens the log, finds all latest values, and compacts it to the end.
+/// Opens the log, checks that all latest values survived, and compacts it fully.
 fn assert_recovers(disk: &SimulatedDisk, before: &[Written], what: &str) {
     let mut replica = Replica::open(disk, SEGMENT_BYTES).unwrap_or_else(|error| panic!("{what}: {error}"));
     let records = replica.read().1;

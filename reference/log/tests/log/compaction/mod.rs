@@ -1,4 +1,4 @@
-//! Compaction, by the clauses of `specs/compaction.md`.
+//! Compaction tests, following the clauses of `specs/compaction.md`.
 
 mod crashes;
 mod random;
@@ -36,7 +36,7 @@ struct Written {
     text: String,
 }
 
-/// A log with what a node keeps around it.
+/// A log with the state that a node keeps alongside it.
 struct Replica {
     disk: SimulatedDisk,
     directory: DataDirectory<SimulatedDisk>,
@@ -161,7 +161,7 @@ fn batch(mut builder: BatchBuilder, base: Offset, records: &str) -> Vec<u8> {
     builder.build()
 }
 
-/// The latest value of each key that is not deleted. Each record without a key counts by itself.
+/// The latest value of each key that is not deleted. Each keyless record gets its own entry.
 fn table(records: &[Written]) -> BTreeMap<String, Offset> {
     let mut table = BTreeMap::new();
     for Written { offset, text, .. } in records {

@@ -1,4 +1,5 @@
-//! A leader and a follower under seeded random operations, against the list of all records that were written.
+//! Runs seeded random operations on a leader and a follower, and checks them against the list of all written
+//! records.
 
 use highwater_core::batch::BatchBuilder;
 use highwater_core::{Dice, Epoch, NO_EPOCH, Offset};
@@ -16,17 +17,18 @@ struct World {
     replicas: [Replica; 2],
     /// The oracle: the record at each offset.
     written: Vec<Written>,
-    /// Where batches end.
+    /// The end offsets of the batches.
     ends: Vec<Offset>,
     epoch: Epoch,
     high_watermark: Offset,
     now_ms: i64,
-    /// The high watermark when time last passed. Only tombstones below may have expired, and the follower has seen those.
+    /// The high watermark when time last advanced. Only tombstones below it may have expired, and the
+    /// follower has seen those.
     aged: Offset,
 }
 
 impl World {
-    /// A batch boundary from `from` to `to`, or else `from`.
+    /// Picks a batch boundary between `from` and `to`, or `from` if there is none.
     fn boundary(&mut self, from: Offset, to: Offset) -> Offset {
         let ends: Vec<Offset> = self.ends.iter().copied().filter(|end| (from..=to).contains(end)).collect();
         ends.get(self.dice.below(ends.len().max(1) as u64) as usize).copied().unwrap_or(from)
@@ -124,7 +126,7 @@ impl World {
         }
     }
 
-    /// A replica that has caught up holds all that it must, and nothing that was not written.
+    /// Checks that a caught-up replica holds every required record, and nothing that was not written.
     fn check(&mut self, which: usize) {
         let replica = &self.replicas[which];
         let (view, records) = (replica.log.view(), replica.read().1);
