@@ -25,16 +25,16 @@ use crate::timers::Timer;
 /// The time between two steps.
 const PAUSE: Duration = Duration::from_millis(1);
 
-/// How long a log is left alone after a pass failed.
+/// How long to wait before compacting a log again after a failed pass.
 const RETRY: Duration = Duration::from_secs(60);
 
-/// How many replicas one step looks at.
+/// How many replicas one step checks.
 const LOOKS_MAX: usize = 256;
 
 const FIRST: TopicPartition = TopicPartition { topic: Uuid::ZERO, partition: i32::MIN };
 const LAST: TopicPartition = TopicPartition { topic: Uuid(u128::MAX), partition: i32::MAX };
 
-/// The state of the cleaner. That of a pass is in its log.
+/// The cleaner's state. A pass keeps its own state in its log.
 #[derive(Debug, Default)]
 pub(crate) struct Cleaner {
     armed: Option<Instant>,
@@ -43,17 +43,18 @@ pub(crate) struct Cleaner {
     round: Round,
 }
 
-/// One look at each replica.
+/// A round, which checks each replica once.
 #[derive(Debug, Default)]
 struct Round {
-    /// The replica that was looked at last.
+    /// The replica that was checked last.
     last: Option<TopicPartition>,
     saw_compacted: bool,
     began_pass: bool,
 }
 
 impl Cleaner {
-    /// A topic is compacted: starts the timer unless it runs already or `log.cleaner.enable` is false.
+    /// Called when a topic is compacted. Starts the timer, unless it is already running or
+    /// `log.cleaner.enable` is false.
     pub(crate) fn wake(&mut self, config: &NodeConfig, image: &Image, ports: &mut Ports) {
         let enable = config.topic_defaults.get("log.cleaner.enable");
         self.round.saw_compacted = true;
@@ -68,7 +69,7 @@ impl Cleaner {
 }
 
 impl<D: Disk> Node<D> {
-    /// One step of the cleaner.
+    /// Runs one step of the cleaner.
     pub(crate) fn clean(&mut self) -> Result<(), Fatal> {
         let Self { cleaner, config, ports, metadata, broker: Some(broker), .. } = self else { return Ok(()) };
         let image = &metadata.image;
@@ -102,7 +103,7 @@ impl<D: Disk> Node<D> {
                 compaction.map_bytes = map_bytes.map_or(compaction.map_bytes, |bytes| bytes as u64);
                 if replica.log.roll_for_compaction(&compaction, now_ms)? {
                     replica.producers.append(&replica.log, &[])?;
-                    // That waited for the disk.
+                    // The roll blocked on the disk, so end this step.
                     looks = LOOKS_MAX;
                 }
                 match replica.log.begin_compaction(&compaction, now_ms, replica.core.high_watermark()) {
@@ -126,18 +127,19 @@ impl<D: Disk> Node<D> {
 }
 
 impl<D: Disk> Replica<D> {
-    /// How it is compacted now. A replica without a role has not caught up with the metadata, and its settings may be out of date.
+    /// Its current compaction settings. `None` for a replica without a role, which has not caught up with the
+    /// metadata and may have stale settings.
     fn compaction(&self) -> Option<Compaction> {
         self.settings.compaction.filter(|_| self.core.role() != Role::Unassigned)
     }
 
-    /// Reports a failed pass (`compaction/crash/3`). It is fatal only if the log cannot be used any more.
+    /// Reports a failed pass (`compaction/crash/3`). It is fatal only if the log has become unusable.
     fn give_up_compaction(&mut self, error: &LogError, ports: &mut Ports) -> Result<(), Fatal> {
         let name = self.log.directory().to_owned();
         self.log.cancel_compaction().map_err(|_| Fatal::new(format!("compacting {name}"), error))?;
         self.cleaner_paused = Some(ports.now + RETRY);
         let cause = match error {
-            // Without the advice to restart.
+            // Omit the advice to restart.
             LogError::Io { file, doing, error } => format!("{file}: could not {doing}: {error}"),
             error => error.to_string(),
         };

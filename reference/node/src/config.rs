@@ -1,4 +1,4 @@
-//! What a node is told when it starts, in Kafka's names and with Kafka's defaults.
+//! A node's startup configuration, with Kafka's names and defaults.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -7,17 +7,17 @@ use highwater_core::controller::{Endpoint, MetadataVersion};
 use highwater_core::quorum::ReplicaKey;
 use highwater_core::{Instant, NodeId, Uuid};
 
-/// `process.roles`: what a node is. It is one of the two at least.
+/// `process.roles`: a node's roles. At least one must be set.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Roles {
     /// It holds partitions and serves clients.
     pub broker: bool,
-    /// It is a voter of the metadata quorum, and may decide.
+    /// It is a voter in the metadata quorum, and may become the active controller.
     pub controller: bool,
 }
 
 impl Roles {
-    /// Only a broker: an observer of the metadata quorum.
+    /// Only a broker, which observes the metadata quorum.
     pub const BROKER: Roles = Roles { broker: true, controller: false };
     /// Only a controller.
     pub const CONTROLLER: Roles = Roles { broker: false, controller: true };
@@ -25,7 +25,7 @@ impl Roles {
     pub const COMBINED: Roles = Roles { broker: true, controller: true };
 }
 
-/// The configuration of a node. Each field is documented with Kafka's name of it, where it has one.
+/// A node's configuration. Each field's documentation gives its Kafka name, if it has one.
 #[derive(Debug, Clone)]
 pub struct NodeConfig {
     /// `node.id`.
@@ -34,124 +34,138 @@ pub struct NodeConfig {
     pub roles: Roles,
     /// The cluster that this node belongs to: `cluster.id` of `meta.properties`.
     pub cluster_id: String,
-    /// The identity of this node's one log directory: `directory.id` of `meta.properties`.
+    /// The id of this node's one log directory: `directory.id` of `meta.properties`.
     pub directory_id: Uuid,
-    /// `controller.quorum.voters`. A node is a controller if and only if it is one of them. Voters in the log or a snapshot take their
-    /// place. With [`Node::open_with_contacts`](crate::Node::open_with_contacts) there may be none.
+    /// `controller.quorum.voters`. A node is a controller if and only if it is one of them. A voter set in
+    /// the log or a snapshot overrides them. With
+    /// [`Node::open_with_contacts`](crate::Node::open_with_contacts) the list may be empty.
     pub voters: Vec<ReplicaKey>,
-    /// Whether the cluster has no metadata quorum, but controllers that ZooKeeper elects (`zookeeper.connect`). The node is a broker then, and is
-    /// told of the cluster by [`Input::Told`](crate::message::Input::Told).
+    /// Whether the cluster elects its controller through ZooKeeper instead of having a metadata quorum
+    /// (`zookeeper.connect`). The node is then a broker, and learns about the cluster from
+    /// [`Input::Told`](crate::message::Input::Told).
     pub zookeeper: bool,
     /// `advertised.listeners`.
     pub listeners: Vec<Endpoint>,
     /// `broker.rack`.
     pub rack: Option<String>,
 
-    /// `controller.quorum.election.timeout.ms`: how long a candidate waits for votes; 1 s.
+    /// `controller.quorum.election.timeout.ms`: how long a candidate waits for votes. Default: 1 s.
     pub quorum_election_timeout: Duration,
-    /// How long a voter waits at most that starts and knows of no leader; with pre-vote only. `None`, Kafka's way, stands for the election timeout.
+    /// The longest that a starting voter waits if it knows of no leader. Applies only with pre-vote. `None`
+    /// uses the election timeout, as Kafka does.
     pub quorum_first_election_timeout_max: Option<Duration>,
-    /// `controller.quorum.fetch.timeout.ms`: without a leader's word for so long a voter campaigns; 2 s.
+    /// `controller.quorum.fetch.timeout.ms`: how long a voter goes without hearing from a leader before it
+    /// campaigns. Default: 2 s.
     pub quorum_fetch_timeout: Duration,
-    /// `controller.quorum.election.backoff.max.ms`: how long a candidate that lost waits at most; 1 s.
+    /// `controller.quorum.election.backoff.max.ms`: the maximum backoff after a lost election. Default: 1 s.
     pub quorum_election_backoff_max: Duration,
-    /// `controller.quorum.request.timeout.ms`: when a request among controllers counts as lost; 2 s.
+    /// `controller.quorum.request.timeout.ms`: the timeout for requests between controllers. Default: 2 s.
     pub quorum_request_timeout: Duration,
-    /// `controller.quorum.retry.backoff.ms`: how long after a failed request the next is sent; 20 ms.
+    /// `controller.quorum.retry.backoff.ms`: the delay before retrying a failed request. Default: 20 ms.
     pub quorum_retry_backoff: Duration,
-    /// How long the quorum's leader may hold a fetch that it has nothing to answer to; 500 ms.
+    /// How long the quorum leader may hold a fetch while it has nothing to send. Default: 500 ms.
     pub quorum_fetch_wait_max: Duration,
-    /// Whether voters ask for promises before they ask for votes (KIP-996); they do.
+    /// Whether voters run a pre-vote before an election (KIP-996). Default: true.
     pub quorum_pre_vote: bool,
-    /// How many bytes of records an answer among controllers carries at most, though never less than a batch; 8 MiB.
+    /// The maximum bytes of records in a response between controllers, though at least one batch is sent.
+    /// Default: 8 MiB.
     pub quorum_fetch_max_bytes: u32,
-    /// How many bytes of a snapshot an answer carries at most; 8 MiB.
+    /// The maximum bytes of a snapshot in one response. Default: 8 MiB.
     pub quorum_snapshot_chunk_bytes: u32,
-    /// `metadata.log.max.record.bytes.between.snapshots`: so many bytes of log bring the next snapshot; 20 MiB.
+    /// `metadata.log.max.record.bytes.between.snapshots`: how many bytes of log trigger the next snapshot.
+    /// Default: 20 MiB.
     pub metadata_snapshot_bytes: u64,
 
-    /// `broker.session.timeout.ms`: a broker that is silent for so long is fenced; 9 s.
+    /// `broker.session.timeout.ms`: how long a broker may be silent before it is fenced. Default: 9 s.
     pub broker_session_timeout: Duration,
-    /// `broker.heartbeat.interval.ms`; 2 s.
+    /// `broker.heartbeat.interval.ms`. Default: 2 s.
     pub broker_heartbeat_interval: Duration,
-    /// `initial.broker.registration.timeout.ms` has no counterpart: a broker registers until it is registered. This is how
-    /// long it waits between two attempts; 100 ms.
+    /// The delay between registration attempts. A broker retries until it is registered, so
+    /// `initial.broker.registration.timeout.ms` has no counterpart. Default: 100 ms.
     pub broker_registration_backoff: Duration,
-    /// How long a request to the active controller may take: `controller.socket.timeout.ms`; 30 s.
+    /// `controller.socket.timeout.ms`: the timeout for requests to the active controller. Default: 30 s.
     pub controller_request_timeout: Duration,
-    /// How long a broker that stops waits for its leaderships to move; 5 min.
+    /// How long a stopping broker waits for its leaderships to move. Default: 5 min.
     pub controlled_shutdown_timeout: Duration,
 
-    /// `replica.lag.time.max.ms`: a follower that has not caught up for so long leaves the ISR; 30 s.
+    /// `replica.lag.time.max.ms`: how long a follower may lag before it leaves the ISR. Default: 30 s.
     pub replica_lag_time_max: Duration,
-    /// `replica.fetch.wait.max.ms`: how long a leader may hold a follower's fetch; 500 ms.
+    /// `replica.fetch.wait.max.ms`: how long a leader may hold a follower's fetch. Default: 500 ms.
     pub replica_fetch_wait_max: Duration,
-    /// `replica.fetch.backoff.ms`: how long a follower waits after a fetch that failed; 1 s.
+    /// `replica.fetch.backoff.ms`: how long a follower waits after a failed fetch. Default: 1 s.
     pub replica_fetch_backoff: Duration,
-    /// `replica.fetch.min.bytes`: how many bytes a follower waits for, as long as it waits; 1.
+    /// `replica.fetch.min.bytes`: how many bytes a follower's fetch waits for, up to its maximum wait.
+    /// Default: 1.
     pub replica_fetch_min_bytes: u32,
-    /// `replica.fetch.max.bytes`: how much of one partition a follower asks for at most; 1 MiB.
+    /// `replica.fetch.max.bytes`: the most that a follower fetches per partition. Default: 1 MiB.
     pub replica_fetch_max_bytes: u32,
-    /// `replica.fetch.response.max.bytes`: how much a follower asks for at most; 10 MiB.
+    /// `replica.fetch.response.max.bytes`: the most that a follower fetches in total. Default: 10 MiB.
     pub replica_fetch_response_max_bytes: u32,
-    /// `replica.socket.timeout.ms`: when a follower's fetch counts as lost, beyond what the leader may hold it for; 30 s.
+    /// `replica.socket.timeout.ms`: the timeout for a follower's fetch, on top of the time that the leader
+    /// may hold it. Default: 30 s.
     pub replica_socket_timeout: Duration,
-    /// How long after an AlterPartition that nobody answered it is asked again; 50 ms, as in Kafka.
+    /// The delay before retrying an unanswered AlterPartition. Default: 50 ms, as in Kafka.
     pub alter_partition_retry: Duration,
-    /// `replica.high.watermark.checkpoint.interval.ms`; 5 s.
+    /// `replica.high.watermark.checkpoint.interval.ms`. Default: 5 s.
     pub high_watermark_checkpoint_interval: Duration,
 
-    /// `min.insync.replicas`, where a topic does not say otherwise; 1.
+    /// `min.insync.replicas`, unless a topic overrides it. Default: 1.
     pub min_insync_replicas: usize,
-    /// `unclean.leader.election.enable`, where a topic does not say otherwise; false.
+    /// `unclean.leader.election.enable`, unless a topic overrides it. Default: false.
     pub unclean_leader_election_enable: bool,
-    /// `default.replication.factor`; 1.
+    /// `default.replication.factor`. Default: 1.
     pub default_replication_factor: i16,
-    /// `num.partitions`; 1.
+    /// `num.partitions`. Default: 1.
     pub num_partitions: i32,
-    /// `leader.imbalance.check.interval.seconds`: how often leaderships go back to preferred replicas by themselves; 5 min. Never with
-    /// `None` (`auto.leader.rebalance.enable=false`).
+    /// `leader.imbalance.check.interval.seconds`: how often leadership is automatically moved back to
+    /// preferred replicas. `None` disables this (`auto.leader.rebalance.enable=false`). Default: 5 min.
     pub leader_rebalance_interval: Option<Duration>,
-    /// How many metadata records a batch has at most; 10,000.
+    /// The maximum number of metadata records in a batch. Default: 10,000.
     pub metadata_records_per_batch_max: usize,
-    /// Whether a partition whose ISR and ELR are both empty gets its last leader back as soon as that is there, though it may have lost what was
-    /// committed (KIP-966, balanced recovery); as in Kafka, it does.
+    /// Whether a partition with an empty ISR and ELR elects its last known leader as soon as that returns,
+    /// even though it may have lost committed records (KIP-966, balanced recovery). Default: true, as in
+    /// Kafka.
     pub last_known_leader_election: bool,
-    /// Whether the controller keeps eligible leader replicas (KIP-966); it does.
+    /// Whether the controller tracks eligible leader replicas (KIP-966). Default: true.
     pub eligible_leader_replicas: bool,
-    /// The level of `metadata.version` that a new cluster begins with.
+    /// The initial `metadata.version` of a new cluster.
     pub metadata_version: MetadataVersion,
 
-    /// `message.max.bytes`: the largest batch that a producer may send; 1 MiB and 12 bytes.
+    /// `message.max.bytes`: the largest batch that a producer may send. Default: 1 MiB plus 12 bytes.
     pub message_max_bytes: usize,
-    /// `log.segment.bytes`; 1 GiB.
+    /// `log.segment.bytes`. Default: 1 GiB.
     pub log_segment_bytes: u32,
-    /// `log.index.interval.bytes`; 4 KiB.
+    /// `log.index.interval.bytes`. Default: 4 KiB.
     pub log_index_interval_bytes: u32,
-    /// `log.retention.bytes`: whole segments are deleted as long as so many bytes are left; never with `None`, Kafka's default.
+    /// `log.retention.bytes`: whole segments are deleted as long as this many bytes remain. `None`, Kafka's
+    /// default, means no limit.
     pub log_retention_bytes: Option<u64>,
-    /// `log.retention.ms`: a segment is deleted when its newest record is so old; 7 days.
+    /// `log.retention.ms`: a segment is deleted when its newest record reaches this age. Default: 7 days.
     pub log_retention: Option<Duration>,
-    /// `log.retention.check.interval.ms`; 5 min.
+    /// `log.retention.check.interval.ms`. Default: 5 min.
     pub log_retention_check_interval: Duration,
-    /// `log.flush.interval.messages`: after so many records a partition's log is flushed. None (Kafka's default) leaves it to the
-    /// operating system: what is acknowledged is then in the page caches of the ISR.
+    /// `log.flush.interval.messages`: the number of records after which a partition's log is flushed. `None`,
+    /// Kafka's default, leaves flushing to the operating system, so acknowledged records may be only in the
+    /// ISR's page caches.
     pub log_flush_interval_messages: Option<u64>,
-    /// `producer.id.expiration.ms`: an idempotent producer that was silent for so long is forgotten; 1 day. Looked at as often as retention.
+    /// `producer.id.expiration.ms`: how long an idempotent producer may be idle before it is forgotten.
+    /// Checked as often as retention. Default: 1 day.
     pub producer_id_expiration: Duration,
-    /// What the node's file says of keys that topics fall back to, by the names that they have there (`log.segment.bytes`, `log.retention.hours`), and
-    /// as it stands there. For a key that is not here, the field above of the same name counts, if there is one; so whoever reads a file can do
-    /// with this alone. The cleaner's settings (`log.cleaner.*`) are here too.
+    /// The topic defaults from the node's config file, with keys and values as written there
+    /// (`log.segment.bytes`, `log.retention.hours`). A missing key falls back to the field of the same name
+    /// above, if there is one, so a config file parser only needs to fill this map. It also holds the
+    /// cleaner's settings (`log.cleaner.*`).
     pub topic_defaults: BTreeMap<String, String>,
-    /// How many requests may wait for something to happen on this node (fetches, produces, forwarded requests), of all clients and
-    /// peers together; 10,000. What comes beyond is answered at once.
+    /// The maximum number of requests waiting on this node (fetches, produces, forwarded requests), across
+    /// all clients and peers. Further requests are answered immediately. Default: 10,000.
     pub waiting_requests_max: usize,
-    /// What time it is at [`Instant`]`(0)`, in milliseconds since 1970: for the timestamps of metadata records.
+    /// The wall-clock time at [`Instant`]`(0)`, in milliseconds since 1970. Used for the timestamps of
+    /// metadata records.
     pub clock_origin_ms: i64,
 }
 
 impl NodeConfig {
-    /// The configuration of a node with Kafka's defaults.
+    /// Returns a configuration with Kafka's defaults.
     pub fn new(
         node_id: NodeId,
         roles: Roles,
@@ -216,7 +230,7 @@ impl NodeConfig {
         }
     }
 
-    /// A moment as a timestamp of records, in milliseconds since 1970.
+    /// Converts an instant to a record timestamp, in milliseconds since 1970.
     pub fn timestamp_ms(&self, moment: Instant) -> i64 {
         self.clock_origin_ms.saturating_add(i64::try_from(moment.0 / 1_000).unwrap_or(i64::MAX))
     }

@@ -1,4 +1,4 @@
-//! The controller core of a node: who asks it, and what it appends.
+//! A node's controller core: routes requests to it and appends its records.
 
 use std::collections::BTreeMap;
 
@@ -13,9 +13,9 @@ use highwater_log::disk::Disk;
 use crate::node::Node;
 use crate::ports::{Caller, Fatal};
 
-/// A controller core, and for whom it works.
+/// A controller core and its pending requests.
 ///
-/// - `waiting` has an entry for each request that the core has taken and not answered.
+/// - `waiting` has an entry for each request that the core has accepted and not yet answered.
 #[derive(Debug)]
 pub(crate) struct Control {
     pub(crate) core: Controller,
@@ -29,7 +29,7 @@ impl Control {
         Self { core, waiting: BTreeMap::new(), next: 0, limit }
     }
 
-    /// Passes a request to the core; `Some` if it is refused because too many wait.
+    /// Passes a request to the core. Returns an error response if too many are pending.
     pub(crate) fn ask(
         &mut self,
         now: Instant,
@@ -47,16 +47,16 @@ impl Control {
     }
 }
 
-/// Refuses what comes when too much waits already.
+/// The error for a request that arrives when too many are pending.
 pub(crate) fn too_many() -> ControllerError {
-    /// Kafka's `REQUEST_TIMED_OUT`, of its errors that which says best what happens.
+    /// Kafka's `REQUEST_TIMED_OUT`, the closest match among its errors.
     const REQUEST_TIMED_OUT: i16 = 7;
     let message = "too many requests are pending; try again later".to_owned();
     ControllerError { code: REQUEST_TIMED_OUT, message }
 }
 
 impl<D: Disk> Node<D> {
-    /// Carries out what the controller core wants; whether there was anything.
+    /// Carries out the controller core's effects. Returns whether there were any.
     pub(crate) fn drain_controller(&mut self) -> Result<bool, Fatal> {
         let mut any = false;
         while let Some(effect) = self.control.as_mut().and_then(|control| control.core.poll()) {
@@ -104,7 +104,7 @@ impl<D: Disk> Node<D> {
         self.drain_quorum()
     }
 
-    /// Asks the active controller, wherever it is; this node itself goes the same way as others.
+    /// Sends a request to the active controller, whether that is this node or another.
     pub(crate) fn ask_controller(&mut self, caller: Caller, request: ControllerRequest) -> Result<(), Fatal> {
         if self.config.zookeeper {
             return self.ask_elected(crate::zookeeper_metadata::ELECTED, caller, request);
@@ -116,7 +116,7 @@ impl<D: Disk> Node<D> {
             return self.serve_controller(caller, request);
         }
         if let Caller::Peer(token) = caller {
-            // Whoever is not the controller does not pass requests of brokers on.
+            // A node that is not the controller does not forward other brokers' requests.
             let refused = request.refused(ControllerError::not_controller());
             self.ports.answer_from_controller(Caller::Peer(token), Some(refused));
             return Ok(());
@@ -134,7 +134,7 @@ impl<D: Disk> Node<D> {
         Ok(())
     }
 
-    /// Passes a request to the controller core of this node, which refuses it unless it is active.
+    /// Passes a request to this node's controller core, which rejects it unless it is active.
     pub(crate) fn serve_controller(
         &mut self,
         caller: Caller,
@@ -153,7 +153,7 @@ impl<D: Disk> Node<D> {
         }
     }
 
-    /// The active controller has answered this caller, or will not.
+    /// Delivers the active controller's response to a caller, or `None` if there will be none.
     pub(crate) fn controller_answered(
         &mut self,
         caller: Caller,

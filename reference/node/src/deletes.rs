@@ -1,4 +1,5 @@
-//! DeleteRecords (KIP-107): the leader's log start moves, its followers' follow, and who asked is told once all that live have done so.
+//! DeleteRecords (KIP-107). The leader advances its log start, its followers do the same, and the client gets
+//! a response once all live replicas have.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -16,7 +17,7 @@ use crate::ports::{Fatal, Ports};
 use crate::replica::Replica;
 use crate::timers::Timer;
 
-/// Where the logs of a leader's followers start, as their fetches said in this leader epoch.
+/// The followers' log start offsets, as reported by their fetches in this leader epoch.
 #[derive(Debug)]
 pub(crate) struct FollowerStarts {
     epoch: Epoch,
@@ -24,12 +25,12 @@ pub(crate) struct FollowerStarts {
 }
 
 impl FollowerStarts {
-    /// Of nobody.
+    /// Returns an empty set.
     pub(crate) fn none() -> Self {
         Self { epoch: NO_EPOCH, starts: Vec::new() }
     }
 
-    /// Notes what a fetch in this leader epoch said; whether that is new.
+    /// Records the start offset from a fetch in this leader epoch. Returns whether it changed.
     fn note(&mut self, epoch: Epoch, id: NodeId, start: Offset) -> bool {
         if self.epoch != epoch {
             *self = Self { epoch, starts: Vec::new() };
@@ -53,9 +54,9 @@ impl FollowerStarts {
     }
 }
 
-/// The requests that wait for followers.
+/// The requests that are waiting for followers.
 ///
-/// - `by_partition` has a token for each partition that it waits for, and no others.
+/// - `by_partition` lists each request under exactly the partitions that it waits for.
 #[derive(Debug, Default)]
 pub(crate) struct Deletes {
     open: BTreeMap<Token, OpenDelete>,
@@ -72,19 +73,19 @@ struct OpenDelete {
 
 #[derive(Debug, Clone, Copy)]
 enum Part {
-    /// All live replicas are to start here at least.
+    /// Waiting for all live replicas to start at or after this offset.
     Waits(Offset),
-    /// The low watermark, or why not.
+    /// The low watermark, or an error.
     Decided(Result<Offset, PartitionError>),
 }
 
 impl Deletes {
-    /// Whether anybody waits for anything.
+    /// Whether any request is waiting.
     pub(crate) fn any(&self) -> bool {
         !self.by_partition.is_empty()
     }
 
-    /// Nobody waits for this any more.
+    /// Cancels a request.
     pub(crate) fn forget(&mut self, token: Token, ports: &mut Ports) {
         self.take(token, ports);
     }
@@ -151,7 +152,7 @@ impl<D: Disk> Broker<D> {
         }
         for id in ids {
             self.look_at_deletes(ports, image, id);
-            // Followers are told at once, and say at once what they have done.
+            // Answer the followers' fetches now, so that they learn the new start and report back at once.
             let followers: Vec<Token> =
                 self.waiting.of_followers(id).chain(self.sessions.waiting_for(id)).collect();
             self.overdue.extend(followers);
@@ -159,7 +160,7 @@ impl<D: Disk> Broker<D> {
         Ok(())
     }
 
-    /// Moves the start of one log; where to.
+    /// Advances the start of one log, and returns the target offset.
     fn delete_before(
         &mut self,
         ports: &mut Ports,
@@ -184,7 +185,7 @@ impl<D: Disk> Broker<D> {
         Ok(Ok(target))
     }
 
-    /// A follower has said where its logs start.
+    /// Records the log start offsets in a follower's fetch.
     pub(crate) fn note_starts(
         &mut self,
         ports: &mut Ports,
@@ -204,7 +205,7 @@ impl<D: Disk> Broker<D> {
         }
     }
 
-    /// Looks at all that wait: brokers came or went, or leaders changed.
+    /// Rechecks all waiting requests after brokers or leaders have changed.
     pub(crate) fn look_at_all_deletes(&mut self, ports: &mut Ports, image: &Image) {
         let ids: Vec<TopicPartition> = self.deletes.by_partition.keys().copied().collect();
         for id in ids {
@@ -212,7 +213,7 @@ impl<D: Disk> Broker<D> {
         }
     }
 
-    /// Answers who waits for a partition whose live replicas all start late enough by now.
+    /// Completes the requests waiting on a partition if all its live replicas have reached their target.
     fn look_at_deletes(&mut self, ports: &mut Ports, image: &Image, id: TopicPartition) {
         let Some(tokens) = self.deletes.by_partition.get(&id) else { return };
         let low = low_watermark(self.replicas.get(&id), image, id);
@@ -236,7 +237,7 @@ impl<D: Disk> Broker<D> {
         }
     }
 
-    /// A request has waited long enough.
+    /// Answers a request that has timed out.
     pub(crate) fn give_up_delete(&mut self, ports: &mut Ports, token: Token) {
         if let Some(open) = self.deletes.open.get_mut(&token) {
             open.armed = None;
@@ -245,7 +246,8 @@ impl<D: Disk> Broker<D> {
     }
 }
 
-/// The least start of the logs of all replicas that live. Of one that has not said where it starts nothing is known, so it is -1.
+/// Returns the lowest log start among the live replicas. A replica that has not reported its start counts as
+/// -1.
 fn low_watermark<D: Disk>(
     replica: Option<&Replica<D>>,
     image: &Image,

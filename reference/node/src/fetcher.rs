@@ -1,12 +1,16 @@
-//! Who fetches what of whom: one fetch at a time to each leader, for all partitions followed from it, in a session (KIP-227).
+//! A follower's fetch sessions (KIP-227). Each leader gets one fetch at a time, covering all partitions
+//! followed from it.
 //!
-//! A session begins with a fetch that names every partition. What the leader was told stands in `told`; each later fetch names only
-//! those that it would tell otherwise: because the log grew or was cut, because the leader epoch is another, because the partition came or went,
-//! or is left alone for a while after an error. They are noted when it happens (`changed`), so that a fetch costs as much as changed.
+//! A session begins with a full fetch that lists every partition, and `told` records what the leader was
+//! sent. Later fetches list only the partitions that differ from that: the log grew or was truncated, the
+//! leader epoch changed, or the partition was added, removed or paused after an error. These are added to
+//! `changed` as it happens, so the cost of a fetch is proportional to what changed.
 //!
-//! What was answered with more than a high watermark is named again in any case: should the answer have been of no use, the leader is asked anew.
+//! A partition whose response had more than a high watermark is always listed again, so that the leader is
+//! asked again if the response was unusable.
 //!
-//! A fetch that is not answered may have been taken or not. So the next one begins another session, as after any answer that does not fit.
+//! An unanswered fetch may or may not have been processed, so the next one starts a new session, as after any
+//! unexpected response.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -17,60 +21,61 @@ use crate::message::{FetchSession, FetchSessionError, TopicPartition};
 use crate::ports::Ports;
 use crate::timers::Timer;
 
-/// A partition's place among those followed from one leader.
+/// A partition's position in the fetch order of its leader.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Turn {
-    /// Of whom it is fetched.
+    /// The leader that it is fetched from.
     pub(crate) leader: NodeId,
     number: u64,
 }
 
-/// What a leader was told of a partition.
+/// A partition's state as sent to its leader.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Told {
-    /// From where on it is fetched.
+    /// The fetch position.
     pub(crate) fetch: PartitionFetch,
-    /// Where the log starts.
+    /// The log start offset.
     pub(crate) log_start: Offset,
 }
 
-/// What is fetched of one leader.
+/// The fetch state for one leader.
 ///
-/// - `turns` holds every partition followed from it, the one to serve first first: in this order a full fetch names them.
-/// - While `resume` is set nothing is asked.
-/// - While the session lasts, each partition of which the leader would be told something else than stands in `told` is in `changed`, or in
-///   `paused` and not told at all.
+/// - `turns` holds every partition followed from it, in the order in which they should be served. A full
+///   fetch lists them in this order.
+/// - No fetch is sent while `resume` is set.
+/// - During a session, each partition whose state differs from `told` is either in `changed`, or in `paused`
+///   and absent from `told`.
 #[derive(Debug)]
 struct Fetcher {
     turns: BTreeMap<u64, TopicPartition>,
     outstanding: Option<u64>,
     resume: Option<Instant>,
-    /// Of the next fetch; of the one that is outstanding, while one is.
+    /// The session id and epoch of the fetch in flight, or else of the next one.
     session: FetchSession,
-    /// In which the session began.
+    /// The broker epoch in which the session began.
     broker_epoch: i64,
     told: BTreeMap<TopicPartition, Told>,
-    /// Of these the leader has to be told anew, if anything.
+    /// Partitions that may have to be sent to the leader again.
     changed: BTreeSet<TopicPartition>,
-    /// These are not asked for before then.
+    /// Partitions that are not fetched until the given time.
     paused: BTreeSet<(Instant, TopicPartition)>,
 }
 
-/// The fetches of a broker as a follower.
+/// A broker's fetches as a follower.
 #[derive(Debug, Default)]
 pub(crate) struct Fetchers {
     by_leader: BTreeMap<NodeId, Fetcher>,
-    /// Leaders of whom something may have to be fetched now.
+    /// Leaders that may be due a fetch.
     ready: Vec<NodeId>,
     number: u64,
 }
 
-/// What a fetch may have to name: all, or what changed.
+/// The partitions that a fetch may have to list: all of them, or those that changed.
 #[derive(Debug)]
 pub(crate) struct Scope {
-    /// Which fetch of which session it is.
+    /// The fetch's session id and epoch.
     pub(crate) session: FetchSession,
-    /// Of these it is to be looked at what the leader has to be told.
+    /// The partitions to check for changes that the leader must be sent.
     pub(crate) partitions: Vec<TopicPartition>,
 }
 
@@ -96,7 +101,7 @@ impl Fetcher {
 }
 
 impl Fetchers {
-    /// Follows a partition from a leader, as the last of those followed from it.
+    /// Starts following a partition from a leader, last in its fetch order.
     pub(crate) fn follow(&mut self, partition: TopicPartition, leader: NodeId) -> Turn {
         self.number += 1;
         let number = self.number;
@@ -107,7 +112,7 @@ impl Fetchers {
         Turn { leader, number }
     }
 
-    /// Follows a partition no more.
+    /// Stops following a partition.
     pub(crate) fn unfollow(&mut self, turn: Turn, ports: &mut Ports) {
         let Some(fetcher) = self.by_leader.get_mut(&turn.leader) else { return };
         if let Some(partition) = fetcher.turns.remove(&turn.number) {
@@ -119,7 +124,7 @@ impl Fetchers {
         }
     }
 
-    /// Puts a partition behind all others of its leader: it has just got records.
+    /// Moves a partition that has just received records to the end of its leader's fetch order.
     pub(crate) fn rotate(&mut self, turn: &mut Turn) {
         let Some(fetcher) = self.by_leader.get_mut(&turn.leader) else { return };
         if let Some(partition) = fetcher.turns.remove(&turn.number) {
@@ -129,7 +134,7 @@ impl Fetchers {
         }
     }
 
-    /// Notes how a partition stands that is followed from this leader.
+    /// Marks a partition as changed if its state differs from what this leader was sent.
     pub(crate) fn note(&mut self, leader: NodeId, partition: TopicPartition, stands: &Told) {
         if let Some(fetcher) = self.by_leader.get_mut(&leader)
             && fetcher.told.get(&partition) != Some(stands)
@@ -138,18 +143,18 @@ impl Fetchers {
         }
     }
 
-    /// Has this leader told of a partition again, whatever it was told before.
+    /// Forces a partition to be sent to this leader again.
     pub(crate) fn tell_again(&mut self, leader: NodeId, partition: TopicPartition) {
         if let Some(fetcher) = self.by_leader.get_mut(&leader) {
             if let Some(told) = fetcher.told.get_mut(&partition) {
-                // Nobody fetches from there, so that it differs from all that there is to tell.
+                // No fetch has this offset, so it differs from any real state.
                 told.fetch.offset = -1;
             }
             fetcher.changed.insert(partition);
         }
     }
 
-    /// Does not ask this leader for a partition before then.
+    /// Stops fetching a partition from this leader until `until`.
     pub(crate) fn pause_partition(&mut self, leader: NodeId, partition: TopicPartition, until: Instant) {
         if let Some(fetcher) = self.by_leader.get_mut(&leader) {
             fetcher.paused.insert((until, partition));
@@ -157,19 +162,19 @@ impl Fetchers {
         }
     }
 
-    /// Notes that something may have to be fetched of a leader.
+    /// Marks a leader as possibly due a fetch.
     pub(crate) fn ready(&mut self, leader: NodeId) {
         if !self.ready.contains(&leader) {
             self.ready.push(leader);
         }
     }
 
-    /// A leader of whom something may have to be fetched, if there is one.
+    /// Pops a leader that may be due a fetch.
     pub(crate) fn next_ready(&mut self) -> Option<NodeId> {
         self.ready.pop()
     }
 
-    /// What the next fetch of this leader has to look at, unless it is being asked, or left alone for a while.
+    /// Returns the scope of the next fetch from this leader, unless one is in flight or the leader is paused.
     pub(crate) fn next_scope(&mut self, leader: NodeId, broker_epoch: i64, now: Instant) -> Option<Scope> {
         let fetcher = self.by_leader.get_mut(&leader)?;
         if fetcher.outstanding.is_some() || fetcher.resume.is_some() {
@@ -195,7 +200,8 @@ impl Fetchers {
         Some(Scope { session: fetcher.session, partitions })
     }
 
-    /// The leader is to be told this of a partition; nothing, if the partition is not to be fetched. Whether that is news to it.
+    /// Records the state to send to the leader for a partition, or `None` if it is not to be fetched. Returns
+    /// whether that is a change.
     pub(crate) fn tell(&mut self, leader: NodeId, partition: TopicPartition, stands: Option<Told>) -> bool {
         let Some(fetcher) = self.by_leader.get_mut(&leader) else { return false };
         match stands {
@@ -204,32 +210,32 @@ impl Fetchers {
         }
     }
 
-    /// What the leader was told last of a partition.
+    /// The state last sent to the leader for a partition.
     pub(crate) fn told(&self, leader: NodeId, partition: TopicPartition) -> Option<Told> {
         self.by_leader.get(&leader)?.told.get(&partition).copied()
     }
 
-    /// This leader is being asked under this number.
+    /// Records a fetch in flight to this leader, with its correlation id.
     pub(crate) fn asked(&mut self, leader: NodeId, correlation: u64) {
         self.by_leader.entry(leader).or_default().outstanding = Some(correlation);
     }
 
-    /// There is nothing to ask of this leader, unless a partition's pause ends.
+    /// Idles a leader that has nothing to be fetched, until a partition's pause ends.
     pub(crate) fn rest(&mut self, leader: NodeId, ports: &mut Ports) {
         let Some(fetcher) = self.by_leader.get_mut(&leader) else { return };
-        // A session without partitions is none.
+        // A session without partitions ends.
         fetcher.session = fetcher.session.anew();
         if let Some((until, _)) = fetcher.paused.first().copied() {
             self.pause(leader, until, ports);
         }
     }
 
-    /// Whether the leader was told of any partition that is fetched.
+    /// Whether the session with this leader has any partitions.
     pub(crate) fn asks_for_any(&self, leader: NodeId) -> bool {
         self.by_leader.get(&leader).is_some_and(|fetcher| !fetcher.told.is_empty())
     }
 
-    /// This leader is not being asked any more.
+    /// Records that the fetch from this leader is no longer in flight.
     pub(crate) fn settled(&mut self, leader: NodeId, correlation: u64) {
         if let Some(fetcher) = self.by_leader.get_mut(&leader)
             && fetcher.outstanding == Some(correlation)
@@ -242,7 +248,7 @@ impl Fetchers {
         }
     }
 
-    /// The leader has answered in this session, 0 for none: so the next fetch goes on in it.
+    /// Advances the session after a response with this session id, where 0 means no session.
     pub(crate) fn answered(&mut self, leader: NodeId, id: i32) {
         let Some(fetcher) = self.by_leader.get_mut(&leader) else { return };
         fetcher.session = match fetcher.session {
@@ -252,14 +258,15 @@ impl Fetchers {
         };
     }
 
-    /// The session is over, whether the leader knows or not. The next fetch begins another.
+    /// Abandons the session, whether or not the leader knows. The next fetch starts a new one.
     pub(crate) fn begin_anew(&mut self, leader: NodeId) {
         if let Some(fetcher) = self.by_leader.get_mut(&leader) {
             fetcher.session = fetcher.session.anew();
         }
     }
 
-    /// The leader has refused a fetch of the session. The next begins another; whether that can be done at once, since this one had been of use.
+    /// Handles a session error from the leader, so that the next fetch starts a new session. Returns whether
+    /// to retry immediately, which is the case if the old session had been working.
     pub(crate) fn refused(&mut self, leader: NodeId, error: FetchSessionError) -> bool {
         let Some(fetcher) = self.by_leader.get_mut(&leader) else { return false };
         let was_of_use = fetcher.session.epoch > 1;
@@ -270,7 +277,7 @@ impl Fetchers {
         was_of_use
     }
 
-    /// Leaves a leader alone until then.
+    /// Pauses fetching from a leader until `until`.
     pub(crate) fn pause(&mut self, leader: NodeId, until: Instant, ports: &mut Ports) {
         if let Some(fetcher) = self.by_leader.get_mut(&leader)
             && fetcher.resume.is_none_or(|resume| resume > until)
@@ -279,7 +286,7 @@ impl Fetchers {
         }
     }
 
-    /// Ends the pause of a leader: what was wrong with this partition may be right now.
+    /// Ends a leader's pause early, because this partition's problem may be resolved.
     pub(crate) fn hurry(&mut self, leader: NodeId, partition: TopicPartition, ports: &mut Ports) {
         if let Some(fetcher) = self.by_leader.get_mut(&leader) {
             fetcher.changed.insert(partition);
@@ -288,7 +295,7 @@ impl Fetchers {
         }
     }
 
-    /// The pause of a leader is over.
+    /// Resumes fetching from a leader when its pause expires.
     pub(crate) fn resume(&mut self, leader: NodeId) {
         if let Some(fetcher) = self.by_leader.get_mut(&leader) {
             fetcher.resume = None;

@@ -1,11 +1,11 @@
-//! Fetches: of consumers, of followers without a session, and of whoever wants to see what a replica has.
+//! Serves fetches from consumers, followers without a session, and debugging clients.
 //!
-//! A fetch is answered at once if there are its minimum of bytes, if any partition has something else to say (an error, that logs diverge), or
-//! if it may not wait. Else it waits in the cores of its partitions, which wake it; then what woke it is looked at again, and
-//! nothing else.
+//! A fetch is answered immediately if its minimum bytes are available, if any partition has an error or a
+//! divergence to report, or if it may not wait. Otherwise it waits in its partitions' cores. When one of them
+//! wakes it, only that partition is rechecked.
 //!
-//! The minimum is compared with what the logs hold, not with what one answer carries: an answer has whole batches of one segment only, so it
-//! can stay below the minimum however long the fetch waits.
+//! The minimum is compared with what the logs hold, not with the size of one response. A response has whole
+//! batches from only one segment, so it can stay below the minimum however long the fetch waits.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -28,19 +28,19 @@ use crate::ranges::FetchRanges;
 use crate::replica::Replica;
 use crate::waiting::{Asker, Reading};
 
-/// What a leader answers a follower about a partition, and its bytes.
+/// A leader's response to a follower for one partition, with its record bytes.
 pub(crate) type Answer = (TopicPartition, PartitionFetched, Bytes);
 
-/// What there is now for a fetch.
+/// The response that a fetch would get now.
 struct Evaluated {
     answers: Vec<FetchedPartition>,
     ranges: FetchRanges,
     bytes: u64,
-    /// There is something to say besides bytes.
+    /// Whether there is an error or a divergence to report.
     says: bool,
 }
 
-/// How many bytes an answer has room for.
+/// The byte budget of a response.
 pub(crate) struct Room {
     left: usize,
     total: usize,
@@ -51,7 +51,7 @@ pub(crate) struct Room {
 }
 
 impl Room {
-    /// For so many.
+    /// Creates a budget of `max_bytes`.
     pub(crate) fn new(max_bytes: u32) -> Self {
         Self { left: max_bytes as usize, total: 0, takes_ranges: false, range: None }
     }
@@ -67,7 +67,8 @@ impl Evaluated {
 }
 
 impl<D: Disk> Broker<D> {
-    /// A fetch: answered at once if there is enough to say, or it may not wait; else it waits.
+    /// Handles a fetch. Responds immediately if there is enough to send or it may not wait, and otherwise
+    /// parks it.
     pub(crate) fn fetch(
         &mut self,
         ports: &mut Ports,
@@ -117,7 +118,7 @@ impl<D: Disk> Broker<D> {
         Ok(bytes >= u64::from(min_bytes))
     }
 
-    /// A partition has something for a fetch that waits: it is answered if that is enough.
+    /// Rechecks a waiting fetch after a partition woke it, and responds if there is enough to send.
     pub(crate) fn wake(
         &mut self,
         ports: &mut Ports,
@@ -143,7 +144,7 @@ impl<D: Disk> Broker<D> {
         self.answer_waiting(ports, image, token)
     }
 
-    /// A fetch has waited long enough, or must be answered with what there is.
+    /// Answers a waiting fetch with whatever is available, on timeout or when forced.
     pub(crate) fn answer_waiting(
         &mut self,
         ports: &mut Ports,
@@ -159,7 +160,7 @@ impl<D: Disk> Broker<D> {
         Ok(())
     }
 
-    /// A fetch that waited is not waited for any more.
+    /// Removes a waiting fetch.
     pub(crate) fn forget_fetch(&mut self, ports: &mut Ports, token: Token) -> Option<Reading> {
         if let Some(follower) = self.sessions.waits_under(token) {
             self.sessions.stop_waiting(follower, ports);
@@ -174,7 +175,7 @@ impl<D: Disk> Broker<D> {
         Some(reading)
     }
 
-    /// What there is to say now.
+    /// Builds the response that a fetch would get now.
     fn evaluate(&mut self, ports: &mut Ports, image: &Image, reading: &Reading) -> Result<Evaluated, Fatal> {
         let mut answers = Vec::with_capacity(reading.partitions.len());
         let (mut says, mut room) = (false, Room::new(reading.max_bytes));
@@ -191,8 +192,8 @@ impl<D: Disk> Broker<D> {
         Ok(Evaluated { answers, ranges, bytes: room.total as u64, says })
     }
 
-    /// What there is to say now of one partition, and whether there are records, for which there may be no room. Of followers it counts what
-    /// they have.
+    /// Builds the response for one partition. Also returns whether it has records, even if they do not fit.
+    /// For a follower, this records its progress.
     pub(crate) fn look(
         &mut self,
         ports: &mut Ports,
@@ -240,7 +241,7 @@ impl<D: Disk> Broker<D> {
     }
 }
 
-/// Whether a fetch that was woken would be told nothing but records.
+/// Whether a woken fetch's response would contain only records.
 pub(crate) fn says_nothing_else(
     core: &Partition,
     reader: Reader,
@@ -256,7 +257,7 @@ pub(crate) fn says_nothing_else(
         && (core.log().start()..=core.log().end()).contains(&fetch.offset)
 }
 
-/// How many bytes there are from where a follower fetches to the log's end.
+/// Returns the number of bytes between a follower's fetch offset and the log end.
 pub(crate) fn bytes_from<D: Disk>(
     replica: &mut Replica<D>,
     id: TopicPartition,
@@ -270,7 +271,8 @@ pub(crate) fn bytes_from<D: Disk>(
     bytes.map_err(|error| Fatal::new(format!("reading {}-{}", replica.topic, id.partition), error))
 }
 
-/// Lets a fetch wait for more than there is now in one partition, and says how many bytes that is; none if the offset is not there.
+/// Makes a fetch wait for new data in one partition. Returns the bytes available now, or `None` if the offset
+/// is not in the log.
 fn wait<D: Disk>(
     replica: &mut Replica<D>,
     reading: &Reading,
@@ -288,7 +290,8 @@ fn readable_end(core: &Partition, reader: Reader) -> Offset {
     }
 }
 
-/// How many bytes one partition counts towards a fetch's minimum; none if the offset is not there.
+/// Returns how many bytes one partition counts towards a fetch's minimum, or `None` if the offset is not in
+/// the log.
 fn available<D: Disk>(
     replica: &Replica<D>,
     reader: Reader,
@@ -325,18 +328,18 @@ fn answer(ports: &mut Ports, reading: &Reading, answers: Vec<FetchedPartition>) 
     }
 }
 
-/// Answers a fetch of a node that is no broker.
+/// Rejects a fetch sent to a node that is not a broker.
 pub(crate) fn refuse(ports: &mut Ports, reading: &Reading) {
     answer(ports, reading, reading.partitions.iter().map(|part| not_here(part.partition)).collect());
 }
 
-/// The answer of a node that is no broker.
+/// The partition response of a node that is not a broker.
 pub(crate) fn not_here(partition: TopicPartition) -> FetchedPartition {
     let answer = refused(PartitionError::NotLeaderOrFollower, NO_EPOCH);
     FetchedPartition { partition, answer, leader: None, records: Bytes::new() }
 }
 
-/// Why a partition is not here.
+/// The error for a partition that this broker does not host.
 pub(crate) fn absence(image: &Image, id: TopicPartition) -> PartitionError {
     match image.topic(id.topic) {
         None => PartitionError::UnknownTopicId,
@@ -345,7 +348,7 @@ pub(crate) fn absence(image: &Image, id: TopicPartition) -> PartitionError {
     }
 }
 
-/// The answer about a partition that is not here.
+/// The response for a partition that this broker does not host.
 fn absent(image: &Image, id: TopicPartition) -> FetchedPartition {
     let state = image.partition(id.topic, id.partition);
     let epoch = state.map_or(NO_EPOCH, |state| state.leader_epoch);
@@ -357,7 +360,7 @@ fn absent(image: &Image, id: TopicPartition) -> FetchedPartition {
     }
 }
 
-/// An answer that says nothing but an error.
+/// A response that contains only an error.
 fn refused(error: PartitionError, leader_epoch: i32) -> PartitionFetched {
     PartitionFetched {
         error: Some(error),
@@ -369,7 +372,7 @@ fn refused(error: PartitionError, leader_epoch: i32) -> PartitionFetched {
     }
 }
 
-/// A follower's fetch as one that can wait.
+/// Converts a follower's fetch to a `Reading` and its maximum wait.
 pub(crate) fn of_replica(token: Token, from: NodeId, fetch: &ReplicaFetch) -> (Reading, u32) {
     let part = |part: &crate::message::ReplicaFetchPartition| FetchPartition {
         partition: part.partition,
@@ -388,7 +391,7 @@ pub(crate) fn of_replica(token: Token, from: NodeId, fetch: &ReplicaFetch) -> (R
     (reading, fetch.max_wait_ms)
 }
 
-/// A client's fetch as one that can wait.
+/// Converts a client's fetch to a `Reading` and its maximum wait.
 pub(crate) fn of_client(token: Token, fetch: Fetch) -> (Reading, u32) {
     let (reader, leaders_only) = match fetch.reader {
         FetchReader::ConsumerOfLeader => (Reader::Consumer, true),

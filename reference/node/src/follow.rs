@@ -1,4 +1,4 @@
-//! A broker as a follower: what it fetches of leaders, and what it makes of their answers.
+//! A broker as a follower: sends fetches to leaders and handles their responses.
 
 use highwater_core::partition::{PartitionError, PartitionFetch};
 use highwater_core::{Instant, NO_EPOCH, NodeId, Offset};
@@ -52,13 +52,14 @@ impl<D: Disk> Broker<D> {
             min_bytes: config.replica_fetch_min_bytes,
             max_bytes: config.replica_fetch_response_max_bytes,
         };
-        // What the leader may hold it for does not count as silence.
+        // The time that the leader may hold the fetch does not count towards the timeout.
         let patience = config.replica_socket_timeout + wait;
         let correlation = ports.send(leader, PeerRequest::Fetch(request), Asked::Fetch, patience);
         self.fetchers.asked(leader, correlation);
     }
 
-    /// What there is to tell a leader of a partition; nothing if it is not to be fetched from there, or not now.
+    /// Returns a partition's state to send to a leader, or `None` if it is paused or not followed from that
+    /// leader.
     fn stands(&mut self, leader: NodeId, id: TopicPartition, now: Instant) -> Option<Told> {
         let replica = self.replicas.get_mut(&id)?;
         if replica.paused.is_some_and(|until| until > now) {
@@ -69,7 +70,7 @@ impl<D: Disk> Broker<D> {
         (followed == leader).then(|| Told { fetch, log_start: replica.core.log().start() })
     }
 
-    /// A leader has answered.
+    /// Handles a leader's fetch response.
     pub(crate) fn fetched(
         &mut self,
         ports: &mut Ports,
@@ -89,7 +90,7 @@ impl<D: Disk> Broker<D> {
             }
         };
         if !self.fetchers.asks_for_any(leader) {
-            // Nothing is followed from there any more.
+            // No partitions are followed from this leader any more.
             return Ok(());
         }
         self.fetchers.answered(leader, session);
@@ -119,10 +120,11 @@ impl<D: Disk> Broker<D> {
         let Some(replica) = self.replicas.get_mut(&id) else { return Ok(()) };
         let retry = ports.now + config.replica_fetch_backoff;
         if fetched.leader_epoch == NO_EPOCH {
-            // A leader of Kafka's says its epoch only beside errors: it has compared it with this one.
+            // A Kafka leader reports its epoch only with errors. It has checked it against the one in the
+            // fetch.
             fetched.leader_epoch = fetch.leader_epoch;
         }
-        // A topic that was compacted once has gaps only among committed records. Any other gap is damage.
+        // A topic that is no longer compacted has gaps only among committed records. Any other gap is damage.
         let gaps_to =
             if replica.settings.compaction.is_some() { Offset::MAX } else { fetched.high_watermark };
         let is_empty = replica.core.log().start() == fetch.offset;
@@ -157,7 +159,7 @@ impl<D: Disk> Broker<D> {
         Ok(())
     }
 
-    /// A leader is not asked for a partition for a while, if it is still followed from there.
+    /// Pauses fetching a partition, if it is still followed from this leader.
     fn pause_partition(&mut self, leader: NodeId, id: TopicPartition, until: Instant) {
         if let Some(replica) = self.replicas.get_mut(&id)
             && replica.turn.is_some_and(|turn| turn.leader == leader)
@@ -167,7 +169,7 @@ impl<D: Disk> Broker<D> {
         }
     }
 
-    /// A leader will not answer.
+    /// Handles a fetch that will get no response.
     pub(crate) fn fetch_failed(
         &mut self,
         ports: &mut Ports,

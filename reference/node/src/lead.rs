@@ -1,4 +1,4 @@
-//! A broker as a leader: what it answers followers, in their [sessions](crate::sessions).
+//! A broker as a leader: answers its followers' fetches in their [sessions](crate::sessions).
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -17,24 +17,25 @@ use crate::message::{
 };
 use crate::ports::{Fatal, Ports};
 
-/// What there is now of what is in line.
+/// The current responses for a session's queued partitions.
 struct Looked {
     parts: Vec<Part>,
     bytes: u64,
-    /// There is something to say besides bytes that must not wait.
+    /// Whether there is an error or a divergence, which must be reported immediately.
     says: bool,
 }
 
-/// What there is of one partition.
+/// The current response for one partition.
 struct Part {
     asked: FetchPartition,
     seen: FetchedPartition,
-    /// Nothing will come of another look before something moves.
+    /// Whether rechecking is pointless until the partition changes.
     settled: bool,
 }
 
 impl<D: Disk> Broker<D> {
-    /// A fetch of a follower: answered at once if there is enough to say, or it may not wait; else it waits.
+    /// Handles a follower's fetch. Responds immediately if there is enough to send or it may not wait, and
+    /// otherwise parks it.
     pub(crate) fn fetch_of_follower(
         &mut self,
         ports: &mut Ports,
@@ -87,7 +88,8 @@ impl<D: Disk> Broker<D> {
         Ok(())
     }
 
-    /// Something of a partition moved while a follower's fetch waits, which is answered if that is enough.
+    /// Rechecks a follower's waiting fetch after a partition changed, and responds if there is enough to
+    /// send.
     pub(crate) fn stirred(
         &mut self,
         ports: &mut Ports,
@@ -113,7 +115,7 @@ impl<D: Disk> Broker<D> {
         self.answer_waiting_in_session(ports, image, follower)
     }
 
-    /// A follower's fetch has waited long enough, or must be answered with what there is.
+    /// Answers a follower's waiting fetch with whatever is available, on timeout or when forced.
     pub(crate) fn answer_waiting_in_session(
         &mut self,
         ports: &mut Ports,
@@ -126,7 +128,7 @@ impl<D: Disk> Broker<D> {
         Ok(())
     }
 
-    /// Ends the sessions of those that are registered no more.
+    /// Ends the sessions of brokers that are no longer registered.
     pub(crate) fn end_sessions_of_the_gone(&mut self, ports: &mut Ports, image: &Image) {
         let gone: Vec<NodeId> = self.sessions.followers().filter(|id| image.broker(*id).is_none()).collect();
         for follower in gone {
@@ -135,7 +137,7 @@ impl<D: Disk> Broker<D> {
         }
     }
 
-    /// Looks at all that is in line, once.
+    /// Evaluates each queued partition once.
     fn look_at_line(&mut self, ports: &mut Ports, image: &Image, follower: NodeId) -> Result<Looked, Fatal> {
         let mut looked = Looked { parts: Vec::new(), bytes: 0, says: false };
         let Some((broker_epoch, limits)) = self.sessions.terms(follower) else { return Ok(looked) };
@@ -156,7 +158,7 @@ impl<D: Disk> Broker<D> {
         Ok(looked)
     }
 
-    /// Answers with what there is to say.
+    /// Sends the response, with the partitions that have something to report.
     fn answer_in_session(
         &mut self,
         ports: &mut Ports,
@@ -193,7 +195,7 @@ impl<D: Disk> Broker<D> {
         }
     }
 
-    /// An id that nobody guesses and that is not the one which the follower has.
+    /// Returns an unguessable session id that differs from the follower's current one.
     fn unused_session_id(&self, ports: &mut Ports, follower: NodeId) -> i32 {
         loop {
             let id = (ports.dice.roll() >> 33) as i32;
@@ -204,7 +206,7 @@ impl<D: Disk> Broker<D> {
     }
 }
 
-/// Refuses a fetch that waits in a session that has ended.
+/// Rejects a fetch that was waiting in a session that has ended.
 fn refuse(ports: &mut Ports, waited: Option<Token>) {
     if let Some(token) = waited {
         ports.reply(token, PeerResponse::Fetch(Err(FetchSessionError::NotFound)));

@@ -1,16 +1,19 @@
-//! A broker's life with its controller: registration, heartbeats, controlled shutdown (KIP-631, KIP-841).
+//! A broker's lifecycle with its controller: registration, heartbeats and controlled shutdown (KIP-631,
+//! KIP-841).
 //!
-//! | state | asks | leaves it |
+//! | state | sends | ends when |
 //! |---|---|---|
-//! | registering | `RegisterBroker`, again after a pause until it is registered | the answer brings a broker epoch; told to stop before it asked |
-//! | registered | `Heartbeat`, at an interval; at once when it has caught up with the metadata | told to stop; the epoch is stale, or not known |
-//! | leaving | `Heartbeat` that wants to shut down | the controller says that it may, or patience ends |
+//! | registering | `RegisterBroker`, retried with backoff | a response has a broker epoch, or it is told to stop before its first attempt |
+//! | registered | `Heartbeat`, periodically and as soon as it has caught up with the metadata | it is told to stop, or its epoch is stale or unknown |
+//! | leaving | `Heartbeat` that asks to shut down | the controller allows it, or the timeout expires |
 //! | left | nothing | never |
 //!
-//! A broker that is told to stop while it registers first learns what came of that, if it can: it may be registered without knowing, and only
-//! with the newest broker epoch in hand can the next start say that this stop was clean (KIP-966).
+//! A broker that is told to stop while registering first tries to learn the outcome. It may be registered
+//! without knowing, and the next start needs the newest broker epoch to show that this shutdown was clean
+//! (KIP-966).
 //!
-//! A broker asks to stay fenced until it has applied its own registration, because only then does it know what it leads.
+//! A broker asks to stay fenced until it has applied its own registration, because only then does it know
+//! what it leads.
 
 use std::time::Duration;
 
@@ -21,19 +24,19 @@ use crate::config::NodeConfig;
 use crate::ports::{Fatal, Ports};
 use crate::timers::Timer;
 
-/// Kafka's numbers of the errors that a broker acts upon.
+/// The Kafka error codes that a broker acts on.
 mod code {
     pub(super) const STALE_BROKER_EPOCH: i16 = 77;
     pub(super) const BROKER_ID_NOT_REGISTERED: i16 = 102;
     pub(super) const INCONSISTENT_CLUSTER_ID: i16 = 104;
 }
 
-/// What a broker asks its controller next.
+/// A broker's next request to its controller.
 #[derive(Debug)]
 pub(crate) enum Call {
-    /// To be registered; the attempt of this number.
+    /// A registration, with its attempt number.
     Register(u64, Box<RegisterBroker>),
-    /// To be seen alive; the attempt of this number.
+    /// A heartbeat, with its attempt number.
     Heartbeat(u64, Heartbeat),
 }
 
@@ -45,13 +48,14 @@ enum State {
     Left,
 }
 
-/// Where a broker stands with its controller.
+/// A broker's registration state.
 ///
-/// - At most one attempt is open, that of number `attempt`; answers to others say nothing any more.
+/// - At most one attempt is in flight, numbered `attempt`. Responses to other attempts are ignored.
 #[derive(Debug)]
 pub(crate) struct Lifecycle {
     incarnation: Uuid,
-    /// The newest broker epoch: of this start, or where it has none yet, of the last stop if that was clean; else -1.
+    /// The newest broker epoch. Until this incarnation has one, it is that of the last shutdown if that was
+    /// clean, and otherwise -1.
     newest: i64,
     state: State,
     standing: BrokerStanding,
@@ -61,17 +65,18 @@ pub(crate) struct Lifecycle {
     hurried: bool,
     armed: Option<Instant>,
     shut_down: Option<Instant>,
-    /// Told to stop while registering.
+    /// Whether it was told to stop while registering.
     leaves_when_registered: bool,
     reported: Option<i16>,
-    /// When the active controller last said how the broker stands.
+    /// When the active controller last reported the broker's standing.
     heard: Option<Instant>,
     heartbeat_interval: Duration,
     backoff: Duration,
 }
 
 impl Lifecycle {
-    /// A broker that starts. `previous_broker_epoch` is that of the last clean stop, or -1.
+    /// Creates the state of a starting broker. `previous_broker_epoch` is that of the last clean shutdown, or
+    /// -1.
     pub(crate) fn new(
         config: &NodeConfig,
         incarnation: Uuid,
@@ -107,27 +112,27 @@ impl Lifecycle {
         }
     }
 
-    /// The broker epoch that a clean stop leaves behind.
+    /// The broker epoch to record on a clean shutdown.
     pub(crate) fn newest_epoch(&self) -> i64 {
         self.newest
     }
 
-    /// When the active controller last said how the broker stands.
+    /// When the active controller last reported the broker's standing.
     pub(crate) fn last_heard(&self) -> Option<Instant> {
         self.heard
     }
 
-    /// Whether the controller, by its last answer, keeps the broker fenced.
+    /// Whether the broker is fenced, according to the controller's last response.
     pub(crate) fn fenced(&self) -> bool {
         self.standing.fenced
     }
 
-    /// Whether the broker has left, or never was there.
+    /// Whether the broker has left, or stopped before registering.
     pub(crate) fn left(&self) -> bool {
         self.state == State::Left
     }
 
-    /// The broker has (or has not) applied its own registration.
+    /// Sets whether the broker has applied its own registration.
     pub(crate) fn set_caught_up(&mut self, ports: &mut Ports, caught_up: bool) {
         if caught_up && !self.caught_up {
             self.hurry(ports);
@@ -135,7 +140,7 @@ impl Lifecycle {
         self.caught_up = caught_up;
     }
 
-    /// The broker shall leave in good order, for which it has until `patience` has passed.
+    /// Starts a controlled shutdown that may take up to `patience`.
     pub(crate) fn leave(&mut self, ports: &mut Ports, patience: Duration) {
         match self.state {
             State::Registering if self.attempt == 0 => return self.depart(ports),
@@ -150,18 +155,19 @@ impl Lifecycle {
         ports.timers.arm(Timer::ShutDown, &mut self.shut_down, deadline);
     }
 
-    /// The patience of [`Lifecycle::leave`] has ended.
+    /// Handles the timeout of [`Lifecycle::leave`].
     pub(crate) fn lose_patience(&mut self, ports: &mut Ports) {
         self.shut_down = None;
         self.depart(ports);
     }
 
-    /// The timer of the next attempt has run out.
+    /// Handles the timer for the next attempt.
     pub(crate) fn run_out(&mut self) {
         self.armed = None;
     }
 
-    /// Asks what is due, if the time has come and nothing is open. `listed` holds what a registration says besides.
+    /// Returns the next request, if one is due and none is in flight. `listed` supplies the remaining fields
+    /// of a registration.
     pub(crate) fn next_call(
         &mut self,
         ports: &mut Ports,
@@ -194,14 +200,14 @@ impl Lifecycle {
         Some(Call::Heartbeat(self.attempt, heartbeat))
     }
 
-    /// An attempt was not answered, or by who is no controller.
+    /// Handles an attempt that got no response, or one from a node that is not the controller.
     pub(crate) fn failed(&mut self, ports: &mut Ports, attempt: u64) {
         if self.close(attempt) {
             self.pause(ports, self.backoff);
         }
     }
 
-    /// A registration was answered.
+    /// Handles a registration response.
     pub(crate) fn registered(
         &mut self,
         ports: &mut Ports,
@@ -233,7 +239,7 @@ impl Lifecycle {
         Ok(())
     }
 
-    /// A heartbeat was answered.
+    /// Handles a heartbeat response.
     pub(crate) fn heard(
         &mut self,
         ports: &mut Ports,
@@ -250,7 +256,7 @@ impl Lifecycle {
                 self.reported = None;
                 match self.state {
                     State::Leaving { .. } if standing.should_shut_down => self.depart(ports),
-                    // What holds it up are leaderships, which move soon.
+                    // It is only waiting for leaderships to move, which happens soon.
                     State::Leaving { .. } => self.pause(ports, self.backoff),
                     _ => self.pause(ports, self.heartbeat_interval),
                 }
@@ -260,7 +266,7 @@ impl Lifecycle {
             {
                 self.report(ports, "heartbeat", &error);
                 if matches!(self.state, State::Leaving { .. }) {
-                    // Fenced for good, so it leads nothing.
+                    // It is permanently fenced, so it leads nothing.
                     return self.depart(ports);
                 }
                 self.state = State::Registering;
@@ -275,7 +281,7 @@ impl Lifecycle {
         }
     }
 
-    /// The next attempt is due now, or as soon as the open one is answered.
+    /// Makes the next attempt due now, or as soon as the one in flight is answered.
     pub(crate) fn hurry(&mut self, ports: &mut Ports) {
         if self.open {
             self.hurried = true;
@@ -303,7 +309,7 @@ impl Lifecycle {
         ports.timers.arm(Timer::ShutDown, &mut self.shut_down, None);
     }
 
-    /// Says each kind of refusal once.
+    /// Reports a rejection, unless it repeats the previous one.
     fn report(&mut self, ports: &mut Ports, of: &str, error: &ControllerError) {
         if self.reported.replace(error.code) != Some(error.code) {
             ports.report(format!("{of} refused by the controller ({}): {}", error.code, error.message));

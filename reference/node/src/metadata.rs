@@ -1,4 +1,5 @@
-//! The metadata of a node: the quorum's log, which carries out the core's effects, and the image of what is committed in it.
+//! A node's metadata: the quorum's log, which carries out the core's effects, and the image of its committed
+//! records.
 
 use std::time::Duration;
 
@@ -16,10 +17,10 @@ use crate::ports::{Asked, Fatal};
 /// How many bytes of the log are applied at a time.
 const APPLY_BYTES: usize = 1 << 20;
 
-/// The quorum of the metadata as this node has it, and what its log adds up to.
+/// This node's replica of the metadata quorum, and the image built from its log.
 ///
 /// - `applied <= committed <= ` the end of the log, except while a snapshot is being loaded.
-/// - `image` is what the records below `applied` add up to.
+/// - `image` is the result of applying the records below `applied`.
 #[derive(Debug)]
 pub(crate) struct Metadata<D: Disk> {
     pub(crate) quorum: QuorumLog<D>,
@@ -29,9 +30,9 @@ pub(crate) struct Metadata<D: Disk> {
     pub(crate) applied_epoch: Epoch,
     /// Its timestamp, in milliseconds since 1970.
     pub(crate) applied_timestamp: i64,
-    /// Without a quorum: the controller that was heard of last.
+    /// In ZooKeeper mode, the controller that was last heard from.
     pub(crate) elected: Option<NodeId>,
-    /// Whether `image` has all topics that there are; without a quorum, that has to be told first.
+    /// Whether `image` has every topic. In ZooKeeper mode this is false until a complete update arrives.
     pub(crate) is_complete: bool,
 }
 
@@ -48,7 +49,7 @@ impl<D: Disk> Metadata<D> {
         }
     }
 
-    /// What a snapshot adds up to takes the place of all that was applied.
+    /// Replaces the applied state with a snapshot's image.
     pub(crate) fn load(&mut self, image: Image, snapshot: SnapshotId, contained: i64) {
         self.image = image;
         self.applied = snapshot.end;
@@ -58,7 +59,7 @@ impl<D: Disk> Metadata<D> {
 }
 
 impl<D: Disk> Node<D> {
-    /// Carries out what the quorum core wants, in order.
+    /// Carries out the quorum core's effects, in order.
     pub(crate) fn drain_quorum(&mut self) -> Result<(), Fatal> {
         if self.config.zookeeper {
             return Ok(());
@@ -87,7 +88,7 @@ impl<D: Disk> Node<D> {
             Left::Flush => self.ports.flush(LogId::Metadata),
             Left::Committed => {}
             Left::Lead { epoch, start } => {
-                // The first leader of a quorum records the voters behind its LeaderChange record.
+                // A quorum's first leader records the voters after its LeaderChange record.
                 let start = self.quorum().recorded_voters().map_or(start, |(offset, _)| offset.max(start));
                 if let Some(control) = &mut self.control {
                     control.core.lead(self.ports.now, epoch, start);
@@ -104,8 +105,9 @@ impl<D: Disk> Node<D> {
         Ok(())
     }
 
-    /// Gives a controller core that is behind what is applied: a snapshot was loaded, or the core took back more than what was not committed (a
-    /// decision of several batches is all or nothing).
+    /// Restores the controller core from the image if it has fallen behind. That happens when a snapshot was
+    /// loaded, or when the core rolled back more than the uncommitted records (a multi-batch decision is all
+    /// or nothing).
     pub(crate) fn catch_up_controller(&mut self) {
         let applied = self.metadata.applied;
         if let Some(control) = &mut self.control
@@ -116,7 +118,7 @@ impl<D: Disk> Node<D> {
         }
     }
 
-    /// Applies what is committed and not applied yet; whether there was any.
+    /// Applies newly committed records. Returns whether there were any.
     pub(crate) fn apply_committed(&mut self) -> Result<bool, Fatal> {
         if self.metadata.applied >= self.metadata.quorum.committed() {
             return Ok(false);
@@ -169,7 +171,7 @@ impl<D: Disk> Node<D> {
     }
 }
 
-/// The metadata records of a batch of data.
+/// Decodes the metadata records of a data batch.
 pub(crate) fn decode(batch: &batch::RecordBatch<'_>) -> Result<Vec<MetadataRecord>, Fatal> {
     let records = batch.records().map_err(|error| Fatal(error.to_string()))?;
     let decoded = records.map(|record| {

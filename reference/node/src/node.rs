@@ -1,4 +1,4 @@
-//! The node as its driver sees it.
+//! The node's interface to its driver.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -29,23 +29,23 @@ use crate::store;
 use crate::timers::Timer;
 use crate::view::{self, ReplicaView};
 
-/// The rules of all cores of a node: constants, unless the feature `flaws` is on.
+/// The rules of all of a node's cores. They are constants unless the feature `flaws` is on.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub struct Rules {
-    /// Of the quorum.
+    /// The quorum's rules.
     pub quorum: quorum::Rules,
-    /// Of partitions.
+    /// The partitions' rules.
     pub partition: partition::Rules,
-    /// Of the controller.
+    /// The controller's rules.
     pub controller: controller::Rules,
 }
 
-/// Why a node does not start. Nothing was overwritten.
+/// Why a node cannot start. Nothing was overwritten.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct OpenError {
-    /// Which file, or which setting.
+    /// The file or setting at fault.
     pub place: String,
-    /// What was found, what was expected, what to do.
+    /// What was found, what was expected, and how to fix it.
     pub message: String,
 }
 
@@ -57,12 +57,12 @@ impl fmt::Display for OpenError {
 
 impl std::error::Error for OpenError {}
 
-/// How far a node has come.
+/// A node's lifecycle phase.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Phase {
-    /// It runs.
+    /// It is running.
     Running,
-    /// It was told to stop, and waits until its broker may leave.
+    /// It was told to stop, and is waiting until its broker may leave.
     Leaving,
     /// It has stopped.
     Stopped,
@@ -70,7 +70,7 @@ pub(crate) enum Phase {
 
 /// A broker, a controller, or both.
 ///
-/// - Once it has stopped it takes nothing and says nothing but what it said last.
+/// - Once it has stopped, it ignores inputs and produces no new outputs.
 #[derive(Debug)]
 pub struct Node<D: Disk> {
     pub(crate) config: NodeConfig,
@@ -87,21 +87,21 @@ pub struct Node<D: Disk> {
 }
 
 impl<D: Disk> Node<D> {
-    /// Prepares an empty disk for the node of this configuration: writes `meta.properties`.
+    /// Formats an empty disk for the configured node by writing `meta.properties`.
     ///
-    /// Nothing happens if it is this node's already.
+    /// Does nothing if the disk is already formatted for this node.
     ///
     /// # Errors
-    /// If the disk is another's, or cannot be written.
+    /// If the disk belongs to another node or cannot be written.
     pub fn format(config: &NodeConfig, disk: &D) -> Result<(), OpenError> {
         store::format(config, disk)
     }
 
-    /// Starts the node on its formatted disk. `seed` feeds the jitter of elections and the identity of this start, so it must be another at
-    /// each start; the same seed, disk and inputs give the same outputs.
+    /// Starts the node on its formatted disk. `seed` determines the election jitter and the incarnation id,
+    /// so it must differ on every start. The same seed, disk and inputs give the same outputs.
     ///
     /// # Errors
-    /// If the disk belongs to another node or cluster, or holds what cannot be.
+    /// If the disk belongs to another node or cluster, or has invalid contents.
     pub fn open(
         config: NodeConfig,
         rules: Rules,
@@ -112,17 +112,17 @@ impl<D: Disk> Node<D> {
         crate::open::open(config, None, rules, disk, seed, now)
     }
 
-    /// Takes an input at the time `now`, which never goes back.
+    /// Handles an input at time `now`, which must never go backwards.
     pub fn handle(&mut self, now: Instant, input: Input) {
         self.step(now, |node| node.take(input));
     }
 
-    /// The oldest output that was not taken yet.
+    /// Returns the next output.
     pub fn poll(&mut self) -> Option<Output> {
         self.ports.poll()
     }
 
-    /// When [`Node::elapse`] wants to be called next.
+    /// When [`Node::elapse`] should next be called.
     pub fn deadline(&self) -> Option<Instant> {
         if self.phase == Phase::Stopped {
             return None;
@@ -132,12 +132,12 @@ impl<D: Disk> Node<D> {
         [quorum, controller, self.ports.timers.next()].into_iter().flatten().min()
     }
 
-    /// Lets run out what is due.
+    /// Fires the timers that are due.
     pub fn elapse(&mut self, now: Instant) {
         self.step(now, Self::run_out);
     }
 
-    /// One step, after which nothing is left to do; or the node stops.
+    /// Runs one step and everything that follows from it. A fatal error stops the node.
     pub(crate) fn step(&mut self, now: Instant, step: impl FnOnce(&mut Self) -> Result<(), Fatal>) {
         if self.phase == Phase::Stopped {
             return;
@@ -284,7 +284,7 @@ impl<D: Disk> Node<D> {
         }
     }
 
-    /// What needs no broker, and the refusal of what does.
+    /// Serves the requests that need no broker, and rejects the others.
     fn take_client_without_broker(&mut self, token: Token, request: ClientRequest) -> Result<(), Fatal> {
         let response = match request {
             ClientRequest::Controller(request) => {
@@ -355,7 +355,7 @@ impl<D: Disk> Node<D> {
         Ok(())
     }
 
-    /// Does all that follows from a step, until nothing is left.
+    /// Does all the work that follows from a step, until none is left.
     fn settle(&mut self) -> Result<(), Fatal> {
         loop {
             self.drain_quorum()?;
@@ -419,7 +419,7 @@ impl<D: Disk> Node<D> {
 
     // ---- stopping ----
 
-    /// Told so again, it waits for nobody any more.
+    /// Starts a shutdown. A second call stops waiting for the controller.
     fn leave(&mut self) -> Result<(), Fatal> {
         if let Some(broker) = &mut self.broker {
             match self.phase {
@@ -437,14 +437,14 @@ impl<D: Disk> Node<D> {
         Ok(())
     }
 
-    /// The end of a stop in good order.
+    /// Completes a clean shutdown.
     fn stop(&mut self) -> Result<(), Fatal> {
         if !self.config.zookeeper {
             self.metadata.quorum.handle(self.ports.now, quorum::Input::Resign)?;
         }
         self.drain_quorum()?;
         self.drain_controller()?;
-        // All is synced at once, and before anything is said about it.
+        // Sync everything at once, before the checkpoints and the marker are written.
         self.disk().begin_deferral();
         let closed = self.close_logs();
         let synced = self.disk().end_deferral();
@@ -466,7 +466,7 @@ impl<D: Disk> Node<D> {
         Ok(())
     }
 
-    /// Notes how far the logs are, now and again.
+    /// Writes the periodic checkpoints.
     pub(crate) fn checkpoint(&mut self) -> Result<(), Fatal> {
         self.save_checkpoints()?;
         let next = self.ports.now + self.config.high_watermark_checkpoint_interval;
@@ -474,7 +474,7 @@ impl<D: Disk> Node<D> {
         Ok(())
     }
 
-    /// Deletes what is too old, or too much, now and again.
+    /// Runs the periodic retention check, by age and size.
     pub(crate) fn retain(&mut self) -> Result<(), Fatal> {
         let Some(broker) = &mut self.broker else { return Ok(()) };
         let now_ms = self.config.timestamp_ms(self.ports.now);
@@ -483,7 +483,8 @@ impl<D: Disk> Node<D> {
             if let Some(replica) = broker.replicas.get_mut(&id) {
                 replica.expire_producers(now_ms, self.config.producer_id_expiration);
             }
-            // A replica without a role has not caught up with the metadata: its settings may be defaults, not its topic's.
+            // A replica without a role has not caught up with the metadata, so its settings may be defaults
+            // instead of its topic's.
             if let Some(replica) = broker.replicas.get_mut(&id)
                 && replica.core.role() != partition::Role::Unassigned
                 && replica.log.retain(now_ms, replica.core.high_watermark())?
@@ -515,27 +516,28 @@ impl<D: Disk> Node<D> {
         self.config.node_id
     }
 
-    /// What it was told at its start.
+    /// Its startup configuration.
     pub fn config(&self) -> &NodeConfig {
         &self.config
     }
 
-    /// The disk. The node may be dropped at any time, as by a crash: what is on the disk is all that it leaves.
+    /// The disk. The node may be dropped at any time, as in a crash, and leaves only what is on the disk.
     pub fn disk(&self) -> &D {
         self.directory.disk()
     }
 
-    /// Whether the node has stopped; it said so in its last output.
+    /// Whether the node has stopped, as announced by its last output.
     pub fn stopped(&self) -> bool {
         self.phase == Phase::Stopped
     }
 
-    /// The broker epoch that the controller gave this broker last, if it is registered.
+    /// The broker epoch last assigned by the controller, if this broker is registered.
     pub fn broker_epoch(&self) -> Option<i64> {
         self.broker.as_ref().and_then(|broker| broker.lifecycle.broker_epoch())
     }
 
-    /// Whether this broker is fenced, by what it heard last; true of a node without a broker.
+    /// Whether this broker was fenced when it last heard from the controller. True for a node without a
+    /// broker.
     pub fn fenced(&self) -> bool {
         self.broker.as_ref().is_none_or(|broker| broker.lifecycle.fenced())
     }
@@ -545,32 +547,32 @@ impl<D: Disk> Node<D> {
         self.broker.as_ref().and_then(|broker| broker.lifecycle.last_heard())
     }
 
-    /// Up to where the node has applied the metadata log.
+    /// The offset up to which the node has applied the metadata log.
     pub fn metadata_applied(&self) -> Offset {
         self.metadata.applied
     }
 
-    /// What the metadata below [`Node::metadata_applied`] adds up to.
+    /// The image of the metadata below [`Node::metadata_applied`].
     pub fn image(&self) -> &Image {
         &self.metadata.image
     }
 
-    /// The active controller, if known: the leader of the quorum, or whom ZooKeeper elected.
+    /// The active controller, if known: the quorum's leader, or the one elected through ZooKeeper.
     pub fn active_controller(&self) -> Option<NodeId> {
         if self.config.zookeeper { self.metadata.elected } else { self.metadata.quorum.core().leader() }
     }
 
-    /// The quorum core. It sleeps where there is no quorum.
+    /// The quorum core. It is inactive in ZooKeeper mode.
     pub fn quorum(&self) -> &Quorum {
         self.metadata.quorum.core()
     }
 
-    /// The replicas of the metadata log, voters first, as its leader knows them; none unless this node is that.
+    /// The leader's view of the metadata log's replicas, voters first. Empty unless this node is the leader.
     pub fn quorum_replicas(&self) -> Vec<QuorumReplica> {
         self.metadata.quorum.replicas(self.ports.now)
     }
 
-    /// How many bytes the batches of a log take, if there is such a log.
+    /// The size of a log's batches in bytes, if the log exists.
     pub fn log_size(&self, log: LogId) -> Option<u64> {
         match log {
             LogId::Metadata => Some(self.metadata.quorum.log().size()),
@@ -593,7 +595,8 @@ impl<D: Disk> Node<D> {
         view::of_metadata(self.metadata.quorum.core())
     }
 
-    /// The replicas that the node holds, in order. Before it has applied its own registration they have no role.
+    /// The replicas that the node holds, in order. They have no role until it has applied its own
+    /// registration.
     pub fn replicas(&self) -> impl Iterator<Item = ReplicaView<'_>> {
         let replicas = self.broker.iter().flat_map(|broker| broker.replicas.iter());
         replicas.map(|(id, replica)| view::of_partition(*id, &replica.core))
@@ -605,16 +608,19 @@ impl<D: Disk> Node<D> {
         Some(view::of_partition(partition, &replica.core))
     }
 
-    /// The configuration of a topic as it holds on this node, by key, whether there is such a topic or not.
+    /// A topic's effective configuration on this node, with one entry per key. The topic need not exist.
     pub fn topic_config(&self, topic: &str) -> Vec<TopicConfigEntry> {
         settings::topic_config(&self.config, &self.metadata.image, topic)
     }
 
-    /// What flushes this log as far as it goes now, on another thread: asked for after [`Output::Flush`], and followed by
-    /// [`Input::Flushed`]. `None` if there is nothing to flush, or no such log, and then nothing is to follow: what else has flushed the log meanwhile,
-    /// as a snapshot does before it is made, whoever waits for the flush hears of by this.
+    /// Returns a flusher for this log's current contents, to run on another thread. Call it after
+    /// [`Output::Flush`], and follow up with [`Input::Flushed`].
     ///
-    /// Not more than one of a log should be under way: the next is asked for once the last is done.
+    /// Returns `None` if there is nothing to flush or no such log, and then no follow-up is needed. If
+    /// something else has flushed the log meanwhile, as taking a snapshot does, this call notifies whatever
+    /// was waiting for the flush.
+    ///
+    /// At most one flush per log should be in progress. The next is requested once the last is done.
     pub fn flusher(&mut self, log: LogId) -> Option<Flusher<D>> {
         let mut flusher = None;
         self.step(self.ports.now, |node| {
@@ -634,8 +640,8 @@ impl<D: Disk> Node<D> {
         }
     }
 
-    /// What reads a log beside the node, on another thread; `None` if there is no such log. It knows the log's end, and nothing of who may
-    /// read how far.
+    /// Returns a reader for a log, for use on another thread, or `None` if there is no such log. It knows the
+    /// log end, but not how far each client may read.
     #[deprecated(note = "no server reads a log from another thread; send the node a fetch")]
     #[expect(deprecated)]
     pub fn reader(&mut self, log: LogId) -> Option<LogReader<D>> {
@@ -645,10 +651,11 @@ impl<D: Disk> Node<D> {
         }
     }
 
-    /// Whole batches of a log from the one that holds `from` on, at most `max_bytes` but one at least: base offset, leader epoch, bytes.
+    /// Reads whole batches, starting with the one that contains `from`, as (base offset, leader epoch,
+    /// bytes). Returns at most `max_bytes`, but at least one batch.
     ///
     /// # Errors
-    /// If there is no such log, or the disk fails; the node goes on.
+    /// If there is no such log, or the disk fails. The node keeps running.
     pub fn read(
         &self,
         log: LogId,

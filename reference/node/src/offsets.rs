@@ -1,4 +1,4 @@
-//! Offsets: where logs begin and end, by time, and where leader epochs end.
+//! Offset lookups: log starts and ends, timestamps, and the ends of leader epochs.
 
 use highwater_codec::{DECOMPRESSED_MAX, decompress};
 use highwater_core::batch::{Codec, RecordBatch, Records};
@@ -16,11 +16,11 @@ use crate::message::{
 use crate::ports::Fatal;
 use crate::replica::Replica;
 
-/// What was found of one partition.
+/// The ListOffsets result for one partition.
 type Listed = Result<Option<ListedOffset>, PartitionError>;
 
 impl<D: Disk> Broker<D> {
-    /// Finds offsets.
+    /// Handles ListOffsets.
     pub(crate) fn list_offsets(&self, image: &Image, asked: &ListOffsets) -> Result<ClientResponse, Fatal> {
         let mut found = Vec::with_capacity(asked.partitions.len());
         for query in &asked.partitions {
@@ -37,7 +37,7 @@ impl<D: Disk> Broker<D> {
         Ok(ClientResponse::ListOffsets(found))
     }
 
-    /// Where leader epochs end.
+    /// Handles OffsetsForLeaderEpoch.
     pub(crate) fn offsets_for_leader_epoch(&self, image: &Image, asked: &[EpochQuery]) -> ClientResponse {
         let answer = |query: &EpochQuery| {
             let id = query.partition;
@@ -57,7 +57,7 @@ impl<D: Disk> Broker<D> {
     }
 }
 
-/// Why somebody who believes in this leader epoch is not answered.
+/// Returns the error, if any, for a request made with this leader epoch.
 fn may_ask(core: &Partition, reader: OffsetReader, epoch: Epoch) -> Option<PartitionError> {
     let known = core.leader_epoch();
     if epoch >= 0 && epoch < known {
@@ -78,7 +78,8 @@ fn list<D: Disk>(replica: &Replica<D>, reader: OffsetReader, query: &OffsetQuery
     let core = &replica.core;
     let is_client = reader == OffsetReader::Client;
     let end = if is_client { core.high_watermark() } else { core.log().end() };
-    // A new leader does not know how far records of earlier epochs are committed before its own are: what it would say might go back.
+    // Until its high watermark reaches its own epoch, a new leader does not know how far earlier epochs are
+    // committed, so its answer could go backwards.
     let lags = is_client && core.epoch_start().is_some_and(|start| start > core.high_watermark());
     let failed =
         |error| Fatal::new(format!("searching {}-{}", replica.topic, query.partition.partition), error);
@@ -113,7 +114,7 @@ fn list<D: Disk>(replica: &Replica<D>, reader: OffsetReader, query: &OffsetQuery
     })
 }
 
-/// The first record with the largest timestamp.
+/// Finds the first record with the largest timestamp.
 fn newest<D: Disk>(replica: &Replica<D>) -> Result<Option<TimestampOffset>, LogError> {
     let (log, start) = (&replica.log, replica.core.log().start());
     let Some(latest) = log.latest_timestamp()? else { return Ok(None) };
@@ -121,7 +122,7 @@ fn newest<D: Disk>(replica: &Replica<D>) -> Result<Option<TimestampOffset>, LogE
     if found.is_some() || replica.settings.compaction.is_none() {
         return Ok(found);
     }
-    // The indexes have the timestamp of a batch that compaction emptied.
+    // The indexes hold the timestamp of a batch that compaction emptied, so scan the batches.
     let mut latest = -1;
     log.replay(start, |header, _| {
         latest = latest.max(if header.count > 0 { header.max_timestamp } else { -1 })
@@ -129,7 +130,8 @@ fn newest<D: Disk>(replica: &Replica<D>) -> Result<Option<TimestampOffset>, LogE
     if latest < 0 { Ok(None) } else { first_since(log, start, latest) }
 }
 
-/// Looks up a time. The log judges a compressed batch by its header, which misleads if the log starts inside it and the newer records are deleted.
+/// Looks up a timestamp. The log judges a compressed batch by its header, which is misleading if the log
+/// starts inside it and its newer records are deleted.
 fn first_since<D: Disk>(
     log: &Log<D>,
     start: Offset,
@@ -142,7 +144,8 @@ fn first_since<D: Disk>(
     let bytes = log.read(start, Offset::MAX, 1)?;
     let batch = RecordBatch::parse(&bytes)?;
     let header = batch.header();
-    // A batch that cannot be decompressed stays the answer: a consumer that starts there misses nothing.
+    // A batch that cannot be decompressed remains the answer, since a consumer that starts there misses
+    // nothing.
     if header.base_offset < start
         && header.codec() != Codec::None
         && let Ok(payload) = decompress(header.codec(), batch.payload(), DECOMPRESSED_MAX)
@@ -154,8 +157,8 @@ fn first_since<D: Disk>(
     Ok(found)
 }
 
-/// The largest epoch not above this one that a leader's log knows, and where it ends. An epoch below all that are known ends where those begin,
-/// and one above the leader's is not known.
+/// Returns the largest epoch in a leader's log at or below `epoch`, and its end offset. An epoch below all
+/// known ones ends where they begin, and one above the leader's is unknown.
 fn end_of_epoch(core: &Partition, epoch: Epoch) -> Option<EpochEnd> {
     let log = core.log();
     if epoch == core.leader_epoch() {

@@ -1,4 +1,4 @@
-//! How a node starts: what its disk says is checked, recovered, and put together; then it runs.
+//! Node startup: checks the disk, recovers its state and assembles the node.
 
 use std::collections::BTreeMap;
 
@@ -89,7 +89,7 @@ pub(crate) fn open<D: Disk>(
     Ok(node)
 }
 
-/// Refuses what contradicts itself.
+/// Rejects an inconsistent configuration.
 fn check(config: &NodeConfig, membership: &Membership) -> Result<(), OpenError> {
     let refuse = |place: &str, message: String| Err(OpenError { place: place.to_owned(), message });
     let id = config.node_id.0;
@@ -129,7 +129,7 @@ fn open_metadata<D: Disk>(
     latest: Option<SnapshotId>,
     ports: &mut Ports,
 ) -> Result<Metadata<D>, OpenError> {
-    // Before the log is opened, so that a damaged snapshot is refused before anything is mended.
+    // Load the snapshot before opening the log, so that a damaged one fails before anything is repaired.
     let loaded = latest.map(|latest| store::load_snapshot(directory.disk(), latest)).transpose()?;
     crate::overwritten::set_records_aside(directory.disk(), ports)?;
     let log = store::open_metadata_log(directory, config, latest, ports)?;
@@ -181,7 +181,7 @@ fn open_replicas<D: Disk>(
 fn quorum_config(config: &NodeConfig) -> quorum::Config {
     quorum::Config {
         me: config.replica_key(),
-        // A quorum that sleeps has a voter whom nobody asks.
+        // The inactive quorum gets a placeholder voter that is never contacted.
         voters: match config.zookeeper {
             true => {
                 vec![quorum::ReplicaKey { id: crate::zookeeper_metadata::ELECTED, directory: Uuid::ZERO }]

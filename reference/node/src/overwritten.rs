@@ -1,8 +1,8 @@
-//! Data directories in which a client's topic called `__cluster_metadata` took the place of the metadata log.
+//! Handles data directories in which a client's topic called `__cluster_metadata` replaced the metadata log.
 //!
-//! Earlier versions allowed that name. Creating the topic replaced the log's first segment, and left the topic's id in
-//! `partition.metadata`. The node fetches the metadata again if another has it. If none has, the topics are forgotten, so
-//! logs that the metadata do not know are set aside instead of deleted.
+//! Earlier versions allowed that name. Creating the topic replaced the log's first segment and left the
+//! topic's id in `partition.metadata`. The node fetches the metadata again if another node has it. If none
+//! does, the topics are lost from the metadata, so unknown logs are set aside instead of deleted.
 
 use highwater_core::Uuid;
 use highwater_core::batch::{BatchHeader, HEADER_SIZE};
@@ -32,7 +32,7 @@ pub(crate) fn set_records_aside<D: Disk>(disk: &D, ports: &mut Ports) -> Result<
     if !BatchHeader::parse(&front).is_ok_and(|header| header.base_offset == 0 && !header.is_control()) {
         return Ok(());
     }
-    // The first goes last: after a crash it shows that there is more to do.
+    // Rename the first segment last, so that after a crash it shows that there is more to do.
     for name in segments.iter().rev() {
         let path = join(METADATA, name);
         disk.rename(&path, &format!("{path}.stray"))

@@ -1,4 +1,4 @@
-//! What the parts of a node share: the time, what goes out, and who still has to answer.
+//! State shared by the parts of a node: the time, outputs and outstanding requests.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::fmt;
@@ -11,61 +11,61 @@ use crate::message::{ClientResponse, LogId, Output, PeerRequest, PeerResponse};
 use crate::ranges::FetchRanges;
 use crate::timers::{Timer, Timers};
 
-/// Why a node has to stop: its disk failed, or what is on it cannot be. Nothing may be sent after that.
+/// An error that stops a node: its disk failed or has invalid contents. Nothing may be sent afterwards.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Fatal(pub(crate) String);
 
 impl Fatal {
-    /// What was done, and how it failed.
+    /// Describes the operation and its error.
     pub(crate) fn new(doing: impl fmt::Display, error: impl fmt::Display) -> Self {
         Self(format!("{doing}: {error}"))
     }
 }
 
-/// A request that was sent and is not answered yet.
+/// A request in flight.
 #[derive(Debug)]
 pub(crate) struct Sent {
-    /// To whom.
+    /// The recipient.
     pub(crate) to: NodeId,
-    /// What was asked.
+    /// The request's context.
     pub(crate) asked: Asked,
     deadline: Option<Instant>,
 }
 
-/// What was asked, as far as it is needed to understand the answer.
+/// The part of a request that is needed to interpret its response.
 #[derive(Debug)]
 pub(crate) enum Asked {
-    /// Of the quorum.
+    /// A quorum request.
     Quorum(quorum::Request),
-    /// A fetch of partitions: the session has what the leader was told.
+    /// A partition fetch. The session records what the leader was sent.
     Fetch,
-    /// Of the active controller, for whom.
+    /// A request to the active controller, on behalf of this caller.
     Controller(Caller),
 }
 
-/// For whom the active controller was asked.
+/// The origin of a request to the active controller.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Caller {
     /// Another node.
     Peer(Token),
     /// A client.
     Client(Token),
-    /// This node's own broker: the attempt to register of this number.
+    /// This node's broker, with the number of its registration attempt.
     Register(u64),
-    /// This node's own broker: the heartbeat of this number.
+    /// This node's broker, with the number of its heartbeat.
     Heartbeat(u64),
-    /// This node's own broker: the batch of AlterPartition of this number.
+    /// This node's broker, with the number of its AlterPartition batch.
     AlterPartitions(u64),
 }
 
-/// Time, outputs, timers, and the table of what is outstanding.
+/// The time, outputs, timers, and table of outstanding requests.
 #[derive(Debug)]
 pub(crate) struct Ports {
-    /// The present.
+    /// The current time.
     pub(crate) now: Instant,
-    /// Randomness, from the seed.
+    /// The seeded RNG.
     pub(crate) dice: Dice,
-    /// All timers but those inside of quorum and controller.
+    /// All timers except those inside the quorum and the controller.
     pub(crate) timers: Timers,
     /// The fetches that may leave records in files, and what they have left there.
     pub(crate) ranges: BTreeMap<Token, FetchRanges>,
@@ -76,7 +76,7 @@ pub(crate) struct Ports {
 
 impl Ports {
     pub(crate) fn new(now: Instant, mut dice: Dice) -> Self {
-        // A start has numbers of its own, so that what comes late for the one before matches nothing.
+        // Each incarnation has its own correlation ids, so late responses to the previous one match nothing.
         let correlation = dice.roll() >> 16;
         Self {
             now,
@@ -89,7 +89,7 @@ impl Ports {
         }
     }
 
-    /// Sends a request; after `patience` it counts as unanswered.
+    /// Sends a request that times out after `patience`.
     pub(crate) fn send(&mut self, to: NodeId, request: PeerRequest, asked: Asked, patience: Duration) -> u64 {
         self.correlation += 1;
         let correlation = self.correlation;
@@ -100,14 +100,14 @@ impl Ports {
         correlation
     }
 
-    /// What was asked under this number, which thereby is answered or given up.
+    /// Removes and returns an outstanding request that was answered or has failed.
     pub(crate) fn settle(&mut self, correlation: u64) -> Option<Sent> {
         let mut sent = self.outstanding.remove(&correlation)?;
         self.timers.arm(Timer::Request(correlation), &mut sent.deadline, None);
         Some(sent)
     }
 
-    /// What was asked under this number, now that its timer ran out.
+    /// Removes and returns an outstanding request that has timed out.
     pub(crate) fn give_up(&mut self, correlation: u64) -> Option<Sent> {
         self.outstanding.remove(&correlation)
     }
@@ -127,12 +127,12 @@ impl Ports {
         self.outputs.push_back(Output::Answer { token, response });
     }
 
-    /// Answers whoever asked the controller from outside of this node.
+    /// Passes the controller's response to a client or peer.
     pub(crate) fn answer_from_controller(&mut self, caller: Caller, response: Option<ControllerResponse>) {
         match (caller, response) {
             (Caller::Client(token), response) => self.answer(token, ClientResponse::Controller(response)),
             (Caller::Peer(token), Some(response)) => self.reply(token, PeerResponse::Controller(response)),
-            // Who is not answered asks again. Own calls never come here.
+            // A peer that gets no response retries. This node's own requests never get here.
             _ => {}
         }
     }
@@ -142,12 +142,12 @@ impl Ports {
         self.outputs.push_back(Output::Flush(log));
     }
 
-    /// Tells the operator.
+    /// Reports a message to the operator.
     pub(crate) fn report(&mut self, what: String) {
         self.outputs.push_back(Output::Report(what));
     }
 
-    /// Nothing more goes out but this.
+    /// Emits the final output. After a failure, pending outputs are discarded.
     pub(crate) fn stop(&mut self, why: Option<String>) {
         if why.is_some() {
             self.outputs.clear();
@@ -155,7 +155,7 @@ impl Ports {
         self.outputs.push_back(Output::Stopped(why));
     }
 
-    /// The oldest output.
+    /// Returns the next output.
     pub(crate) fn poll(&mut self) -> Option<Output> {
         self.outputs.pop_front()
     }

@@ -1,4 +1,4 @@
-//! What producers send: checked, appended, and answered once all of a request is decided.
+//! Produce requests: validates and appends batches, and responds once every partition has a result.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -19,16 +19,16 @@ use crate::message::{ClientResponse, Produce, Produced, Refusal, TopicPartition}
 use crate::ports::{Fatal, Ports};
 use crate::validate::{Budget, NO_TIMESTAMP, Valid, validate};
 
-/// The requests of producers that are not answered yet.
+/// Pending produce requests.
 #[derive(Debug, Default)]
 pub(crate) struct Produces {
     open: BTreeMap<Token, OpenProduce>,
 }
 
-/// A request of a producer.
+/// A pending produce request.
 ///
-/// - `index` has each partition but the first once, with its place in `parts`. Most requests have only one.
-/// - `waiting` counts the parts that wait.
+/// - `index` maps each partition but the first to its position in `parts`. Most requests have only one.
+/// - `waiting` counts the parts that are still waiting.
 #[derive(Debug)]
 struct OpenProduce {
     parts: Vec<(TopicPartition, Part)>,
@@ -47,13 +47,13 @@ impl OpenProduce {
 enum Part {
     /// Appended, and not acknowledged yet.
     Waits(Produced),
-    /// Decided.
+    /// The final result.
     Decided(Result<Produced, Refusal>),
 }
 
 impl Produces {
-    /// What came of a partition of a request; the answer to the request, if nothing else of it waits. Of requests that nobody waits for
-    /// any more nothing comes.
+    /// Records the result for one partition of a request. Returns the response if that was the last one
+    /// pending. Cancelled requests are ignored.
     pub(crate) fn decide(
         &mut self,
         token: Token,
@@ -73,7 +73,7 @@ impl Produces {
         self.answer(token)
     }
 
-    /// Nobody waits for this request any more.
+    /// Cancels a request.
     pub(crate) fn forget(&mut self, token: Token) {
         self.open.remove(&token);
     }
@@ -92,7 +92,7 @@ impl Produces {
 }
 
 impl<D: Disk> Broker<D> {
-    /// A producer's batches.
+    /// Handles a produce request.
     pub(crate) fn produce(
         &mut self,
         ports: &mut Ports,
@@ -105,7 +105,7 @@ impl<D: Disk> Broker<D> {
         let deadline = ports.now + Duration::from_millis(timeout_ms.into());
         let count = partitions.len();
         let (parts, index) = (Vec::with_capacity(count), BTreeMap::new());
-        // One more than there are, so that nothing is answered before all are appended.
+        // Start `waiting` at 1, so that no response is sent until all partitions are appended.
         self.produces.open.insert(token, OpenProduce { parts, index, waiting: 1, budget: Budget::default() });
         for (id, records) in partitions {
             let part = self.part(ports, config, image, (token, acks, deadline), id, &records)?;
@@ -124,7 +124,7 @@ impl<D: Disk> Broker<D> {
         Ok(())
     }
 
-    /// What becomes of one partition of a request at once.
+    /// Processes one partition of a request, and returns its immediate state.
     fn part(
         &mut self,
         ports: &mut Ports,
@@ -169,7 +169,7 @@ impl<D: Disk> Broker<D> {
             return Ok(Err(PartitionError::UnknownTopicOrPartition.into()));
         };
         let now_ms = config.timestamp_ms(ports.now);
-        // Who may not append anything learns that first: a sequence may be wrong for the very reason that somebody else leads.
+        // Check this first, because a sequence may look wrong only because another broker leads.
         if let Err(error) = replica.core.admit(acks) {
             return Ok(Err(error.into()));
         }
@@ -205,7 +205,7 @@ impl<D: Disk> Broker<D> {
     }
 }
 
-/// What was accepted cannot be appended.
+/// The fatal error for an accepted batch that cannot be appended.
 fn failed(topic: &str, id: TopicPartition, error: impl fmt::Display) -> Fatal {
     Fatal::new(format!("appending to {topic}-{}", id.partition), error)
 }

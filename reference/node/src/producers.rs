@@ -1,8 +1,9 @@
-//! Idempotent producers: what of theirs is new, and the state that says so, kept in step with the log of a replica.
+//! Deduplication for idempotent producers, with its state kept in sync with a replica's log.
 //!
-//! A leader asks [`Replica::judge`] before it appends anything. A batch that is in the log already is not appended: its producer is
-//! answered with the offset that it has, once it is committed as far as its acks demand. Leaders and followers alike note what they
-//! append, so that whoever leads next knows it too. [`LogProducers`] says how the state outlives restarts and truncations.
+//! A leader calls [`Replica::judge`] before appending anything. A batch that is already in the log is not
+//! appended again. Its producer gets the original offset, once the batch is replicated as far as its acks
+//! require. Leaders and followers both record what they append, so that the next leader has the state too.
+//! [`LogProducers`] explains how the state survives restarts and truncations.
 
 use std::time::Duration;
 
@@ -20,7 +21,7 @@ use crate::ports::{Fatal, Ports};
 use crate::replica::Replica;
 
 impl<D: Disk> Replica<D> {
-    /// Makes the state of its producers from what is on the disk. `clean`: the last stop was in good order.
+    /// Loads its producer state from disk. `clean` is whether the last shutdown was clean.
     pub(crate) fn open_producers(&mut self, clean: bool, ports: &mut Ports) -> Result<(), LogError> {
         let (producers, damages) = LogProducers::open(&self.log, clean)?;
         self.producers = producers;
@@ -28,13 +29,13 @@ impl<D: Disk> Replica<D> {
         Ok(())
     }
 
-    /// What is to be done with the checked batches of a producer.
+    /// Decides what to do with a producer's validated batches.
     pub(crate) fn judge(&self, records: &[u8]) -> Result<Verdict, Refusal> {
         let verdict = self.producers.state().check(headers(records));
         verdict.map_err(|error| Refusal { error: error.into(), message: Some(error.to_string().into()) })
     }
 
-    /// Answers a producer, as its acks demand, with what it sent before.
+    /// Answers a duplicate with the original batch's result, subject to the producer's acks.
     pub(crate) fn repeat(
         &mut self,
         (token, acks, deadline): (Token, Acks, Instant),
@@ -42,31 +43,32 @@ impl<D: Disk> Replica<D> {
     ) -> Result<Produced, PartitionError> {
         let base = original.base_offset();
         self.core.repeat(token, acks, (base, original.end_offset()), deadline)?;
-        // As in Kafka that is the time of the original, whoever gave it.
+        // As in Kafka, this is the original's timestamp, whoever assigned it.
         Ok(Produced { base, log_append_time: original.timestamp, log_start: self.core.log().start() })
     }
 
-    /// Appends to the log what the core knows of already.
+    /// Appends records that the core has already accounted for.
     pub(crate) fn append(&mut self, records: &[u8]) -> Result<(), LogError> {
         self.log.append(records)?;
         self.producers.append(&self.log, records)
     }
 
-    /// Appends the batches of `incoming`, the answer to a fetch from the log's end, that begin before `end`.
+    /// Appends the batches of `incoming` that begin before `end`. `incoming` is the response to a fetch from
+    /// the log end.
     pub(crate) fn append_fetched(&mut self, incoming: &Bytes, end: Offset) -> Result<(), LogError> {
         let records = records::between(incoming, Offset::MIN, end);
         self.log.append_replicated(&records)?;
         self.producers.append(&self.log, &records)
     }
 
-    /// Cuts the log where the core believes that it ends now.
+    /// Truncates the log at the offset where the core believes it now ends.
     pub(crate) fn truncate(&mut self, end: Offset, ports: &mut Ports) -> Result<(), Fatal> {
         records::truncate(&mut self.log, end)?;
         report(&self.producers.truncated(&self.log)?, ports);
         Ok(())
     }
 
-    /// Drops the whole log, which goes on at `start`.
+    /// Drops the whole log and restarts it at `start`.
     pub(crate) fn restart(&mut self, start: Offset) -> Result<(), LogError> {
         self.producers.restarting(&self.log)?;
         self.log.restart(start, self.core.log().base_epoch())?;
@@ -74,19 +76,19 @@ impl<D: Disk> Replica<D> {
         Ok(())
     }
 
-    /// Forgets records before `start`.
+    /// Deletes the records before `start`.
     pub(crate) fn forget_before(&mut self, start: Offset) -> Result<(), LogError> {
         self.log.forget_before(start)?;
         self.producers.forgotten(&self.log)
     }
 
-    /// Closes the log in good order.
+    /// Closes the log cleanly.
     pub(crate) fn close(&mut self) -> Result<(), LogError> {
         self.log.close_files()?;
         self.producers.close(&self.log)
     }
 
-    /// Forgets producers that are silent for so long.
+    /// Expires producers that have been idle for `expiration`.
     pub(crate) fn expire_producers(&mut self, now_ms: i64, expiration: Duration) {
         self.producers.expire(now_ms, u64::try_from(expiration.as_millis()).unwrap_or(u64::MAX));
     }
@@ -100,7 +102,7 @@ impl<D: Disk> Node<D> {
     }
 }
 
-/// The headers of checked batches.
+/// Iterates over the headers of validated batches.
 fn headers(records: &[u8]) -> impl Iterator<Item = BatchHeader> {
     let mut rest = records;
     std::iter::from_fn(move || {

@@ -1,4 +1,4 @@
-//! From the metadata to the replicas: what a broker does once records are committed.
+//! Applies committed metadata changes to a broker's replicas.
 
 use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet};
@@ -22,19 +22,20 @@ use crate::store;
 use crate::timers::Timer;
 use crate::unidentified;
 
-/// So many new partitions' files are made in one step. Ten thousand at once take a slow disk seconds, in which the node would hear and say nothing: its leader
-/// would be given up, or its followers would elect another.
+/// The maximum number of new partitions whose files are created in one step. Ten thousand at once would stall
+/// the node for seconds on a slow disk, long enough for it to give up on its leader or for its followers to
+/// elect another.
 const MADE_MAX: usize = 100;
 
-/// What publishing needs to know of the node.
+/// The parts of the node that publishing needs.
 pub(crate) struct Publisher<'a, D: Disk> {
     pub(crate) config: &'a NodeConfig,
-    /// Whether the image has all topics that there are.
+    /// Whether the image has every topic.
     pub(crate) is_complete: bool,
     pub(crate) rules: partition::Rules,
     pub(crate) directory: &'a mut DataDirectory<D>,
     pub(crate) image: &'a Image,
-    /// What topics are configured to, as far as it was asked for.
+    /// A lazily filled cache of topic settings.
     pub(crate) settings: BTreeMap<Uuid, Arc<TopicSettings>>,
 }
 
@@ -47,7 +48,7 @@ impl<D: Disk> Publisher<'_, D> {
 }
 
 impl<D: Disk> Broker<D> {
-    /// Acts upon what changed in the metadata; whether there was anything to do.
+    /// Acts on metadata changes. Returns whether there was anything to do.
     pub(crate) fn publish(&mut self, ports: &mut Ports, with: &mut Publisher<'_, D>) -> Result<bool, Fatal> {
         if !self.dirty.any() {
             return Ok(false);
@@ -60,7 +61,7 @@ impl<D: Disk> Broker<D> {
         }
         self.lifecycle.set_caught_up(ports, caught_up);
         let Some(broker_epoch) = self.published else {
-            // What it was before this start says nothing about what it is now.
+            // Roles from before this start say nothing about the broker's current ones.
             self.dirty = Dirty { all: true, ..Dirty::default() };
             return Ok(false);
         };
@@ -93,14 +94,14 @@ impl<D: Disk> Broker<D> {
         Ok(true)
     }
 
-    /// The next new partitions are due.
+    /// Schedules the next group of new partitions for creation.
     pub(crate) fn make_more(&mut self) {
         self.to_make_armed = None;
         let next = std::iter::from_fn(|| self.to_make.pop_first()).take(MADE_MAX);
         self.dirty.partitions.extend(next);
     }
 
-    /// The partitions whose state, or whose being here, may have changed.
+    /// Returns the partitions whose state, or assignment to this broker, may have changed.
     fn concerned(&self, dirty: &Dirty, with: &Publisher<'_, D>) -> BTreeSet<TopicPartition> {
         let mut concerned = dirty.partitions.clone();
         for &topic in &dirty.removed {
@@ -121,7 +122,7 @@ impl<D: Disk> Broker<D> {
         concerned
     }
 
-    /// Deletes what is not here any more, before anything new may need its name.
+    /// Deletes the replicas that are no longer assigned here, before a new one can need the same name.
     fn drop_replicas(
         &mut self,
         ports: &mut Ports,
@@ -139,7 +140,7 @@ impl<D: Disk> Broker<D> {
                 continue;
             }
             if let Some(replica) = self.replicas.get_mut(id) {
-                // Whoever waits for it is told.
+                // Notify the requests that are waiting on it.
                 replica.core.assign(ports.now, &gone(replica.core.state()));
                 self.drain(ports, *id, &Bytes::new())?;
             }
@@ -221,7 +222,7 @@ impl<D: Disk> Broker<D> {
             replica.core.assign(ports.now, state);
         }
         self.drain(ports, id, &Bytes::new())?;
-        // Newer metadata may cure what the last answer complained of.
+        // Newer metadata may resolve the error in the last fetch response.
         if let Some(replica) = self.replicas.get_mut(&id)
             && replica.paused.take().is_some()
             && let Some(turn) = replica.turn
@@ -274,7 +275,7 @@ pub(crate) fn partition_config(config: &NodeConfig, min_isr: usize, broker_epoch
     }
 }
 
-/// A partition that this node holds no replica of any more.
+/// Returns the state for a partition that this node no longer hosts.
 fn gone(state: &PartitionState) -> PartitionState {
     PartitionState { replicas: Vec::new(), leader: None, partition_epoch: i32::MAX, ..state.clone() }
 }
@@ -292,7 +293,7 @@ fn is_replaced<D: Disk>(image: &Image, id: TopicPartition, replica: &Replica<D>)
     image.topic_id(&replica.topic).is_some_and(|topic| topic != id.topic)
 }
 
-/// Brokers as the cores know them: id, broker epoch, whether it may join an ISR.
+/// Lists the brokers for the cores, as (id, broker epoch, whether it may join an ISR).
 fn brokers(image: &Image) -> Vec<(NodeId, i64, bool)> {
     let broker = |(id, broker): (&NodeId, &highwater_core::controller::BrokerRegistration)| {
         (*id, broker.epoch, broker.is_active())

@@ -1,4 +1,4 @@
-//! What clients ask of a broker, and what they are answered.
+//! Client requests to a broker, and their responses.
 
 use std::sync::Arc;
 
@@ -9,74 +9,78 @@ use highwater_core::{Epoch, EpochEnd, NodeId, Offset, Uuid};
 
 use super::TopicPartition;
 
-/// A request of a client. Each is answered once, with the [`ClientResponse`] of its name, unless its token is forgotten first.
+/// A client request. Each is answered once, with the [`ClientResponse`] of the same name, unless its token is
+/// forgotten first.
 #[derive(Debug, Clone)]
 pub enum ClientRequest {
     /// Append these batches.
     Produce(Produce),
-    /// Read.
+    /// Read records.
     Fetch(Fetch),
-    /// What the node knows of the cluster.
+    /// Get the node's view of the cluster.
     Metadata,
     /// Find offsets by time, or where logs begin and end.
     ListOffsets(ListOffsets),
-    /// Where leader epochs end (KIP-101, KIP-320): answered by leaders only.
+    /// Find where leader epochs end (KIP-101, KIP-320). Only leaders answer this.
     OffsetsForLeaderEpoch(Vec<EpochQuery>),
-    /// Delete records from the front (KIP-107).
+    /// Delete records from the start of logs (KIP-107).
     DeleteRecords(DeleteRecords),
-    /// Passed on to the active controller.
+    /// A request to forward to the active controller.
     Controller(ControllerRequest),
 }
 
-/// The answer to a [`ClientRequest`]. Partitions are answered in the order in which they were asked for.
+/// The response to a [`ClientRequest`]. Partitions appear in request order.
 #[derive(Debug, Clone)]
 pub enum ClientResponse {
-    /// To [`ClientRequest::Produce`], once all partitions are decided; also with [`Acks::None`], though the producer is told nothing then (Kafka
-    /// closes its connection if there is an error).
+    /// The response to [`ClientRequest::Produce`], once all partitions have a result. It is also emitted for
+    /// [`Acks::None`], although the producer is not sent it (Kafka closes the connection on an error).
     Produce(Vec<(TopicPartition, Result<Produced, Refusal>)>),
-    /// To [`ClientRequest::Fetch`].
+    /// The response to [`ClientRequest::Fetch`].
     Fetch(Vec<FetchedPartition>),
     /// The cluster as this node knows it.
     Metadata(ClusterView),
-    /// To [`ClientRequest::ListOffsets`]: the record, or none if there is no such.
+    /// The response to [`ClientRequest::ListOffsets`]: the matching record, if any.
     ListOffsets(Vec<(TopicPartition, Result<Option<ListedOffset>, PartitionError>)>),
-    /// To [`ClientRequest::OffsetsForLeaderEpoch`]: the largest epoch not above the one asked for and where it ends; none if the log knows no such
-    /// epoch (Kafka's answer has -1 for both then).
+    /// The response to [`ClientRequest::OffsetsForLeaderEpoch`]: the largest epoch at or below the requested
+    /// one, and its end offset. `None` if the log has no such epoch, for which Kafka returns -1 in both
+    /// fields.
     OffsetsForLeaderEpoch(Vec<(TopicPartition, Result<Option<EpochEnd>, PartitionError>)>),
-    /// To [`ClientRequest::DeleteRecords`]: the low watermark, the least start of the logs of all live replicas.
+    /// The response to [`ClientRequest::DeleteRecords`]: the low watermark, which is the lowest log start
+    /// among the live replicas.
     DeleteRecords(Vec<(TopicPartition, Result<Offset, PartitionError>)>),
-    /// The controller's answer; none if the controller could not be reached.
+    /// The controller's response, or `None` if it could not be reached.
     Controller(Option<ControllerResponse>),
 }
 
-/// Batches for partitions.
+/// A produce request.
 #[derive(Debug, Clone)]
 pub struct Produce {
-    /// Who must have them.
+    /// The required acknowledgements.
     pub acks: Acks,
-    /// How long to wait for that, in milliseconds.
+    /// How long to wait for them, in milliseconds.
     pub timeout_ms: u32,
-    /// For each partition, once, a record batch as on the wire, its offset 0.
+    /// A record batch in wire format, with base offset 0, for each partition. Each partition may appear once.
     pub partitions: Vec<(TopicPartition, Bytes)>,
 }
 
 /// Records that were appended.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Produced {
-    /// The offset of the first.
+    /// The offset of the first record.
     pub base: Offset,
-    /// The timestamp that they were given, in milliseconds since 1970; -1 if they have their producer's (`message.timestamp.type`).
+    /// The timestamp assigned to them, in milliseconds since 1970, or -1 if they keep the producer's
+    /// (`message.timestamp.type`).
     pub log_append_time: i64,
-    /// Where the log starts; -1 if that is not known any more.
+    /// The log start offset, or -1 if it is no longer known.
     pub log_start: Offset,
 }
 
 /// Why records were not appended, or not acknowledged.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Refusal {
-    /// The protocol's error.
+    /// The protocol error.
     pub error: PartitionError,
-    /// What was found and what was expected, if that says more.
+    /// What was found and what was expected, if that adds detail.
     pub message: Option<Arc<str>>,
 }
 
@@ -86,134 +90,138 @@ impl From<PartitionError> for Refusal {
     }
 }
 
-/// Who reads.
+/// The kind of client that sends a fetch.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum FetchReader {
-    /// A consumer that reads of leaders only: a fetch before version 11 (KIP-392).
+    /// A consumer that reads only from leaders, as in fetches before version 11 (KIP-392).
     ConsumerOfLeader,
-    /// A consumer, which reads up to the high watermark, of followers too.
+    /// A consumer that reads up to the high watermark, from leaders or followers.
     Consumer,
-    /// Somebody who wants to see all that a replica has, up to the log's end: replica id -3 of Kafka's fetches.
+    /// A debugging client that reads any replica up to its log end. This is replica id -3 in Kafka's fetches.
     Debug,
 }
 
-/// A fetch of partitions.
+/// A fetch request.
 ///
-/// It waits until there are `min_bytes` to read, any partition has an error, diverges or is not led here any more, or its time is up.
+/// It waits until `min_bytes` are available or it times out, or until any partition has an error, diverges or
+/// is no longer led here.
 #[derive(Debug, Clone)]
 pub struct Fetch {
-    /// Who reads.
+    /// The kind of client.
     pub reader: FetchReader,
     /// How long to wait, in milliseconds.
     pub max_wait_ms: u32,
-    /// How many bytes are worth an answer before that.
+    /// The number of bytes that ends the wait early.
     pub min_bytes: u32,
-    /// How many bytes at most of all partitions together, though never less than a batch.
+    /// The byte limit across all partitions, though at least one batch is returned.
     pub max_bytes: u32,
-    /// What of which, each once.
+    /// The partitions to fetch, each listed once.
     pub partitions: Vec<FetchPartition>,
 }
 
 /// A fetch of one partition.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct FetchPartition {
-    /// Which.
+    /// The partition.
     pub partition: TopicPartition,
-    /// From which position, under which leader epoch.
+    /// The fetch position and leader epoch.
     pub fetch: PartitionFetch,
-    /// How many bytes at most, though never less than a batch if it is the first that has any.
+    /// The byte limit, though the first partition with data returns at least one batch.
     pub max_bytes: u32,
 }
 
-/// What there is of one partition.
+/// The fetch response for one partition.
 #[derive(Debug, Clone)]
 pub struct FetchedPartition {
-    /// Which.
+    /// The partition.
     pub partition: TopicPartition,
     /// Error, high watermark, log start, diverging epoch, and the extents of the bytes.
     pub answer: PartitionFetched,
-    /// Who leads `answer.leader_epoch`, as far as this node knows: the current leader that an error comes with (KIP-320, KIP-951).
+    /// The leader of `answer.leader_epoch`, as far as this node knows. It is returned with errors as the
+    /// current leader (KIP-320, KIP-951).
     pub leader: Option<NodeId>,
     /// Whole batches.
     pub records: Bytes,
 }
 
-/// Offsets to find.
+/// A ListOffsets request.
 #[derive(Debug, Clone)]
 pub struct ListOffsets {
-    /// Who asks.
+    /// The kind of requester.
     pub reader: OffsetReader,
-    /// What of which.
+    /// The query for each partition.
     pub partitions: Vec<OffsetQuery>,
 }
 
-/// Who asks for offsets.
+/// The kind of requester of a ListOffsets.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum OffsetReader {
-    /// A client, which knows what is below the high watermark: replica id -1.
+    /// A client, which sees records below the high watermark. Replica id -1.
     Client,
-    /// A follower, or another that may know a leader's log end: a replica id of 0 or more.
+    /// A follower, or anything else that may see a leader's log end. Replica id 0 or greater.
     Replica,
-    /// Somebody who wants to know of any replica where its log ends: replica id -2.
+    /// A debugging client, which may ask any replica for its log end. Replica id -2.
     Debug,
 }
 
 /// An offset to find.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct OffsetQuery {
-    /// Of which partition.
+    /// The partition.
     pub partition: TopicPartition,
-    /// The leader epoch that who asks believes in; [`NO_EPOCH`](highwater_core::NO_EPOCH) if it does not say.
+    /// The requester's current leader epoch, or [`NO_EPOCH`](highwater_core::NO_EPOCH) if unspecified.
     pub leader_epoch: Epoch,
-    /// What to find.
+    /// The offset to look up.
     pub at: OffsetAt,
 }
 
-/// What to find.
+/// The kind of offset to look up.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum OffsetAt {
-    /// The end: the high watermark for clients, else the log's end. Timestamp -1.
+    /// The high watermark for clients, and otherwise the log end. Timestamp -1.
     Latest,
     /// The start. Timestamp -2 (and -4, as long as nothing is stored remotely).
     Earliest,
-    /// The record of the largest timestamp (KIP-734). Timestamp -3.
+    /// The record with the largest timestamp (KIP-734). Timestamp -3.
     MaxTimestamp,
-    /// The first record at least this young, in milliseconds since 1970.
+    /// The first record at or after this time, in milliseconds since 1970.
     Timestamp(i64),
 }
 
 /// An offset that was found.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct ListedOffset {
-    /// The timestamp of its record, in milliseconds since 1970; -1 of the start and of the end.
+    /// The timestamp of its record in milliseconds since 1970, or -1 for the start and the end.
     pub timestamp: i64,
     /// The offset.
     pub offset: Offset,
-    /// The leader epoch of its record, of the end that of the leader; [`NO_EPOCH`](highwater_core::NO_EPOCH) if it is not known.
+    /// The leader epoch of its record, or the leader's current epoch for the end.
+    /// [`NO_EPOCH`](highwater_core::NO_EPOCH) if unknown.
     pub leader_epoch: Epoch,
 }
 
-/// Where an epoch ends.
+/// A query for the end offset of an epoch.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct EpochQuery {
-    /// In which partition.
+    /// The partition.
     pub partition: TopicPartition,
-    /// The leader epoch that who asks believes in; [`NO_EPOCH`](highwater_core::NO_EPOCH) if it does not say.
+    /// The requester's current leader epoch, or [`NO_EPOCH`](highwater_core::NO_EPOCH) if unspecified.
     pub current_leader_epoch: Epoch,
-    /// The epoch whose end is asked for.
+    /// The epoch to look up.
     pub epoch: Epoch,
 }
 
-/// Records to delete from the front.
+/// A DeleteRecords request.
 #[derive(Debug, Clone)]
 pub struct DeleteRecords {
-    /// How long to wait for all live replicas to have it done, in milliseconds.
+    /// How long to wait for all live replicas to delete the records, in milliseconds.
     pub timeout_ms: u32,
-    /// For each partition, once, the offset of the first record to keep; `None` for the high watermark (-1).
+    /// The offset of the first record to keep in each partition, or `None` for the high watermark (-1). Each
+    /// partition may appear once.
     pub partitions: Vec<(TopicPartition, Option<Offset>)>,
 }
 
-/// What a node knows of the cluster.
+/// A node's view of the cluster.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ClusterView {
     /// The active controller, if known.
@@ -224,5 +232,5 @@ pub struct ClusterView {
     pub topics: Vec<TopicView>,
 }
 
-/// A topic: its name, its id, and for each partition leader and leader epoch.
+/// A topic's name, its id, and each partition's leader and leader epoch.
 pub type TopicView = (String, Uuid, Vec<(Option<NodeId>, i32)>);

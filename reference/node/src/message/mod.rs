@@ -1,4 +1,4 @@
-//! What goes into a node and what comes out of it.
+//! A node's inputs and outputs.
 
 mod client;
 mod replica;
@@ -12,7 +12,7 @@ use highwater_log::Flushed;
 pub use replica::*;
 pub use zookeeper::*;
 
-/// A partition by the id of its topic.
+/// A partition, identified by topic id and index.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct TopicPartition {
     /// The topic.
@@ -21,7 +21,7 @@ pub struct TopicPartition {
     pub partition: i32,
 }
 
-/// A log of a node.
+/// Identifies one of a node's logs.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum LogId {
     /// `__cluster_metadata`.
@@ -30,112 +30,117 @@ pub enum LogId {
     Partition(TopicPartition),
 }
 
-/// What a driver tells a node.
+/// An event that the driver passes to a node.
 #[derive(Debug, Clone)]
 pub enum Input {
-    /// Another node asks.
+    /// A request from another node.
     Request {
-        /// Names the request, among all that wait for an answer of this node.
+        /// Identifies the request among all that this node has yet to answer.
         token: Token,
-        /// Who asks.
+        /// The sender.
         from: NodeId,
-        /// What.
+        /// The request.
         request: PeerRequest,
     },
-    /// Another node answers what [`Output::Send`] asked under this number.
+    /// Another node's response to an [`Output::Send`].
     Response {
-        /// The number.
+        /// The request's correlation id.
         correlation: u64,
-        /// What it says.
+        /// The response.
         response: PeerResponse,
     },
-    /// Nobody will answer what [`Output::Send`] asked under this number: the connection broke.
+    /// An [`Output::Send`] will get no response, because the connection broke.
     Failed {
-        /// The number.
+        /// The request's correlation id.
         correlation: u64,
     },
-    /// A client asks.
+    /// A request from a client.
     Client {
-        /// Names the request, among all that wait for an answer of this node.
+        /// Identifies the request among all that this node has yet to answer.
         token: Token,
-        /// What.
+        /// The request.
         request: ClientRequest,
     },
-    /// The client that sent this is gone; nobody waits for the answer.
+    /// The client that sent a request is gone, so no response is needed.
     Forget {
-        /// Names the request.
+        /// Identifies the request.
         token: Token,
     },
-    /// A controller that ZooKeeper elected tells of the cluster. Only to nodes of such a cluster.
+    /// A metadata update from a controller elected through ZooKeeper. Only for nodes in such a cluster.
     Told(Box<Told>),
-    /// Do the flush that [`Output::Flush`] asked for, in this step.
+    /// Run the flush requested by [`Output::Flush`] in this step.
     Flush(LogId),
-    /// The flush that [`Output::Flush`] asked for was done outside of the node, by the [`Flusher`](crate::Flusher) that
-    /// [`Node::flusher`](crate::Node::flusher) gave.
+    /// The flush requested by [`Output::Flush`] has run outside the node, using the
+    /// [`Flusher`](crate::Flusher) from [`Node::flusher`](crate::Node::flusher).
     Flushed {
-        /// Of which log.
+        /// The log.
         log: LogId,
-        /// What came of it.
+        /// The result.
         flushed: Flushed,
     },
-    /// Stop in good order: move leaderships, resign, flush, note that the stop was clean. Said again: without moving leaderships any
-    /// further, as when there is no controller who could.
+    /// Shut down cleanly: move leaderships, resign, flush, and mark the shutdown as clean. A second
+    /// `ShutDown` stops waiting for leaderships to move, for example when there is no controller to move
+    /// them.
     ShutDown,
 }
 
-/// What a node tells its driver.
+/// An action for the driver to carry out.
 #[derive(Debug, Clone)]
 pub enum Output {
-    /// Send a request. Messages to one node keep their order where the network does.
+    /// Send a request. Messages to one node stay in order if the network preserves it.
     Send {
-        /// To whom.
+        /// The recipient.
         to: NodeId,
-        /// The number under which [`Input::Response`] or [`Input::Failed`] comes back, or neither.
+        /// The id to use in [`Input::Response`] or [`Input::Failed`]. The driver may also report neither.
         correlation: u64,
-        /// What.
+        /// The request.
         request: PeerRequest,
     },
-    /// Answer a request of another node.
+    /// Respond to another node's request.
     Reply {
-        /// Which.
+        /// The request's token.
         token: Token,
-        /// What.
+        /// The response.
         response: PeerResponse,
     },
-    /// Answer a client.
+    /// Respond to a client.
     Answer {
-        /// Which.
+        /// The request's token.
         token: Token,
-        /// What.
+        /// The response.
         response: ClientResponse,
     },
-    /// This log wants to be flushed, soon: say [`Input::Flush`]; or take [`Node::flusher`](crate::Node::flusher) and, if there is one, flush by
-    /// that on another thread, and say [`Input::Flushed`]. One of a log is asked for at a time.
+    /// This log should be flushed soon. Either pass in [`Input::Flush`], or call
+    /// [`Node::flusher`](crate::Node::flusher), run the flusher (if any) on another thread, and pass in
+    /// [`Input::Flushed`]. Only one flush per log is requested at a time.
     Flush(LogId),
-    /// Something for the operator's log; nothing needs to be done: a peer's malformed answer that was dropped, a torn tail that was cut.
+    /// A message for the operator's log that needs no action, such as a dropped malformed response or a
+    /// truncated torn tail.
     Report(String),
-    /// The node has stopped and does nothing more: it was told to, or a disk failed it. In the latter case, why.
+    /// The node has stopped, either on request or after a disk failure. In the latter case this holds the
+    /// reason.
     Stopped(Option<String>),
 }
 
-/// A request among nodes.
+/// A request between nodes.
 #[derive(Debug, Clone)]
 pub enum PeerRequest {
-    /// Of the quorum.
+    /// A quorum request.
     Quorum(quorum::Request),
-    /// A follower's fetch from the leader of partitions.
+    /// A follower's fetch from a partition leader.
     Fetch(ReplicaFetch),
-    /// Of a broker to the active controller.
+    /// A broker's request to the active controller.
     Controller(ControllerRequest),
 }
 
-/// The answer to a [`PeerRequest`].
+/// The response to a [`PeerRequest`].
 #[derive(Debug, Clone)]
 pub enum PeerResponse {
-    /// Of the quorum, with the bytes of its records or of a snapshot.
+    /// A quorum response, with the bytes of its records or of a snapshot.
     Quorum(quorum::Response, Bytes),
-    /// To [`PeerRequest::Fetch`]; an error if there is no such session: nothing of the request was taken.
+    /// The response to [`PeerRequest::Fetch`]. An error means that there is no such session and the request
+    /// had no effect.
     Fetch(Result<ReplicaFetched, FetchSessionError>),
-    /// To [`PeerRequest::Controller`].
+    /// The response to [`PeerRequest::Controller`].
     Controller(ControllerResponse),
 }

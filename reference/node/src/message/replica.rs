@@ -1,4 +1,4 @@
-//! What followers ask of leaders, in fetch sessions (KIP-227).
+//! Follower fetches and their sessions (KIP-227).
 
 use bytes::Bytes;
 use highwater_core::Offset;
@@ -6,96 +6,97 @@ use highwater_core::partition::{PartitionFetch, PartitionFetched};
 
 use super::TopicPartition;
 
-/// Which fetch of which session a request is.
+/// The session id and epoch of a fetch request.
 ///
-/// | epoch | id | the request names |
+/// | epoch | id | the request lists |
 /// |---|---|---|
-/// | -1 | 0, or a session that ends | all that is wanted; no session is wanted |
-/// | 0 | 0, or a session that ends | all that is wanted, and wants a session |
-/// | 1 and up | the session | what changed since the fetch before, which had the epoch before |
+/// | -1 | 0, or a session to close | all partitions, without creating a session |
+/// | 0 | 0, or a session to close | all partitions, and asks for a session |
+/// | 1 and up | the session | the changes since the previous fetch, which had the previous epoch |
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct FetchSession {
-    /// The session, as its leader named it; 0 for none.
+    /// The session id assigned by the leader, or 0 for none.
     pub id: i32,
-    /// Counts the fetches of a session.
+    /// The fetch's sequence number within the session.
     pub epoch: i32,
 }
 
 impl FetchSession {
-    /// Neither in a session nor to begin one.
+    /// A sessionless fetch.
     pub const NONE: Self = Self { id: 0, epoch: -1 };
 
-    /// To begin a session, while there is none that would end by it.
+    /// Starts a session without closing another.
     pub const NEW: Self = Self { id: 0, epoch: 0 };
 
-    /// The first fetch of a session that has begun.
+    /// The first incremental fetch of a new session.
     pub fn begun(id: i32) -> Self {
         Self { id, epoch: 1 }
     }
 
-    /// To begin a session in the place of this one.
+    /// Starts a session that replaces this one.
     pub fn anew(self) -> Self {
         Self { epoch: 0, ..self }
     }
 
-    /// The fetch after this one. Epochs come back to 1, since 0 begins a session.
+    /// The next fetch in the session. The epoch wraps to 1, since 0 starts a session.
     pub fn next(self) -> Self {
         Self { epoch: self.epoch.checked_add(1).unwrap_or(1), ..self }
     }
 
-    /// Whether the request names all that is wanted.
+    /// Whether the request lists all partitions.
     pub fn is_full(self) -> bool {
         self.epoch <= 0
     }
 }
 
-/// Why a fetch of a session is not served. The numbers are the protocol's.
+/// A fetch session error. The numbers are the protocol's error codes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[repr(i16)]
 pub enum FetchSessionError {
-    /// There is no such session of this follower.
+    /// This follower has no such session.
     NotFound = 70,
-    /// The session expects another epoch: a request was lost, came late or came twice.
+    /// The session expects another epoch, because a request was lost, delayed or duplicated.
     InvalidEpoch = 71,
 }
 
-/// A follower's fetch of partitions whose leader is the receiver.
+/// A follower's fetch of partitions that the receiver leads.
 #[derive(Debug, Clone)]
 pub struct ReplicaFetch {
     /// Its broker epoch.
     pub broker_epoch: i64,
     /// The session.
     pub session: FetchSession,
-    /// What it wants: all of it, or what differs from what it wanted before, as the session says.
+    /// The partitions to fetch: all of them in a full fetch, and otherwise those that changed.
     pub partitions: Vec<ReplicaFetchPartition>,
-    /// What it wants no more, of the session.
+    /// The partitions to remove from the session.
     pub forgotten: Vec<TopicPartition>,
-    /// How long the leader may wait for something to say, in milliseconds.
+    /// How long the leader may wait for data, in milliseconds.
     pub max_wait_ms: u32,
-    /// How many bytes are worth an answer before that.
+    /// The number of bytes that ends the wait early.
     pub min_bytes: u32,
-    /// How many bytes at most of all partitions together, though never less than a batch.
+    /// The byte limit across all partitions, though at least one batch is returned.
     pub max_bytes: u32,
 }
 
-/// What a follower wants of one partition.
+/// A follower's fetch of one partition.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct ReplicaFetchPartition {
-    /// Which.
+    /// The partition.
     pub partition: TopicPartition,
-    /// From where on.
+    /// The fetch position.
     pub fetch: PartitionFetch,
-    /// Where the follower's log starts: for the low watermark of DeleteRecords (KIP-107).
+    /// The follower's log start offset, for the low watermark of DeleteRecords (KIP-107).
     pub log_start: Offset,
-    /// How many bytes at most, though never less than a batch.
+    /// The byte limit, though at least one batch is returned.
     pub max_bytes: u32,
 }
 
-/// The answer to a [`ReplicaFetch`].
+/// The response to a [`ReplicaFetch`].
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ReplicaFetched {
-    /// The session in which the next fetch may name what changed; 0 if it has to name all.
+    /// The session id for the next incremental fetch, or 0 if the next must be a full fetch.
     pub session: i32,
-    /// About all partitions of a full fetch, or about those of the session of which there is something to say; each with its bytes.
+    /// The results with their record bytes. A full fetch covers all partitions, and an incremental one only
+    /// those with something to report.
     pub answers: Vec<(TopicPartition, PartitionFetched, Bytes)>,
 }

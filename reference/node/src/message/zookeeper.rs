@@ -1,4 +1,4 @@
-//! What a node is told of the cluster where no quorum has a log of it.
+//! Metadata updates for clusters that have no metadata quorum.
 
 use std::collections::BTreeMap;
 
@@ -6,29 +6,30 @@ use highwater_core::controller::{ConfigKey, Endpoint};
 use highwater_core::partition::PartitionState;
 use highwater_core::{NodeId, Uuid};
 
-/// What a controller that ZooKeeper elected tells, as a change of what the node knows; what it does not name stays as it is.
+/// An incremental update from a controller elected through ZooKeeper. Anything that it omits stays unchanged.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Told {
-    /// The controller that says so.
+    /// The controller that sent it.
     pub controller: Option<NodeId>,
-    /// All brokers that live, if it says so: others are gone.
+    /// All live brokers, if included. Any others are gone.
     pub brokers: Option<ToldBrokers>,
-    /// Partitions as they are now. What is older than what the node knows, by leader epoch and partition epoch, is passed over.
+    /// Current partition states. One that is older than the node's, by leader epoch and partition epoch, is
+    /// ignored.
     pub topics: Vec<ToldTopic>,
     /// Topics that were deleted, by name.
     pub removed: Vec<String>,
-    /// All configuration of these resources.
+    /// The complete configuration of each of these resources.
     pub configs: Vec<(ConfigKey, BTreeMap<String, String>)>,
-    /// It names every topic that there is: what the node knows besides, and what it holds of others, is deleted.
+    /// Whether it lists every topic. If so, the node deletes any other topics and their replicas.
     pub is_complete: bool,
 }
 
-/// The brokers that live.
+/// The live brokers.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct ToldBrokers {
-    /// The broker epoch in which the controller knows this node's own broker.
+    /// This node's broker epoch, as the controller knows it.
     pub own_epoch: i64,
-    /// Each with its listeners and its rack.
+    /// Each broker's listeners and rack.
     pub alive: BTreeMap<NodeId, (Vec<Endpoint>, Option<String>)>,
 }
 
