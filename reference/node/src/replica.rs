@@ -1,4 +1,4 @@
-//! One replica of a partition: its core over its log.
+//! One replica of a partition: the protocol core and its log.
 
 use std::sync::Arc;
 
@@ -18,33 +18,33 @@ use crate::timers::Timer;
 
 /// A replica.
 ///
-/// - `turn` is there if and only if the core follows somebody.
-/// - `armed` is the core's deadline as the timers have it.
+/// - `turn` is set if and only if the core is following a leader.
+/// - `armed` is the core's deadline as registered with the timers.
 #[derive(Debug)]
 pub(crate) struct Replica<D: Disk> {
-    /// The name of its topic.
+    /// The topic name.
     pub(crate) topic: String,
     pub(crate) log: Log<D>,
     pub(crate) core: Partition,
     pub(crate) producers: LogProducers,
-    /// What its topic's configuration means, shared by the replicas of the topic.
+    /// The topic's effective settings, shared by all its replicas.
     pub(crate) settings: Arc<TopicSettings>,
     pub(crate) follower_starts: FollowerStarts,
     pub(crate) turn: Option<Turn>,
-    /// It is not asked for before then: the last answer was an error.
+    /// Not fetched until this time, because the last response was an error.
     pub(crate) paused: Option<Instant>,
     pub(crate) armed: Option<Instant>,
-    /// It is not compacted before then: the last pass failed.
+    /// Not compacted until this time, because the last pass failed.
     pub(crate) cleaner_paused: Option<Instant>,
-    /// As it was when it was last drained.
+    /// The state as of the last drain.
     moved: Moved,
-    /// The followers in whose sessions it stands, and who have all of it as it was then.
+    /// Followers that have this partition in their session and were fully caught up as of `moved`.
     watchers: Vec<NodeId>,
     flush_armed: Option<Instant>,
     flush_asked: bool,
 }
 
-/// What of a replica its followers may have to hear of, if it is another than before.
+/// The replica state whose changes followers may need to hear about.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 struct Moved {
     leads: bool,
@@ -68,16 +68,16 @@ impl Moved {
     }
 }
 
-/// What comes of a replica for other parts of the broker.
+/// A replica's output for other parts of the broker.
 #[derive(Debug, Default)]
 pub(crate) struct Emitted {
-    /// Fetches that wait and have something to say now.
+    /// Waiting fetches that now have something to return.
     pub(crate) woken: Vec<Token>,
-    /// What came of a producer's records.
+    /// Results of produce requests.
     pub(crate) produced: Vec<(Token, Result<Offset, PartitionError>)>,
-    /// A change of ISR to ask the controller for.
+    /// An ISR change to request from the controller.
     pub(crate) alteration: Option<AlterPartition>,
-    /// The log's start has to be checkpointed.
+    /// Whether the log start offset needs a checkpoint.
     pub(crate) start_moved: bool,
 }
 
@@ -101,7 +101,7 @@ impl<D: Disk> Replica<D> {
         }
     }
 
-    /// Takes what the topic's configuration means now; whether the core has to be looked at.
+    /// Applies the topic's current settings. Returns whether the core needs draining.
     pub(crate) fn configure(&mut self, now: Instant, settings: &Arc<TopicSettings>) -> bool {
         if self.settings == *settings {
             return false;
@@ -115,7 +115,7 @@ impl<D: Disk> Replica<D> {
         changed
     }
 
-    /// Carries out what the core wants, in order. `incoming` are the records of the answer that is being handled.
+    /// Carries out the core's effects in order. `incoming` holds the records of the response being handled.
     pub(crate) fn drain(
         &mut self,
         id: TopicPartition,
@@ -146,7 +146,7 @@ impl<D: Disk> Replica<D> {
         Ok(())
     }
 
-    /// Tells those that watch it, once, if anything moved that they may have to hear of.
+    /// Notifies the watchers, once, if anything changed that they may need to hear about.
     fn stir(&mut self, id: TopicPartition, sessions: &mut Sessions) {
         let moved = Moved::of(&self.core);
         if moved == self.moved {
@@ -154,7 +154,7 @@ impl<D: Disk> Replica<D> {
         }
         self.moved = moved;
         for follower in std::mem::take(&mut self.watchers) {
-            // It had all, and its session went on since it said so.
+            // The follower was caught up, and its session has stayed active since.
             if let Some(used) = sessions.used(follower) {
                 self.core.followed_until(follower, used);
             }
@@ -162,7 +162,7 @@ impl<D: Disk> Replica<D> {
         }
     }
 
-    /// A follower wants to know once anything moves.
+    /// Registers a follower to be notified of the next change.
     pub(crate) fn watch(&mut self, follower: NodeId) {
         if !self.watchers.contains(&follower) {
             self.watchers.push(follower);
@@ -184,7 +184,8 @@ impl<D: Disk> Replica<D> {
                 let base = self.log.segment_bases().next();
                 debug_assert_eq!(from, self.log.view().end());
                 self.append_fetched(incoming, end)?;
-                // The first batch began before the log's start, which the first segment's name no longer tells.
+                // The first batch began before the log start, so the first segment's name no longer gives the
+                // start.
                 emitted.start_moved |= self.log.segment_bases().next() != base;
             }
             Effect::ForgetBefore { start } => {
@@ -194,13 +195,13 @@ impl<D: Disk> Replica<D> {
             Effect::AlterPartition(ask) => emitted.alteration = Some(ask),
             Effect::Produced { token, result } => emitted.produced.push((token, result)),
             Effect::Wake { token } => emitted.woken.push(token),
-            // Followers and consumers learn of it by what they wait for.
+            // Followers and consumers learn of it through their waiting fetches.
             Effect::HighWatermark(_) => {}
         }
         Ok(())
     }
 
-    /// Asks for a flush if as many records are not flushed as `flush.messages` says, or else in the time that `flush.ms` gives.
+    /// Requests a flush if `flush.messages` records are unflushed. Otherwise schedules one after `flush.ms`.
     pub(crate) fn flush_if_due(&mut self, id: TopicPartition, ports: &mut Ports) {
         let (log, every) = (self.core.log(), self.settings.log.flush.records);
         let behind = u64::try_from(log.end() - log.flushed()).unwrap_or(0);
@@ -215,7 +216,7 @@ impl<D: Disk> Replica<D> {
         }
     }
 
-    /// Records have been unflushed for as long as they may be.
+    /// Handles the expiry of the flush timer.
     pub(crate) fn flush_is_due(&mut self, id: TopicPartition, ports: &mut Ports) {
         self.flush_armed = None;
         if self.core.log().flushed() < self.core.log().end() {
@@ -223,7 +224,7 @@ impl<D: Disk> Replica<D> {
         }
     }
 
-    /// Asks for a flush, unless one was asked for and is not done.
+    /// Requests a flush unless one is already pending.
     fn ask_flush(&mut self, id: TopicPartition, ports: &mut Ports) {
         if !self.flush_asked {
             self.flush_asked = true;
@@ -231,7 +232,7 @@ impl<D: Disk> Replica<D> {
         }
     }
 
-    /// What flushes the log on another thread; `None` if there is nothing to flush.
+    /// Returns a flusher to run on another thread, or `None` if there is nothing to flush.
     pub(crate) fn flusher(&mut self, id: TopicPartition) -> Result<Option<Flusher<D>>, Fatal> {
         let flusher = self.log.flusher();
         let flusher = flusher
@@ -240,7 +241,7 @@ impl<D: Disk> Replica<D> {
         Ok(flusher)
     }
 
-    /// Takes what a flusher did.
+    /// Applies a flusher's result.
     pub(crate) fn flushed(
         &mut self,
         id: TopicPartition,
@@ -252,7 +253,7 @@ impl<D: Disk> Replica<D> {
         let through = flushed
             .map_err(|error| Fatal::new(format!("flushing {}-{}", self.topic, id.partition), error))?;
         self.core.flushed(through);
-        // What came meanwhile may be as much again.
+        // Records appended in the meantime may make another flush due.
         self.flush_if_due(id, ports);
         Ok(())
     }
@@ -267,7 +268,7 @@ impl<D: Disk> Replica<D> {
         Ok(())
     }
 
-    /// Lets go of everything that others hold of this replica.
+    /// Cancels this replica's timers and removes it from its fetcher.
     pub(crate) fn detach(&mut self, id: TopicPartition, fetchers: &mut Fetchers, ports: &mut Ports) {
         ports.timers.arm(Timer::Partition(id), &mut self.armed, None);
         ports.timers.arm(Timer::Flush(id), &mut self.flush_armed, None);

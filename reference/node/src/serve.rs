@@ -1,4 +1,4 @@
-//! What a node knows of the cluster, and what it says to clients without a broker.
+//! A node's view of the cluster, and its responses to clients when it has no broker.
 
 use highwater_core::Uuid;
 use highwater_core::partition::PartitionError;
@@ -9,7 +9,7 @@ use crate::message::{ClientRequest, ClientResponse, ClusterView, FetchPartition}
 use crate::node::Node;
 
 impl<D: Disk> Node<D> {
-    /// What this node knows of the cluster.
+    /// Returns this node's view of the cluster.
     pub(crate) fn cluster_view(&self) -> ClusterView {
         let image = &self.metadata.image;
         let brokers =
@@ -24,7 +24,7 @@ impl<D: Disk> Node<D> {
     }
 }
 
-/// Refuses what only brokers do.
+/// Rejects a request that only brokers serve.
 pub(crate) fn refused(request: ClientRequest) -> ClientResponse {
     const ERROR: PartitionError = PartitionError::NotLeaderOrFollower;
     match request {

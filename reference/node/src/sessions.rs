@@ -1,51 +1,61 @@
-//! The fetch sessions that followers have with a leader (KIP-227), so that a fetch costs as much as changed.
+//! Followers' fetch sessions on a leader (KIP-227), which make the cost of a fetch proportional to what
+//! changed.
 //!
 //! # What a session is
-//! A follower's first fetch names every partition that it follows from this leader, and is answered at once about each. From then on the leader
-//! holds what the follower wants of each partition; later fetches name what differs, and are answered about what there is to say. **What a session
-//! holds is what a full fetch would name at that moment**: so all that the protocol of replicas says of fetches holds of a session's, fenced and
-//! counted by the cores as ever.
+//! A follower's first fetch lists every partition it follows from this leader, and gets an immediate response
+//! for each. From then on the leader caches the follower's fetch parameters for each partition. Later fetches
+//! list only the differences, and responses cover only partitions with something to report. **A session holds
+//! exactly what a full fetch would list at that moment**, so everything the replication protocol says about
+//! fetches also holds for session fetches. The cores fence and count them as usual.
 //!
-//! # In line, or watched
-//! Each partition of a session is in one of two places:
-//! - **in line**: it is looked at by the next fetch. That is a fetch of the core, which counts what the follower has.
-//! - **watched**: it was looked at, and there was nothing to say of it. Its replica notes who watches it, and puts it in line again
-//!   as soon as anything moves: epochs, the log's start or end, the high watermark.
+//! # Queued or watched
+//! Each partition of a session is in one of two states:
+//! - **queued** (in `line`): the next fetch examines it. That is a fetch on the core, which records the
+//!   follower's progress.
+//! - **watched**: it was examined and had nothing to report. Its replica tracks the watchers, and queues the
+//!   partition again as soon as the epochs, the log start or end, or the high watermark change.
 //!
-//! While a fetch waits, what is in line is watched too. So a fetch looks at what is in line and at nothing else. What was looked at stays in line as long as there is something to say of it: records
-//! for which there was no room, errors, logs that diverge; and as long as the follower is not in the ISR, which each fetch may let it join.
-//! A partition that was answered with records goes to the end of the line, so that none starves behind others.
+//! While a fetch waits, queued partitions are watched too, so a fetch only ever examines the queue. An
+//! examined partition stays queued as long as it has something to report (records that did not fit, errors,
+//! diverging logs), and as long as the follower is outside the ISR, since any fetch may let it join. A
+//! partition that returned records moves to the back of the queue, so that none starves.
 //!
-//! | a fetch in the session | is |
+//! | a session fetch that | is |
 //! |---|---|
-//! | finds an error, logs that diverge, or bytes enough | answered at once |
-//! | finds nothing but high watermarks and log starts that moved | answered with them, but not for their sake: they come with what is next, or at the deadline |
-//! | finds less | left waiting; what is put in line meanwhile is looked at, and nothing else |
+//! | finds an error, diverging logs, or enough bytes | answered at once |
+//! | finds only changed high watermarks and log starts | not answered early: they go out with the next response, or at the deadline |
+//! | finds less | left waiting; only partitions queued in the meantime are examined |
 //!
-//! # Silence
-//! A partition that is not named counts as fetched with every fetch of its session. It is watched, so that the follower had all of it until
-//! something moved: until then the core need not hear of it. Before the log grows, it is told when the session was used last
-//! ([`Partition::followed_until`](highwater_core::partition::Partition::followed_until)): who follows is not taken for lagging because a partition was
-//! idle for long.
+//! # Idle partitions
+//! An unlisted partition counts as fetched by every fetch of its session. It is watched, so the follower is
+//! caught up until something changes, and until then the core need not be told. Before the log grows, the
+//! core is told when the session was last used
+//! ([`Partition::followed_until`](highwater_core::partition::Partition::followed_until)), so a follower does
+//! not count as lagging just because a partition was idle for a long time.
 //!
-//! # Sessions that are lost
-//! The epoch counts the fetches of a session. One that is lost, late or doubled has another epoch than is expected, or another session's id: it is
-//! refused, and nothing of it is taken. So is what comes after a restart of the leader. The follower then begins anew, in full, as it does
-//! when a fetch is not answered: it cannot know whether the leader has taken it, and the leader not whether it was heard.
+//! # Lost sessions
+//! The epoch counts a session's fetches. A lost, late or duplicated fetch shows up as an unexpected epoch or
+//! another session's id. Such a fetch is rejected and none of it is applied. The same goes for fetches after
+//! a leader restart. The follower then starts over with a full fetch, as it does when a fetch gets no
+//! response: it cannot know whether the leader applied the fetch, and the leader cannot know whether the
+//! response arrived.
 //!
-//! A follower has one session at most. Only the registered incarnation of a broker gets one: an older one could do nothing with it, and what is no
-//! broker shall take no memory. Who gets none fetches in full, and waits as consumers do.
+//! A follower has at most one session. Only a broker's registered incarnation gets one: an older incarnation
+//! could not use it, and non-brokers must not consume memory. A fetcher without a session sends full fetches,
+//! which wait like a consumer's.
 //!
 //! # Invariants
-//! - A partition of a session is in line or watched by its replica; while a fetch waits, watched in any case.
-//! - No two fetches of one session are served at once.
+//! - Every partition of a session is queued or watched by its replica. While a fetch waits, it is always
+//!   watched.
+//! - A session never serves two fetches at once.
 //!
-//! # Where it differs from Kafka
-//! - Kafka goes through all partitions of a session with each fetch, and so does its follower; here neither does.
-//! - A full fetch that begins a session is answered at once, though there is nothing to say.
-//! - What a follower names is answered about, at the latest at the deadline, also where the answer is the last one.
-//! - Sessions are not limited in number: there are as many as brokers. They end with their brokers' registrations.
-//! - A partition that this leader's metadata do not know is answered about and not held.
+//! # Differences from Kafka
+//! - Kafka's leader and follower both iterate over all partitions of a session on every fetch. Here neither
+//!   does.
+//! - The full fetch that opens a session is answered at once, even with nothing to report.
+//! - Every partition a follower lists gets a response by the deadline, even if it repeats the previous one.
+//! - There is no cap on sessions: there is one per broker, and it ends with the broker's registration.
+//! - A partition missing from this leader's metadata gets a response but is not kept in the session.
 
 use std::collections::BTreeMap;
 
@@ -56,18 +66,18 @@ use crate::message::{FetchSession, FetchSessionError, ReplicaFetch, ReplicaFetch
 use crate::ports::Ports;
 use crate::timers::Timer;
 
-/// What a follower wants of a partition, and what it was told.
+/// A follower's fetch parameters for a partition, and what it was last sent.
 #[derive(Debug)]
 struct Held {
     fetch: PartitionFetch,
     max_bytes: u32,
-    /// High watermark and log start, as it was told last since it named the partition.
+    /// The high watermark and log start last sent since the follower listed the partition.
     said: Option<(Offset, Offset)>,
-    /// Its place in the line.
+    /// Its position in the queue.
     place: Option<u64>,
 }
 
-/// A fetch with nothing to answer yet.
+/// A fetch with nothing to return yet.
 ///
 /// - `bytes` is the sum of `available`, which has an entry for each partition that has any bytes.
 #[derive(Debug)]
@@ -78,19 +88,19 @@ struct Waiting {
     bytes: u64,
 }
 
-/// How much a fetch wants.
+/// The size limits of a fetch.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Limits {
-    /// How many bytes are worth an answer.
+    /// The minimum bytes for a response.
     pub(crate) min_bytes: u32,
-    /// How many at most.
+    /// The maximum bytes in a response.
     pub(crate) max_bytes: u32,
 }
 
 /// A follower's session.
 #[derive(Debug)]
 struct Session {
-    /// That of the next fetch.
+    /// The session id and epoch expected in the next fetch.
     expected: FetchSession,
     broker_epoch: i64,
     limits: Limits,
@@ -107,20 +117,20 @@ struct Session {
 pub(crate) struct Sessions {
     by_follower: BTreeMap<NodeId, Session>,
     by_token: BTreeMap<Token, NodeId>,
-    /// What moved while a fetch waits.
+    /// Partitions that changed while a fetch was waiting.
     stirred: Vec<(NodeId, TopicPartition)>,
 }
 
-/// What is wanted of a partition in line.
+/// The fetch parameters of a queued partition.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct InLine {
-    /// Its place.
+    /// Its position in the queue.
     pub(crate) place: u64,
-    /// Which.
+    /// The partition.
     pub(crate) partition: TopicPartition,
-    /// From where on.
+    /// The fetch position.
     pub(crate) fetch: PartitionFetch,
-    /// How many bytes at most.
+    /// The maximum bytes to return.
     pub(crate) max_bytes: u32,
 }
 
@@ -138,7 +148,7 @@ impl Session {
         }
     }
 
-    /// Takes what a fetch names; all of that is looked at.
+    /// Applies a fetch and queues every partition it lists.
     fn take(&mut self, fetch: &ReplicaFetch) {
         for ReplicaFetchPartition { partition, fetch, max_bytes, .. } in &fetch.partitions {
             let wanted = Held { fetch: *fetch, max_bytes: *max_bytes, said: None, place: None };
@@ -162,7 +172,7 @@ impl Session {
         }
     }
 
-    /// Puts a partition that is held at the end of the line, if it is not in it.
+    /// Adds a partition of the session to the back of the queue, unless it is already queued.
     fn put_in_line(&mut self, partition: TopicPartition) {
         if let Some(held) = self.held.get_mut(&partition)
             && held.place.is_none()
@@ -181,7 +191,7 @@ impl Session {
 }
 
 impl Waiting {
-    /// Notes how many bytes there are of a partition; how many there are in all.
+    /// Records the bytes available for a partition and returns the total.
     fn note(&mut self, partition: TopicPartition, bytes: u64) -> u64 {
         let before = match bytes {
             0 => self.available.remove(&partition),
@@ -193,9 +203,10 @@ impl Waiting {
 }
 
 impl Sessions {
-    // ---- a session's life ----
+    // ---- session lifecycle ----
 
-    /// Begins a session with all that a fetch names. A fetch that waits in the one before is given back: it is to be refused.
+    /// Opens a session with all the partitions a fetch lists. Returns any fetch waiting in the previous
+    /// session, which the caller must reject.
     pub(crate) fn begin(
         &mut self,
         follower: NodeId,
@@ -210,10 +221,10 @@ impl Sessions {
         waited
     }
 
-    /// Goes on in a session with what a fetch names.
+    /// Applies an incremental fetch to its session.
     ///
     /// # Errors
-    /// If the follower has no such session, or it expects another epoch. Nothing is taken.
+    /// If the follower has no such session, or the session expects another epoch. Nothing is applied.
     pub(crate) fn go_on(
         &mut self,
         follower: NodeId,
@@ -235,19 +246,20 @@ impl Sessions {
         Ok(())
     }
 
-    /// Ends a follower's session, if it has one. A fetch that waits in it is given back: it is to be refused.
+    /// Ends a follower's session, if it has one. Returns any fetch waiting in it, which the caller must
+    /// reject.
     pub(crate) fn end(&mut self, follower: NodeId, ports: &mut Ports) -> Option<Token> {
         let waited = self.stop_waiting(follower, ports);
         self.by_follower.remove(&follower);
         waited
     }
 
-    /// Ends a session, if it is this one.
+    /// Ends a follower's session if it has this id.
     pub(crate) fn end_this(&mut self, follower: NodeId, id: i32, ports: &mut Ports) -> Option<Token> {
         if self.id(follower)? == id { self.end(follower, ports) } else { None }
     }
 
-    /// Who has a session.
+    /// The followers that have a session.
     pub(crate) fn followers(&self) -> impl Iterator<Item = NodeId> {
         self.by_follower.keys().copied()
     }
@@ -257,7 +269,7 @@ impl Sessions {
         self.by_follower.get(&follower).map(|session| session.expected.id)
     }
 
-    /// In which broker epoch a follower fetches, and how much at once.
+    /// The broker epoch and size limits of a follower's session.
     pub(crate) fn terms(&self, follower: NodeId) -> Option<(i64, Limits)> {
         self.by_follower.get(&follower).map(|session| (session.broker_epoch, session.limits))
     }
@@ -267,9 +279,9 @@ impl Sessions {
         self.by_follower.get(&follower).map(|session| session.used)
     }
 
-    // ---- the line ----
+    // ---- the queue ----
 
-    /// Something of a partition moved that the follower watches.
+    /// Queues a watched partition that has changed.
     pub(crate) fn stir(&mut self, follower: NodeId, partition: TopicPartition) {
         if let Some(session) = self.by_follower.get_mut(&follower) {
             session.put_in_line(partition);
@@ -279,12 +291,12 @@ impl Sessions {
         }
     }
 
-    /// A partition that moved while a fetch waits.
+    /// Pops a partition that changed while a fetch was waiting.
     pub(crate) fn next_stirred(&mut self) -> Option<(NodeId, TopicPartition)> {
         self.stirred.pop()
     }
 
-    /// The next partition in line behind this place.
+    /// The next queued partition after position `behind`.
     pub(crate) fn next_in_line(&self, follower: NodeId, behind: Option<u64>) -> Option<InLine> {
         let session = self.by_follower.get(&follower)?;
         let from = behind.map_or(0, |place| place + 1);
@@ -293,12 +305,12 @@ impl Sessions {
         Some(InLine { place: *place, partition: *partition, fetch: held.fetch, max_bytes: held.max_bytes })
     }
 
-    /// What is wanted of a partition.
+    /// The follower's fetch position for a partition.
     pub(crate) fn wanted(&self, follower: NodeId, partition: TopicPartition) -> Option<PartitionFetch> {
         self.by_follower.get(&follower)?.held.get(&partition).map(|held| held.fetch)
     }
 
-    /// Whether an answer without records is worth saying: it was not said yet.
+    /// Whether a response without records differs from the last one sent.
     pub(crate) fn is_news(
         &self,
         follower: NodeId,
@@ -309,7 +321,7 @@ impl Sessions {
         held.is_some_and(|held| held.said != Some((answer.high_watermark, answer.log_start)))
     }
 
-    /// A partition is answered about.
+    /// Records the response sent for a partition.
     pub(crate) fn said(&mut self, follower: NodeId, partition: TopicPartition, answer: &PartitionFetched) {
         let session = self.by_follower.get_mut(&follower);
         if let Some(held) = session.and_then(|session| session.held.get_mut(&partition)) {
@@ -317,7 +329,7 @@ impl Sessions {
         }
     }
 
-    /// A partition was answered with records: others come first now.
+    /// Moves a partition that returned records to the back of the queue.
     pub(crate) fn put_last(&mut self, follower: NodeId, partition: TopicPartition) {
         if let Some(session) = self.by_follower.get_mut(&follower) {
             session.take_out_of_line(partition);
@@ -325,33 +337,35 @@ impl Sessions {
         }
     }
 
-    /// There is nothing to say of a partition until its replica, which the follower now watches, stirs it.
+    /// Dequeues a partition with nothing to report. Its replica, which the follower now watches, queues it
+    /// again on a change.
     pub(crate) fn leave_line(&mut self, follower: NodeId, partition: TopicPartition) {
         if let Some(session) = self.by_follower.get_mut(&follower) {
             session.take_out_of_line(partition);
         }
     }
 
-    /// A partition is not held any more.
+    /// Removes a partition from the session.
     pub(crate) fn forget(&mut self, follower: NodeId, partition: TopicPartition) {
         if let Some(session) = self.by_follower.get_mut(&follower) {
             session.forget(partition);
         }
     }
 
-    // ---- fetches that wait ----
+    // ---- waiting fetches ----
 
-    /// How many wait.
+    /// The number of waiting fetches.
     pub(crate) fn waiting(&self) -> usize {
         self.by_token.len()
     }
 
-    /// Whose fetch waits under this token.
+    /// The follower whose fetch is waiting under this token.
     pub(crate) fn waits_under(&self, token: Token) -> Option<NodeId> {
         self.by_token.get(&token).copied()
     }
 
-    /// Lets a follower's fetch wait until `deadline` at the latest. `available` says what there is already.
+    /// Parks a follower's fetch until `deadline` at the latest. `available` gives the bytes already
+    /// available.
     pub(crate) fn wait(
         &mut self,
         follower: NodeId,
@@ -368,14 +382,15 @@ impl Sessions {
         self.by_token.insert(token, follower);
     }
 
-    /// Notes how many bytes there are of a partition for the fetch that waits, and says whether there are enough in all.
+    /// Records the bytes available for a partition of the waiting fetch, and returns whether the total is
+    /// enough.
     pub(crate) fn note(&mut self, follower: NodeId, partition: TopicPartition, bytes: u64) -> bool {
         let Some(session) = self.by_follower.get_mut(&follower) else { return false };
         let min_bytes = session.limits.min_bytes.into();
         session.waiting.as_mut().is_some_and(|waiting| waiting.note(partition, bytes) >= min_bytes)
     }
 
-    /// A follower's fetch waits no more.
+    /// Removes a follower's waiting fetch and returns its token.
     pub(crate) fn stop_waiting(&mut self, follower: NodeId, ports: &mut Ports) -> Option<Token> {
         let mut waiting = self.by_follower.get_mut(&follower)?.waiting.take()?;
         ports.timers.arm(Timer::WaitingFetch(waiting.token), &mut waiting.armed, None);
@@ -383,7 +398,7 @@ impl Sessions {
         Some(waiting.token)
     }
 
-    /// The fetches that wait in sessions with this partition.
+    /// The fetches waiting in sessions that include this partition.
     pub(crate) fn waiting_for(&self, partition: TopicPartition) -> impl Iterator<Item = Token> {
         let sessions = self.by_follower.values();
         let sessions = sessions.filter(move |session| session.held.contains_key(&partition));

@@ -1,14 +1,15 @@
-//! The configuration of topics as it holds on this node: who says what, and what that means for a replica.
+//! The effective topic configuration on this node: where each value comes from, and what it means for a
+//! replica.
 //!
-//! A value comes from the first of these that has one, in Kafka's order: the topic's own configuration, this broker's, that of all brokers (all three
-//! in the metadata), the node's file, Kafka's default. Brokers say it under names of their own
-//! ([`TopicConfigKey::synonyms`]).
+//! Sources take precedence in Kafka's order: the topic's own configuration, this broker's, the default for
+//! all brokers (all three in the metadata), the node's file, Kafka's default. Broker-level settings have
+//! their own names ([`TopicConfigKey::synonyms`]).
 //!
-//! # Without effect
-//! Kept, described, and nothing done about them:
-//! - `file.delete.delay.ms`: files are removed at once; who reads one still can.
-//! - `preallocate`, `segment.jitter.ms`, and the throttling of replicas.
-//! - The levels of lz4 and zstd, and the keys of tiered storage.
+//! # Settings with no effect
+//! These are stored and described, but ignored:
+//! - `file.delete.delay.ms`: files are removed at once, and open readers can keep reading.
+//! - `preallocate`, `segment.jitter.ms`, and replica throttling.
+//! - The lz4 and zstd levels, and the tiered storage keys.
 
 use std::ops::RangeInclusive;
 use std::time::Duration;
@@ -22,46 +23,47 @@ use highwater_log::{Compaction, FlushPolicy, LogConfig, Retention};
 
 use crate::config::NodeConfig;
 
-/// Who says what a value is. The numbers are the protocol's.
+/// The source of a value. The discriminants are the protocol's.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 #[repr(i8)]
 pub enum ConfigSource {
     /// `DYNAMIC_TOPIC_CONFIG`: the topic's own configuration.
     Topic = 1,
-    /// `DYNAMIC_BROKER_CONFIG`: that of one broker.
+    /// `DYNAMIC_BROKER_CONFIG`: one broker's configuration.
     Broker = 2,
-    /// `DYNAMIC_DEFAULT_BROKER_CONFIG`: that of all brokers.
+    /// `DYNAMIC_DEFAULT_BROKER_CONFIG`: the default for all brokers.
     AllBrokers = 3,
-    /// `STATIC_BROKER_CONFIG`: the file of the node.
+    /// `STATIC_BROKER_CONFIG`: the node's configuration file.
     File = 4,
     /// `DEFAULT_CONFIG`: Kafka's default.
     Default = 5,
 }
 
-/// What somebody says about a key.
+/// One source's value for a key.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ConfigValue {
-    /// Who.
+    /// The source.
     pub source: ConfigSource,
-    /// Under which name: the topic's, or that of brokers.
+    /// The name it is set under, topic-level or broker-level.
     pub name: &'static str,
-    /// The value, as it was said.
+    /// The value as given.
     pub value: String,
 }
 
-/// A key of a topic's configuration, and what holds.
+/// A topic configuration key and its effective value.
 #[derive(Debug, Clone, PartialEq)]
 pub struct TopicConfigEntry {
     /// Its name, kind and default.
     pub key: &'static TopicConfigKey,
-    /// What holds.
+    /// The effective value.
     pub value: String,
-    /// Everybody who says something, whoever counts first: Kafka's synonyms. Never empty; the last is the default.
+    /// Every source that sets the key, highest precedence first (Kafka's synonyms). Never empty: the last is
+    /// the default.
     pub said: Vec<ConfigValue>,
 }
 
 impl TopicConfigEntry {
-    /// Who says what holds.
+    /// The source of the effective value.
     pub fn source(&self) -> ConfigSource {
         self.said.first().map_or(ConfigSource::Default, |said| said.source)
     }
@@ -140,7 +142,8 @@ fn resolve(
     TopicConfigEntry { key, value: key.canonical(&holds.unwrap_or_default()), said }
 }
 
-/// The value of a broker's own setting: this broker's dynamic one, that of all brokers, or the file's. A value that does not parse is passed over.
+/// Returns a broker-level setting from this broker's dynamic configuration, the default for all brokers, or
+/// the file. Skips values that do not parse.
 pub(crate) fn of_broker(config: &NodeConfig, image: &Image, name: &str) -> Option<f64> {
     let mine = ConfigKey::from(&ConfigResource::Broker(Some(config.node_id)));
     let in_file = config.topic_defaults.get(name).map(String::as_str);
@@ -148,7 +151,7 @@ pub(crate) fn of_broker(config: &NodeConfig, image: &Image, name: &str) -> Optio
     values.into_iter().find_map(|value| value?.trim().parse().ok())
 }
 
-/// What a field of the node's own configuration says.
+/// Returns the value that the node's own configuration has for a topic key.
 fn of_file(config: &NodeConfig, key: &str) -> Option<String> {
     Some(match key {
         "max.message.bytes" => config.message_max_bytes.to_string(),
@@ -165,7 +168,7 @@ fn of_file(config: &NodeConfig, key: &str) -> Option<String> {
     })
 }
 
-/// What a topic's configuration means for its replicas here.
+/// A topic's effective settings for its replicas on this node.
 #[derive(Debug, Clone, PartialEq)]
 pub(crate) struct TopicSettings {
     /// `min.insync.replicas`.
@@ -186,26 +189,27 @@ pub(crate) struct TopicSettings {
     pub(crate) compression: Option<Codec>,
     /// `compression.gzip.level`; `None` for the default.
     pub(crate) gzip_level: Option<u32>,
-    /// How long records may stay unflushed, `flush.ms`, if that is not for ever.
+    /// `flush.ms`: how long records may stay unflushed. `None` for no limit.
     pub(crate) flush_after: Option<Duration>,
     /// Segments, indexes, retention and flushes.
     pub(crate) log: LogConfig,
 }
 
 impl TopicSettings {
-    /// Those of a topic.
+    /// Resolves a topic's settings.
     pub(crate) fn of(config: &NodeConfig, image: &Image, topic: &str) -> Self {
         let resource = ConfigKey::topic(topic);
         let text = |name: &str| {
             let key = topic_config_key(name);
             key.map_or_else(String::new, |key| resolve(config, image, &resource, key).value)
         };
-        // Controllers and whoever reads the file have checked the values; where one still is none, the default holds.
+        // Controllers and the file parser have validated the values. Any that is still invalid falls back to
+        // the default.
         let number = |name: &str| {
             let default = topic_config_key(name).map_or("", |key| key.default);
             text(name).trim().parse::<i64>().or_else(|_| default.parse()).unwrap_or(0)
         };
-        // Values below 0 mean without end, and so does the largest.
+        // Negative values and the maximum both mean unlimited.
         let bound = |name: &str| u64::try_from(number(name)).ok().filter(|bound| *bound < i64::MAX as u64);
         let size = |name: &str| u32::try_from(number(name)).unwrap_or(u32::MAX);
         let has_policy = |wanted| text("cleanup.policy").split(',').any(|policy| policy == wanted);
@@ -252,21 +256,21 @@ impl TopicSettings {
                 segment_ms: bound("segment.ms").into_iter().chain(max_lag_ms).min(),
                 index_interval_bytes: size("index.interval.bytes"),
                 index_bytes_max: size("segment.index.bytes"),
-                // When a flush is due by time, the node's own timer knows.
+                // The node's own timer handles time-based flushes.
                 flush: FlushPolicy { records: bound("flush.messages"), interval_ms: None },
                 retention,
             },
         }
     }
 
-    /// The timestamps that records may have at this time.
+    /// The range of record timestamps allowed at `now_ms`.
     pub(crate) fn timestamps_around(&self, now_ms: i64) -> RangeInclusive<i64> {
         let earliest = now_ms.saturating_sub(self.timestamp_before_max_ms);
         earliest..=now_ms.saturating_add(self.timestamp_after_max_ms)
     }
 }
 
-/// The protocol's number of a kind of values, as DescribeConfigs says it.
+/// The protocol's code for a config type, as DescribeConfigs reports it.
 pub fn config_type(kind: ConfigKind) -> i8 {
     match kind {
         ConfigKind::Boolean => 1,

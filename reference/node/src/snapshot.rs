@@ -1,4 +1,4 @@
-//! Snapshots of the metadata (KIP-630): when they are taken, and loaded. Files and parts are the quorum's matter.
+//! Taking and loading metadata snapshots (KIP-630). The quorum handles their files and chunks.
 
 use highwater_core::quorum::SnapshotId;
 use highwater_log::disk::Disk;
@@ -9,7 +9,7 @@ use crate::ports::Fatal;
 use crate::store;
 
 impl<D: Disk> Node<D> {
-    /// The log goes on at the end of this snapshot, and what is in it takes the place of all that was applied.
+    /// Handles the log restarting at the end of `snapshot`, whose contents replace everything applied so far.
     pub(crate) fn restarted(&mut self, snapshot: SnapshotId) -> Result<(), Fatal> {
         if self.metadata.applied >= snapshot.end {
             return Ok(());
@@ -22,7 +22,7 @@ impl<D: Disk> Node<D> {
         Ok(())
     }
 
-    /// Takes a snapshot of what is applied if the log has grown enough, and cuts the log before it.
+    /// Snapshots the applied state if the log has grown enough, and deletes the log before the snapshot.
     pub(crate) fn snapshot_if_due(&mut self) -> Result<(), Fatal> {
         if !self.metadata.quorum.snapshot_is_due() || self.metadata.image.is_in_transaction() {
             return Ok(());

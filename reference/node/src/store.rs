@@ -1,4 +1,4 @@
-//! The disk of a node: whose it is, the logs that are on it, and what is noted beside them.
+//! A node's disk: its identity, its logs, and the state saved alongside them.
 
 use std::sync::Arc;
 
@@ -21,7 +21,7 @@ use crate::node::OpenError;
 use crate::ports::{Fatal, Ports};
 use crate::settings::TopicSettings;
 
-/// A replica as it was found on disk.
+/// A replica found on disk.
 pub(crate) struct FoundReplica<D: Disk> {
     pub(crate) id: TopicPartition,
     pub(crate) topic: String,
@@ -30,10 +30,10 @@ pub(crate) struct FoundReplica<D: Disk> {
     pub(crate) settings: Arc<TopicSettings>,
 }
 
-/// What is noted on a disk beside logs.
+/// The state saved on a disk besides the logs.
 pub(crate) struct Opened<D: Disk> {
     pub(crate) directory: DataDirectory<D>,
-    /// The broker epoch of the last stop, if that was clean and the broker had one; else -1.
+    /// The broker epoch at the last shutdown, if it was clean and the broker had one. Otherwise -1.
     pub(crate) previous_broker_epoch: i64,
     pub(crate) election: ElectionState,
     pub(crate) latest_snapshot: Option<SnapshotId>,
@@ -69,7 +69,7 @@ impl From<LogError> for OpenError {
     }
 }
 
-// ---- whose disk it is ----
+// ---- disk identity ----
 
 /// See [`Node::format`](crate::Node::format).
 pub(crate) fn format<D: Disk>(config: &NodeConfig, disk: &D) -> Result<(), OpenError> {
@@ -82,7 +82,7 @@ pub(crate) fn format<D: Disk>(config: &NodeConfig, disk: &D) -> Result<(), OpenE
     Ok(DataDirectory::format(disk, &properties)?)
 }
 
-/// Opens the node's own disk. Whatever is refused is refused before anything is changed.
+/// Opens the node's disk. All checks run before anything is modified.
 pub(crate) fn open<D: Disk>(config: &NodeConfig, disk: &D) -> Result<Opened<D>, OpenError> {
     check_directory_id(config, disk)?;
     let election = quorum_state::load(disk, METADATA)?.unwrap_or_default();
@@ -92,7 +92,7 @@ pub(crate) fn open<D: Disk>(config: &NodeConfig, disk: &D) -> Result<Opened<D>, 
     Ok(Opened { directory, previous_broker_epoch, election, latest_snapshot })
 }
 
-/// Refuses a directory of another id, if it is this node's otherwise.
+/// Rejects a directory that has this node's id but a different directory id.
 fn check_directory_id<D: Disk>(config: &NodeConfig, disk: &D) -> Result<(), OpenError> {
     let found = meta_properties::load(disk)?.filter(|found| found.node_id == config.node_id);
     match found.and_then(|found| found.directory_id) {
@@ -108,9 +108,9 @@ fn check_directory_id<D: Disk>(config: &NodeConfig, disk: &D) -> Result<(), Open
     }
 }
 
-// ---- notes ----
+// ---- markers ----
 
-/// Notes a clean stop under this broker epoch.
+/// Records a clean shutdown under this broker epoch.
 pub(crate) fn note_clean_stop<D: Disk>(disk: &D, broker_epoch: Option<i64>) -> Result<(), Fatal> {
     Ok(clean_shutdown::note(disk, CleanShutdown { broker_epoch })?)
 }
@@ -126,7 +126,7 @@ pub(crate) fn open_metadata_log<D: Disk>(
 ) -> Result<Log<D>, OpenError> {
     let mut recorded = directory.recorded(METADATA);
     recorded.base = latest.map(|snapshot| (snapshot.end, snapshot.epoch));
-    // What of the metadata log may go, snapshots say.
+    // No retention here: snapshots decide what may be deleted from the metadata log.
     let settings = LogConfig {
         segment_bytes: config.log_segment_bytes,
         index_interval_bytes: config.log_index_interval_bytes,
@@ -137,7 +137,7 @@ pub(crate) fn open_metadata_log<D: Disk>(
     Ok(log)
 }
 
-/// Opens the logs of all replicas that are on the disk. Nothing of them is synced for that: what was not flushed is not, as before.
+/// Opens the logs of all replicas on the disk. Nothing is synced: unflushed data stays unflushed.
 pub(crate) fn open_replicas<D: Disk>(
     directory: &DataDirectory<D>,
     partitions: Vec<PartitionDirectory>,
@@ -150,7 +150,7 @@ pub(crate) fn open_replicas<D: Disk>(
         let name = partition.name();
         let Some(topic_id) = partition.topic_id else { continue };
         let recorded = Recorded { leaves_unflushed: true, ..directory.recorded(&name) };
-        // The partitions of a topic follow one another.
+        // A topic's partitions are consecutive.
         let known = found.last().filter(|last| last.topic == partition.topic);
         let settings = known.map_or_else(
             || Arc::new(TopicSettings::of(config, image, &partition.topic)),
@@ -170,7 +170,7 @@ pub(crate) fn open_replicas<D: Disk>(
     Ok(found)
 }
 
-/// Says what was cut.
+/// Reports what recovery truncated.
 fn report(directory: &str, recovery: &Recovery, ports: &mut Ports) {
     if let Some(cut) = &recovery.cut {
         let (file, position, bytes, found) = (&cut.file, cut.position, cut.bytes, cut.found);
@@ -180,7 +180,7 @@ fn report(directory: &str, recovery: &Recovery, ports: &mut Ports) {
     }
 }
 
-/// Makes the log of a new replica.
+/// Creates the log of a new replica.
 pub(crate) fn create_replica<D: Disk>(
     directory: &mut DataDirectory<D>,
     settings: LogConfig,
@@ -227,7 +227,8 @@ pub(crate) fn delete_replicas<D: Disk>(
 
 // ---- snapshots ----
 
-/// The bytes of a snapshot of an image. `contained` is the timestamp of the last record in it, in milliseconds since 1970, like `now`.
+/// Encodes a snapshot of an image. `contained` is the timestamp of its last record. Like `now`, it is in
+/// milliseconds since 1970.
 pub(crate) fn snapshot_of(
     id: SnapshotId,
     image: &Image,
@@ -244,7 +245,7 @@ pub(crate) fn snapshot_of(
     snapshot::encode_with_voters(id, now, contained, voters, image.records().into_iter().map(encode))
 }
 
-/// What a snapshot adds up to, and the timestamp of the last record in it.
+/// Loads a snapshot. Returns its image and the timestamp of its last record.
 pub(crate) fn load_snapshot<D: Disk>(disk: &D, id: SnapshotId) -> Result<(Image, i64), Fatal> {
     let name = snapshot::name(id);
     let reader = SnapshotReader::open(disk, METADATA, id)?;
@@ -270,7 +271,7 @@ fn apply(image: &mut Image, record: &Record<'_>) -> Result<(), String> {
     Ok(())
 }
 
-/// A node and a topic id as people read them.
+/// Describes a leader's response for a partition in human-readable form.
 pub(crate) fn told(leader: NodeId, topic: Uuid, partition: i32) -> String {
     format!("the response from {leader} for partition {partition} of {}", uuid::format(topic))
 }

@@ -1,4 +1,4 @@
-//! When what is due: one ordered set for everything that has no deadline of its own core.
+//! Timers: one ordered set for everything whose deadline is not tracked by its own core.
 
 use std::collections::BTreeSet;
 
@@ -6,30 +6,30 @@ use highwater_core::{Instant, NodeId};
 
 use crate::message::TopicPartition;
 
-/// What runs out.
+/// The event that a timer triggers.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Timer {
-    /// A request that nobody answered, by its correlation number.
+    /// The timeout of an unanswered request, by correlation id.
     Request(u64),
     /// The earliest deadline of a partition core.
     Partition(TopicPartition),
-    /// Records of a partition have been unflushed for long enough.
+    /// The time-based flush of a partition.
     Flush(TopicPartition),
-    /// A fetch that waits for something to say, by its token.
+    /// The deadline of a waiting fetch, by token.
     WaitingFetch(u64),
-    /// A DeleteRecords that waits for followers, by its token.
+    /// The deadline of a DeleteRecords that is waiting for followers, by token.
     Delete(u64),
-    /// The next fetch from this leader, after one that failed.
+    /// The retry of a failed fetch from this leader.
     Fetcher(NodeId),
-    /// The files of more new partitions are to be made.
+    /// Creating the files of more new partitions.
     Make,
     /// The next registration or heartbeat.
     Lifecycle,
-    /// The end of patience for a controlled shutdown.
+    /// The timeout of a controlled shutdown.
     ShutDown,
     /// The next checkpoint of the high watermarks.
     Checkpoint,
-    /// The next deletion of what is too old, or too much.
+    /// The next retention check, by age and size.
     Retention,
     /// The next step of the log cleaner.
     Clean,
@@ -42,7 +42,7 @@ pub(crate) struct Timers {
 }
 
 impl Timers {
-    /// Moves a timer whose holder keeps in `armed` when it is set for.
+    /// Sets, moves or cancels a timer. `armed` is the owner's copy of its current deadline.
     pub(crate) fn arm(&mut self, timer: Timer, armed: &mut Option<Instant>, deadline: Option<Instant>) {
         if *armed == deadline {
             return;
@@ -56,12 +56,12 @@ impl Timers {
         *armed = deadline;
     }
 
-    /// When the next runs out.
+    /// The earliest deadline.
     pub(crate) fn next(&self) -> Option<Instant> {
         self.due.first().map(|(deadline, _)| *deadline)
     }
 
-    /// The earliest that is due, which is not armed any more; its holder must note that.
+    /// Disarms and returns the earliest timer that is due. Its owner must clear its `armed` copy.
     pub(crate) fn pop_due(&mut self, now: Instant) -> Option<Timer> {
         let (deadline, timer) = *self.due.first()?;
         (deadline <= now).then(|| {

@@ -1,7 +1,8 @@
 //! Partition directories without a topic id in `partition.metadata`.
 //!
-//! A crash during creation leaves one, and so do Kafka before 2.8 and an incomplete restore. Their records are never deleted. As in
-//! Kafka, a node with a quorum sets the directory aside, and a broker on ZooKeeper gives it the id of the topic of that name.
+//! They come from a crash during creation, from Kafka before 2.8, or from an incomplete restore. Their
+//! records are never deleted. As in Kafka, a node with a quorum sets the directory aside, and a broker on
+//! ZooKeeper gives it the id of the topic with that name.
 
 use highwater_core::Uuid;
 use highwater_log::disk::{Disk, File, join};
@@ -9,16 +10,16 @@ use highwater_log::{DataDirectory, PartitionDirectory};
 
 use crate::ports::{Fatal, Ports};
 
-/// What became of the directories that had no topic id at the start.
+/// The outcome for directories that had no topic id at startup.
 #[derive(Debug, Default)]
 pub(crate) struct Unidentified {
-    /// Those that get their id once the metadata are known.
+    /// Directories that get their id once the metadata is known.
     pub(crate) waiting: Vec<PartitionDirectory>,
-    /// Whether records were set aside, so that the broker no longer has all that it had when it stopped.
+    /// Whether records were set aside, so the broker no longer has everything it had at shutdown.
     pub(crate) lacks_records: bool,
 }
 
-/// Removes the empty ones among `partitions`, and sets aside those that cannot be adopted.
+/// Removes the empty directories among `partitions`, and sets aside those that cannot be adopted.
 pub(crate) fn sort_out<D: Disk>(
     directory: &mut DataDirectory<D>,
     partitions: &[PartitionDirectory],
@@ -31,7 +32,7 @@ pub(crate) fn sort_out<D: Disk>(
         if !has_records(directory.disk(), &name).map_err(|error| Fatal::new(&name, error))? {
             empty.push(name);
         } else if on_zookeeper && directory.is_recorded(&name) {
-            // What a failed deletion left is in no checkpoint, and must not become part of a new topic.
+            // Leftovers of a failed deletion are in no checkpoint, and must not become part of a new topic.
             found.waiting.push(partition.clone());
         } else {
             set_aside(directory, &name, ports)?;
@@ -42,7 +43,7 @@ pub(crate) fn sort_out<D: Disk>(
     Ok(found)
 }
 
-/// Renames a directory to `NAME.RANDOM-stray`, and says how to get it back.
+/// Renames a directory to `NAME.RANDOM-stray`, and logs how to restore it.
 pub(crate) fn set_aside<D: Disk>(
     directory: &mut DataDirectory<D>,
     name: &str,

@@ -1,7 +1,8 @@
-//! Validation of a producer's batch, and the form in which it is stored.
+//! Validates a producer's batch and converts it to its stored form.
 //!
-//! The header is not trusted: every record is read, compressed or not. The batch is stored as it came unless its maximum timestamp is
-//! wrong, the topic asks for another codec, or its compressed records are numbered wrongly.
+//! The header is not trusted: every record is read, compressed or not. The batch is stored unchanged unless
+//! its maximum timestamp is wrong, the topic requires another codec, or its compressed records are
+//! misnumbered.
 
 use std::borrow::Cow;
 
@@ -23,7 +24,8 @@ pub(crate) struct Valid {
     pub(crate) count: u32,
 }
 
-/// How many more bytes the batches of one request may decompress to. It bounds the time that the node spends on a request.
+/// The remaining bytes that one request's batches may decompress to. Bounds the time the node spends on a
+/// request.
 #[derive(Debug)]
 pub(crate) struct Budget(usize);
 
@@ -48,7 +50,8 @@ impl Budget {
                 Err(refused(PartitionError::MessageTooLarge, message))
             }
             Err(error) => {
-                // How much was decoded before the error is not known. Halving bounds the sum, and leaves room for other batches.
+                // We don't know how much was decoded before the error. Halving bounds the total and leaves
+                // room for other batches.
                 self.0 /= 2;
                 Err(refused(PartitionError::InvalidRecord, error))
             }
@@ -56,7 +59,8 @@ impl Budget {
     }
 }
 
-/// Validates what a producer sent for a partition: one batch, as Kafka has it since format 2.
+/// Validates a producer's data for one partition. It must be a single batch, as Kafka requires since format
+/// 2.
 pub(crate) fn validate(
     sent: &[u8],
     settings: &TopicSettings,
@@ -89,7 +93,7 @@ pub(crate) fn validate(
     Ok(Valid { bytes, count: header.count.cast_unsigned() })
 }
 
-/// The batch that `sent` begins with. As in Kafka, trailing bytes that are less than a batch are dropped.
+/// Returns the batch at the start of `sent`. As in Kafka, a trailing partial batch is dropped.
 fn one_batch(sent: &[u8]) -> Result<RecordBatch<'_>, Refusal> {
     let mut batches = batch::batches(sent);
     let batch = batches.next().unwrap_or(Err(BatchError::Empty)).map_err(unsound)?;
@@ -163,7 +167,7 @@ fn check_records(records: Records<'_>, settings: &TopicSettings, now_ms: i64) ->
     Err(refused(PartitionError::InvalidRecord, message))
 }
 
-/// An uncompressed batch of these checked records, from the same producer.
+/// Builds an uncompressed batch from these validated records, keeping the producer fields.
 fn rebuild(header: &BatchHeader, records: Records<'_>) -> Vec<u8> {
     let mut batch =
         BatchBuilder::default().producer(header.producer_id, header.producer_epoch, header.base_sequence);
@@ -174,7 +178,7 @@ fn rebuild(header: &BatchHeader, records: Records<'_>) -> Vec<u8> {
     batch.build()
 }
 
-/// The header of `batch` with these records, compressed.
+/// Builds a batch from the header of `batch` and these records, compressed.
 fn compress(
     batch: &[u8],
     records: &[u8],
@@ -192,7 +196,7 @@ fn refused(error: PartitionError, message: impl ToString) -> Refusal {
     Refusal { error, message: Some(message.to_string().into()) }
 }
 
-/// The refusal of bytes that are no batch of a producer.
+/// The refusal for bytes that are not a valid producer batch.
 fn unsound(error: BatchError) -> Refusal {
     let code = match error {
         BatchError::UnknownCodec { .. } => PartitionError::UnsupportedCompressionType,

@@ -1,4 +1,4 @@
-//! What others may see of a node without changing it: for invariants, tools and metrics.
+//! Read-only views of a node, for invariants, tools and metrics.
 
 use highwater_core::partition::{self, Partition};
 use highwater_core::quorum::{Quorum, RoleName};
@@ -6,51 +6,51 @@ use highwater_core::{Epoch, LogView, NodeId, Offset};
 
 use crate::message::{LogId, TopicPartition};
 
-/// The part that a node plays for one of its logs.
+/// A node's role for one of its logs.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Role {
-    /// No replica by the metadata, or not told yet (partitions only).
+    /// Not a replica according to the metadata, or not yet informed (partitions only).
     Unassigned,
     /// Knows of no leader.
     Unattached,
     /// Has voted, and knows of no leader (metadata log only).
     Voted,
-    /// Asks for promises of votes (metadata log only).
+    /// Requesting pre-votes (metadata log only).
     Prospective,
-    /// Asks for votes (metadata log only).
+    /// Requesting votes (metadata log only).
     Candidate,
-    /// Leads.
+    /// The leader.
     Leader,
-    /// Led the epoch, and does not any more (metadata log only).
+    /// Led this epoch and has resigned (metadata log only).
     Resigned,
-    /// Follows.
+    /// A follower.
     Follower,
-    /// Follows without a vote (metadata log only).
+    /// A non-voting follower (metadata log only).
     Observer,
 }
 
-/// A log of a node and what its core knows of it.
+/// One of a node's logs and its core's state.
 #[derive(Debug, Clone)]
 pub struct ReplicaView<'a> {
     /// Which log.
     pub id: LogId,
-    /// The part that the node plays for it.
+    /// The node's role for this log.
     pub role: Role,
-    /// The leader epoch that the node is in.
+    /// The node's current leader epoch.
     pub epoch: Epoch,
-    /// Who leads that epoch, if the node knows.
+    /// The leader of that epoch, if known.
     pub leader: Option<NodeId>,
     /// Start, end, flushed end and epoch cache.
     pub log: &'a LogView,
     /// The high watermark, if the node knows one.
     pub high_watermark: Option<Offset>,
-    /// The committed ISR as the node knows it; of the metadata log, the voters.
+    /// The committed ISR as the node knows it. For the metadata log, the voters.
     pub isr: Vec<NodeId>,
-    /// The ISR together with the one that is asked for; of a follower and of the metadata log, as `isr`.
+    /// The union of the committed and proposed ISRs. Equals `isr` on a follower and for the metadata log.
     pub maximal_isr: Vec<NodeId>,
-    /// The partition epoch; of the metadata log -1.
+    /// The partition epoch, or -1 for the metadata log.
     pub partition_epoch: i32,
-    /// The broker epoch under which the node replicates it; -1 of the metadata log.
+    /// The broker epoch under which the node replicates the log, or -1 for the metadata log.
     pub broker_epoch: i64,
 }
 

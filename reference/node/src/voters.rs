@@ -1,4 +1,4 @@
-//! Changes of the quorum's voters (KIP-853), and registrations of controllers (KIP-919).
+//! Quorum voter changes (KIP-853) and controller registration (KIP-919).
 
 use highwater_core::controller::RegisterControllerRecord;
 use highwater_core::quorum::{ChangeError, ReplicaKey, VoterChange};
@@ -12,11 +12,12 @@ use crate::node::{Node, OpenError, Rules};
 pub const KRAFT_FEATURE: &str = "kraft.version";
 
 impl<D: Disk> Node<D> {
-    /// As [`Node::open`], for a driver that can reach voters which are not in the configuration. `contacts` stand for
-    /// `controller.quorum.bootstrap.servers`, under ids that no node has. If there are any, [`NodeConfig::voters`] may be empty.
+    /// Like [`Node::open`], for a driver that can reach voters not listed in the configuration. `contacts`
+    /// represent `controller.quorum.bootstrap.servers`, under ids that no node uses. If there are any,
+    /// [`NodeConfig::voters`] may be empty.
     ///
     /// # Errors
-    /// As [`Node::open`].
+    /// Same as [`Node::open`].
     pub fn open_with_contacts(
         config: NodeConfig,
         contacts: Vec<NodeId>,
@@ -33,23 +34,24 @@ impl<D: Disk> Node<D> {
         i16::from(self.quorum().recorded_voters().is_some())
     }
 
-    /// On the quorum's leader: the voters that have fetched lately, and itself, with their directory ids.
+    /// On the quorum leader, returns itself and the voters that fetched recently, with their directory ids.
     pub fn running_voters(&self, now: Instant) -> Vec<ReplicaKey> {
         self.metadata.quorum.running_voters(now)
     }
 
-    /// Whether [`Node::change_voters`] would make this change now.
+    /// Checks whether [`Node::change_voters`] would accept this change now.
     ///
     /// # Errors
-    /// Why not.
+    /// The reason it would be rejected.
     pub fn check_voter_change(&self, now: Instant, change: &VoterChange) -> Result<(), ChangeError> {
         self.metadata.quorum.check_change(now, change)
     }
 
-    /// Appends a change of the voters, in a step of its own. It is final once the returned extent is committed.
+    /// Appends a voter change in a step of its own. The change is final once the returned extent is
+    /// committed.
     ///
     /// # Errors
-    /// Why nothing was appended. A node that has stopped does not lead.
+    /// The reason nothing was appended. A stopped node is not the leader.
     pub fn change_voters(&mut self, now: Instant, change: &VoterChange) -> Result<Extent, ChangeError> {
         let mut changed = Err(ChangeError::NotLeader);
         self.step(now, |node| {
@@ -62,7 +64,8 @@ impl<D: Disk> Node<D> {
         changed
     }
 
-    /// Appends the registration of a controller, in a step of its own. Whether this is the active controller, and so did.
+    /// Appends a controller registration in a step of its own. Returns whether it did, which requires this to
+    /// be the active controller.
     pub fn register_controller(&mut self, now: Instant, registration: RegisterControllerRecord) -> bool {
         let mut is_active = false;
         self.step(now, |node| {

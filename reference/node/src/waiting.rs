@@ -1,4 +1,4 @@
-//! Requests that wait, held as data (Kafka's purgatories).
+//! Waiting requests, stored as data (Kafka's purgatories).
 
 use std::collections::BTreeMap;
 
@@ -9,12 +9,12 @@ use crate::message::{FetchPartition, TopicPartition};
 use crate::ports::Ports;
 use crate::timers::Timer;
 
-/// How a fetch is to be answered.
+/// The sender of a fetch, which determines the response type.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Asker {
-    /// A follower, by [`PeerResponse::Fetch`](crate::message::PeerResponse::Fetch).
+    /// A follower, answered with [`PeerResponse::Fetch`](crate::message::PeerResponse::Fetch).
     Peer,
-    /// A consumer, by [`ClientResponse::Fetch`](crate::message::ClientResponse::Fetch).
+    /// A consumer, answered with [`ClientResponse::Fetch`](crate::message::ClientResponse::Fetch).
     Client,
 }
 
@@ -24,14 +24,14 @@ pub(crate) struct Reading {
     pub(crate) token: Token,
     pub(crate) asker: Asker,
     pub(crate) reader: Reader,
-    /// Only leaders answer with records.
+    /// Whether only leaders may return records.
     pub(crate) leaders_only: bool,
     pub(crate) partitions: Vec<FetchPartition>,
     pub(crate) min_bytes: u32,
     pub(crate) max_bytes: u32,
 }
 
-/// A fetch that waits.
+/// A waiting fetch.
 ///
 /// - `bytes` is the sum of `available`, which has an entry for each partition that has any bytes.
 #[derive(Debug)]
@@ -42,14 +42,14 @@ pub(crate) struct WaitingFetch {
     armed: Option<Instant>,
 }
 
-/// The fetches that wait, by token.
+/// The waiting fetches, by token.
 #[derive(Debug, Default)]
 pub(crate) struct WaitingFetches {
     fetches: BTreeMap<Token, WaitingFetch>,
 }
 
 impl WaitingFetch {
-    /// Notes how many bytes there are of one partition, and says whether there are enough in all.
+    /// Records the bytes available for one partition, and returns whether the total is enough.
     pub(crate) fn note(&mut self, id: TopicPartition, bytes: u64) -> bool {
         let before = if bytes == 0 { self.available.remove(&id) } else { self.available.insert(id, bytes) };
         self.bytes = self.bytes.saturating_sub(before.unwrap_or(0)).saturating_add(bytes);
@@ -58,12 +58,12 @@ impl WaitingFetch {
 }
 
 impl WaitingFetches {
-    /// How many wait.
+    /// The number of waiting fetches.
     pub(crate) fn len(&self) -> usize {
         self.fetches.len()
     }
 
-    /// Lets a fetch wait until `deadline` at the latest. `available` says what there is already.
+    /// Parks a fetch until `deadline` at the latest. `available` gives the bytes already available.
     pub(crate) fn insert(
         &mut self,
         reading: Reading,
@@ -78,19 +78,19 @@ impl WaitingFetches {
         self.fetches.insert(token, WaitingFetch { reading, available, bytes, armed });
     }
 
-    /// A fetch that waits.
+    /// The waiting fetch with this token.
     pub(crate) fn get_mut(&mut self, token: Token) -> Option<&mut WaitingFetch> {
         self.fetches.get_mut(&token)
     }
 
-    /// Takes out a fetch that waits no more.
+    /// Removes a waiting fetch and cancels its timer.
     pub(crate) fn take(&mut self, token: Token, ports: &mut Ports) -> Option<Reading> {
         let mut waiting = self.fetches.remove(&token)?;
         ports.timers.arm(Timer::WaitingFetch(token), &mut waiting.armed, None);
         Some(waiting.reading)
     }
 
-    /// The fetches of followers that wait for this partition.
+    /// The follower fetches waiting on this partition.
     pub(crate) fn of_followers(&self, id: TopicPartition) -> impl Iterator<Item = Token> {
         let concerned = move |reading: &Reading| {
             reading.asker == Asker::Peer && reading.partitions.iter().any(|part| part.partition == id)

@@ -1,13 +1,17 @@
-//! Metadata without a quorum: what a controller that ZooKeeper elected tells, made into the records that a quorum's log would have.
+//! Metadata without a quorum: converts updates from a ZooKeeper-elected controller into the records a
+//! quorum's log would contain.
 //!
-//! The node lives from an [`Image`], and images change by records. So all behind the image, from the replicas to what clients are told, is the same
-//! in both kinds of cluster. What differs:
+//! The node works from an [`Image`], and records are what change an image. So everything downstream of the
+//! image, from replicas to client responses, is the same in both kinds of cluster. The differences:
 //!
-//! - The quorum core of such a node sleeps: it is never woken, its log is empty, and nobody leads it.
-//! - Of other brokers no broker epochs are known, since UpdateMetadata has none. Followers count as if they had not said theirs, and AlterPartition
-//!   says none of its members: as in Kafka, KIP-903 is for clusters with a quorum.
-//! - What concerns the active controller goes to the driver, which knows where that is ([`ELECTED`]), or is it.
-//! - A replica of a topic that nobody has named is left alone until the node has been told of all topics that there are.
+//! - The node's quorum core is dormant: it is never woken, its log is empty, and it has no leader.
+//! - Other brokers' epochs are unknown, since UpdateMetadata carries none. Followers are treated as if they
+//!   had sent no broker epoch, and AlterPartition gives none for its members. As in Kafka, KIP-903 applies
+//!   only to clusters with a quorum.
+//! - Requests for the active controller go to the driver ([`ELECTED`]), which either knows where the
+//!   controller is or runs it.
+//! - A replica of a topic that no update has mentioned is left alone until the node has received the complete
+//!   topic list.
 
 use std::collections::BTreeSet;
 
@@ -25,11 +29,12 @@ use crate::message::{PeerRequest, ReplicaFetch, Told, ToldBrokers, ToldTopic};
 use crate::node::Node;
 use crate::ports::{Asked, Caller, Fatal};
 
-/// To whom a node without a quorum sends what is for the active controller: its driver finds out who that is.
+/// The destination of controller requests from a node without a quorum. The driver resolves it to the active
+/// controller.
 pub const ELECTED: NodeId = NodeId(-1);
 
 impl<D: Disk> Node<D> {
-    /// Takes over what a controller tells.
+    /// Applies a controller's update.
     pub(crate) fn take_told(&mut self, told: &Told) -> Result<(), Fatal> {
         if !self.config.zookeeper {
             return Err(Fatal::new(
@@ -94,9 +99,10 @@ impl<D: Disk> Node<D> {
 
     fn learn_topic(&mut self, told: &ToldTopic) -> Result<(), Fatal> {
         if self.metadata.image.topic(told.id).is_none() {
-            // Another topic of this name was deleted, and nobody has said so.
+            // An earlier topic with this name was deleted without this node being told.
             if let Some(topic) = self.metadata.image.topic_id(&told.name) {
-                // Settings are told before their topic, so these are the new topic's, and must outlive the old one.
+                // Settings arrive before their topic, so these belong to the new topic and must outlive the
+                // old one.
                 let resource = ConfigKey::topic(&told.name);
                 let settings = self.metadata.image.configs().get(&resource).cloned().unwrap_or_default();
                 self.learn(RemoveTopicRecord { topic }.into())?;
@@ -119,7 +125,8 @@ impl<D: Disk> Node<D> {
         Ok(())
     }
 
-    /// Has the driver ask the active controller, which may be one that it runs itself: `to` is then this node.
+    /// Sends a request to the active controller through the driver. If the driver runs the controller itself,
+    /// `to` is this node.
     pub(crate) fn ask_elected(
         &mut self,
         to: NodeId,
@@ -139,19 +146,20 @@ impl<D: Disk> Node<D> {
     }
 }
 
-/// Makes a follower's fetch one that can be served: its broker may be Kafka's.
+/// Normalizes a follower's fetch, which may come from a Kafka broker, so that it can be served.
 pub(crate) fn of_stranger(fetch: &mut ReplicaFetch) {
     // There is nothing to compare it with.
     fetch.broker_epoch = -1;
     for partition in &mut fetch.partitions {
-        // Kafka's epoch cache keeps epochs in which a leader wrote nothing. Before the first offset there is nothing that could differ.
+        // Kafka's epoch cache keeps epochs in which a leader wrote nothing. Logs cannot diverge before the
+        // first offset.
         if partition.fetch.offset == 0 {
             partition.fetch.last_epoch = NO_EPOCH;
         }
     }
 }
 
-/// The records by which brokers come, change and go.
+/// The records that add, update and remove brokers.
 fn changed_brokers(image: &Image, told: &ToldBrokers, me: NodeId) -> Vec<MetadataRecord> {
     let mut records: Vec<MetadataRecord> = Vec::new();
     for (&broker, known) in image.brokers() {

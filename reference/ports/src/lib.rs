@@ -1,8 +1,9 @@
 //! Reserves loopback TCP ports for servers that are started, killed and restarted.
 //!
-//! A server's port looks free before it starts and while it is down, so a second cluster on the machine could take it. A reservation holds
-//! the UDP port of the same number instead. Other processes see that, it does not hinder the server, and it ends with its process.
-//! `tests/ports.py` follows the same convention. Unrelated programs do not, and can still take the TCP port.
+//! A server's port looks free before it starts and while it is down, so a second cluster on the machine could
+//! take it. A reservation holds the UDP port of the same number instead. It is visible to other processes,
+//! does not block the server, and ends with its process. `tests/ports.py` follows the same convention.
+//! Unrelated programs do not, and can still take the TCP port.
 
 use std::collections::BTreeMap;
 use std::io::{self, ErrorKind};
@@ -67,7 +68,8 @@ impl Reservations {
 /// # Errors
 /// The error that the server would get.
 pub fn probe(port: u16) -> io::Result<()> {
-    // It must not listen: a child that another thread forks keeps the socket until its exec, and a listening one would block the server.
+    // Don't listen: a child forked by another thread holds the socket until it execs, and a listening socket
+    // would block the server.
     let socket = Socket::new(Domain::IPV4, Type::STREAM, None)?;
     socket.set_reuse_address(true)?;
     socket.bind(&SocketAddr::from((Ipv4Addr::LOCALHOST, port)).into())

@@ -1,22 +1,23 @@
-//! A key-value store of three processes that goes on when any one of them dies.
+//! A three-process key-value store that survives the loss of any one process.
 //!
 //! ```text
 //! for id in 1 2 3; do key_value format $id /tmp/store; done     # once
 //! for id in 1 2 3; do key_value run $id /tmp/store & done
 //! cat /tmp/store/1.address                                      # where it serves members, and clients
 //! ```
-//! Each process listens wherever there is room and writes that down in the directory, where the others look; its data are in a directory below. A
-//! client speaks lines over TCP (`nc`):
+//! Each process listens on free ports and writes its addresses to the directory, where the others look them
+//! up. Its data is in a subdirectory. Clients use a line protocol over TCP (`nc`):
 //!
-//! | line | answer |
+//! | request | response |
 //! |---|---|
-//! | `SET key value` | `OK offset`: a majority has it on disk, and it stays |
-//! | `GET key` | `VALUE value` or `NONE`: what is in force now |
-//! | `LIST` | `STATE applied key=value ...`: what this process has got to, whichever it is |
+//! | `SET key value` | `OK offset`: the write is durable on a majority |
+//! | `GET key` | `VALUE value` or `NONE`: the current value |
+//! | `LIST` | `STATE applied key=value ...`: this process's local state, whatever its role |
 //! | `STATUS` | `STATUS role epoch` |
 //!
-//! `SET` and `GET` are the leader's. Another answers `LEADER id` if it knows who that is, `ELECTION` if not: nothing was done. `UNKNOWN` says that
-//! the leader lost its lead before it heard from a majority.
+//! Only the leader serves `SET` and `GET`. Other members do nothing, and reply `LEADER id` if they know the
+//! leader or `ELECTION` if not. `UNKNOWN` means that the leader lost leadership before it heard from a
+//! majority.
 
 use std::collections::BTreeMap;
 use std::error::Error;
@@ -32,17 +33,17 @@ use highwater_quorum::{
 use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader};
 use tokio::net::{TcpListener, TcpStream};
 
-/// No line of a client is longer.
+/// The maximum length of a client's line.
 const LINE_MAX: u64 = 1 << 16;
 
-/// What is replicated.
+/// The replicated state.
 #[derive(Debug, Default)]
 struct Store(BTreeMap<String, String>);
 
 impl StateMachine for Store {
     type Answer = ();
 
-    /// A record is `key value`, as the client said it.
+    /// A record is `key value`, as the client sent it.
     fn apply(&mut self, _offset: Offset, _epoch: Epoch, record: &[u8]) {
         let record = String::from_utf8_lossy(record);
         if let Some((key, value)) = record.split_once(' ') {
@@ -50,7 +51,7 @@ impl StateMachine for Store {
         }
     }
 
-    /// A line for each key: neither key nor value holds a line's end.
+    /// One line per key. Keys and values never contain a newline.
     fn snapshot(&self, out: &mut dyn Write) -> io::Result<()> {
         self.0.iter().try_for_each(|(key, value)| writeln!(out, "{key} {value}"))
     }
@@ -71,7 +72,7 @@ fn data(directory: &Path, id: i32) -> io::Result<RealDisk> {
     RealDisk::open(directory.join(id.to_string()))
 }
 
-/// Where a process serves members: the first line of what it wrote down. It may be another place after each start.
+/// Looks up a process's address for members: the first line of its address file. It may change at each start.
 fn addresses(directory: PathBuf) -> Addresses {
     Arc::new(move |NodeId(id)| {
         let text = std::fs::read_to_string(directory.join(format!("{id}.address")))?;
@@ -79,7 +80,7 @@ fn addresses(directory: PathBuf) -> Addresses {
     })
 }
 
-/// As a whole or not at all.
+/// Writes the address file atomically.
 fn write_down(directory: &Path, id: i32, members: &TcpListener, clients: &TcpListener) -> io::Result<()> {
     let text = format!("{}\n{}\n", members.local_addr()?, clients.local_addr()?);
     let unfinished = directory.join(format!("{id}.address.new"));
@@ -99,7 +100,7 @@ async fn run(id: i32, directory: PathBuf) -> Result<(), Box<dyn Error>> {
     tokio::spawn(async move {
         while let Ok((stream, _)) = clients.accept().await {
             let member = serving.clone();
-            // A client that goes away is no concern of the others.
+            // One client disconnecting does not affect the others.
             tokio::spawn(async move { serve(stream, &member).await });
         }
     });

@@ -150,7 +150,7 @@ impl From<LogError> for OpenError {
 pub struct Fatal(pub String);
 
 impl Fatal {
-    /// From the operation and its error.
+    /// Builds the error from the failed operation and its cause.
     pub fn new(doing: impl fmt::Display, error: impl fmt::Display) -> Self {
         Self(format!("{doing}: {error}"))
     }

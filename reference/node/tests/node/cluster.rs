@@ -39,7 +39,7 @@ pub(crate) fn settled_with(adapt: impl Fn(&mut NodeConfig)) -> Cluster {
     cluster
 }
 
-/// Snapshots of the metadata log after each kilobyte, sent in small parts.
+/// Snapshots the metadata log every kilobyte, and sends snapshots in small chunks.
 pub(crate) fn small_snapshots(config: &mut NodeConfig) {
     config.metadata_snapshot_bytes = 1_000;
     config.quorum_snapshot_chunk_bytes = 300;
@@ -86,7 +86,8 @@ impl Cluster {
         self.disks[&NodeId(id)].crash(Loss::Nothing);
     }
 
-    /// Lets `tamper` change `times` responses. It gets the receiver, and returns whether it changed the response.
+    /// Lets `tamper` change `times` responses. It is passed the receiver, and returns whether it changed the
+    /// response.
     pub(crate) fn tamper_with(
         &mut self,
         mut times: u32,
@@ -100,7 +101,7 @@ impl Cluster {
         }));
     }
 
-    /// Drops the next response for which `is_meant` holds. It gets the receiver.
+    /// Drops the next response that matches `is_meant`, which is passed the receiver.
     pub(crate) fn lose_one(&mut self, is_meant: impl Fn(NodeId, &PeerResponse) -> bool + 'static) {
         let mut lost = false;
         self.tamper = Some(Box::new(move |_, to, response| {
@@ -119,7 +120,7 @@ impl Cluster {
         self.answer(token)
     }
 
-    /// Gives a node an input.
+    /// Delivers an input to a node.
     pub(crate) fn tell(&mut self, id: i32, input: Input) {
         self.receive((NodeId(id), input));
     }
@@ -163,7 +164,7 @@ impl Cluster {
         partitions
     }
 
-    /// Changes a setting through node 1, and waits until it has spread.
+    /// Changes a setting through node 1, and waits for it to propagate.
     pub(crate) fn configure(&mut self, resource: ConfigResource, key: &str, value: &str) {
         let operation = ConfigOperation::Set(value.to_owned());
         let changes = vec![(resource, vec![ConfigChange { key: key.to_owned(), operation }])];
@@ -186,7 +187,7 @@ impl Cluster {
         produced(self.ask(id, request))
     }
 
-    /// What a consumer reads from the start, and the high watermark that came with it.
+    /// Consumes from offset 0. Returns the values and the high watermark.
     pub(crate) fn consume(&mut self, id: i32, partition: TopicPartition) -> (Vec<String>, Offset) {
         let (mut values, mut offset) = (Vec::new(), 0);
         loop {
@@ -210,13 +211,13 @@ impl Cluster {
         fetched(self.ask(id, fetch_request(partition, offset, max_wait_ms)))
     }
 
-    /// The active controller, and another of nodes 1 to 3.
+    /// The active controller, and one of the other nodes among 1 to 3.
     pub(crate) fn active_and_another(&self) -> (i32, i32) {
         let active = self.active().expect("a controller");
         (active, (1..=3).find(|&id| id != active).expect("another"))
     }
 
-    /// Waits until the ISR of a partition, as its leader sees it, is this.
+    /// Waits until the partition's leader sees this ISR.
     pub(crate) fn run_until_isr(&mut self, partition: TopicPartition, isr: &[i32]) {
         let expected: Vec<NodeId> = isr.iter().map(|id| NodeId(*id)).collect();
         self.run_until(&format!("ISR {isr:?}"), Duration::from_secs(120), |cluster| {

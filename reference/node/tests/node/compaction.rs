@@ -27,7 +27,8 @@ fn cluster(enable: &str) -> Cluster {
     })
 }
 
-/// A batch with a record for each letter, which is its key. A capital is a tombstone. Timestamps count up from `time`.
+/// A batch with one record per letter, keyed by that letter. Uppercase means a tombstone. Timestamps count up
+/// from `time`.
 fn batch(mut builder: BatchBuilder, time: i64, keys: &str) -> Vec<u8> {
     for (time, key) in (time..).zip(keys.bytes()) {
         builder.record(time, Some(&[key.to_ascii_lowercase()]), key.is_ascii_lowercase().then_some(b"value"));

@@ -1,4 +1,4 @@
-//! Controllers and the brokers' lives with them: elections, registration, fencing, shutdown.
+//! Controllers and the broker lifecycle: elections, registration, fencing, shutdown.
 
 use std::time::Duration;
 
@@ -87,7 +87,7 @@ fn broker_told_to_stop_leads_nothing_before_it_does() {
     cluster.shut_down(leaving, SOON);
     assert_eq!(cluster.stopped[&NodeId(leaving)], None);
     assert_ne!(cluster.node(leaving).replica(partition).expect("a replica").role, Role::Leader);
-    // The others go on at once: nobody had to wait for a session to end.
+    // The others carry on at once, without waiting for a session to expire.
     let leader = cluster.leader(partition).expect("another leader");
     assert_eq!(cluster.produce(leader, partition, Acks::All, "b"), Ok(1));
     assert!(cluster.lab.now.since(now) < Duration::from_secs(5), "{:?}", cluster.lab.now.since(now));
@@ -168,7 +168,7 @@ fn broker_told_to_stop_while_it_registers_knows_its_newest_epoch_at_the_next_sta
     let before = cluster.node(leaving).broker_epoch().expect("a broker epoch");
     cluster.crash(leaving);
     cluster.restart(leaving).expect("the disk is sound");
-    // It is registered, but the answer is lost.
+    // The registration succeeds, but the response is lost.
     cluster.lose_one(move |to, response| {
         matches!(response, PeerResponse::Controller(ControllerResponse::RegisterBroker(Ok(_))))
             && to == NodeId(leaving)
@@ -200,7 +200,7 @@ fn broker_that_crashed_does_not_say_that_it_stopped_cleanly() {
     assert_eq!(said.previous_broker_epoch, -1);
 }
 
-/// What a node that was just started says when it registers with the active controller.
+/// The registration request that a newly started node sends to the active controller.
 fn registration_of(cluster: &mut Cluster, id: i32, active: i32) -> RegisterBroker {
     for _ in 0..10_000 {
         if let Some(said) = cluster.requests.iter().find_map(|(from, to, request)| match request {

@@ -1,4 +1,4 @@
-//! Disks that are not the node's own, or fail it.
+//! Disks that belong to another node, and disks that fail.
 
 use std::cell::Cell;
 use std::rc::Rc;
@@ -22,7 +22,7 @@ fn config() -> NodeConfig {
     NodeConfig::new(NodeId(1), Roles::COMBINED, "a-cluster", Uuid(1), vec![voter])
 }
 
-/// Why the node of this configuration does not start on the disk of another.
+/// The error from starting a node with this configuration on another node's disk.
 fn refusal(adapt: impl Fn(&mut NodeConfig)) -> String {
     let disk = SimulatedDisk::new(1);
     Node::format(&config(), &disk).expect("an empty disk can be formatted");
@@ -94,7 +94,7 @@ fn full_disk_stops_the_node_and_nothing_else_is_said() {
     let now = cluster.lab.now;
     let node = cluster.nodes.get_mut(&NodeId(1)).expect("a node");
     let request = produce_request(partition, Acks::Leader, &["a"]);
-    // Answered, but nobody has taken the answer yet.
+    // The response is queued but not yet polled.
     node.handle(now, Input::Client { token: 1, request: request.clone() });
     cluster.disks[&NodeId(1)].set_capacity(0);
     node.handle(now, Input::Client { token: 2, request });
@@ -122,19 +122,19 @@ fn cluster_goes_on_when_a_full_disk_stops_the_leader() {
     assert_eq!(cluster.consume(leader, partition).0, ["a", "c"]);
 }
 
-/// A controller and broker that is alone.
+/// A single node that is both controller and broker.
 fn alone() -> Cluster {
     Cluster::start([(1, Roles::COMBINED)], |config| {
         config.default_replication_factor = 1;
         config.min_insync_replicas = 1;
         config.metadata_snapshot_bytes = 700;
-        // What is acknowledged is on disk, since nobody else has it.
+        // Acknowledged records must be on disk, since there is no other replica.
         config.log_flush_interval_messages = Some(1);
         config.high_watermark_checkpoint_interval = Duration::from_millis(100);
     })
 }
 
-/// Creates topics, as long as the node runs; the names of those that it said it had.
+/// Creates topics while the node is running. Returns the names of those it acknowledged.
 fn create_topics(cluster: &mut Cluster) -> Vec<String> {
     let mut created = Vec::new();
     while cluster.active().is_none() || cluster.node(1).fenced() {
@@ -181,7 +181,7 @@ fn node_that_loses_power_at_any_operation_starts_again_with_all_that_was_committ
         for name in &created {
             assert!(image.topic_id(name).is_some(), "after {cuts} operations {name} is gone");
         }
-        // The replicas are there again, too.
+        // The replicas are back too.
         let hosted = image.hosted_by(NodeId(1)).count();
         cluster.run_until("all replicas", Duration::from_secs(30), |cluster| {
             cluster.node(1).replicas().filter(|replica| replica.role == Role::Leader).count() == hosted
@@ -259,11 +259,11 @@ fn vote_is_on_disk_before_it_is_answered() {
         if let PeerResponse::Quorum(Response::Vote(vote), _) = response
             && vote.granted
         {
-            // What is there once the voter has lost its power.
+            // Check what would survive if the voter lost power.
             let disk = disks[&voter].snapshot();
             disk.crash(Loss::Everything);
             let saved = quorum_state::load(&disk, METADATA).expect("a sound file");
-            // A pre-vote binds nobody, and so leaves the epoch as it was.
+            // A pre-vote is not binding, so it leaves the epoch unchanged.
             if saved.is_some_and(|saved| saved.epoch == vote.epoch && saved.epoch > 0) {
                 assert_eq!(saved.and_then(|saved| saved.voted).map(|voted| voted.id), Some(candidate));
                 seen.set(seen.get() + 1);
@@ -277,7 +277,7 @@ fn vote_is_on_disk_before_it_is_answered() {
     assert!(granted.get() > 0);
 }
 
-/// The rules reach the cores.
+/// Checks that the rules are passed down to the cores.
 #[cfg(feature = "flaws")]
 #[test]
 fn vote_of_a_node_that_forgets_votes_is_on_no_disk() {

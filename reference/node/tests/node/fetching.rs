@@ -1,4 +1,4 @@
-//! Fetches of clients: of many partitions, until there is enough, by whom.
+//! Client fetches: multiple partitions, minimum bytes, and kinds of reader.
 
 use std::time::Duration;
 
@@ -157,7 +157,7 @@ fn consumer_of_leaders_is_refused_by_a_follower_and_any_other_is_served() {
 fn debugging_reader_sees_what_is_not_committed_of_any_replica() {
     let mut cluster = settled();
     let partition = cluster.create_topic(1, "orders", &[1, 2, 3]);
-    // Nothing is committed: no fetch of a follower comes back, and 2 and 3 stay in the ISR for a while.
+    // Nothing is committed: follower fetches get no response, and 2 and 3 stay in the ISR for a while.
     cluster.tamper = Some(Box::new(|from, _, response| {
         from.0 != 1 || !matches!(response, highwater_node::message::PeerResponse::Fetch(_))
     }));
@@ -166,7 +166,7 @@ fn debugging_reader_sees_what_is_not_committed_of_any_replica() {
     assert!(consumer[0].records.is_empty(), "a consumer reads what is not committed");
     let debug = parts(cluster.ask(1, by(FetchReader::Debug, fetch(&[partition], 0, 1, 1 << 20))));
     assert!(!debug[0].records.is_empty());
-    // One that waits at a follower is woken by what that appends.
+    // A fetch waiting on a follower is woken when the follower appends.
     let waiting = cluster.send(2, by(FetchReader::Debug, fetch(&[partition], 60_000, 1, 1 << 20)));
     assert!(cluster.answer(waiting).is_none());
     cluster.tamper = None;

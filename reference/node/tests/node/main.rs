@@ -1,4 +1,5 @@
-//! Nodes over simulated disks, wired by a network that loses nothing unless a test does: what each does for the others.
+//! Tests of nodes working together, on simulated disks and a network that drops nothing unless a test asks it
+//! to.
 
 mod cluster;
 mod compaction;

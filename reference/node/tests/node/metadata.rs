@@ -49,11 +49,11 @@ fn node_whose_log_was_cut_within_a_segment_starts_again() {
     let mut cluster = settled_with(|config| {
         small_snapshots(config);
         config.log_segment_bytes = 1_500;
-        // Nothing but the cut itself notes where the log starts.
+        // With no periodic checkpoint, only the deletion itself records the log start.
         config.high_watermark_checkpoint_interval = Duration::from_secs(3_600);
     });
     for round in 0..10 {
-        // Each topic is decided in an epoch of its own.
+        // Each round's topics are created in a new epoch.
         let active = cluster.active().expect("a controller");
         create_topics(&mut cluster, 3 * round, 3);
         cluster.kill(active);

@@ -1,4 +1,4 @@
-//! Offsets: where logs begin and end and for whom, by time, and where leader epochs end; records deleted from the front.
+//! Offsets: log start and end for each kind of reader, lookup by time, leader epoch ends, and DeleteRecords.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -69,7 +69,7 @@ fn end_is_the_high_watermark_for_clients_and_the_logs_end_for_replicas_and_debug
     let partition = cluster.create_topic(1, "orders", &[1, 2, 3]);
     cluster.produce(1, partition, Acks::All, "a").expect("acknowledged");
     cluster.run_for(Duration::from_secs(1));
-    // From here on followers hear nothing.
+    // From here on the followers get no responses.
     cluster.tamper = Some(Box::new(|from, _, _| from != NodeId(1)));
     cluster.send(1, produce_request(partition, Acks::Leader, &["b"]));
     let mut end = |id, reader| {
@@ -121,7 +121,7 @@ fn who_believes_in_another_leader_epoch_is_told_so() {
 fn leader_that_does_not_know_yet_what_is_committed_says_no_end() {
     let mut cluster = settled();
     let partition = cluster.create_topic(1, "orders", &[1, 2, 3]);
-    // The followers have a record, and none knows that it is committed.
+    // The followers have a record, but neither knows that it is committed.
     cluster.send(1, produce_request(partition, Acks::Leader, &["a"]));
     cluster.run_until("a copy", Duration::from_secs(5), |cluster| {
         [2, 3].iter().all(|id| cluster.node(*id).replica(partition).expect("a replica").log.end() == 1)
@@ -129,7 +129,7 @@ fn leader_that_does_not_know_yet_what_is_committed_says_no_end() {
             && cluster.node(3).replica(partition).expect("a replica").high_watermark == Some(0)
     });
     cluster.crash(1);
-    // The new leader hears nothing of the other follower.
+    // The new leader hears nothing from the other follower.
     cluster.tamper = Some(Box::new(|from, _, response| {
         from == NodeId(1) || !matches!(response, highwater_node::message::PeerResponse::Fetch(_))
     }));
@@ -223,7 +223,7 @@ fn deletion_is_answered_once_all_replicas_start_there() {
     for id in 1..=3 {
         assert_eq!(start(&cluster, id, partition), 3, "node {id}");
     }
-    // Followers are told at once, though their fetches could wait for longer.
+    // Followers are told at once, although their fetches could wait longer.
     assert!(cluster.lab.now.since(asked) < Duration::from_millis(100), "{:?}", cluster.lab.now.since(asked));
     let earliest = listed(cluster.ask(1, offset_request(partition, OffsetAt::Earliest)));
     assert_eq!(earliest, Ok(Some(ListedOffset { timestamp: -1, offset: 3, leader_epoch: 0 })));
@@ -261,7 +261,7 @@ fn deletion_of_a_topic_that_is_compacted_only_is_refused() {
 fn deletion_that_a_live_follower_does_not_follow_times_out() {
     let mut cluster = settled();
     let partition = with_records(&mut cluster, 3);
-    // Node 3 hears no answer to its fetches; its broker lives.
+    // Node 3 gets no fetch responses, but its broker stays alive.
     cluster.tamper = Some(Box::new(|_, to, response| {
         to != NodeId(3) || !matches!(response, highwater_node::message::PeerResponse::Fetch(_))
     }));
@@ -297,7 +297,7 @@ fn followers_say_where_their_logs_start() {
         }
         _ => None,
     });
-    // What each said last holds until it says something else.
+    // Each follower's last reported value stands until it reports another.
     let starts: BTreeMap<NodeId, Offset> = starts.collect();
     assert_eq!(starts, BTreeMap::from([(NodeId(2), 2), (NodeId(3), 2)]));
 }

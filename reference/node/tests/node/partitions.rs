@@ -1,4 +1,4 @@
-//! Partitions: what is produced is replicated, committed, read, and survives its leader.
+//! Partitions: produced records are replicated, committed and read, and survive the loss of their leader.
 
 use std::time::Duration;
 
@@ -138,7 +138,7 @@ fn cluster_whose_processes_were_all_killed_goes_on_where_it_was() {
 
 #[test]
 fn partition_is_not_starved_by_others_of_its_leader() {
-    // One answer has room for one batch.
+    // A response has room for only one batch.
     let mut cluster = settled_with(|config| {
         config.replica_fetch_response_max_bytes = 100;
     });
@@ -151,7 +151,7 @@ fn partition_is_not_starved_by_others_of_its_leader() {
             tokens.push(cluster.send(1, produce_request(partition, Acks::All, &[&value])));
         }
     }
-    // 80 batches one at a time, two messages of a millisecond each.
+    // 80 batches, one at a time, each taking two 1 ms messages.
     let began = cluster.lab.now;
     let ends = |cluster: &Cluster| -> Vec<i64> {
         partitions
@@ -217,7 +217,7 @@ fn offsets_for_consumers_end_at_the_high_watermark() {
 fn producer_and_consumer_that_wait_for_a_topic_that_is_deleted_are_told_so() {
     let mut cluster = settled();
     let partition = cluster.create_topic(1, "orders", &[1, 2, 3]);
-    // Nobody fetches what is produced.
+    // The produced records are never replicated.
     cluster.tamper = Some(Box::new(|_, _, response| !matches!(response, PeerResponse::Fetch(_))));
     cluster.run_for(Duration::from_secs(1));
     let producing = cluster.send(1, produce_request(partition, Acks::All, &["a"]));
@@ -269,7 +269,7 @@ fn topic_made_anew_under_the_same_name_begins_empty() {
     cluster.settle();
     let after = cluster.create_topic(1, "orders", &[1, 2, 3]);
     assert_ne!(after.topic, before.topic);
-    // Its disk has the old one.
+    // Its disk still has the old topic.
     cluster.restart(3).expect("the disk is sound");
     cluster.run_until("the new topic's replica", SOON, |cluster| cluster.node(3).replica(after).is_some());
     cluster.run_until_isr(after, &[1, 2, 3]);
@@ -279,7 +279,7 @@ fn topic_made_anew_under_the_same_name_begins_empty() {
     assert_eq!(cluster.consume(1, after).0, ["b"]);
 }
 
-/// A cluster in which each batch has a segment of its own, and old ones go soon.
+/// A cluster in which each batch gets its own segment and old segments are deleted quickly.
 fn cluster_that_deletes() -> Cluster {
     settled_with(|config| {
         config.log_segment_bytes = 80;
@@ -326,7 +326,8 @@ fn follower_whose_end_its_leader_has_deleted_begins_anew() {
     assert!(log.start() >= 6 && log.end() == 11, "{log:?}");
 }
 
-/// Their files take time: a node that made all of them at once would be taken for dead meanwhile.
+/// Creating files takes time. A node that created them all in one step would be presumed dead in the
+/// meantime.
 #[test]
 fn many_new_partitions_are_made_in_many_steps() {
     let mut cluster = settled();

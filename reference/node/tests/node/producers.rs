@@ -1,4 +1,4 @@
-//! Idempotent producers: what is sent again is not appended again, whoever leads.
+//! Idempotent producers: retries are not appended twice, whichever broker leads.
 
 use std::time::Duration;
 
@@ -13,7 +13,7 @@ use crate::cluster::{Cluster, produced, settled};
 
 const SOON: Duration = Duration::from_secs(30);
 
-/// A batch of one record of producer 7, as it is sent.
+/// A single-record batch as sent by producer 7.
 fn sent(epoch: i16, sequence: i32, value: &str) -> Bytes {
     let mut batch = BatchBuilder::new(0, NO_EPOCH).producer(7, epoch, sequence);
     batch.record(0, None, Some(value.as_bytes()));
@@ -40,7 +40,7 @@ fn cluster() -> (Cluster, TopicPartition) {
     (cluster, partition)
 }
 
-/// The broker that leads once node 2 does not.
+/// Waits for the leader that takes over from node 2.
 fn next_leader(cluster: &mut Cluster, partition: TopicPartition) -> i32 {
     cluster.run_until("another leader", SOON, |cluster| cluster.leader(partition).is_some_and(|id| id != 2));
     cluster.run_until_isr(partition, &[1, 3]);
@@ -73,7 +73,7 @@ fn duplicate_is_recognised_by_the_next_leader() {
     assert_eq!(cluster.consume(leader, partition).0, ["a", "b", "c"]);
 }
 
-/// Cuts followers off, so that what is produced is in the leader's log alone.
+/// Cuts off the followers, so that produced records reach only the leader's log.
 fn cut_followers(cluster: &mut Cluster) {
     cluster.tamper = Some(Box::new(|_, _, response| !matches!(response, PeerResponse::Fetch(_))));
 }
@@ -113,7 +113,8 @@ fn duplicate_of_what_was_lost_is_appended() {
     let leader = next_leader(&mut cluster, partition);
     assert_eq!(last_sequence(&cluster, leader, partition), Some(0));
     assert_eq!(produce(&mut cluster, leader, partition, sent(0, 1, "b")), Ok(1));
-    // The former leader has the record too, of an older epoch: it cuts that, and what it knew of it.
+    // The former leader also has the record, from an older epoch. It truncates the record and its producer
+    // state.
     cluster.restart(2).expect("the disk is sound");
     assert_eq!(last_sequence(&cluster, 2, partition), Some(1));
     cluster.run_until_isr(partition, &[1, 2, 3]);
@@ -168,7 +169,7 @@ fn follower_says_that_it_does_not_lead_whatever_the_sequence() {
     }
 }
 
-/// One broker that writes segments of a few records, with two of a producer's batches in its log.
+/// A single broker with segments of a few records, and eight batches from one producer in its log.
 fn lone() -> (Cluster, TopicPartition) {
     let mut cluster = Cluster::start([(1, Roles::COMBINED)], |config| {
         config.default_replication_factor = 1;
@@ -183,7 +184,7 @@ fn lone() -> (Cluster, TopicPartition) {
     (cluster, partition)
 }
 
-/// Restarts it, and sends a batch again, and the next.
+/// Restarts the broker, retries the last batch, and sends the next.
 fn go_on(cluster: &mut Cluster, partition: TopicPartition) {
     cluster.restart(1).expect("the disk is sound");
     cluster.settle();

@@ -1,4 +1,4 @@
-//! What producers are answered: several partitions together, timestamps, sizes, codecs.
+//! Produce responses: multiple partitions, timestamps, sizes, codecs.
 
 use std::time::Duration;
 
@@ -59,7 +59,7 @@ fn partitions_of_one_request_are_answered_together_each_with_its_own() {
 fn request_of_all_is_answered_when_its_slowest_partition_is_committed() {
     let mut cluster = settled();
     let partitions = [cluster.create_topic(1, "orders", &[1, 2, 3]), cluster.create_topic(1, "alone", &[1])];
-    // Nobody fetches what is produced.
+    // The produced records are never replicated.
     cluster.tamper = Some(Box::new(|_, to, _| to == NodeId(1)));
     let asked = partitions.iter().map(|id| (*id, records(&["a"]))).collect();
     let request = Produce { acks: Acks::All, timeout_ms: 60_000, partitions: asked };
@@ -128,7 +128,7 @@ fn topic_of_create_time_keeps_the_timestamps_of_its_producers() {
     );
 }
 
-/// A sound batch whose attributes are changed so.
+/// A valid batch with its attributes set to `attributes`.
 fn with_attributes(values: &[&str], attributes: i16) -> Bytes {
     let mut bytes = records(values).to_vec();
     bytes[21..23].copy_from_slice(&attributes.to_be_bytes());

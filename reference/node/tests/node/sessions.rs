@@ -1,4 +1,5 @@
-//! Fetch sessions of followers: they name what changed, hear what there is to say, and begin anew when they may have missed anything.
+//! Follower fetch sessions: fetches and responses carry only changes, and a follower that may have missed
+//! anything starts over.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -17,7 +18,7 @@ use crate::cluster::{Cluster, produce_request, records, settled, settled_with};
 
 const SECOND: Duration = Duration::from_secs(1);
 
-/// So many partitions that node 1 leads and 2 and 3 follow, once all are settled.
+/// A settled cluster with `count` partitions led by node 1 and followed by 2 and 3.
 fn with_partitions(count: usize, adapt: impl Fn(&mut NodeConfig)) -> (Cluster, Vec<TopicPartition>) {
     let mut cluster = settled_with(adapt);
     let replicas: &[i32] = &[1, 2, 3];
@@ -53,7 +54,7 @@ fn partition_epoch(cluster: &Cluster, partition: TopicPartition) -> i32 {
     state.expect("a partition").partition_epoch
 }
 
-/// What node 1 says to a request at once.
+/// Node 1's immediate response to a fetch, if any.
 fn said_at_once(cluster: &mut Cluster, from: i32, fetch: &ReplicaFetch) -> Option<PeerResponse> {
     let now = cluster.lab.now;
     let node = cluster.nodes.get_mut(&NodeId(1)).expect("a node");
@@ -64,7 +65,7 @@ fn said_at_once(cluster: &mut Cluster, from: i32, fetch: &ReplicaFetch) -> Optio
     for output in outputs {
         match output {
             Output::Reply { token: u64::MAX, response } => said = Some(response),
-            // A refusal of what waited in the session before.
+            // The rejection of a fetch that was waiting in the previous session.
             other => cluster.take(NodeId(1), other),
         }
     }
@@ -147,7 +148,7 @@ fn high_watermark_comes_to_followers_without_records() {
 
 #[test]
 fn member_of_an_idle_partition_stays_in_the_isr_when_a_record_comes() {
-    // As many as take several seconds, which is the lag that is allowed.
+    // Enough partitions to take several seconds, which is the allowed lag.
     let (mut cluster, partitions) = with_partitions(100, |_| {});
     let before: Vec<i32> = partitions.iter().map(|id| partition_epoch(&cluster, *id)).collect();
     cluster.run_for(30 * SECOND);
@@ -185,7 +186,7 @@ fn follower_that_restarts_joins_the_isr_of_every_partition_again() {
 #[test]
 fn session_that_a_leader_lost_by_a_restart_is_begun_anew() {
     let (mut cluster, partitions) = with_partitions(20, |_| {});
-    // Node 1 is back before anybody takes it for gone, and knows nothing of any session.
+    // Node 1 is back before anyone presumes it dead, and has lost all its sessions.
     cluster.kill(1);
     cluster.restart(1).expect("the disk is sound");
     cluster.settle();
@@ -215,7 +216,7 @@ fn fetch_that_is_lost_with_what_it_says_is_followed_by_a_full_one() {
     let (mut cluster, partitions) =
         with_partitions(20, |config| config.replica_socket_timeout = Duration::from_secs(1));
     let before = partition_epoch(&cluster, partitions[4]);
-    // It says that node 2 has the record, without which that is not committed.
+    // This fetch reports that node 2 has the record, which cannot be committed until it does.
     cluster.lost_request = Some(Box::new(|from, request| {
         from == NodeId(2) && matches!(request, PeerRequest::Fetch(fetch) if !fetch.partitions.is_empty())
     }));
@@ -240,7 +241,7 @@ fn fetch_that_comes_twice_or_late_is_refused_and_nothing_of_it_taken() {
     let before = known(&cluster);
     for late in [naming, sent.last().expect("a fetch")] {
         let mut late = late.clone();
-        // Were it taken, the leader would believe that.
+        // If the fetch were accepted, the leader would believe this position.
         late.partitions = vec![ReplicaFetchPartition {
             partition: partitions[0],
             fetch: PartitionFetch { leader_epoch: 0, offset: 0, last_epoch: -1 },
@@ -283,7 +284,7 @@ fn full_fetch_that_comes_twice_costs_a_session_and_nothing_else() {
     assert_eq!((first.answers.len(), second.answers.len()), (5, 5));
     assert!(first.session != 0 && second.session != 0 && first.session != second.session);
     let before: Vec<i32> = partitions.iter().map(|id| partition_epoch(&cluster, *id)).collect();
-    // Longer than the lag that is allowed.
+    // Longer than the allowed lag.
     cluster.run_for(5 * SECOND);
     for partition in &partitions {
         assert_eq!(cluster.produce(1, *partition, Acks::All, "a"), Ok(0));
@@ -291,7 +292,7 @@ fn full_fetch_that_comes_twice_costs_a_session_and_nothing_else() {
     cluster.run_for(5 * SECOND);
     let after: Vec<i32> = partitions.iter().map(|id| partition_epoch(&cluster, *id)).collect();
     assert_eq!(after, before, "the ISR of a partition was changed");
-    // An older incarnation gets no session, nor what is no broker.
+    // Neither an older incarnation nor a non-broker gets a session.
     let older = ReplicaFetch { broker_epoch: broker_epoch - 1, max_wait_ms: 0, ..full };
     assert_eq!(fetched(said_at_once(&mut cluster, 2, &older)).session, 0);
     assert_eq!(fetched(said_at_once(&mut cluster, 9, &older)).session, 0);
@@ -313,7 +314,7 @@ fn fetch_waits_until_its_partitions_have_bytes_enough_together() {
     cluster.run_for(Duration::from_millis(100));
     assert_eq!((end(&cluster, 0), end(&cluster, 1)), (0, 0));
     cluster.send(1, produce_request(partitions[1], Acks::Leader, &["a"]));
-    // What is there before the next fetch comes counts with what comes while it waits.
+    // Bytes present before the next fetch arrives count together with those appended while it waits.
     cluster.send(1, produce_request(partitions[2], Acks::Leader, &["a"]));
     cluster.send(1, produce_request(partitions[3], Acks::Leader, &["a"]));
     cluster.run_for(Duration::from_millis(100));
@@ -340,10 +341,10 @@ fn partition_of_a_topic_that_is_deleted_leaves_the_session() {
     assert_eq!(cluster.produce(1, other, Acks::All, "a"), Ok(0));
 }
 
-/// What a leader holds of a session, by what its follower sent: from where on each partition is fetched.
+/// Each partition's fetch position in a leader's session, reconstructed from what the follower sent.
 type Held = BTreeMap<TopicPartition, PartitionFetch>;
 
-/// Goes on for so long, and holds each fetch of a follower to what a full one would name at that moment.
+/// Runs for `time`, checking after each follower fetch that the session matches what a full fetch would list.
 fn run_watched(cluster: &mut Cluster, time: Duration, held: &mut BTreeMap<(NodeId, NodeId), Held>) {
     let end = cluster.lab.now + time;
     while cluster.lab.now < end {
@@ -381,7 +382,7 @@ fn fetches_of_a_session_add_up_to_a_full_one() {
             }
             run_watched(&mut cluster, Duration::from_millis(7), &mut held);
         }
-        // One dies in each turn, with what it had not flushed, and its partitions are led by others.
+        // Each turn one node crashes and loses its unflushed data, and others take over its partitions.
         let victim = (turn % 3) as i32 + 1;
         cluster.crash(victim);
         held.retain(|(from, _), _| *from != NodeId(victim));

@@ -1,4 +1,5 @@
-//! What topics are configured to, by whom, and what comes of it; flushes, on and off the step; who follows the quorum.
+//! Topic settings and their sources and effects, flushes inside and outside a step, and the quorum's
+//! replicas.
 
 use std::time::Duration;
 
@@ -46,7 +47,7 @@ fn value_comes_from_who_is_nearest_to_the_topic() {
             (ConfigSource::Default, "log.retention.ms"),
         ]
     );
-    // Another broker has what is said of all.
+    // Another broker gets the default for all brokers.
     let entries = cluster.node(2).topic_config("orders");
     let other = entries.iter().find(|entry| entry.key.name == "retention.ms").expect("the key");
     assert_eq!(other.said[1].source, ConfigSource::AllBrokers);
@@ -60,7 +61,8 @@ fn every_key_has_a_value_that_it_may_have() {
     for entry in entries {
         assert_eq!(entry.key.check(&entry.value), Ok(()), "{entry:?}");
         let expected = match entry.key.name {
-            // The configuration of these tests differs from the default, and controllers make it that of all brokers.
+            // These tests override the default, and the controllers make their value the default for all
+            // brokers.
             "min.insync.replicas" => ConfigSource::AllBrokers,
             _ => ConfigSource::Default,
         };
@@ -132,9 +134,9 @@ fn records_are_flushed_when_they_have_waited_for_as_long_as_the_topic_says() {
     assert_eq!(flushed(&cluster), 1);
 }
 
-// ---- flushes off the step ----
+// ---- flushes outside a step ----
 
-/// A leader with a record that is not flushed.
+/// A leader with an unflushed record.
 fn with_unflushed() -> (Cluster, TopicPartition) {
     let mut cluster = settled();
     let partition = cluster.create_topic(1, "orders", &[1, 2, 3]);
@@ -167,7 +169,7 @@ fn what_is_flushed_already_has_no_flusher() {
 fn log_that_a_snapshot_has_flushed_meanwhile_counts_as_flushed_once_its_flusher_is_asked_for() {
     let mut cluster = settled_with(small_snapshots);
     let active = cluster.active().expect("a controller");
-    // The two others commit without it.
+    // The other two commit without it.
     cluster.unflushed = Some(active);
     for index in 0..10_000 {
         let name = format!("topic-{index}");
@@ -183,7 +185,7 @@ fn log_that_a_snapshot_has_flushed_meanwhile_counts_as_flushed_once_its_flusher_
         let before = cluster.node(active).quorum().snapshot();
         cluster.step();
         let core = cluster.node(active).quorum();
-        // A snapshot has just flushed all, of which the core knows nothing that is not in it.
+        // A snapshot has just flushed everything, but the core only knows about the part in the snapshot.
         if core.snapshot() != before && core.log().flushed() < core.log().end() {
             let node = cluster.nodes.get_mut(&NodeId(active)).expect("a node");
             assert!(node.flusher(LogId::Metadata).is_none(), "something is left to flush");
@@ -217,7 +219,7 @@ fn metadata_are_committed_by_flushes_on_another_thread() {
     assert_eq!(cluster.produce(1, partition, Acks::All, "a"), Ok(0));
 }
 
-// ---- who follows the quorum ----
+// ---- the quorum's replicas ----
 
 #[test]
 fn leader_of_the_quorum_knows_voters_and_observers_and_when_they_fetched() {
@@ -239,7 +241,7 @@ fn leader_of_the_quorum_knows_voters_and_observers_and_when_they_fetched() {
     }
     let follower = (1..=3).find(|id| *id != leader).expect("a follower");
     assert!(cluster.node(follower).quorum_replicas().is_empty());
-    // Who is gone stays where it was.
+    // A crashed follower's last fetch time stops advancing.
     cluster.crash(follower);
     let gone_at = cluster.lab.now;
     cluster.run_for(Duration::from_secs(5));

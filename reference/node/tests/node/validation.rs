@@ -1,4 +1,4 @@
-//! Every record of a batch is checked, in every codec, and stored as the topic asks.
+//! Every record of a batch is validated, in every codec, and stored as the topic requires.
 
 use highwater_codec::{compressed, readable};
 use highwater_core::batch::{BatchBuilder, Codec, HEADER_SIZE, RecordBatch, seal};
@@ -10,7 +10,7 @@ use crate::cluster::{produced, settled_with};
 const CODECS: [Codec; 5] = [Codec::None, Codec::Gzip, Codec::Snappy, Codec::Lz4, Codec::Zstd];
 const NOW: i64 = 1_700_000_000_000;
 
-/// A topic with these settings: takes a batch, and gives it as it was stored.
+/// Creates a topic with these settings. The closure produces a batch and returns it as stored.
 fn topic(configs: &[(&str, &str)]) -> impl FnMut(Vec<u8>) -> Result<Vec<u8>, PartitionError> + use<> {
     let mut cluster = settled_with(|config| config.clock_origin_ms = NOW);
     let partition = cluster.create_topic_with(1, "t", &[&[1, 2]], configs)[0];
@@ -31,7 +31,7 @@ fn batch(records: &[(i64, Option<&str>)], codec: Codec) -> Vec<u8> {
     compressed(batch.build(), codec).expect("compressed")
 }
 
-/// The codec of a batch, and all that its checksum covers, decompressed.
+/// A batch's codec and everything its checksum covers, decompressed.
 fn opened(bytes: &[u8]) -> (Codec, Vec<u8>) {
     let codec = RecordBatch::parse(bytes).expect("sound").header().codec();
     (codec, readable(bytes, codec, true, 1 << 20).expect("readable")[21..].to_vec())

@@ -1,4 +1,4 @@
-//! Answers that are not what they should be: dropped, reported, and asked for again.
+//! Invalid responses are dropped and reported, and the request is retried.
 
 use std::time::Duration;
 
@@ -11,7 +11,7 @@ use highwater_node::message::{PeerResponse, ReplicaFetched};
 
 use crate::cluster::{Cluster, settled, settled_with, small_snapshots};
 
-/// Flips a bit in the midst of these bytes.
+/// Flips a bit in the middle of these bytes.
 fn flip(bytes: &mut Bytes) {
     let mut flipped = bytes.to_vec();
     let middle = flipped.len() / 2;
@@ -91,7 +91,7 @@ fn fetch_that_nobody_answers_is_given_up_and_sent_again() {
     cluster.lose_one(|to, response| matches!(response, PeerResponse::Fetch(_)) && to == NodeId(2));
     let asked = cluster.lab.now;
     assert_eq!(cluster.produce(1, partition, Acks::All, "a"), Ok(0));
-    // A second until it counts as lost, another until the leader is asked again.
+    // One second until the fetch times out, and another until the retry.
     let took = cluster.lab.now.since(asked);
     assert!((Duration::from_secs(1)..Duration::from_secs(3)).contains(&took), "{took:?}");
 }
@@ -128,18 +128,18 @@ fn damaged_part_of_a_snapshot_is_dropped_and_the_snapshot_fetched_again() {
     catch_up_tampered_with(1, |_, bytes| flip(bytes));
 }
 
-/// Changes these bytes of a batch's header, which no checksum covers.
+/// Overwrites bytes of a batch header that the checksum does not cover.
 fn change_header<const N: usize>(bytes: &mut Bytes, at: usize, to: [u8; N]) {
     let mut changed = bytes.to_vec();
     changed[at..at + N].copy_from_slice(&to);
     *bytes = changed.into();
 }
 
-/// Produces a record that node 2 gets tampered with at first, and right in the end.
+/// Produces a record that reaches node 2 corrupted at first, and intact in the end.
 fn produce_tampered_with(tamper: impl Fn(&mut Bytes) + 'static) {
     let mut cluster = settled();
     let partition = cluster.create_topic(1, "orders", &[1, 2, 3]);
-    // Not so often that it leaves the ISR, without which the record is committed too.
+    // Not so often that node 2 leaves the ISR, or the record would commit without it.
     cluster.tamper_with(2, move |to, response| {
         let PeerResponse::Fetch(Ok(fetched)) = response else { return false };
         let Some((_, _, bytes)) = fetched.answers.iter_mut().find(|(_, _, bytes)| !bytes.is_empty()) else {
@@ -157,7 +157,7 @@ fn produce_tampered_with(tamper: impl Fn(&mut Bytes) + 'static) {
     cluster.assert_same_log(partition, 1, 2);
 }
 
-/// Lets a node that is behind fetch a snapshot, of which it gets so many parts tampered with.
+/// Has a lagging node fetch a snapshot, tampering with the first `times` chunks.
 fn catch_up_tampered_with(times: u32, tamper: impl Fn(&mut FetchSnapshotResponse, &mut Bytes) + 'static) {
     let mut cluster = settled_with(small_snapshots);
     let (active, behind) = cluster.active_and_another();

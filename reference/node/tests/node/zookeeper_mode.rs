@@ -1,4 +1,4 @@
-//! A node without a quorum: it lives from what a controller tells, and asks who was elected.
+//! A node without a quorum, which gets its metadata from the elected controller and sends its requests there.
 
 use std::collections::BTreeMap;
 
@@ -35,7 +35,7 @@ fn registered(disk: &SimulatedDisk) -> Node<SimulatedDisk> {
     node
 }
 
-/// Answers what the node asks of who was elected: it is registered, and alive.
+/// Plays the elected controller: accepts the node's registration and heartbeats.
 fn answer(node: &mut Node<SimulatedDisk>) -> Vec<Output> {
     let mut others = Vec::new();
     while let Some(output) = node.poll() {
@@ -165,7 +165,7 @@ fn disk_with_the_metadata_of_a_quorum_is_refused() {
     let config = NodeConfig::new(NodeId(1), Roles::COMBINED, "a-cluster", Uuid(1), vec![voter]);
     Node::format(&config, &disk).expect("an empty disk");
     let mut node = Node::open(config, Rules::default(), disk.clone(), 1, Instant(0)).expect("its own disk");
-    // Alone, it elects itself, and its log begins.
+    // As the only voter it elects itself and starts its log.
     while node.metadata().log.end() == 0 {
         let deadline = node.deadline().expect("an election is due");
         node.elapse(deadline);

@@ -1,7 +1,7 @@
 //! Vote, BeginQuorumEpoch and EndQuorumEpoch (KIP-595, KIP-853, KIP-996).
 //!
-//! Each names the metadata log, and nothing else: one topic, one partition. What concerns the request as a whole (its cluster) is an
-//! error of the response; what the quorum core says is one of its partition.
+//! Each message covers only the metadata log: one topic, one partition. Errors about the whole request (its
+//! cluster id) go in the response's top-level error. Errors from the quorum core go in the partition's.
 
 use highwater_core::quorum::{
     BeginQuorumEpochRequest, EndQuorumEpochRequest, EpochResponse, QuorumError, ReplicaKey, VoteRequest,
@@ -16,7 +16,7 @@ use super::{Speaker, Untranslatable, untranslatable};
 /// The topic of the metadata log.
 pub const METADATA_TOPIC: Str = Str::from_static("__cluster_metadata");
 
-/// All that a quorum may say.
+/// Every error a quorum can return.
 pub const QUORUM_ERRORS: &[QuorumError] = {
     use QuorumError::*;
     &[
@@ -32,7 +32,7 @@ pub const QUORUM_ERRORS: &[QuorumError] = {
     ]
 };
 
-/// The error of a quorum that this code is; none for 0.
+/// Parses an error code as a quorum error. `None` for 0.
 pub fn quorum_error(code: i16) -> Result<Option<QuorumError>, Untranslatable> {
     if code == 0 {
         return Ok(None);
@@ -48,22 +48,22 @@ pub fn code(error: Option<QuorumError>) -> i16 {
     error.map_or(0, |error| error as i16)
 }
 
-/// A leader as messages have it.
+/// Encodes a leader id for the wire.
 pub fn leader_id(leader: Option<NodeId>) -> i32 {
     leader.map_or(-1, |leader| leader.0)
 }
 
-/// A leader as messages have it.
+/// Decodes a leader id from the wire.
 pub fn leader(id: i32) -> Option<NodeId> {
     (id >= 0).then_some(NodeId(id))
 }
 
-/// The last epoch of a log as messages have it: 0 of an empty one, for Kafka takes what is below 0 for nonsense.
+/// Encodes a log's last epoch for the wire. An empty log has 0, because Kafka rejects negative epochs.
 pub fn last_epoch(epoch: Epoch) -> Epoch {
     epoch.max(0)
 }
 
-/// The errors of a whole response end the matter.
+/// Fails if a response has a top-level error.
 pub fn whole(name: &str, code: i16) -> Result<(), Untranslatable> {
     match ErrorCode(code).check() {
         Ok(()) => Ok(()),
@@ -71,7 +71,7 @@ pub fn whole(name: &str, code: i16) -> Result<(), Untranslatable> {
     }
 }
 
-/// What a message about the metadata log says of it: that alone is in it.
+/// Extracts the metadata log's partition from a message, which must contain no other.
 macro_rules! only_partition {
     ($topics:expr, $name:ident, $index:ident) => {{
         let mut topics = $topics.into_iter();
@@ -89,14 +89,14 @@ macro_rules! only_partition {
 }
 pub(super) use only_partition;
 
-/// That a message is about something else than the metadata log.
+/// The error for a message about anything other than the metadata log.
 pub fn elsewhere(name: &str) -> Untranslatable {
     Untranslatable(format!("{name} is not about partition 0 of {METADATA_TOPIC} alone"))
 }
 
 // ---- Vote ----
 
-/// Asks.
+/// Builds the wire request.
 pub fn vote(asked: &VoteRequest, speaker: &Speaker) -> vote::VoteRequest {
     let partition = vote::request::PartitionData {
         partition_index: 0,
@@ -115,7 +115,7 @@ pub fn vote(asked: &VoteRequest, speaker: &Speaker) -> vote::VoteRequest {
     }
 }
 
-/// Is asked.
+/// Parses the wire request.
 pub fn vote_asked(request: vote::VoteRequest) -> Result<VoteRequest, Untranslatable> {
     let voter = NodeId(request.voter_id);
     let partition = only_partition!(request.topics, topic_name, partition_index);
@@ -130,7 +130,7 @@ pub fn vote_asked(request: vote::VoteRequest) -> Result<VoteRequest, Untranslata
     })
 }
 
-/// Answers.
+/// Builds the wire response.
 pub fn vote_answer(answer: &VoteResponse) -> vote::VoteResponse {
     let partition = vote::response::PartitionData {
         partition_index: 0,
@@ -143,7 +143,7 @@ pub fn vote_answer(answer: &VoteResponse) -> vote::VoteResponse {
     vote::VoteResponse { topics, ..Default::default() }
 }
 
-/// Is answered.
+/// Parses the wire response.
 pub fn vote_answered(response: vote::VoteResponse) -> Result<VoteResponse, Untranslatable> {
     whole("Vote", response.error_code)?;
     let partition = only_partition!(response.topics, topic_name, partition_index);
@@ -156,10 +156,10 @@ pub fn vote_answered(response: vote::VoteResponse) -> Result<VoteResponse, Untra
     })
 }
 
-/// The answers to BeginQuorumEpoch and to EndQuorumEpoch are the same but for their types.
+/// The responses to BeginQuorumEpoch and EndQuorumEpoch differ only in their types.
 macro_rules! epoch_answers {
     ($module:ident :: $Response:ident, $name:literal, $answer:ident, $answered:ident) => {
-        /// Answers.
+        /// Builds the wire response.
         pub fn $answer(answer: &EpochResponse) -> $module::$Response {
             use $module::response::{PartitionData, TopicData};
             let partition = PartitionData {
@@ -172,7 +172,7 @@ macro_rules! epoch_answers {
             $module::$Response { topics, ..Default::default() }
         }
 
-        /// Is answered.
+        /// Parses the wire response.
         pub fn $answered(response: $module::$Response) -> Result<EpochResponse, Untranslatable> {
             whole($name, response.error_code)?;
             let partition = only_partition!(response.topics, topic_name, partition_index);
@@ -188,7 +188,7 @@ macro_rules! epoch_answers {
 
 // ---- BeginQuorumEpoch ----
 
-/// Asks.
+/// Builds the wire request.
 pub fn begin(
     asked: &BeginQuorumEpochRequest,
     speaker: &Speaker,
@@ -208,7 +208,7 @@ pub fn begin(
     }
 }
 
-/// Is asked.
+/// Parses the wire request.
 pub fn begin_asked(
     request: begin_quorum_epoch::BeginQuorumEpochRequest,
 ) -> Result<BeginQuorumEpochRequest, Untranslatable> {
@@ -231,7 +231,7 @@ epoch_answers!(
 
 // ---- EndQuorumEpoch ----
 
-/// Asks.
+/// Builds the wire request.
 pub fn end(asked: &EndQuorumEpochRequest, speaker: &Speaker) -> end_quorum_epoch::EndQuorumEpochRequest {
     use end_quorum_epoch::request::{EndQuorumEpochRequest, PartitionData, ReplicaInfo, TopicData};
     // The order of successors is only a hint, so the node id is enough.
@@ -250,7 +250,7 @@ pub fn end(asked: &EndQuorumEpochRequest, speaker: &Speaker) -> end_quorum_epoch
     }
 }
 
-/// Is asked.
+/// Parses the wire request.
 pub fn end_asked(
     request: end_quorum_epoch::EndQuorumEpochRequest,
 ) -> Result<EndQuorumEpochRequest, Untranslatable> {

@@ -1,4 +1,4 @@
-//! Fetch of the quorum's log, and FetchSnapshot (KIP-595, KIP-630).
+//! Fetch for the quorum's log, and FetchSnapshot (KIP-595, KIP-630).
 
 use bytes::Bytes;
 use highwater_core::quorum::{
@@ -19,7 +19,8 @@ use super::{Speaker, Untranslatable};
 /// A fetch without a session (KIP-227).
 pub const NO_SESSION: i32 = -1;
 
-/// Who fetches, and under which broker epoch; none if it is a consumer. Before version 15 it stands elsewhere, without an epoch.
+/// The fetching replica and its broker epoch, or `None` for a consumer. Before version 15 the id is in
+/// another field and there is no epoch.
 pub fn fetcher(request: &fetch::FetchRequest) -> Option<(NodeId, i64)> {
     let ReplicaState { replica_id, replica_epoch } = request.replica_state;
     if replica_id >= 0 {
@@ -29,35 +30,35 @@ pub fn fetcher(request: &fetch::FetchRequest) -> Option<(NodeId, i64)> {
     }
 }
 
-/// Whether a fetch is about the metadata log.
+/// Whether a fetch is for the metadata log.
 pub fn is_of_metadata(request: &fetch::FetchRequest) -> bool {
     let is = |topic: &FetchTopic| topic.topic_id == Uuid::METADATA || topic.topic == METADATA_TOPIC;
     request.topics.first().is_some_and(is)
 }
 
-/// A time as the wire has it, in milliseconds.
+/// Encodes a wait in milliseconds for the wire.
 pub fn milliseconds(wait: u32) -> i32 {
     i32::try_from(wait).unwrap_or(i32::MAX)
 }
 
-/// What the wire has with a sign; below 0 counts as 0.
+/// Decodes a signed wire value, treating negatives as 0.
 pub fn unsigned(number: i32) -> u32 {
     u32::try_from(number).unwrap_or(0)
 }
 
-/// Where a follower has to truncate, as the wire has it.
+/// Encodes a follower's truncation point for the wire.
 pub fn diverging(end: Option<EpochEnd>) -> EpochEndOffset {
     end.map_or_else(Default::default, |end| EpochEndOffset { epoch: end.epoch, end_offset: end.end })
 }
 
-/// Where the wire says that a follower has to truncate, if it does.
+/// Decodes a follower's truncation point, if there is one.
 pub fn diverged(end: &EpochEndOffset) -> Option<EpochEnd> {
     (end.end_offset >= 0).then_some(EpochEnd { epoch: end.epoch, end: end.end_offset })
 }
 
-// ---- of the metadata log ----
+// ---- metadata log ----
 
-/// Asks.
+/// Builds the wire request.
 pub fn quorum(asked: &FetchRequest, speaker: &Speaker) -> fetch::FetchRequest {
     let partition = FetchPartition {
         partition: 0,
@@ -83,7 +84,7 @@ pub fn quorum(asked: &FetchRequest, speaker: &Speaker) -> fetch::FetchRequest {
     }
 }
 
-/// Is asked.
+/// Parses the wire request.
 pub fn quorum_asked(request: fetch::FetchRequest) -> Result<FetchRequest, Untranslatable> {
     let of = || elsewhere("Fetch");
     let (id, _) =
@@ -102,13 +103,13 @@ pub fn quorum_asked(request: fetch::FetchRequest) -> Result<FetchRequest, Untran
         epoch: partition.current_leader_epoch,
         offset: partition.fetch_offset,
         last_epoch: partition.last_fetched_epoch,
-        // Who does not say has the largest number there is: it is never behind.
+        // If omitted, the field defaults to the maximum, so the sender never counts as behind.
         high_watermark: (partition.high_watermark >= 0).then_some(partition.high_watermark),
         max_wait_ms,
     })
 }
 
-/// Answers, with the bytes of the records.
+/// Builds the wire response with the record bytes.
 pub fn quorum_answer(answer: &FetchResponse, records: Bytes) -> fetch::FetchResponse {
     let snapshot = answer.snapshot.map_or_else(Default::default, |snapshot| fetch::response::SnapshotId {
         end_offset: snapshot.end,
@@ -134,7 +135,7 @@ pub fn quorum_answer(answer: &FetchResponse, records: Bytes) -> fetch::FetchResp
     fetch::FetchResponse { responses: vec![topic], ..Default::default() }
 }
 
-/// Is answered, with the bytes of the records. Which records they are, the node finds out.
+/// Parses the wire response and returns it with the record bytes, which the node parses.
 pub fn quorum_answered(response: fetch::FetchResponse) -> Result<(FetchResponse, Bytes), Untranslatable> {
     let of = || elsewhere("the answer to Fetch");
     whole("Fetch", response.error_code)?;
@@ -160,9 +161,9 @@ pub fn quorum_answered(response: fetch::FetchResponse) -> Result<(FetchResponse,
     Ok((answer, partition.records.unwrap_or_default()))
 }
 
-// ---- of a snapshot ----
+// ---- snapshots ----
 
-/// Asks.
+/// Builds the wire request.
 pub fn snapshot(asked: &FetchSnapshotRequest, speaker: &Speaker) -> fetch_snapshot::FetchSnapshotRequest {
     use fetch_snapshot::request::{FetchSnapshotRequest, PartitionSnapshot, SnapshotId, TopicSnapshot};
     let partition = PartitionSnapshot {
@@ -180,7 +181,7 @@ pub fn snapshot(asked: &FetchSnapshotRequest, speaker: &Speaker) -> fetch_snapsh
     }
 }
 
-/// Is asked.
+/// Parses the wire request.
 pub fn snapshot_asked(
     request: fetch_snapshot::FetchSnapshotRequest,
 ) -> Result<FetchSnapshotRequest, Untranslatable> {
@@ -198,7 +199,7 @@ pub fn snapshot_asked(
     })
 }
 
-/// Answers, with the bytes.
+/// Builds the wire response with the snapshot bytes.
 pub fn snapshot_answer(
     answer: &FetchSnapshotResponse,
     bytes: Bytes,
@@ -219,7 +220,7 @@ pub fn snapshot_answer(
     FetchSnapshotResponse { topics, ..Default::default() }
 }
 
-/// Is answered, with the bytes.
+/// Parses the wire response and returns it with the snapshot bytes.
 pub fn snapshot_answered(
     response: fetch_snapshot::FetchSnapshotResponse,
 ) -> Result<(FetchSnapshotResponse, Bytes), Untranslatable> {

@@ -1,13 +1,15 @@
-//! Between the quorum's messages and Kafka's, both ways: Vote, BeginQuorumEpoch, EndQuorumEpoch, Fetch and FetchSnapshot.
+//! Translates between the quorum's messages and Kafka's: Vote, BeginQuorumEpoch, EndQuorumEpoch, Fetch and
+//! FetchSnapshot.
 //!
-//! [`encode`] makes a frame of what a member wants sent, in the newest version; [`decode`] makes of the frame that answers it what the member
-//! expects. [`asked`] and [`answer`] are the other side, in whatever version the other speaks.
+//! [`encode`] turns a member's request into a frame in the newest version, and [`decode`] parses the response
+//! frame. [`asked`] and [`answer`] are the server side, and use whichever version the peer speaks.
 //!
-//! Where voters change, these messages also say where the leader is (KIP-853). The functions that end in `_located` pass that on.
+//! When voters can change, these messages also carry the leader's endpoints (KIP-853). The functions ending
+//! in `_located` pass them on.
 //!
 //! # Invariants
-//! - Every field that the core needs comes out as it went in.
-//! - What is not expected (another topic, an error code that no quorum says) is an error here, never a guess.
+//! - Every field that the core needs round-trips unchanged.
+//! - Unexpected input (another topic, an error code no quorum returns) is an error, never guessed at.
 
 pub mod election;
 pub mod fetch;
@@ -24,18 +26,18 @@ use highwater_wire::header::{RequestHeader, decode_response};
 use highwater_wire::messages as wire;
 use highwater_wire::{Api, ErrorCode, Message, Request as Asks, Str};
 
-/// What a member says of itself in what it asks of others.
+/// The details about itself that a member puts in its requests.
 #[derive(Debug, Clone)]
 pub struct Speaker {
     /// `cluster.id`.
     pub cluster: Str,
-    /// What it calls itself.
+    /// Its client id.
     pub name: Str,
-    /// How many bytes of a snapshot it takes at a time.
+    /// The maximum snapshot bytes it accepts per response.
     pub snapshot_bytes_max: i32,
 }
 
-/// Why something cannot be said in the other's words.
+/// Why a message cannot be translated.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Untranslatable(pub String);
 
@@ -47,14 +49,14 @@ impl fmt::Display for Untranslatable {
 
 impl std::error::Error for Untranslatable {}
 
-/// An error with a sentence.
+/// Returns an error with this message.
 pub(crate) fn untranslatable<T>(what: impl Into<String>) -> Result<T, Untranslatable> {
     Err(Untranslatable(what.into()))
 }
 
-// ---- who asks ----
+// ---- client side ----
 
-/// The frame that asks another member this.
+/// Encodes a request to another member.
 ///
 /// # Errors
 /// If it is too long for the protocol.
@@ -62,10 +64,10 @@ pub fn encode(request: &Request, speaker: &Speaker, correlation: i32) -> Result<
     encode_located(request, speaker, correlation, &[])
 }
 
-/// As [`encode`], with the sender's own endpoints, which a leader announces.
+/// Like [`encode`], with the sender's own endpoints, which a leader announces.
 ///
 /// # Errors
-/// As [`encode`].
+/// Same as [`encode`].
 pub fn encode_located(
     request: &Request,
     speaker: &Speaker,
@@ -100,24 +102,25 @@ fn ask<R: Asks>(request: &R, speaker: &Speaker, correlation: i32) -> Result<Fram
         .map_err(|error| Untranslatable(format!("{} has {error}", R::NAME)))
 }
 
-/// What the frame (without its length) that answers `request` says, and the bytes of records or of a snapshot that came along.
+/// Decodes the response to `request` from a frame without its length prefix. Also returns any record or
+/// snapshot bytes.
 ///
 /// # Errors
-/// If it does not answer that.
+/// If the frame is not a response to that request.
 pub fn decode(request: &Request, frame: Bytes) -> Result<(Response, Bytes), Untranslatable> {
     decode_located(request, frame, &mut None)
 }
 
-/// As [`decode`]. If the response says where the leader is, `leader` is set to its host and port.
+/// Like [`decode`]. If the response gives the leader's endpoint, sets `leader` to its host and port.
 ///
 /// # Errors
-/// As [`decode`].
+/// Same as [`decode`].
 pub fn decode_located(
     request: &Request,
     frame: Bytes,
     leader: &mut Option<(Str, u16)>,
 ) -> Result<(Response, Bytes), Untranslatable> {
-    /// The only node that a quorum's response locates is the leader.
+    /// The only endpoint in a quorum's response is the leader's.
     macro_rules! said {
         ($request:ident) => {{
             let said = said::<wire::$request>(frame)?;
@@ -152,36 +155,36 @@ fn said<R: Asks>(frame: Bytes) -> Result<R::Response, Untranslatable> {
         .map_err(|error| Untranslatable(format!("the answer to {} {error}", R::NAME)))
 }
 
-// ---- who is asked ----
+// ---- server side ----
 
-/// What came of a request.
+/// The result of decoding a request.
 #[derive(Debug)]
 pub enum Asked {
-    /// It is this.
+    /// The decoded request.
     Request(Request),
-    /// It is refused as a whole: send this.
+    /// The whole request is rejected. Send this frame in response.
     Refused(Frame),
 }
 
-/// What a request asks of a member of `cluster`.
+/// Decodes a request to a member of `cluster`.
 ///
 /// # Errors
-/// If it cannot be read, or is of no API that members have. The connection is of no more use then.
+/// If it is malformed, or for an API that members do not serve. The connection is then unusable.
 pub fn asked(header: &RequestHeader, body: Bytes, cluster: &str) -> Result<Asked, Untranslatable> {
     asked_located(header, body, cluster, &mut Vec::new())
 }
 
-/// As [`asked`]. The endpoints that a leader announces are added to `leader`.
+/// Like [`asked`]. Appends the endpoints that a leader announces to `leader`.
 ///
 /// # Errors
-/// As [`asked`].
+/// Same as [`asked`].
 pub fn asked_located(
     header: &RequestHeader,
     body: Bytes,
     cluster: &str,
     leader: &mut Vec<VoterEndpoint>,
 ) -> Result<Asked, Untranslatable> {
-    /// Reads one, and says what it is about; or refuses it by the error code of its whole response.
+    /// Decodes and translates a request, or rejects it with a top-level error code.
     macro_rules! read {
         ($request:ident, $response:ident, $kind:ident, $translate:path $(, $endpoints:ident)?) => {{
             let request = body_of::<wire::$request>(header, body)?;
@@ -235,18 +238,18 @@ fn body_of<R: Asks>(header: &RequestHeader, body: Bytes) -> Result<R, Untranslat
         .map_err(|error| Untranslatable(format!("{} v{} {error}", R::NAME, header.version)))
 }
 
-/// The frame that answers the request with this header.
+/// Encodes the response to the request with this header.
 ///
 /// # Errors
-/// If it answers something else, or cannot be said in the version of the request.
+/// If the response is for another API, or cannot be expressed in the request's version.
 pub fn answer(header: &RequestHeader, response: &Response, bytes: Bytes) -> Result<Frame, Untranslatable> {
     answer_located(header, response, bytes, None)
 }
 
-/// As [`answer`], with the host and port of the leader that the response names.
+/// Like [`answer`], with the host and port of the leader that the response names.
 ///
 /// # Errors
-/// As [`answer`].
+/// Same as [`answer`].
 pub fn answer_located(
     header: &RequestHeader,
     response: &Response,

@@ -11,7 +11,8 @@ fn speaker() -> Speaker {
     Speaker { cluster: text("ours"), name: text("member-2"), snapshot_bytes_max: 1 << 20 }
 }
 
-/// One of each, with the answer to it and its bytes. EndQuorumEpoch names candidates without their directories.
+/// One request of each kind, with its response and payload. EndQuorumEpoch lists candidates without their
+/// directories.
 fn conversations() -> Vec<(Request, Response, Bytes)> {
     let snapshot = SnapshotId { end: 40, epoch: 3 };
     let vote = VoteRequest {
@@ -65,7 +66,7 @@ fn conversations() -> Vec<(Request, Response, Bytes)> {
     ]
 }
 
-/// What follows the length.
+/// The frame without its length prefix.
 fn content(frame: &Frame) -> Bytes {
     Bytes::from(frame.to_bytes()).slice(4..)
 }

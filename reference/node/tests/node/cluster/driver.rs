@@ -15,10 +15,10 @@ use highwater_node::{Node, NodeConfig, OpenError, Role, Rules};
 /// Selects a request, given its sender.
 type IsMeant = Box<dyn Fn(NodeId, &PeerRequest) -> bool>;
 
-/// Changes a response on its way from one node to another. It is lost if this returns false.
+/// Modifies a response in flight between two nodes. Returning false drops it.
 type Tamper = Box<dyn FnMut(NodeId, NodeId, &mut PeerResponse) -> bool>;
 
-/// The steps of a node, and the real time that they took.
+/// A node's step count and the real time the steps took.
 #[derive(Debug, Default, Clone)]
 pub(crate) struct Work {
     pub(crate) steps: u64,
@@ -34,7 +34,7 @@ pub(crate) struct Cluster<D: Disk> {
     pub(crate) reports: Vec<(NodeId, String)>,
     pub(crate) stopped: BTreeMap<NodeId, Option<String>>,
     pub(crate) tamper: Option<Tamper>,
-    /// The next request that this selects is lost.
+    /// Drops the next request that matches.
     pub(crate) lost_request: Option<IsMeant>,
     /// Whether flushes run outside the node, through a flusher.
     pub(crate) flushes_elsewhere: bool,
@@ -45,7 +45,7 @@ pub(crate) struct Cluster<D: Disk> {
     pub(crate) keeps_requests: bool,
     pub(crate) work: BTreeMap<NodeId, Work>,
     pub(super) answers: BTreeMap<u64, ClientResponse>,
-    /// Unanswered requests: by receiver and token, the sender and its correlation id.
+    /// Unanswered requests: maps receiver and token to sender and correlation id.
     asked: BTreeMap<(NodeId, u64), (NodeId, u64)>,
     starts: u64,
 }
@@ -114,7 +114,7 @@ impl<D: Disk> Cluster<D> {
         Ok(())
     }
 
-    /// Ends a running node at once.
+    /// Kills a running node.
     pub(crate) fn remove(&mut self, id: i32) {
         self.nodes.remove(&NodeId(id)).expect("a running node");
         self.lab.crash(NodeId(id));
