@@ -11,7 +11,7 @@ use highwater_core::{Epoch, NodeId, Offset, Token};
 pub enum Input {
     /// A request from another member arrived. The response will carry the token, perhaps much later.
     Request {
-        /// Names the request; chosen by the driver.
+        /// Identifies the request. Chosen by the driver.
         token: Token,
         /// The request.
         request: Request,
@@ -32,14 +32,14 @@ pub enum Input {
     },
     /// Proposes a record. Completes with [`Output::Proposed`] and the same token.
     Propose {
-        /// Names the proposal; chosen by the driver.
+        /// Identifies the proposal. Chosen by the driver.
         token: Token,
         /// The record.
         record: Bytes,
     },
     /// Requests a linearizable read. Completes with [`Output::Readable`] and the same token.
     Read {
-        /// Names the read; chosen by the driver.
+        /// Identifies the read. Chosen by the driver.
         token: Token,
     },
     /// Resigns if it is the leader, and proposes a successor.
@@ -54,7 +54,7 @@ pub enum Output<A> {
     Send {
         /// The recipient.
         to: NodeId,
-        /// Names the request.
+        /// Identifies the request.
         correlation: u64,
         /// The request.
         request: Request,

@@ -24,10 +24,10 @@ use crate::waiting::{Outstanding, Waiter, Waiting};
 /// How many bytes of the log are applied at a time.
 const APPLY_BYTES: usize = 1 << 20;
 
-/// A batch of proposals holds about so many bytes at most.
+/// The approximate maximum size of a batch of proposals.
 const BATCH_BYTES: usize = 1 << 20;
 
-/// A record of a snapshot holds so many bytes of the state.
+/// Bytes of state per snapshot record.
 const SNAPSHOT_RECORD: usize = 32 << 10;
 
 /// A member of a quorum: the quorum core, its log on a disk, and the state machine that the log is applied
@@ -37,9 +37,9 @@ const SNAPSHOT_RECORD: usize = 32 << 10;
 /// it returns no more outputs. Proposals made between two polls are appended as one batch, with one flush.
 ///
 /// - `applied <= committed <=` the end of the log, except while a snapshot is being loaded.
-/// - The machine is what the records below `applied` add up to.
+/// - The state machine reflects exactly the records below `applied`.
 /// - Every proposal and every read ends in exactly one output.
-/// - After [`Output::Stopped`] nothing happens any more.
+/// - Nothing happens after [`Output::Stopped`].
 #[derive(Debug)]
 pub struct Replica<D: Disk, S: StateMachine> {
     config: Config,
@@ -78,7 +78,8 @@ impl<D: Disk, S: StateMachine> Replica<D, S> {
         Ok(meta_properties::load(disk)?.and_then(|found| found.directory_id).unwrap_or_default())
     }
 
-    /// As [`Replica::format`], for the first member of a quorum whose voters can change. It is the only voter until it adds others.
+    /// Like [`Replica::format`], for the first member of a quorum whose voters can change. It is the only
+    /// voter until it adds others.
     ///
     /// # Errors
     /// If the disk belongs to another member.
@@ -86,8 +87,9 @@ impl<D: Disk, S: StateMachine> Replica<D, S> {
         Self::format_dynamic(config, disk, true)
     }
 
-    /// As [`Replica::format`], for a member that joins a quorum whose voters can change, or that has lost its disk. It asks the members in
-    /// [`Config::voters`] for the leader, and observes until it is added.
+    /// Like [`Replica::format`], for a member that joins a quorum whose voters can change, or that has lost
+    /// its disk. It asks the members in [`Config::voters`] for the leader, and is an observer until it is
+    /// added.
     ///
     /// # Errors
     /// If the disk belongs to another member.
@@ -133,7 +135,7 @@ impl<D: Disk, S: StateMachine> Replica<D, S> {
         Self::open_under((rules, reconfig::Rules::default()), config, disk, blank, seed, now)
     }
 
-    /// As [`Replica::open_flawed`], with the rules of voter changes too.
+    /// Like [`Replica::open_flawed`], with the rules for voter changes too.
     ///
     /// # Errors
     /// As [`Replica::open`].
@@ -160,7 +162,7 @@ impl<D: Disk, S: StateMachine> Replica<D, S> {
         check(&config)?;
         let election = quorum_state::load(&disk, METADATA)?.unwrap_or_default();
         let latest = snapshot::latest(&disk, METADATA)?;
-        // Before the log is opened, so that a damaged snapshot is refused before anything is mended.
+        // Load it before opening the log, so that a damaged snapshot is rejected before anything is repaired.
         let loaded = latest.map(|id| load_snapshot(&disk, id)).transpose()?;
         let (machine, contained) = match &loaded {
             Some((state, contained)) => (restore(latest, state)?, *contained),
@@ -282,7 +284,7 @@ impl<D: Disk, S: StateMachine> Replica<D, S> {
             flusher = replica.log.flusher()?;
             match flusher {
                 Some(_) => Ok(()),
-                // A snapshot has flushed it, of which the core, which waits, has not heard.
+                // A snapshot already flushed the log, but the core is still waiting to hear that.
                 None => replica.log.flush(replica.now),
             }
         });
@@ -347,7 +349,7 @@ impl<D: Disk, S: StateMachine> Replica<D, S> {
         }
         self.now = now;
         if let Err(Fatal(why)) = act(self).and_then(|()| self.settle()) {
-            // What it had not said yet is not said, but those who wait are told.
+            // Drop the pending outputs, but fail the waiting callers.
             self.outputs.clear();
             self.give_up(ProposeError::Stopped);
             self.outputs.push_back(Output::Stopped(why));
@@ -391,7 +393,7 @@ impl<D: Disk, S: StateMachine> Replica<D, S> {
         }
     }
 
-    /// Why nothing can be proposed at present.
+    /// Why proposals are currently rejected, if they are.
     fn refusal(&self) -> Option<ProposeError> {
         if !self.serves {
             return Some(self.not_leader());
@@ -402,12 +404,14 @@ impl<D: Disk, S: StateMachine> Replica<D, S> {
     }
 
     fn not_leader(&self) -> ProposeError {
-        // Itself, if its epoch's first record is not committed yet: no use to say so.
+        // The leader is this member itself if its epoch's first record is not committed yet. Naming it would
+        // not help.
         let leader = self.log.core().leader().filter(|leader| *leader != self.config.id);
         ProposeError::NotLeader { leader }
     }
 
-    /// Appends what was proposed since the last time. Reads wait for the last record; if there is none, for one without a value, which says nothing.
+    /// Appends the proposals made since the last call. Reads wait for the last record, or for a no-op record
+    /// without a value if there is none.
     fn append(&mut self) -> Result<(), Fatal> {
         let mut proposals = std::mem::take(&mut self.proposals).into_iter().peekable();
         loop {
@@ -433,7 +437,7 @@ impl<D: Disk, S: StateMachine> Replica<D, S> {
     fn append_batch(&mut self, batch: &[(Token, Bytes)], reads: &[Token]) -> Result<(), Fatal> {
         let timestamp = self.settings.timestamp_ms(self.now);
         let count = u32::try_from(batch.len().max(1)).unwrap_or(u32::MAX);
-        // Who waits is noted before anything that follows can answer them.
+        // Register the waiters first, since the steps that follow can complete them.
         let (base, epoch) = (self.log.core().log().end(), self.log.core().epoch());
         for ((token, _), offset) in batch.iter().zip(base..) {
             self.waiting.push(offset, epoch, Waiter::Proposal(*token));
@@ -452,13 +456,13 @@ impl<D: Disk, S: StateMachine> Replica<D, S> {
             builder.build()
         })?;
         if appended.is_none() {
-            // It serves as long as it leads, so this is not to be.
+            // Should not happen: a member only serves while it leads.
             self.give_up(self.not_leader());
         }
         Ok(())
     }
 
-    /// Does what follows from a step.
+    /// Carries out the consequences of a step.
     fn settle(&mut self) -> Result<(), Fatal> {
         loop {
             while let Some(left) = self.log.poll() {
@@ -493,7 +497,7 @@ impl<D: Disk, S: StateMachine> Replica<D, S> {
             }
             Left::Unlead => {
                 self.serves = false;
-                // What is known to be committed is answered as such.
+                // Complete the requests that are known to be committed first.
                 self.apply_committed()?;
                 self.give_up(self.not_leader());
             }
@@ -503,7 +507,7 @@ impl<D: Disk, S: StateMachine> Replica<D, S> {
         Ok(())
     }
 
-    /// All that wait are told: `why` if nothing was done of what they wanted.
+    /// Fails all pending requests. Those that had no effect get `why`.
     fn give_up(&mut self, why: ProposeError) {
         for (token, _) in std::mem::take(&mut self.proposals) {
             self.outputs.push_back(Output::Proposed { token, result: Err(why) });
@@ -557,7 +561,7 @@ impl<D: Disk, S: StateMachine> Replica<D, S> {
         Ok(())
     }
 
-    /// Tells those who waited for this record.
+    /// Completes the requests waiting for this record.
     fn answer(&mut self, offset: Offset, epoch: Epoch, mut answer: Option<S::Answer>) {
         while let Some((waiter, is_it)) = self.waiting.next(offset, epoch) {
             self.outputs.push_back(match waiter {
@@ -588,7 +592,7 @@ impl<D: Disk, S: StateMachine> Replica<D, S> {
         Ok(())
     }
 
-    /// Whether one was taken.
+    /// Returns whether a snapshot was taken.
     fn take_snapshot(&mut self) -> Result<bool, Fatal> {
         let known = self.log.core().snapshot().map_or(0, |snapshot| snapshot.end);
         if self.applied <= known {
@@ -610,7 +614,7 @@ impl<D: Disk, S: StateMachine> Replica<D, S> {
     }
 }
 
-/// The bytes of the state that a snapshot holds, and the timestamp of the last record in it.
+/// Returns the state bytes in a snapshot and the timestamp of its last record.
 fn load_snapshot<D: Disk>(disk: &D, id: SnapshotId) -> Result<(Vec<u8>, i64), Fatal> {
     let name = snapshot::name(id);
     let reader = SnapshotReader::open(disk, METADATA, id)?;
@@ -628,7 +632,7 @@ fn restore<S: StateMachine>(id: Option<SnapshotId>, mut state: &[u8]) -> Result<
     })
 }
 
-/// Refuses what contradicts itself.
+/// Rejects inconsistent settings.
 fn check(config: &Config) -> Result<(), OpenError> {
     let refuse = |place: &str, message: String| Err(OpenError { place: place.to_owned(), message });
     let NodeId(id) = config.id;

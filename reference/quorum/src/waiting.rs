@@ -1,24 +1,24 @@
-//! Who waits for a record to be applied, and what was sent and not answered.
+//! Requests waiting for a record to be applied, and requests in flight.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use highwater_core::quorum::Request;
 use highwater_core::{Epoch, Instant, NodeId, Offset, Token};
 
-/// Who waits for what.
+/// A request waiting for a record.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Waiter {
-    /// For its own record.
+    /// Waits for its own record.
     Proposal(Token),
-    /// For one that was appended after it was asked.
+    /// Waits for a record appended after the read was requested.
     Read(Token),
-    /// For its VotersRecord.
+    /// Waits for its VotersRecord.
     Change(Token),
 }
 
-/// Those that wait for records that this member appended while it leads, in the order of offsets.
+/// Requests waiting for records that this member appended as leader, in offset order.
 ///
-/// - All are of the epoch that it leads: when it leads no more, nobody waits.
+/// - All belong to the epoch it leads. The queue is emptied when it loses leadership.
 #[derive(Debug, Default)]
 pub(crate) struct Waiting {
     line: VecDeque<(Offset, Epoch, Waiter)>,
@@ -29,26 +29,26 @@ impl Waiting {
         self.line.len()
     }
 
-    /// Offsets never fall.
+    /// Offsets must not decrease.
     pub(crate) fn push(&mut self, offset: Offset, epoch: Epoch, waiter: Waiter) {
         self.line.push_back((offset, epoch, waiter));
     }
 
-    /// The next that waits for this record, which is applied now. Who waits for an earlier one, or for one of another epoch, waits for a record that
-    /// is not there.
+    /// Pops the next waiter at or before the record just applied. The flag is false if it waited for an
+    /// earlier offset or another epoch, so its record is not in the log.
     pub(crate) fn next(&mut self, offset: Offset, epoch: Epoch) -> Option<(Waiter, bool)> {
         let &(waited, of, waiter) = self.line.front().filter(|(waited, ..)| *waited <= offset)?;
         self.line.pop_front();
         Some((waiter, (waited, of) == (offset, epoch)))
     }
 
-    /// Nobody waits any more.
+    /// Removes all waiters.
     pub(crate) fn give_up(&mut self) -> impl Iterator<Item = Waiter> {
         std::mem::take(&mut self.line).into_iter().map(|(_, _, waiter)| waiter)
     }
 }
 
-/// Requests that were sent. Each is answered, failed, or given up at its deadline.
+/// Requests in flight. Each gets a response, fails, or times out at its deadline.
 #[derive(Debug, Default)]
 pub(crate) struct Outstanding {
     sent: BTreeMap<u64, (NodeId, Request, Instant)>,
@@ -57,12 +57,12 @@ pub(crate) struct Outstanding {
 }
 
 impl Outstanding {
-    /// Numbers go on from `start`: what comes late for an earlier start of the member matches nothing.
+    /// Correlation ids continue from `start`, so late responses from before a restart match nothing.
     pub(crate) fn from(start: u64) -> Self {
         Self { last: start, ..Self::default() }
     }
 
-    /// The number of a request that goes out.
+    /// Registers an outgoing request and returns its correlation id.
     pub(crate) fn send(&mut self, to: NodeId, request: Request, deadline: Instant) -> u64 {
         self.last += 1;
         self.sent.insert(self.last, (to, request, deadline));
@@ -70,7 +70,7 @@ impl Outstanding {
         self.last
     }
 
-    /// What was asked under this number, which thereby is settled.
+    /// Removes and returns the request with this correlation id.
     pub(crate) fn settle(&mut self, correlation: u64) -> Option<(NodeId, Request)> {
         let (to, request, deadline) = self.sent.remove(&correlation)?;
         self.deadlines.remove(&(deadline, correlation));
@@ -81,7 +81,7 @@ impl Outstanding {
         self.deadlines.first().map(|(deadline, _)| *deadline)
     }
 
-    /// One that is due, which thereby is settled.
+    /// Removes and returns a request that has timed out.
     pub(crate) fn pop_due(&mut self, now: Instant) -> Option<(NodeId, Request)> {
         let &(deadline, correlation) = self.deadlines.first()?;
         if deadline > now {

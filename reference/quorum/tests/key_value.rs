@@ -1,4 +1,4 @@
-//! Three processes of the example, of which the leader dies by kill -9.
+//! Runs three processes of the example, and kills the leader with kill -9.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -9,15 +9,15 @@ use std::process::{Child, Command};
 use std::thread::yield_now;
 use std::time::{Duration, Instant};
 
-/// All of the test takes no longer.
+/// The time limit for the whole test.
 const PATIENCE: Duration = Duration::from_secs(30);
 
-/// How long one answer may take.
+/// The time limit for one response.
 const ANSWER_MAX: Duration = Duration::from_secs(2);
 
 const IDS: [usize; 3] = [1, 2, 3];
 
-/// The example, which `cargo test` has built beside this.
+/// The example binary, which `cargo test` builds alongside this test.
 fn example() -> PathBuf {
     let own = std::env::current_exe().expect("the path of this test");
     let target = own.ancestors().nth(2).expect("target/debug/deps/this");
@@ -34,7 +34,7 @@ struct Cluster {
     directory: tempfile::TempDir,
     processes: BTreeMap<usize, Child>,
     deadline: Instant,
-    /// Whom to ask first.
+    /// The process to try first.
     leader: usize,
 }
 
@@ -73,7 +73,7 @@ impl Cluster {
         yield_now();
     }
 
-    /// One line to one process, and its answer.
+    /// Sends a line to one process and returns its response.
     fn ask(&self, id: usize, line: &str) -> io::Result<String> {
         let stream = TcpStream::connect(client_address(self.directory.path(), id)?)?;
         stream.set_read_timeout(Some(ANSWER_MAX))?;
@@ -87,7 +87,7 @@ impl Cluster {
         }
     }
 
-    /// One line to whoever leads, until there is an answer. All lines can be said twice.
+    /// Sends a line to the leader, retrying until it responds. All commands are safe to repeat.
     fn ask_leader(&mut self, line: &str) -> String {
         loop {
             self.in_time();
@@ -111,14 +111,14 @@ impl Cluster {
 impl Drop for Cluster {
     fn drop(&mut self) {
         for process in self.processes.values_mut() {
-            // It may have ended by itself, of which the test has told.
+            // It may have exited already, which the test will have reported.
             let _ = process.kill();
             let _ = process.wait();
         }
     }
 }
 
-/// The second line of what the process wrote down.
+/// The second line of the process's address file.
 fn client_address(directory: &Path, id: usize) -> io::Result<String> {
     let text = fs::read_to_string(directory.join(format!("{id}.address")))?;
     text.lines().nth(1).map(str::to_owned).ok_or_else(|| io::ErrorKind::InvalidData.into())

@@ -1,4 +1,4 @@
-//! A member that runs, over TCP and a real disk.
+//! Tests of a running member, over TCP and a real disk.
 
 use std::io::{self, Read, Write};
 use std::net::SocketAddr;
@@ -89,23 +89,23 @@ async fn nonsense_ends_its_own_connection_only() {
         b"GET / HTTP/1.1\r\n\r\n",
         &(-1_i32).to_be_bytes(),
         &i32::MAX.to_be_bytes(),
-        // Produce, which is none of a quorum's.
+        // Produce, which a quorum does not serve.
         &[0, 0, 0, 10, 0, 0, 0, 9, 0, 0, 0, 1, 0, 0],
-        // Vote v2, and nothing of it.
+        // Vote v2 with no body.
         &[0, 0, 0, 11, 0, 52, 0, 2, 0, 0, 0, 1, 0, 0, 0],
     ];
     for bytes in nonsense {
         let mut stream = TcpStream::connect(address).await.expect("it listens");
         stream.write_all(bytes).await.expect("there is room");
         let mut answer = Vec::new();
-        // It may be closed with what was not read yet.
+        // The server may close the connection with data still unread.
         let read = stream.read_to_end(&mut answer).await;
         assert!(read.is_err() || answer.is_empty(), "{bytes:?} was answered: {answer:?}");
     }
     assert_eq!(commit(&member).await, 1);
 }
 
-/// Polls until there is something.
+/// Polls until `attempt` returns a value.
 async fn eventually<T>(attempt: impl AsyncFn() -> Option<T>) -> T {
     let poll = async {
         loop {
@@ -126,7 +126,7 @@ async fn member_joins_by_a_snapshot_and_takes_over_from_the_first() {
     let addresses =
         Tcp::fixed((1..).zip(listeners.iter().map(|each| each.local_addr().unwrap().to_string())));
     let start = |id: i32, listener| {
-        // A snapshot after every record, so that the voters are found in nothing else.
+        // Snapshot after every record, so that the voters can only come from a snapshot.
         let config = Config { snapshot_bytes: 1, ..Config::new("member-test", id, [1]) };
         let disk = RealDisk::open(homes[id as usize - 1].path()).unwrap();
         let format = if id == 1 {

@@ -1,7 +1,7 @@
-//! `bootstrap.checkpoint`: the features that a new cluster begins with, as `storage format` writes it.
+//! `bootstrap.checkpoint`: a new cluster's initial features, as written by `storage format`.
 //!
-//! It is a snapshot that nobody took: header, the records of the features, footer. A controller that leads a log without records writes
-//! what it says; afterwards it means nothing.
+//! It is a synthetic snapshot: header, feature records, footer. A controller that leads an empty log writes
+//! these records to it. After that the file has no effect.
 
 use std::io;
 use std::path::Path;
@@ -10,18 +10,18 @@ use highwater_core::controller::{FeatureLevelRecord, MetadataRecord, MetadataVer
 use highwater_core::quorum::SnapshotId;
 use highwater_log::files::snapshot;
 
-/// Kafka's name of the feature of eligible leader replicas (KIP-966).
+/// Kafka's name for the eligible leader replicas feature (KIP-966).
 const ELIGIBLE_LEADER_REPLICAS: &str = "eligible.leader.replicas.version";
 
-/// No such file is larger.
+/// The maximum file size.
 const SIZE_MAX: u64 = 1 << 20;
 
-/// What a new cluster begins with.
+/// A new cluster's initial features.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Bootstrap {
     /// The level of `metadata.version`.
     pub metadata_version: MetadataVersion,
-    /// Whether eligible leader replicas are kept.
+    /// Whether eligible leader replicas are tracked.
     pub eligible_leader_replicas: bool,
 }
 
@@ -35,11 +35,11 @@ impl Bootstrap {
     /// The file's name, in the data directory.
     pub const FILE: &'static str = "bootstrap.checkpoint";
 
-    /// Reads it from a data directory; the default where there is none. Features that are not known here are passed over: nobody writes
-    /// them.
+    /// Reads the file from a data directory, or returns the default if there is none. Unknown features are
+    /// skipped and never written to the log.
     ///
     /// # Errors
-    /// A sentence, if the file is damaged or says what this version cannot be.
+    /// A message, if the file is damaged or asks for something this version does not support.
     pub fn load(directory: &Path) -> Result<Self, String> {
         let path = directory.join(Self::FILE);
         let cure = "Restore it from another node of the cluster, or reformat the directory if you do not need its data.";
@@ -79,7 +79,7 @@ impl Bootstrap {
         Ok(found)
     }
 
-    /// The records that it stands for.
+    /// The feature records it represents.
     pub fn records(self) -> Vec<FeatureLevelRecord> {
         let feature = |name: &str, level| FeatureLevelRecord { name: name.to_owned(), level };
         let mut records = vec![feature(MetadataVersion::FEATURE, self.metadata_version.0)];
@@ -89,7 +89,7 @@ impl Bootstrap {
         records
     }
 
-    /// The bytes of the file, made at `now`, in milliseconds since 1970.
+    /// Encodes the file. `now` is the creation time in milliseconds since 1970.
     pub fn encode(self, now: i64) -> Vec<u8> {
         let values = self.records().into_iter().map(|record| {
             let mut bytes = Vec::new();

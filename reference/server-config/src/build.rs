@@ -1,4 +1,4 @@
-//! Values, each checked by itself, into a configuration whose parts fit each other.
+//! Builds a consistent configuration from individually validated values.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
@@ -21,10 +21,10 @@ pub(super) const ROLES: &str = "process.roles";
 const NODE_ID: &str = "node.id";
 const VOTERS: &str = "controller.quorum.voters";
 
-/// How often a broker on ZooKeeper looks whether its session lives.
+/// How often a broker on ZooKeeper checks that its session is alive.
 const SESSION_LOOK_INTERVAL: Duration = Duration::from_millis(200);
 
-/// So many voters a quorum may have.
+/// The maximum number of voters.
 const VOTERS_MAX: usize = 64;
 
 pub(super) fn build(mut values: Values) -> Result<ServerConfig, ConfigError> {
@@ -46,7 +46,7 @@ pub(super) fn build(mut values: Values) -> Result<ServerConfig, ConfigError> {
     let mut node = node(&mut values, node_id, roles, &voters);
     if zookeeper.is_some() {
         node.zookeeper = true;
-        // The broker asks no controller whether it lives, but its own session.
+        // The broker's liveness comes from its own session, not from a controller.
         node.broker_heartbeat_interval = node.broker_heartbeat_interval.min(SESSION_LOOK_INTERVAL);
     }
     let limits = limits(&mut values);
@@ -98,7 +98,7 @@ fn quorum_trace_file(values: &mut Values, on_zookeeper: bool) -> Option<PathBuf>
     Some(path)
 }
 
-/// Without a quorum nobody votes.
+/// Rejects voters when there is no quorum.
 fn no_voters(values: &mut Values) -> Vec<VoterAddress> {
     if values.some_text(VOTERS).is_some() {
         let cure = format!("Remove it; or set {ROLES} and remove {ZOOKEEPER}.");
@@ -107,7 +107,7 @@ fn no_voters(values: &mut Values) -> Vec<VoterAddress> {
     Vec::new()
 }
 
-/// `process.roles`. Without it nothing else can be judged.
+/// `process.roles`. Nothing else can be validated without it.
 fn roles(values: &mut Values) -> Option<Roles> {
     if !values.is_tried(ROLES) {
         let cure = "Set process.roles=broker,controller, node.id and controller.quorum.voters; or, for a broker on ZooKeeper, \
@@ -155,7 +155,7 @@ fn node_id(values: &mut Values) -> NodeId {
     NodeId(i32::try_from(id).unwrap_or_default())
 }
 
-/// `controller.quorum.voters`: `ID@HOST:PORT`, with commas between.
+/// `controller.quorum.voters`: a comma-separated list of `ID@HOST:PORT`.
 fn voters(values: &mut Values, own: NodeId) -> Vec<VoterAddress> {
     let mut voters: Vec<VoterAddress> = Vec::new();
     let list = values.list(VOTERS);
@@ -163,7 +163,7 @@ fn voters(values: &mut Values, own: NodeId) -> Vec<VoterAddress> {
         let parsed = element.split_once('@').and_then(|(id, address)| {
             let id: i32 = id.trim().parse().ok().filter(|id| *id >= 0)?;
             let (host, port) = host_and_port(address)?;
-            // A node knows where to find itself.
+            // A node can always reach itself on loopback.
             let host = if id == own.0 && (host.is_empty() || is_wildcard(host)) { LOOPBACK } else { host };
             let is_address = !host.is_empty() && port > 0;
             is_address.then(|| VoterAddress { id: NodeId(id), host: host.to_owned(), port })
@@ -208,7 +208,7 @@ fn voters(values: &mut Values, own: NodeId) -> Vec<VoterAddress> {
     voters
 }
 
-/// Whether roles and voters say the same of this node.
+/// Checks that the roles and the voters agree about this node.
 fn check_voters(values: &mut Values, id: NodeId, roles: Roles, voters: &[VoterAddress]) {
     if values.some_number(NODE_ID).is_none() || voters.is_empty() {
         return;
@@ -256,11 +256,11 @@ fn log_directories(values: &mut Values) -> (PathBuf, Vec<PathBuf>) {
     (main.unwrap_or_default(), directories)
 }
 
-/// How long a voter waits at most that starts and knows of no leader. Kafka waits for an election timeout; but with pre-vote, to ask at once
-/// disturbs nobody, and a cluster serves a second earlier.
+/// The maximum wait for a starting voter that knows no leader. Kafka waits for an election timeout. With
+/// pre-vote, campaigning at once is harmless, and the cluster is up a second earlier.
 const FIRST_ELECTION_TIMEOUT_MAX: Duration = Duration::from_millis(100);
 
-/// The node's part. Cluster, directory and listeners come when it starts.
+/// The node's settings. The cluster id, directory id and listeners are filled in at startup.
 fn node(values: &mut Values, id: NodeId, roles: Roles, voters: &[VoterAddress]) -> NodeConfig {
     let keys = voters.iter().map(|voter| ReplicaKey { id: voter.id, directory: Uuid::ZERO }).collect();
     let mut node = NodeConfig::new(id, roles, String::new(), Uuid::ZERO, keys);
@@ -275,7 +275,7 @@ fn node(values: &mut Values, id: NodeId, roles: Roles, voters: &[VoterAddress]) 
     node.quorum_retry_backoff = values.milliseconds("controller.quorum.retry.backoff.ms", 0);
     node.quorum_fetch_max_bytes = values.count("controller.quorum.fetch.max.bytes");
     node.quorum_snapshot_chunk_bytes = values.count("controller.quorum.fetch.snapshot.max.bytes");
-    // A leader that holds fetches for longer than followers wait would be left by them.
+    // Followers would abandon a leader that held fetches for longer than they wait.
     node.quorum_fetch_wait_max = node.quorum_fetch_wait_max.min(node.quorum_fetch_timeout / 2);
     node.metadata_snapshot_bytes = values.count("metadata.log.max.record.bytes.between.snapshots");
 
@@ -342,9 +342,9 @@ fn node(values: &mut Values, id: NodeId, roles: Roles, voters: &[VoterAddress]) 
     node
 }
 
-/// What the file says of the log cleaner and of keys that topics fall back to, each checked.
+/// The file's validated log cleaner settings and topic defaults.
 fn topic_defaults(values: &mut Values) -> BTreeMap<String, String> {
-    // Below 0 these are without end in Kafka's documentation of topics, but not in that of brokers.
+    // Kafka documents negative values as unlimited for the topic keys, but not for the broker keys.
     for key in ["log.flush.interval.ms", "log.roll.ms"] {
         let least = if key == "log.roll.ms" { 1 } else { 0 };
         if let Some(found) = values.some_number(key).filter(|number| *number < least) {
@@ -365,7 +365,7 @@ fn retention_bytes(values: &mut Values) -> Option<u64> {
     u64::try_from(bytes).ok()
 }
 
-/// The first that is set of `log.retention.ms`, `.minutes` and `.hours`; never with `None`.
+/// The first of `log.retention.ms`, `.minutes` and `.hours` that is set. `None` for no limit.
 fn retention(values: &mut Values) -> Option<Duration> {
     let keys =
         [("log.retention.ms", 1), ("log.retention.minutes", 60_000), ("log.retention.hours", 3_600_000)];
@@ -418,7 +418,7 @@ fn buffer(values: &mut Values, key: &'static str) -> Option<usize> {
     }
 }
 
-/// `max.connections.per.ip.overrides`: `HOST:COUNT`, with commas between.
+/// `max.connections.per.ip.overrides`: a comma-separated list of `HOST:COUNT`.
 fn per_ip_overrides(values: &mut Values) -> BTreeMap<String, usize> {
     const KEY: &str = "max.connections.per.ip.overrides";
     let mut overrides = BTreeMap::new();

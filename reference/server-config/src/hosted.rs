@@ -1,7 +1,8 @@
-//! `highwater.coordination.KEY`: a server of the coordination service that a broker on ZooKeeper hosts.
+//! `highwater.coordination.KEY`: a coordination server hosted by a broker on ZooKeeper.
 //!
-//! What follows the prefix is a key of `zoo.cfg`, and means what it means there, `dataDir/myid` included. So a few brokers are a whole cluster of the ZooKeeper era, with no other process:
-//! each hosts a server, and all find all servers by `zookeeper.connect`.
+//! `KEY` is a `zoo.cfg` key with its usual meaning, `dataDir/myid` included. So a few brokers can form a
+//! complete ZooKeeper-era cluster with no other process: each hosts a server, and finds all servers through
+//! `zookeeper.connect`.
 
 use highwater_coordination::ServiceConfig;
 use highwater_settings::{ConfigError, Fault};
@@ -9,10 +10,10 @@ use highwater_settings::{ConfigError, Fault};
 use super::build::ROLES;
 use super::values::Values;
 
-/// How the keys begin.
+/// The prefix of these keys.
 pub(super) const PREFIX: &str = "highwater.coordination.";
 
-/// The server that the file describes, if it describes one. What is wrong with it is noted with all other faults.
+/// The server that the file configures, if any. Its errors are collected with all the others.
 pub(super) fn hosted(values: &mut Values, is_on_zookeeper: bool) -> Option<ServiceConfig> {
     let keys = std::mem::take(&mut values.hosted);
     let (first, key) = keys.iter().map(|(place, key, _)| (*place, format!("{PREFIX}{key}"))).min()?;

@@ -1,35 +1,39 @@
-//! `server.properties`: a broker's configuration in Kafka's names, with Kafka's defaults.
+//! `server.properties`: a broker's configuration, with Kafka's key names and defaults.
 //!
-//! [`ServerConfig::load`] reads the file as Kafka does (the format is that of [`properties`]), puts `--override KEY=VALUE` over it, and
-//! holds every value against the [`table`] of all keys that Kafka 4.3 knows: type, range, and what becomes of the key here. Then
-//! what belongs together is checked together: roles, voters, listeners, times.
+//! [`ServerConfig::load`] reads the file as Kafka does (see [`properties`] for the format), applies
+//! `--override KEY=VALUE`, and checks every value against the [`table`] of all Kafka 4.3 keys: type, range,
+//! and level of support here. Related settings are then cross-checked: roles, voters, listeners, timeouts.
 //!
-//! Sources: Kafka's documentation of broker configuration (4.3), KIP-595 and KIP-631 (roles, voters, controller listeners), KIP-103
-//! (several listeners), KIP-226 (dynamic configuration).
+//! Sources: Kafka's documentation of broker configuration (4.3), KIP-595 and KIP-631 (roles, voters,
+//! controller listeners), KIP-103 (several listeners), KIP-226 (dynamic configuration).
 //!
 //! # Invariants
-//! - All faults are told at once, sorted by line, each with what was found, what was expected, and what to do.
-//! - Nothing that is set is passed over in silence: a key is obeyed, or warned of, or refused.
-//! - A default is Kafka's, with one exception: a listener without a host is bound to loopback.
-//! - No address is listened at that the file does not name, but loopback.
-//! - Reading looks only at files and variables that the configuration names, and resolves no host name.
-//! - A listener that asks for TLS or SASL is refused, and so is an authorizer.
+//! - All errors are reported at once, sorted by line, each with what was found, what was expected, and how to
+//!   fix it.
+//! - No setting is silently ignored: a key is honoured, gets a warning, or is rejected.
+//! - Defaults are Kafka's, with one exception: a listener without a host is bound to loopback.
+//! - Apart from loopback, the server only listens on addresses that the file names.
+//! - Loading only reads files and variables that the configuration names, and resolves no host names.
+//! - Listeners that require TLS or SASL are rejected, and so is an authorizer.
 //!
-//! # Where it differs from Kafka
-//! - `listeners=PLAINTEXT://:9092`, Kafka's default, is every address there and loopback here; it advertises 127.0.0.1.
-//! - `highwater.metrics.listener` is a key of our own: `HOST:PORT`, or `PORT` on loopback, for metrics in the format of Prometheus; not
-//!   set, there are none.
-//! - `highwater.quorum.trace.file` names a file to which the node appends its quorum events (`specs/traces.md`).
-//! - `highwater.coordination.KEY` are keys of our own, too: a broker on ZooKeeper hosts a server of the coordination service then, of which `KEY` is
-//!   what stands in a `zoo.cfg`. There is no such server without.
-//! - A key that is set twice is warned of, by both its lines. Kafka takes the last, too, but says nothing.
-//! - Kafka tells the first fault only, without its line.
+//! # Differences from Kafka
+//! - The default, `listeners=PLAINTEXT://:9092`, binds all addresses in Kafka. Here it binds loopback and
+//!   advertises 127.0.0.1.
+//! - `highwater.metrics.listener` is our own key: `HOST:PORT`, or `PORT` on loopback, serves metrics in
+//!   Prometheus format. If it is unset, no metrics are served.
+//! - `highwater.quorum.trace.file` names a file to which the node appends its quorum events
+//!   (`specs/traces.md`).
+//! - `highwater.coordination.KEY` keys are also our own. They make a broker on ZooKeeper host a coordination
+//!   server, with `KEY` as in `zoo.cfg`. Without them it hosts none.
+//! - A key that is set twice gets a warning naming both lines. Kafka also takes the last value, but silently.
+//! - Kafka reports only the first error, without its line.
 //! - The directories of `log.dirs` fail as a unit.
-//!
-//! - A file without `process.roles` is that of a broker on ZooKeeper, as in Kafka before 4.0: it has `zookeeper.connect`, and `broker.id` or `node.id`.
+//! - A file without `process.roles` configures a broker on ZooKeeper, as in Kafka before 4.0. It has
+//!   `zookeeper.connect`, and `broker.id` or `node.id`.
 //!
 //! # Not implemented
-//! - SASL and TLS. Settings of single listeners (`listener.name.NAME.KEY`). Configuration providers other than Kafka's own three.
+//! - SASL and TLS. Per-listener settings (`listener.name.NAME.KEY`). Configuration providers other than
+//!   Kafka's own three.
 
 mod bootstrap;
 mod build;
@@ -59,44 +63,46 @@ pub use quorum::parse_voter;
 use values::Values;
 pub use write::NodeFile;
 
-/// The configuration of a server, checked.
+/// A validated server configuration.
 #[derive(Debug, Clone)]
 pub struct ServerConfig {
     /// `node.id`. It is -1 for a broker that gets its id from ZooKeeper, until it starts.
     pub node_id: NodeId,
     /// `process.roles`.
     pub roles: Roles,
-    /// Where there is no `process.roles`: by which ZooKeeper controllers are elected. There are no voters then.
+    /// The ZooKeeper that elects controllers, if `process.roles` is not set. There are no voters in that
+    /// case.
     pub zookeeper: Option<ZooKeeper>,
-    /// `highwater.coordination.…`: the server of the coordination service that this broker hosts, if any.
+    /// `highwater.coordination.…`: the coordination server that this broker hosts, if any.
     pub coordination: Option<ServiceConfig>,
-    /// `controller.quorum.voters`, in the order of ids. A node with the role of a controller is one of them, no other is. Empty where
-    /// [`ServerConfig::bootstrap_servers`] lead to the quorum.
+    /// `controller.quorum.voters`, ordered by id. A node is listed if and only if it has the controller role.
+    /// Empty if the quorum is found through [`ServerConfig::bootstrap_servers`].
     pub voters: Vec<VoterAddress>,
     /// The main data directory: `metadata.log.dir`, or else the first of `log.dirs`.
     pub log_directory: PathBuf,
-    /// `listeners`: where to listen, controllers' listeners included. A port of 0 is any that is free.
+    /// `listeners`: the addresses to bind, including controller listeners. Port 0 means any free port.
     pub listeners: Vec<Listener>,
-    /// `advertised.listeners`: what a broker tells clients and other brokers. Not controllers' listeners; empty on a controller. A port
-    /// of 0 stands for that which the listener of this name got.
+    /// `advertised.listeners`: the addresses a broker gives to clients and other brokers. Excludes controller
+    /// listeners, and is empty on a controller. Port 0 means the port that the listener of that name was
+    /// bound to.
     pub advertised_listeners: Vec<Listener>,
-    /// `controller.listener.names`, in upper case. Brokers reach controllers by the first.
+    /// `controller.listener.names`, in upper case. Brokers reach controllers through the first.
     pub controller_listener_names: Vec<String>,
     /// `inter.broker.listener.name`, in upper case; `None` on a controller.
     pub inter_broker_listener: Option<String>,
-    /// `highwater.metrics.listener`: host and port where metrics are read; none without.
+    /// `highwater.metrics.listener`: the host and port that serve metrics, if any.
     pub metrics_listener: Option<(String, u16)>,
     /// `highwater.quorum.trace.file`: where quorum events are written, if anywhere.
     pub quorum_trace_file: Option<PathBuf>,
-    /// Connections and requests.
+    /// Limits on connections and requests.
     pub limits: Limits,
-    /// What clients may do with topics, and what they get.
+    /// Topic permissions and response limits for clients.
     pub topics: Topics,
     /// Classic groups and their offsets.
     pub groups: Groups,
     /// `controlled.shutdown.enable`: whether a broker that stops moves its leaderships first.
     pub controlled_shutdown: bool,
-    /// What to know, though nothing is wrong: keys without effect, unknown ones, those that are set twice. Sorted by line.
+    /// Warnings about keys that have no effect, are unknown, or are set twice. Sorted by line.
     pub warnings: Vec<Warning>,
     bootstrap_servers: Vec<(String, u16)>,
     joins_by_itself: bool,
@@ -105,7 +111,7 @@ pub struct ServerConfig {
     further_directories: Vec<PathBuf>,
     /// Whether the main directory is one of `log.dirs`.
     main_takes_partitions: bool,
-    /// The node's part, without what only its data directory knows.
+    /// The node's settings, except those that come from its data directory.
     node: NodeConfig,
     settings: BTreeMap<&'static str, (String, Place)>,
     /// `reserved.broker.max.id`, if the broker is to get its id from ZooKeeper.
@@ -116,9 +122,11 @@ pub struct ServerConfig {
 /// The ZooKeeper of a cluster without a quorum.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ZooKeeper {
-    /// `zookeeper.connect`: `HOST:PORT`, with commas between, and perhaps a path behind the last, below which all of the cluster is.
+    /// `zookeeper.connect`: a comma-separated list of `HOST:PORT`, optionally followed by the cluster's
+    /// chroot path.
     pub connect: String,
-    /// `zookeeper.session.timeout.ms`: a broker that ZooKeeper has not heard of for so long is gone.
+    /// `zookeeper.session.timeout.ms`: a broker counts as dead once ZooKeeper has not heard from it for this
+    /// long.
     pub session_timeout: Duration,
 }
 
@@ -130,18 +138,18 @@ impl ZooKeeper {
     }
 }
 
-/// A voter as `controller.quorum.voters` names it.
+/// An entry of `controller.quorum.voters`.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct VoterAddress {
-    /// Which.
+    /// The node id.
     pub id: NodeId,
-    /// Where: host name or address.
+    /// The host name or address.
     pub host: String,
-    /// At which port.
+    /// The port.
     pub port: u16,
 }
 
-/// How much of the machine clients may take.
+/// Limits on the resources that clients may use.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Limits {
     /// `max.connections`.
@@ -150,7 +158,7 @@ pub struct Limits {
     pub connections_per_ip_max: usize,
     /// `max.connections.per.ip.overrides`: by host name or address.
     pub connections_per_ip_overrides: BTreeMap<String, usize>,
-    /// `connections.max.idle.ms`: a connection that is silent for so long is closed; never with `None`.
+    /// `connections.max.idle.ms`: connections idle for this long are closed. `None` for never.
     pub connections_idle_max: Option<Duration>,
     /// `socket.request.max.bytes`: larger requests close their connection.
     pub request_bytes_max: usize,
@@ -158,30 +166,31 @@ pub struct Limits {
     pub queued_requests_max: usize,
     /// `num.network.threads`.
     pub network_threads: usize,
-    /// `socket.send.buffer.bytes`; the system's own with `None`.
+    /// `socket.send.buffer.bytes`. `None` for the system default.
     pub send_buffer_bytes: Option<usize>,
-    /// `socket.receive.buffer.bytes`; the system's own with `None`.
+    /// `socket.receive.buffer.bytes`. `None` for the system default.
     pub receive_buffer_bytes: Option<usize>,
     /// `socket.listen.backlog.size`.
     pub listen_backlog: u32,
-    /// `socket.connection.setup.timeout.ms`: how long a connection to another node may take.
+    /// `socket.connection.setup.timeout.ms`: the timeout for connecting to another node.
     pub connection_setup_timeout: Duration,
-    /// `request.timeout.ms`: how long an answer of another node may take, where nothing else says.
+    /// `request.timeout.ms`: the default timeout for requests to another node.
     pub request_timeout: Duration,
 }
 
-/// What clients may do with topics, and what they get.
+/// Topic permissions and response limits for clients.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Topics {
     /// `auto.create.topics.enable`.
     pub auto_create: bool,
     /// `delete.topic.enable`.
     pub may_delete: bool,
-    /// `fetch.max.bytes`: the most that a fetch may ask for.
+    /// `fetch.max.bytes`: the maximum size that a fetch may request.
     pub fetch_bytes_max: usize,
     /// `max.incremental.fetch.session.cache.slots`.
     pub fetch_sessions_max: usize,
-    /// `max.request.partition.size.limit`: how many partitions an answer to DescribeTopicPartitions has at most.
+    /// `max.request.partition.size.limit`: the maximum number of partitions in a DescribeTopicPartitions
+    /// response.
     pub partitions_per_answer_max: usize,
 }
 
@@ -212,21 +221,21 @@ pub struct Groups {
     pub topic_segment_bytes: u32,
 }
 
-/// A key with what holds for it, for DescribeConfigs.
+/// A key and its effective value, for DescribeConfigs.
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub struct Setting<'a> {
     /// The key.
     pub key: &'static table::Key,
-    /// Its value; `None` where it has none. Secrets are not hidden.
+    /// Its value, if it has one. Secrets are not hidden.
     pub value: Option<&'a str>,
-    /// Where it is set: [`Place::Unset`] where the default holds.
+    /// Where it is set, or [`Place::Unset`] if the default applies.
     pub place: Place,
 }
 
-/// Key and value of an `--override KEY=VALUE`.
+/// Parses an `--override KEY=VALUE` into key and value.
 ///
 /// # Errors
-/// A sentence, if it is none.
+/// A message, if the text does not have that form.
 pub fn parse_override(text: &str) -> Result<(String, String), String> {
     match text.split_once('=') {
         Some((key, value)) if !key.trim().is_empty() => Ok((key.trim().to_owned(), value.to_owned())),
@@ -235,24 +244,25 @@ pub fn parse_override(text: &str) -> Result<(String, String), String> {
 }
 
 impl ServerConfig {
-    /// Reads a file, with `--override` pairs over it.
+    /// Reads a file and applies the `--override` pairs.
     pub fn load(path: &Path, overrides: &[(String, String)]) -> Result<Self, ConfigError> {
         let (file, bytes) = highwater_settings::load(path)?;
         Self::read(&file, &bytes, overrides)
     }
 
-    /// Reads the bytes of the file that messages call `file`.
+    /// Parses a file's bytes. `file` is its name in messages.
     pub fn read(file: &str, bytes: &[u8], overrides: &[(String, String)]) -> Result<Self, ConfigError> {
         build::build(Values::read(file, bytes, overrides))
     }
 
-    /// The node's configuration, with the identity that its data directory gives it, and what that was formatted with. `ports` says
-    /// which port each listener got; it is asked for where the file says 0.
+    /// Builds the node's configuration, with the identity and bootstrap features from its data directory.
+    /// `ports` gives each listener's actual port, and is called where the file says 0.
     ///
-    /// [`NodeConfig::clock_origin_ms`] is left to who starts the node.
+    /// The caller must set [`NodeConfig::clock_origin_ms`].
     ///
     /// # Errors
-    /// A sentence, if the data directory is not this node's, or was formatted by a Kafka before 3.7 and has no id.
+    /// A message, if the data directory is not this node's, or was formatted by Kafka before 3.7 and has no
+    /// id.
     pub fn node_config(
         &self,
         directory: &MetaProperties,
@@ -294,18 +304,18 @@ impl ServerConfig {
         std::iter::once(&self.log_directory).chain(&self.further_directories).map(PathBuf::as_path)
     }
 
-    /// The directories that take partitions: `log.dirs`.
+    /// The directories that hold partitions: `log.dirs`.
     pub fn partition_directories(&self) -> impl Iterator<Item = &Path> {
         self.directories().skip(usize::from(!self.main_takes_partitions))
     }
 
-    /// Sets the id that the file left open.
+    /// Sets the id that the file left unset.
     #[doc(hidden)]
     pub fn assign_id(&mut self, id: NodeId) {
         (self.node_id, self.node.node_id, self.generated_ids_above) = (id, id, None);
     }
 
-    /// What holds for a key: as set, or Kafka's default.
+    /// A key's effective value: as set, or Kafka's default.
     pub fn setting(&self, key: &'static table::Key) -> Setting<'_> {
         match self.settings.get(key.name) {
             Some((value, place)) => Setting { key, value: Some(value), place: *place },
@@ -313,7 +323,7 @@ impl ServerConfig {
         }
     }
 
-    /// What holds for every key, in the order of names.
+    /// The effective value of every key, ordered by name.
     pub fn settings(&self) -> impl Iterator<Item = Setting<'_>> {
         table::keys().iter().map(|key| self.setting(key))
     }

@@ -1,4 +1,4 @@
-//! Listeners: `NAME://HOST:PORT`, which of them are for controllers, and what is told to clients.
+//! Listeners: `NAME://HOST:PORT`, which of them are for controllers, and what is advertised to clients.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -9,7 +9,7 @@ use super::Roles;
 use super::table::elements;
 use super::values::Values;
 
-/// Where a listener without a host is bound, and the only place where Kafka's defaults are left.
+/// The address a listener without a host is bound to. This is the only departure from Kafka's defaults.
 pub const LOOPBACK: &str = "127.0.0.1";
 
 const LISTENERS: &str = "listeners";
@@ -22,18 +22,18 @@ const METRICS: &str = "highwater.metrics.listener";
 
 const FORM: &str = "a comma-separated list of NAME://HOST:PORT";
 
-/// A listener, or what clients are told of it.
+/// A bound or advertised listener.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub struct Listener {
     /// Its name, in upper case.
     pub name: String,
-    /// The address that it is bound to, or the host that clients are told.
+    /// The bind address, or the advertised host.
     pub host: String,
-    /// The port; 0 for any that is free.
+    /// The port, or 0 for any free port.
     pub port: u16,
 }
 
-/// All that the file says of listeners.
+/// All the listener settings in the file.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub(super) struct Listeners {
     pub(super) bound: Vec<Listener>,
@@ -46,7 +46,7 @@ pub(super) struct Listeners {
 }
 
 impl Listener {
-    /// The host under which others reach a listener that is bound like this.
+    /// The host at which others can reach this bound listener.
     pub(super) fn reachable_host(&self) -> String {
         if is_wildcard(&self.host) { host_name() } else { self.host.clone() }
     }
@@ -62,7 +62,7 @@ impl fmt::Display for Listener {
     }
 }
 
-/// Host and port of `HOST:PORT`, `[HOST]:PORT` or `:PORT`. Of the host, only that it can be one.
+/// Parses `HOST:PORT`, `[HOST]:PORT` or `:PORT`. The host is only checked for valid characters.
 pub(super) fn host_and_port(text: &str) -> Option<(&str, u16)> {
     let (host, port) = text.rsplit_once(':')?;
     let host = match host.strip_prefix('[') {
@@ -84,19 +84,20 @@ fn listener(text: &str) -> Option<Listener> {
     is_name.then(|| Listener { name: name.to_ascii_uppercase(), host: host.to_owned(), port })
 }
 
-/// Whether an address stands for all of the machine's.
+/// Whether a host is the wildcard address.
 pub(super) fn is_wildcard(host: &str) -> bool {
     host.parse::<std::net::IpAddr>().is_ok_and(|address| address.is_unspecified())
 }
 
-/// The machine's name, which Kafka advertises for a listener without a host. Loopback where the system does not tell it.
+/// The machine's host name, which Kafka advertises for a listener without a host. Falls back to loopback if
+/// it cannot be read.
 fn host_name() -> String {
     let name = std::fs::read_to_string("/proc/sys/kernel/hostname");
     name.map_or_else(|_| LOOPBACK.to_owned(), |name| name.trim().to_owned())
 }
 
 impl Listeners {
-    /// `zookeeper`: there is no quorum, and no listener for it.
+    /// If `zookeeper` is set, there is no quorum and no controller listener.
     pub(super) fn read(values: &mut Values, roles: Roles, zookeeper: bool) -> Self {
         let mut listeners = Self {
             bound: bound(values),
@@ -114,7 +115,7 @@ impl Listeners {
         } else {
             listeners.check_unused(values);
         }
-        // What is wrong with them has been told. A wildcard stands for no host.
+        // Their errors have been reported already. A wildcard counts as no host.
         let advertised = elements(values.given(ADVERTISED).unwrap_or_default()).filter_map(listener);
         let advertised =
             advertised.filter(|each| listeners.is_controllers(&each.name) && !is_wildcard(&each.host));
@@ -126,7 +127,7 @@ impl Listeners {
         self.controller_names.iter().any(|controller| controller == name)
     }
 
-    /// Each name has a protocol, and that is PLAINTEXT.
+    /// Checks that each listener name maps to PLAINTEXT.
     fn check_protocols(&self, values: &mut Values) {
         let mapped = protocols(values);
         let names = self.bound.iter().map(|listener| (LISTENERS, listener.name.as_str()));
@@ -140,14 +141,14 @@ impl Listeners {
             let plain = "PLAINTEXT, the only supported protocol";
             match mapped.get(name).map(String::as_str) {
                 Some("PLAINTEXT") => {}
-                // What a protocol map says of it is told where that stands.
+                // Errors in an explicit protocol map are reported on the map's line.
                 Some(_) if values.given(PROTOCOLS).is_some() => {}
                 Some(protocol) => {
                     let found = format!("the listener {name}, which uses {protocol}");
                     let cure = "Use PLAINTEXT, and put TLS and authentication in front of the broker.";
                     values.refuse(key, found, plain, cure);
                 }
-                // As in Kafka: without a map of its own a controller's listener is PLAINTEXT.
+                // As in Kafka, a controller listener is PLAINTEXT if there is no explicit map.
                 None if values.given(PROTOCOLS).is_none() && self.is_controllers(name) => {}
                 None => {
                     let found = format!("the listener {name}, which is not in {PROTOCOLS}");
@@ -201,7 +202,7 @@ impl Listeners {
         }
     }
 
-    /// What brokers tell clients.
+    /// The listeners that a broker advertises to clients.
     fn read_advertised(&self, values: &mut Values) -> Vec<Listener> {
         let mut advertised = Vec::new();
         let (key, told) = match values.given(ADVERTISED).map(str::to_owned) {
@@ -209,7 +210,7 @@ impl Listeners {
             _ => (LISTENERS, self.bound.clone()),
         };
         for mut listener in told {
-            // Those are advertised to the quorum, not to clients.
+            // Controller listeners are advertised to the quorum, not to clients.
             if self.is_controllers(&listener.name) {
                 continue;
             }
@@ -248,7 +249,7 @@ impl Listeners {
         }
         let (key, name) = match values.some_text(INTER_BROKER) {
             Some(name) => (INTER_BROKER, name.to_ascii_uppercase()),
-            // The listener whose name is that of the protocol.
+            // Default to the listener named after the protocol.
             None => (INTER_BROKER_PROTOCOL, by_protocol),
         };
         if key == INTER_BROKER && values.given(INTER_BROKER_PROTOCOL).is_some() {
@@ -258,7 +259,7 @@ impl Listeners {
         if self.advertised.iter().any(|listener| listener.name == name) {
             return Some(name);
         }
-        // Listeners that are wrong themselves were told already.
+        // Invalid listeners have been reported already.
         if !self.advertised.is_empty() {
             let names: Vec<&str> = self.advertised.iter().map(|listener| listener.name.as_str()).collect();
             let cure = format!("Set {INTER_BROKER} to one of them.");
@@ -280,7 +281,7 @@ impl Listeners {
     }
 }
 
-/// The listeners of a list, in its order. What is none is refused.
+/// Parses a list of listeners in order, and reports invalid entries.
 fn parse(values: &mut Values, key: &'static str, text: &str) -> Vec<Listener> {
     let mut listeners: Vec<Listener> = Vec::new();
     for element in elements(text) {
@@ -322,7 +323,8 @@ fn bound(values: &mut Values) -> Vec<Listener> {
     listeners
 }
 
-/// Says which options bind the listeners without a host as Kafka does, unless the file says nothing of listeners at all.
+/// Warns about listeners without a host, and gives the options that bind them as Kafka does. Silent if the
+/// file does not mention listeners.
 fn warn_of_loopback(values: &mut Values, listeners: &[Listener]) {
     let is_advertised = values.given(ADVERTISED).is_some_and(|text| !text.is_empty());
     let hostless: Vec<&str> =
@@ -352,7 +354,7 @@ fn names(values: &Values, key: &'static str) -> Vec<String> {
     names
 }
 
-/// `listener.security.protocol.map`, protocols by the names of listeners.
+/// `listener.security.protocol.map`: protocols by listener name.
 fn protocols(values: &mut Values) -> BTreeMap<String, String> {
     let mut map = BTreeMap::new();
     let text = values.text(PROTOCOLS).unwrap_or_default().to_owned();

@@ -22,7 +22,7 @@ pub(super) struct Providers {
 }
 
 impl Providers {
-    /// Takes the providers' own settings out of a file's lines.
+    /// Removes the providers' own settings from a file's lines.
     pub(super) fn take(lines: &mut BTreeMap<String, (Place, String)>) -> Self {
         let own = lines
             .iter()

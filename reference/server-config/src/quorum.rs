@@ -1,4 +1,4 @@
-//! How a node finds a quorum whose voters change, and how it is found there (KIP-853).
+//! How a node discovers a dynamic quorum, and how it is reached in one (KIP-853).
 
 use highwater_core::NodeId;
 use highwater_core::batch::VoterEndpoint;
@@ -12,7 +12,7 @@ use super::{Roles, ServerConfig};
 pub(super) const BOOTSTRAP_SERVERS: &str = "controller.quorum.bootstrap.servers";
 const AUTO_JOIN: &str = "controller.quorum.auto.join.enable";
 
-/// `controller.quorum.bootstrap.servers`: `HOST:PORT`, with commas between.
+/// `controller.quorum.bootstrap.servers`: a comma-separated list of `HOST:PORT`.
 pub(super) fn bootstrap_servers(values: &mut Values, on_zookeeper: bool) -> Vec<(String, u16)> {
     let mut servers = Vec::new();
     for element in values.list(BOOTSTRAP_SERVERS) {
@@ -50,7 +50,7 @@ pub(super) fn joins_by_itself(values: &mut Values, roles: Roles) -> bool {
     joins
 }
 
-/// A voter as `storage format --initial-controllers` names it, without its directory: `ID@HOST:PORT`.
+/// Parses a voter from `storage format --initial-controllers`, without its directory: `ID@HOST:PORT`.
 pub fn parse_voter(text: &str) -> Option<(NodeId, &str, u16)> {
     let (id, address) = text.split_once('@')?;
     let (host, port) = host_and_port(address)?;
@@ -59,7 +59,7 @@ pub fn parse_voter(text: &str) -> Option<(NodeId, &str, u16)> {
 }
 
 impl ServerConfig {
-    /// `controller.quorum.bootstrap.servers`: hosts and ports at which the quorum's leader is asked for.
+    /// `controller.quorum.bootstrap.servers`: the hosts and ports to ask for the quorum's leader.
     pub fn bootstrap_servers(&self) -> &[(String, u16)] {
         &self.bootstrap_servers
     }
@@ -69,8 +69,9 @@ impl ServerConfig {
         self.joins_by_itself
     }
 
-    /// Where other nodes reach this controller, in the order of `controller.listener.names`; empty on a broker. Each is as
-    /// `advertised.listeners` has it, or else `controller.quorum.voters`, or else `listeners`. `ports` is asked where the port is 0.
+    /// The endpoints at which other nodes reach this controller, in `controller.listener.names` order. Empty
+    /// on a broker. Each comes from `advertised.listeners`, or else `controller.quorum.voters`, or else
+    /// `listeners`. `ports` is called where the port is 0.
     pub fn controller_endpoints(&self, ports: &dyn Fn(&str) -> Option<u16>) -> Vec<VoterEndpoint> {
         let mut endpoints = Vec::new();
         for name in &self.controller_listener_names {

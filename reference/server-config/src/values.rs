@@ -1,4 +1,4 @@
-//! The values of a file and of `--override`, each held against the table of keys.
+//! The values from a file and from `--override`, each checked against the table of keys.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -9,17 +9,17 @@ use super::providers::Providers;
 use super::table::{self, Kind, Support, elements};
 use super::zookeeper;
 
-/// What was set, checked key by key, and what was found wrong so far.
+/// The settings, validated key by key, and the errors found so far.
 ///
-/// - Each value is one of its key's kind. One that was not is noted as a fault, and its key counts as not set, so that all else can be
-///   checked still.
+/// - Every value is valid for its key's kind. An invalid one is recorded as an error and its key counts as
+///   unset, so that the rest can still be checked.
 #[derive(Debug)]
 pub(super) struct Values {
     pub(super) findings: Findings,
     set: BTreeMap<&'static str, (String, Place)>,
-    /// Keys that were set to something that cannot be used.
+    /// Keys that were set to an invalid value.
     spoilt: Vec<&'static str>,
-    /// Keys of a coordination server that the broker hosts, without what they begin with.
+    /// The keys of the hosted coordination server, without their prefix.
     pub(super) hosted: Vec<(Place, String, String)>,
 }
 
@@ -130,7 +130,7 @@ impl Values {
         self.findings.fault(place, key, found, expected, cure);
     }
 
-    /// A fault of the value of this key.
+    /// Records an error in this key's value.
     pub(super) fn refuse(
         &mut self,
         key: &'static str,
@@ -150,22 +150,22 @@ impl Values {
         self.set.get(key).map_or(Place::Unset, |(_, place)| *place)
     }
 
-    /// Whether this key is set, be it to something that cannot be used.
+    /// Whether this key is set, even if to an invalid value.
     pub(super) fn is_tried(&self, key: &str) -> bool {
         self.set.contains_key(key) || self.spoilt.contains(&key)
     }
 
-    /// What this key is set to.
+    /// The value this key is set to.
     pub(super) fn given(&self, key: &str) -> Option<&str> {
         self.set.get(key).map(|(value, _)| value.as_str())
     }
 
-    /// What this key is set to, or its default.
+    /// The value this key is set to, or its default.
     pub(super) fn text(&self, key: &str) -> Option<&str> {
         self.given(key).or_else(|| table::find(key)?.default)
     }
 
-    /// As [`Values::text`], where nothing is as if it were not set.
+    /// Like [`Values::text`], but treats an empty value as unset.
     pub(super) fn some_text(&self, key: &str) -> Option<&str> {
         self.text(key).filter(|text| !text.is_empty())
     }
@@ -178,17 +178,17 @@ impl Values {
         self.text(key).is_some_and(|text| text.eq_ignore_ascii_case("true"))
     }
 
-    /// A number whose key has a default.
+    /// The numeric value of a key that has a default.
     pub(super) fn number(&self, key: &str) -> i64 {
         self.some_number(key).unwrap_or_default()
     }
 
-    /// A number; `None` where it is neither set nor has a default.
+    /// The numeric value of a key. `None` if it is unset and has no default.
     pub(super) fn some_number(&self, key: &str) -> Option<i64> {
         self.text(key)?.parse().ok()
     }
 
-    /// A number that is at least 0, in a narrower type. What is out of range is refused.
+    /// A non-negative number, converted to a narrower type. Values out of range are rejected.
     pub(super) fn count<T: TryFrom<i64> + Default>(&mut self, key: &'static str) -> T {
         let number = self.number(key);
         T::try_from(number).unwrap_or_else(|_| {
@@ -197,7 +197,7 @@ impl Values {
         })
     }
 
-    /// A time in milliseconds, at least `least`.
+    /// A duration in milliseconds, at least `least`.
     pub(super) fn milliseconds(&mut self, key: &'static str, least: i64) -> Duration {
         let number = self.number(key);
         if number < least {
@@ -207,18 +207,18 @@ impl Values {
         Duration::from_millis(u64::try_from(number).unwrap_or_default())
     }
 
-    /// All keys that are set, with what they are set to.
+    /// All keys that are set, with their values.
     pub(super) fn set(&self) -> impl Iterator<Item = (&'static str, &str)> {
         self.set.iter().map(|(key, (value, _))| (*key, value.as_str()))
     }
 
-    /// What was found, and what is set, for whoever asks for it: key, value and place.
+    /// Returns the findings, and the value and place of each key that is set.
     pub(super) fn into_parts(self) -> (Findings, BTreeMap<&'static str, (String, Place)>) {
         (self.findings, self.set)
     }
 }
 
-/// What to do about a wrong value.
+/// The advice for an invalid value.
 fn default_cure(key: &table::Key) -> String {
     match key.default {
         Some(default) if !default.is_empty() => {

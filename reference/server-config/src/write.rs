@@ -1,19 +1,19 @@
-//! Property files for the nodes of a cluster that is being set up.
+//! Writes properties files for the nodes of a new cluster.
 
 use std::path::Path;
 
 use super::{Roles, properties};
 
-/// What makes the nodes of a cluster on one machine differ.
+/// The per-node settings of a cluster on one machine.
 #[derive(Debug, Clone, Copy)]
 pub struct NodeFile<'a> {
     /// `node.id`.
     pub id: i32,
-    /// `zookeeper.connect`, if there is no quorum; then there are neither roles nor voters.
+    /// `zookeeper.connect`, if there is no quorum. There are no roles or voters in that case.
     pub zookeeper: Option<&'a str>,
     /// `process.roles`.
     pub roles: Roles,
-    /// The address of all listeners; it is advertised, too.
+    /// The address that all listeners bind and advertise.
     pub host: &'a str,
     /// The port for clients and other brokers, if it is a broker.
     pub broker_port: u16,
@@ -23,12 +23,12 @@ pub struct NodeFile<'a> {
     pub voters: &'a [(i32, u16)],
     /// The data directory.
     pub log_directory: &'a Path,
-    /// Further keys with their values. They come last, and so they hold.
+    /// Extra keys and values. They come last, so they take precedence.
     pub further: &'a [(String, String)],
 }
 
 impl NodeFile<'_> {
-    /// The text of the file, for Kafka as well.
+    /// The file's contents, which also work for Kafka.
     pub fn text(&self) -> String {
         let host = self.host;
         let mut roles = Vec::new();
@@ -63,7 +63,7 @@ impl NodeFile<'_> {
         }
         pairs.push(("log.dirs", self.log_directory.display().to_string()));
         let further = self.further.iter().map(|(key, value)| (key.as_str(), value.clone()));
-        // A key that is named again takes the place of the one above.
+        // An extra key replaces the one set above.
         pairs.retain(|(key, _)| !self.further.iter().any(|(other, _)| other == key));
         properties::write(pairs.into_iter().chain(further))
     }

@@ -14,13 +14,13 @@ const ACLS: &str = "zookeeper.set.acl";
 const GENERATES_ID: &str = "broker.id.generation.enable";
 const RESERVED_IDS: &str = "reserved.broker.max.id";
 
-/// Keys that went with Kafka 4.0 and so are not in the table, but still count for a broker on ZooKeeper.
+/// Keys that Kafka 4.0 removed. They are not in the table, but still apply to a broker on ZooKeeper.
 pub(super) const KEYS: &[&str] = &[TLS, ACLS, GENERATES_ID, RESERVED_IDS];
 
 const DEFAULT_PORT: u16 = 2181;
 const DEFAULT_RESERVED_IDS: i32 = 1000;
 
-/// `zookeeper.connect`, which without `process.roles` makes a broker on ZooKeeper.
+/// Reads `zookeeper.connect`, which selects ZooKeeper mode if `process.roles` is not set.
 pub(super) fn read(values: &mut Values) -> Option<ZooKeeper> {
     if values.is_tried(ROLES) && values.given(ROLES) != Some("") {
         warn_beside_quorum(values);
@@ -67,7 +67,7 @@ fn warn_beside_quorum(values: &mut Values) {
     }
 }
 
-/// If the broker is to get its id from ZooKeeper: the number above which such ids start.
+/// The number above which generated ids start, if the broker is to get its id from ZooKeeper.
 pub(super) fn generated_ids_above(values: &mut Values) -> Option<i32> {
     let has_id = values.is_tried("node.id") || values.number("broker.id") != -1;
     if has_id || (values.is_tried(GENERATES_ID) && !values.is_on(GENERATES_ID)) {

@@ -1,7 +1,9 @@
-//! Who fetches the metadata log of the quorum's leader, and how far each has come: what DescribeQuorum says (KIP-595, KIP-836).
+//! The replicas fetching from the quorum leader and their progress, as DescribeQuorum reports it (KIP-595,
+//! KIP-836).
 //!
-//! The core counts voters for the high watermark; here is besides when each came, and observers, which count for nothing. Safety does not depend
-//! on it: it only keeps the leader from changes of the voters that would stall the quorum.
+//! The core tracks voters for the high watermark. This module adds fetch times, and observers, which never
+//! count. Safety does not depend on it: it only stops the leader from making voter changes that would stall
+//! the quorum.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -9,32 +11,33 @@ use std::time::Duration;
 use highwater_core::quorum::{FetchRequest, Quorum, ReplicaKey};
 use highwater_core::{Epoch, Instant, NO_EPOCH, Offset, Uuid};
 
-/// An observer that is silent for so long is none any more; as in Kafka.
+/// An observer is dropped after this long without a fetch, as in Kafka.
 const OBSERVER_SESSION: Duration = Duration::from_secs(300);
-/// How many observers are kept in mind at most.
+/// The maximum number of observers tracked.
 const OBSERVERS_MAX: usize = 10_000;
 
-/// A replica of the metadata log as the quorum's leader knows it.
+/// The quorum leader's view of a replica of the metadata log.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct QuorumReplica {
-    /// Which.
+    /// The replica's key.
     pub key: ReplicaKey,
     /// Whether it is a voter.
     pub is_voter: bool,
-    /// Where its log ends, as its last fetch that fits the leader's log says; -1 if it has not fetched in this epoch.
+    /// Its log end offset, from its last fetch that matched the leader's log. -1 if it has not fetched in
+    /// this epoch.
     pub log_end: Offset,
-    /// When it fetched last; of the leader itself, now.
+    /// The time of its last fetch. For the leader itself, now.
     pub last_fetch: Option<Instant>,
-    /// When it last had all that the leader had.
+    /// When it was last caught up with the leader.
     pub last_caught_up: Option<Instant>,
 }
 
-/// Whether this is the voter: of one that `controller.quorum.voters` names, only the id is known.
+/// Whether `replica` is `voter`. For a voter from `controller.quorum.voters`, only the id is known.
 fn is_same(voter: ReplicaKey, replica: ReplicaKey) -> bool {
     voter.id == replica.id && (voter.directory == Uuid::ZERO || voter.directory == replica.directory)
 }
 
-/// What the fetches of an epoch said.
+/// Replica progress from the fetches of one epoch.
 #[derive(Debug)]
 pub(crate) struct Followers {
     epoch: Epoch,
@@ -51,12 +54,12 @@ struct Seen {
 }
 
 impl Followers {
-    /// Of nobody.
+    /// An empty set.
     pub(crate) fn none() -> Self {
         Self { epoch: NO_EPOCH, seen: BTreeMap::new() }
     }
 
-    /// Notes a fetch that comes to this node, before the core takes it.
+    /// Records an incoming fetch, before the core handles it.
     pub(crate) fn note(&mut self, now: Instant, core: &Quorum, fetch: &FetchRequest) {
         let me = core.config().me;
         let leads = core.leader() == Some(me.id) && fetch.epoch == core.epoch();
@@ -75,7 +78,7 @@ impl Followers {
         let (end, before) = (core.log().end(), self.seen.get(&fetch.replica));
         let last_caught_up = match before {
             _ if fetch.offset >= end => Some(now),
-            // It has by now what there was when it fetched before.
+            // It now has everything the leader had at its previous fetch.
             Some(before) if fetch.offset >= before.end_then => {
                 before.last_caught_up.max(Some(before.last_fetch))
             }
@@ -85,7 +88,7 @@ impl Followers {
         self.seen.insert(fetch.replica, seen);
     }
 
-    /// All replicas, voters first; none unless this node leads.
+    /// All replicas, voters first. Empty unless this node leads.
     pub(crate) fn view(&self, now: Instant, core: &Quorum) -> Vec<QuorumReplica> {
         let me = core.config().me;
         if core.leader() != Some(me.id) {
@@ -123,7 +126,7 @@ impl Followers {
         voters.chain(removed).chain(observers.map(|(key, _)| view(*key, false))).collect()
     }
 
-    /// The replica that has lately fetched as this voter, or the leader if it is that voter.
+    /// The replica that recently fetched as this voter, or the leader if it is that voter.
     pub(crate) fn running_as(&self, now: Instant, core: &Quorum, voter: ReplicaKey) -> Option<ReplicaKey> {
         if is_same(voter, core.config().me) {
             return Some(core.config().me);
@@ -133,7 +136,7 @@ impl Followers {
         self.is_recent(now, core, seen.last_fetch).then_some(*key)
     }
 
-    /// Whether this replica has lately had all that the leader had.
+    /// Whether this replica was recently caught up with the leader.
     pub(crate) fn is_caught_up(&self, now: Instant, core: &Quorum, replica: ReplicaKey) -> bool {
         let caught_up = self.seen.get(&replica).and_then(|seen| seen.last_caught_up);
         caught_up.is_some_and(|moment| self.is_recent(now, core, moment))

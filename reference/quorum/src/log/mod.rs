@@ -1,9 +1,11 @@
-//! The quorum core over its log: its effects carried out on disk, all that does not need the state machine. [`Replica`](crate::Replica) is built on it,
-//! and so is the broker's node, whose metadata are a quorum's state.
+//! The quorum core and its log. Carries out on disk all of the core's effects that do not need the state
+//! machine. Both [`Replica`](crate::Replica) and the broker's node, whose metadata is a quorum's state, are
+//! built on it.
 //!
-//! - What must be durable before a message is on the disk before the message comes out of [`QuorumLog::poll`].
-//! - The core never hears of bytes that were not checked: checksum, offsets, epochs.
-//! - `incoming` is empty but while an answer is being handled.
+//! - State that must be durable before a message is sent is on disk before [`QuorumLog::poll`] returns the
+//!   message.
+//! - The core only sees bytes that have been validated: checksum, offsets, epochs.
+//! - `incoming` is empty except while a response is being handled.
 
 mod followers;
 mod voters;
@@ -26,53 +28,54 @@ use followers::Followers;
 pub use followers::QuorumReplica;
 pub use voters::{KRAFT_VERSION, voter, voter_history};
 
-/// What is left for the owner, in order.
+/// An action left for the owner to carry out, in order.
 #[derive(Debug)]
 pub enum Left {
     /// Send a request.
     Send(NodeId, quorum::Request),
-    /// Answer one, with the bytes that belong to it.
+    /// Respond to a request, with the payload.
     Reply(Token, quorum::Response, Bytes),
     /// Flush the log.
     Flush,
-    /// More is committed: [`QuorumLog::committed`].
+    /// [`QuorumLog::committed`] has advanced.
     Committed,
-    /// The state machine leads.
+    /// The state machine has become the leader.
     Lead {
         /// The epoch.
         epoch: Epoch,
         /// The offset of its first record.
         start: Offset,
     },
-    /// It does not any more.
+    /// The state machine is no longer the leader.
     Unlead,
-    /// The log begins at the end of this snapshot now.
+    /// The log now starts at the end of this snapshot.
     Restarted(SnapshotId),
-    /// Tell the operator.
+    /// A log message for the operator.
     Report(String),
 }
 
-/// How a log is served, and when it is cut.
+/// Settings for serving and snapshotting a log.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct LogSettings {
-    /// How many bytes of records go in one answer.
+    /// The maximum bytes of records per response.
     pub fetch_bytes_max: u32,
-    /// How many bytes of a snapshot go in one.
+    /// The maximum bytes of a snapshot per response.
     pub snapshot_part_bytes: u32,
-    /// After so many bytes of log a snapshot is due.
+    /// A snapshot is due after this many bytes of log.
     pub snapshot_bytes: u64,
-    /// The wall clock at the driver's zero, in milliseconds since 1970.
+    /// The wall-clock time at the driver's time zero, in milliseconds since 1970.
     pub clock_origin_ms: i64,
 }
 
 impl LogSettings {
-    /// The wall clock's time.
+    /// Converts `now` to wall-clock time.
     pub fn timestamp_ms(&self, now: Instant) -> i64 {
         self.clock_origin_ms.saturating_add(i64::try_from(now.0 / 1000).unwrap_or(i64::MAX))
     }
 }
 
-/// A quorum core with its log and its snapshots. Inputs go in; what is left for the owner comes out of [`QuorumLog::poll`].
+/// A quorum core with its log and snapshots. Pass it inputs, then get the owner's actions from
+/// [`QuorumLog::poll`].
 #[derive(Debug)]
 pub struct QuorumLog<D: Disk> {
     core: Quorum,
@@ -80,20 +83,20 @@ pub struct QuorumLog<D: Disk> {
     disk: D,
     settings: LogSettings,
     committed: Offset,
-    /// How many bytes of log have come since the latest snapshot.
+    /// Bytes appended since the latest snapshot.
     grown: u64,
     fetching: Option<SnapshotWriter<D>>,
     incoming: Bytes,
     /// The VotersRecords in `incoming`.
     incoming_voters: voters::History,
-    /// Who fetches, while this node leads.
+    /// The fetching replicas, while this node leads.
     followers: Followers,
     flush_asked: bool,
     left: VecDeque<Left>,
 }
 
 impl<D: Disk> QuorumLog<D> {
-    /// Whatever the core wants at once waits for the first [`QuorumLog::drain`].
+    /// Wraps a core and its log. The core's initial effects wait for the first [`QuorumLog::drain`].
     pub fn new(settings: LogSettings, disk: D, core: Quorum, log: Log<D>) -> Self {
         let committed = core.snapshot().map_or(0, |snapshot| snapshot.end);
         let grown = log.size();
@@ -123,24 +126,24 @@ impl<D: Disk> QuorumLog<D> {
         &self.log
     }
 
-    /// The log, to be read beside, or closed.
+    /// The log, for separate reads or for closing it.
     pub fn log_mut(&mut self) -> &mut Log<D> {
         &mut self.log
     }
 
-    /// Below is committed, as far as known.
+    /// Offsets below this are known to be committed.
     pub fn committed(&self) -> Offset {
         self.committed
     }
 
-    /// The oldest that is left.
+    /// The next action for the owner.
     pub fn poll(&mut self) -> Option<Left> {
         self.left.pop_front()
     }
 
     // ---- inputs ----
 
-    /// Anything but an answer.
+    /// Handles any input except a response.
     ///
     /// # Errors
     /// If the disk fails.
@@ -152,7 +155,7 @@ impl<D: Disk> QuorumLog<D> {
         self.drain(now)
     }
 
-    /// What is due.
+    /// Fires the timers that are due.
     ///
     /// # Errors
     /// If the disk fails.
@@ -161,7 +164,7 @@ impl<D: Disk> QuorumLog<D> {
         self.drain(now)
     }
 
-    /// An answer to a request, with the bytes that came along.
+    /// Handles a response and its payload.
     ///
     /// # Errors
     /// If the disk fails.
@@ -197,7 +200,8 @@ impl<D: Disk> QuorumLog<D> {
         done
     }
 
-    /// Appends a batch of `count` records, which `build` makes for where it goes; nothing if this does not lead that epoch.
+    /// Appends a batch of `count` records, which `build` creates for the assigned extent. Returns `None` if
+    /// this node does not lead `epoch`.
     ///
     /// # Errors
     /// If the disk fails.
@@ -214,7 +218,7 @@ impl<D: Disk> QuorumLog<D> {
         Ok(Some(extent))
     }
 
-    /// Does the flush that was asked for.
+    /// Performs the requested flush.
     ///
     /// # Errors
     /// If the disk fails.
@@ -224,8 +228,8 @@ impl<D: Disk> QuorumLog<D> {
         self.handle(now, quorum::Input::Flushed { through })
     }
 
-    /// What does it on another thread; nothing if there is nothing to flush: [`flush`](Self::flush) then tells the core so, which waits for
-    /// it.
+    /// Returns a flusher to run on another thread, or `None` if there is nothing to flush. In that case call
+    /// [`flush`](Self::flush) to notify the core, which is waiting for it.
     ///
     /// # Errors
     /// If the disk fails.
@@ -235,7 +239,7 @@ impl<D: Disk> QuorumLog<D> {
         Ok(flusher)
     }
 
-    /// Takes what that did.
+    /// Handles a flusher's result.
     ///
     /// # Errors
     /// If the disk failed.
@@ -243,7 +247,7 @@ impl<D: Disk> QuorumLog<D> {
         self.flush_asked = false;
         let through = self.log.flushed(flushed)?;
         if through < self.log.view().end() {
-            // What came meanwhile waits for it, too.
+            // Records appended in the meantime need a flush too.
             self.flush_asked = true;
             self.left.push_back(Left::Flush);
         }
@@ -252,7 +256,7 @@ impl<D: Disk> QuorumLog<D> {
 
     // ---- effects ----
 
-    /// Carries out what the core wants, in order.
+    /// Carries out the core's effects in order.
     ///
     /// # Errors
     /// If the disk fails.
@@ -320,7 +324,8 @@ impl<D: Disk> QuorumLog<D> {
         let key =
             |id: &NodeId| known.key(*id).unwrap_or(ReplicaKey { id: *id, directory: Default::default() });
         ControlRecord::LeaderChange {
-            // Kafka 4.3 reads version 0 only, whatever the record says: its dump fails on others. Who granted their votes is not in it.
+            // Kafka 4.3 always reads this record as version 0, so its dump tool fails on other versions.
+            // Version 0 has no directory ids.
             version: 0,
             leader,
             voters: voters.iter().map(key).collect(),
@@ -328,7 +333,7 @@ impl<D: Disk> QuorumLog<D> {
         }
     }
 
-    /// Attaches the bytes that an answer announces, and makes it say how many they are.
+    /// Reads a response's payload, and adjusts the response to match what was read.
     fn with_bytes(&self, mut response: quorum::Response) -> Result<(quorum::Response, Bytes), Fatal> {
         let bytes = match &mut response {
             quorum::Response::Fetch(fetch) => match (fetch.records.first(), fetch.records.last()) {
@@ -348,18 +353,18 @@ impl<D: Disk> QuorumLog<D> {
 
     // ---- snapshots (KIP-630) ----
 
-    /// Whether the log has grown enough since the latest.
+    /// Whether the log has grown enough since the latest snapshot.
     pub fn snapshot_is_due(&self) -> bool {
         self.grown >= self.settings.snapshot_bytes
     }
 
-    /// The next becomes due when the log has grown as much again.
+    /// Postpones the next snapshot until the log has grown by the same amount again.
     pub fn put_off_snapshot(&mut self) {
         self.grown = 0;
     }
 
-    /// Writes a snapshot of what is applied, of which these are the file's bytes, and forgets the log before it. They must hold
-    /// [`Quorum::voters_below`] its end.
+    /// Writes `bytes` as a snapshot of the applied state, and discards the log before it. The snapshot must
+    /// include [`Quorum::voters_below`] its end.
     ///
     /// # Errors
     /// If the disk fails.
@@ -406,7 +411,8 @@ impl<D: Disk> QuorumLog<D> {
             self.fetching = Some(SnapshotWriter::create(&self.disk, METADATA, id)?);
         }
         let fits = |writer: &mut SnapshotWriter<D>| writer.id() == id && writer.size() == position;
-        // The core asks part after part, so that what fits nothing belongs to nothing: the next begins at 0.
+        // The core requests chunks in order, so one that does not fit is a stray. The next download starts at
+        // 0.
         let Some(mut writer) = self.fetching.take_if(fits) else { return Ok(()) };
         writer.write(&self.incoming)?;
         if !complete {
@@ -418,7 +424,7 @@ impl<D: Disk> QuorumLog<D> {
                 self.core.handle(now, quorum::Input::Snapshot(id));
                 Ok(())
             }
-            // The leader's fault, not the disk's. The core waits for it no longer than for any answer.
+            // The leader's fault, not the disk's. The core times out on it as on any response.
             Err(LogError::Damaged(damage)) => {
                 self.left.push_back(Left::Report(format!("dropped a snapshot that was fetched: {damage}")));
                 Ok(())
@@ -428,7 +434,7 @@ impl<D: Disk> QuorumLog<D> {
     }
 }
 
-/// Deletes all snapshots but this, and what was never completed.
+/// Deletes all snapshots except `kept`, including incomplete ones.
 fn delete_other_snapshots<D: Disk>(disk: &D, kept: SnapshotId) -> Result<(), Fatal> {
     for id in snapshot::list(disk, METADATA)?.into_iter().filter(|id| *id != kept) {
         snapshot::remove(disk, METADATA, id)?;
@@ -436,7 +442,7 @@ fn delete_other_snapshots<D: Disk>(disk: &D, kept: SnapshotId) -> Result<(), Fat
     Ok(snapshot::remove_parts(disk, METADATA)?)
 }
 
-/// Checks the bytes of an answer before the core hears of it, and makes it say what they are.
+/// Validates a response's payload before the core sees it, and fills in the fields that describe it.
 fn checked(asked: &quorum::Request, response: &mut quorum::Response, bytes: &Bytes) -> Result<(), String> {
     match (asked, response) {
         (quorum::Request::Fetch(asked), quorum::Response::Fetch(fetch)) => {

@@ -1,4 +1,4 @@
-//! VotersRecords in the log and in snapshots, and the leader's changes of the voter set (KIP-853).
+//! VotersRecords in the log and in snapshots, and the leader's changes to the voter set (KIP-853).
 
 use highwater_core::batch::{self, BatchHeader, ControlRecord, Voter};
 use highwater_core::quorum::{ChangeError, ReplicaKey, SnapshotId, VoterChange, Voters};
@@ -10,10 +10,10 @@ use highwater_log::{Log, METADATA};
 use super::{QuorumLog, QuorumReplica};
 use crate::config::Fatal;
 
-/// The highest `kraft.version` that is implemented. Under it the voters are in the log.
+/// The highest supported `kraft.version`. At this version the voters are in the log.
 pub const KRAFT_VERSION: i16 = 1;
 
-/// How many bytes of the log are searched at a time.
+/// How many bytes of the log are scanned at a time.
 const READ_BYTES: usize = 1 << 20;
 
 /// Voter sets with their offsets, oldest first.
@@ -54,7 +54,7 @@ pub(super) fn in_snapshot<D: Disk>(disk: &D, id: SnapshotId) -> Result<Option<Ve
     Ok(found.pop().map(|(_, voters)| voters))
 }
 
-/// The VotersRecords in whole batches.
+/// Extracts the VotersRecords from a run of complete batches.
 pub(super) fn in_batches(mut bytes: &[u8]) -> Result<History, String> {
     let mut found = History::new();
     while !bytes.is_empty() {
@@ -95,21 +95,22 @@ fn in_control_batch(bytes: &[u8], found: &mut History) -> Result<(), String> {
 }
 
 impl<D: Disk> QuorumLog<D> {
-    /// The replicas of the log, voters first, as its leader knows them; none unless this node leads.
+    /// The leader's view of the log's replicas, voters first. Empty unless this node leads.
     pub fn replicas(&self, now: Instant) -> Vec<QuorumReplica> {
         self.followers.view(now, &self.core)
     }
 
-    /// Of a leader: the voters that have fetched lately, and itself, with the directory ids that they really have.
+    /// On the leader, returns itself and the voters that fetched recently, with their actual directory ids.
     pub fn running_voters(&self, now: Instant) -> Vec<ReplicaKey> {
         let voters = self.core.voters().keys().iter();
         voters.filter_map(|voter| self.followers.running_as(now, &self.core, *voter)).collect()
     }
 
-    /// Whether [`QuorumLog::change_voters`] would make this change now.
+    /// Checks whether [`QuorumLog::change_voters`] would accept this change now.
     ///
     /// # Errors
-    /// If it is unsafe, or would leave the quorum waiting for a voter that is behind or down (`kraft/voters/5`).
+    /// If it is unsafe, or would leave the quorum waiting for a voter that is behind or down
+    /// (`kraft/voters/5`).
     pub fn check_change(&self, now: Instant, change: &VoterChange) -> Result<(), ChangeError> {
         let after = self.core.voters_after(change)?;
         if self
@@ -128,10 +129,11 @@ impl<D: Disk> QuorumLog<D> {
         }
     }
 
-    /// Appends a change of the voter set, and says where. It is in force at once, and final when that extent is committed.
+    /// Appends a change to the voter set and returns its extent. It takes effect at once, and is final when
+    /// the extent is committed.
     ///
     /// # Errors
-    /// The outer one if the disk fails; the inner as [`QuorumLog::check_change`].
+    /// The outer error if the disk fails. The inner error as for [`QuorumLog::check_change`].
     pub fn change_voters(
         &mut self,
         now: Instant,
@@ -145,7 +147,8 @@ impl<D: Disk> QuorumLog<D> {
         Ok(changed)
     }
 
-    /// Appends a control batch that fills `extent`: these records, then as room is left the `kraft.version` and the voters.
+    /// Appends a control batch that fills `extent`: these records, then the `kraft.version` and the voters if
+    /// there is room.
     pub(super) fn write_control(
         &mut self,
         now: Instant,
@@ -167,7 +170,7 @@ impl<D: Disk> QuorumLog<D> {
         ))
     }
 
-    /// Tells the core of the VotersRecords that it has just appended from the leader's response.
+    /// Notifies the core of the VotersRecords just appended from the leader's response.
     pub(super) fn note_fetched_voters(&mut self, now: Instant, end: Offset) -> Result<(), Fatal> {
         for (offset, voters) in std::mem::take(&mut self.incoming_voters) {
             if offset < end {
@@ -178,7 +181,7 @@ impl<D: Disk> QuorumLog<D> {
         Ok(())
     }
 
-    /// Tells the core of the voters in the snapshot that has replaced its log.
+    /// Notifies the core of the voters in the snapshot that replaced its log.
     pub(super) fn note_restored_voters(&mut self, now: Instant, id: SnapshotId) -> Result<(), Fatal> {
         let voters = in_snapshot(&self.disk, id)?;
         self.core.voters_restored(now, voters).map_err(|error| Fatal::new(snapshot::name(id), error))

@@ -17,10 +17,10 @@ use crate::machine::StateMachine;
 use crate::message::{Committed, Input, Output, ProposeError, VoterError};
 use crate::replica::Replica;
 
-/// How many events are taken before what came of them goes out.
+/// The maximum number of events handled before their outputs are dispatched.
 const EVENTS_MAX: usize = 256;
 
-/// How long a member without any deadline sleeps.
+/// How long a member sleeps when it has no deadline.
 const SLEEP: Duration = Duration::from_secs(60);
 
 type Proposed<S> = Result<Committed<<S as StateMachine>::Answer>, ProposeError>;
@@ -37,7 +37,7 @@ pub(super) struct Driver<D: Disk, S: StateMachine, T: Transport> {
 }
 
 impl<D: Disk, S: StateMachine, T: Transport> Driver<D, S, T> {
-    /// Starts the thread that flushes, which ends with this.
+    /// Starts the flush thread, which ends when the driver is dropped.
     pub(super) fn new(
         replica: Replica<D, S>,
         transport: T,
@@ -70,7 +70,7 @@ impl<D: Disk, S: StateMachine, T: Transport> Driver<D, S, T> {
         Instant(u64::try_from(self.origin.elapsed().as_micros()).unwrap_or(u64::MAX))
     }
 
-    /// Until it is told to stop, or has to.
+    /// Runs until told to stop, or until a fatal error.
     pub(super) fn run(mut self, events: &mpsc::Receiver<Event<S>>) -> Result<(), String> {
         loop {
             self.hand_out()?;
@@ -96,7 +96,7 @@ impl<D: Disk, S: StateMachine, T: Transport> Driver<D, S, T> {
         self.replica.deadline().map_or(SLEEP, |deadline| deadline.since(self.now()).min(SLEEP))
     }
 
-    /// Its last words are that it resigns.
+    /// Resigns, then closes the replica.
     fn stop(mut self) -> Result<(), String> {
         let now = self.now();
         self.replica.handle(now, Input::Resign);
@@ -157,7 +157,7 @@ impl<D: Disk, S: StateMachine, T: Transport> Driver<D, S, T> {
         }
     }
 
-    /// Hands out what the replica wants. Who has stopped to wait is no concern.
+    /// Dispatches the replica's outputs. Callers that stopped waiting are ignored.
     fn hand_out(&mut self) -> Result<(), String> {
         while let Some(output) = self.replica.poll() {
             match output {

@@ -1,8 +1,9 @@
 //! A running member: a replica on its own thread, usable from any thread.
 //!
-//! - One thread owns the replica and does nothing but its steps; flushes are done by another, so that a slow disk costs no leader its office.
-//! - What a program waits for is bounded by `Config::waiting_max`, what members ask of each other by their protocol: one fetch and a
-//!   few votes at a time each.
+//! - One thread owns the replica and only runs its steps. Another does the flushes, so that a slow disk does
+//!   not cost a leader its leadership.
+//! - `Config::waiting_max` bounds the program's pending requests. The protocol bounds those between members:
+//!   one fetch and a few votes at a time each.
 //! - The transport never blocks the thread, and the thread never blocks the transport.
 
 mod driver;
@@ -65,7 +66,7 @@ impl fmt::Display for Stopped {
 
 impl std::error::Error for Stopped {}
 
-/// What members send each other.
+/// A message from the transport.
 enum Mail {
     Request { request: Request, reply: oneshot::Sender<(Response, Bytes)> },
     Response { correlation: u64, response: Response, bytes: Bytes },
@@ -103,7 +104,7 @@ impl Inbox {
 type Look<S> = Box<dyn FnOnce(&S, Status) + Send>;
 type Read<S> = Box<dyn FnOnce(Result<&S, ProposeError>) + Send>;
 
-/// What the thread is told.
+/// An input to the member's thread.
 enum Event<S: StateMachine> {
     Mail(Mail),
     Propose { record: Bytes, reply: oneshot::Sender<Result<Committed<S::Answer>, ProposeError>> },
@@ -135,12 +136,13 @@ impl<S: StateMachine> fmt::Debug for Member<S> {
     }
 }
 
-/// Stops the thread when the last member is dropped: transports hold its inbox, too.
+/// Stops the thread when the last `Member` is dropped. The channel does not close then, since transports hold
+/// the inbox.
 struct Alive<S: StateMachine>(mpsc::Sender<Event<S>>);
 
 impl<S: StateMachine> Drop for Alive<S> {
     fn drop(&mut self) {
-        // Whoever has stopped already need not be told.
+        // The thread may have stopped already.
         let _ = self.0.send(Event::Stop);
     }
 }
@@ -215,7 +217,7 @@ impl<S: StateMachine> Member<S> {
     ) -> Result<R, ProposeError> {
         let (reply, answer) = oneshot::channel();
         let read: Read<S> = Box::new(move |machine| {
-            // Whoever does not wait any more is not missed.
+            // The caller may have stopped waiting.
             let _ = reply.send(machine.map(look));
         });
         self.events.send(Event::Read(read)).map_err(|_| ProposeError::Stopped)?;
@@ -294,7 +296,7 @@ impl<S: StateMachine> Member<S> {
     /// # Errors
     /// If it had already failed, or did not shut down cleanly.
     pub async fn stop(&self) -> Result<(), String> {
-        // Whoever has stopped already need not be told.
+        // The thread may have stopped already.
         let _ = self.events.send(Event::Stop);
         self.ended().await
     }

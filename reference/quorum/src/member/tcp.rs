@@ -1,9 +1,10 @@
 //! Kafka's protocol over TCP, client and server.
 //!
-//! - To each member go two connections, made when there is something to send: one for votes and announcements, one for fetches, which are
-//!   long. On each, one request is under way at a time.
-//! - A frame's length is not believed until its bytes have come: memory grows with them.
-//! - A connection on which something came that makes no sense is closed, with the reason in the trace; others go on.
+//! - There are two connections to each member, opened on demand: one for votes and announcements, and one for
+//!   fetches, which are long polls. Each has one request in flight at a time.
+//! - A frame's length prefix is not trusted: the buffer grows as bytes arrive.
+//! - A connection that sends invalid data is closed and the reason is logged. Other connections are
+//!   unaffected.
 
 use std::collections::HashMap;
 use std::fmt;
@@ -28,16 +29,16 @@ use super::{Inbox, Transport};
 use crate::config::Config;
 use crate::kafka::{self, Asked, Speaker};
 
-/// No request of a quorum is longer.
+/// The maximum size of a quorum request.
 const REQUEST_MAX: usize = 1 << 20;
 
-/// An answer has at most so many bytes beside those of records.
+/// The maximum size of a response, excluding its records.
 const RESPONSE_BESIDE: usize = 1 << 20;
 
-/// How many connections of others are served at a time.
+/// The maximum number of inbound connections served at a time.
 const CONNECTIONS_MAX: usize = 256;
 
-/// How long the listener rests when the system has no more sockets to give.
+/// How long the listener backs off when the system runs out of sockets.
 const REST: Duration = Duration::from_millis(100);
 
 /// Resolves a member to `host:port`. Called for each new connection.
@@ -60,7 +61,7 @@ struct Shared {
     response_max: usize,
 }
 
-/// What must not wait behind the other.
+/// Kinds of traffic that must not queue behind each other.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 enum Lane {
     Votes,
@@ -82,7 +83,7 @@ impl Tcp {
             name: Str::from(format!("highwater-quorum-{}", config.id.0)),
             snapshot_bytes_max: i32::try_from(config.fetch_bytes_max).unwrap_or(i32::MAX),
         };
-        // One batch may be longer than what was asked for.
+        // A single batch may exceed the requested size.
         let longest = (config.fetch_bytes_max as usize).max(config.record_bytes_max.saturating_mul(2));
         let shared = Shared {
             addresses,
@@ -131,7 +132,7 @@ impl Transport for Tcp {
             self.runtime.spawn(run_lane(self.shared.clone(), to, requests, inbox.clone()));
             sender
         });
-        // A lane ends with the member only.
+        // A lane only ends when the member does.
         let _ = sender.send((correlation, request));
     }
 }
@@ -146,7 +147,7 @@ impl Drop for Tcp {
 
 // ---- frames ----
 
-/// The next frame without its length; none at the end of the stream.
+/// Reads the next frame, without its length prefix. `None` at the end of the stream.
 async fn read_frame(stream: &mut TcpStream, max: usize) -> io::Result<Option<Bytes>> {
     let length = match stream.read_i32().await {
         Ok(length) => length,
@@ -171,7 +172,7 @@ async fn write_frame(stream: &mut TcpStream, frame: &Frame) -> io::Result<()> {
     Ok(())
 }
 
-// ---- to others ----
+// ---- outbound ----
 
 /// Serves a lane until the member has stopped.
 async fn run_lane(
@@ -182,7 +183,7 @@ async fn run_lane(
 ) {
     let mut stream: Option<TcpStream> = None;
     let mut number = 0_i32;
-    // Each reason once, until it works again.
+    // Log each error once, until a request succeeds again.
     let mut told: Option<String> = None;
     while let Some((correlation, request)) = requests.recv().await {
         number = number.wrapping_add(1);
@@ -250,7 +251,7 @@ fn invalid(why: impl ToString) -> io::Error {
     io::Error::new(io::ErrorKind::InvalidData, why.to_string())
 }
 
-// ---- from others ----
+// ---- inbound ----
 
 async fn accept(listener: TcpListener, inbox: Inbox, cluster: Str) {
     let places = Arc::new(Semaphore::new(CONNECTIONS_MAX));

@@ -77,7 +77,7 @@ fn read_holds_what_was_committed_before() {
     let token = world.ask_to_read(leader);
     world.until("an answer", |world| world.read.contains_key(&token));
     assert_eq!(world.read[&token], Ok(1));
-    // The record by which it was confirmed says nothing.
+    // The record that confirmed the read is a no-op.
     world.commit("two");
     world.agree(2);
 }
@@ -99,14 +99,14 @@ fn log_that_a_snapshot_has_flushed_meanwhile_counts_as_flushed_once_its_flusher_
     let config = Config { snapshot_bytes: 2_000, ..Config::new("world", 1, [1, 2, 3]) };
     let mut world = World::configured(21, config);
     let leader = world.leader();
-    // The two others commit without it.
+    // The other two commit without it.
     world.unflushed = Some(leader);
     for number in 0..10_000 {
         let before = world.replicas[&leader].quorum().snapshot();
         world.propose(leader, &format!("record {number}"));
         world.step();
         let core = world.replicas[&leader].quorum();
-        // A snapshot has just flushed all, of which the core knows nothing that is not in it.
+        // A snapshot has just flushed everything, but the core only knows about the part in the snapshot.
         if core.snapshot() != before && core.log().flushed() < core.log().end() {
             let replica = world.replicas.get_mut(&leader).expect("it runs");
             assert!(replica.flusher().is_none(), "something is left to flush");

@@ -20,7 +20,7 @@ const WORLDS: u64 = 600;
 #[derive(Default)]
 struct Ledger {
     proposals: BTreeMap<Token, String>,
-    /// How many records had been answered when the read was asked for.
+    /// How many records had been acknowledged when the read was requested.
     reads: BTreeMap<Token, usize>,
 }
 
@@ -35,7 +35,7 @@ fn random_worlds_keep_what_they_promise() {
         unknown += results().filter(|result| **result == Err(ProposeError::Unknown)).count();
         read += world.read.values().filter(|result| result.is_ok()).count();
     }
-    // None of this passes because nothing happened.
+    // Make sure that the checks did not pass vacuously.
     assert!(committed > 10_000 && unknown > 100 && read > 1_000, "{committed} {unknown} {read}");
 }
 
@@ -80,7 +80,7 @@ fn lived(seed: u64) -> (World, Ledger) {
     world.lab.isolated.clear();
     world.lab.loss = 0;
     restart(&mut world);
-    // A leader from before the healing may not know yet that it is deposed.
+    // A leader from before the network healed may not know yet that it is deposed.
     let last = loop {
         if let Ok(last) = world.try_to_commit("last") {
             break last;

@@ -97,7 +97,7 @@ impl World {
         self.pump(id);
     }
 
-    /// Kills a member. Its disk loses what `loss` says.
+    /// Kills a member. `loss` decides what its disk loses.
     pub(crate) fn crash(&mut self, id: i32, loss: Loss) {
         self.replicas.remove(&id);
         self.disks[&id].crash(loss);

@@ -1,4 +1,4 @@
-//! The table itself. Types, ranges and defaults are those of Kafka 4.3.1's own definition.
+//! The table of keys. Types, ranges and defaults come from Kafka 4.3.1's own definitions.
 
 use super::{Dynamic, Key, Kind, Support, Width};
 
@@ -39,14 +39,14 @@ const BOUND_BY_COUNT: &str = "the limit is queued.max.requests times socket.requ
 const STABLE_ONLY: &str = "only stable versions are supported";
 const LEADER_READS: &str = "consumers are never redirected to a follower";
 
-// What to do where only the default is accepted.
+// Advice for keys that only accept their default.
 const NO_PLUGINS: &str = "Remove it: Java classes cannot be loaded.";
 const NO_AUTHORIZER: &str =
     "Remove it: access control is not supported; bind to loopback or a private network.";
 const NO_TIERED: &str = "Remove it: tiered storage is not supported.";
 const NO_CORDONS: &str = "Remove it: every log directory accepts new replicas.";
 
-/// Kafka's keys in the order of names, and ours.
+/// Kafka's keys and ours, ordered by name.
 #[rustfmt::skip]
 pub(super) const KEYS: &[Key] = &[
     int("add.partitions.to.txn.retry.backoff.max.ms").or("100").from(0).ignored(TRANSACTIONS),

@@ -1,25 +1,25 @@
-//! Every key of a broker's configuration that Kafka 4.3 knows, and what becomes of it here.
+//! Every broker configuration key of Kafka 4.3, and how it is supported here.
 //!
-//! - Each key is in the table once, in the order of names, with Kafka's type, range and default.
-//! - What a key can do is one of three things ([`Support`]): it is obeyed, it is accepted and has no effect, or nothing but its
-//!   default is accepted. None is passed over in silence.
+//! - Each key appears once, ordered by name, with Kafka's type, range and default.
+//! - A key has one of three levels of [`Support`]: it is honoured, it is accepted but has no effect, or only
+//!   its default is accepted. None is silently ignored.
 
 mod keys;
 
 use keys::KEYS;
 
-/// A key of the configuration.
+/// A configuration key.
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub struct Key {
     /// Its name in the file.
     pub name: &'static str,
-    /// What values it takes.
+    /// The type of its values.
     pub kind: Kind,
-    /// Its default in the form of the file; `None` where it has none ("null"), or must be set.
+    /// Its default, as it would be written in the file. `None` if it has none ("null") or is required.
     pub default: Option<&'static str>,
     /// Whether it has no default and must be set.
     pub is_required: bool,
-    /// What becomes of it here.
+    /// How it is supported here.
     pub support: Support,
     /// Whether Kafka can change it while the broker runs.
     pub dynamic: Dynamic,
@@ -27,30 +27,30 @@ pub struct Key {
     pub is_internal: bool,
 }
 
-/// What values a key takes.
+/// The type of a key's values.
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub enum Kind {
-    /// `true` or `false`, in any case of letters.
+    /// `true` or `false`, case-insensitive.
     Boolean,
-    /// A whole number.
+    /// An integer.
     Number {
-        /// How wide it is.
+        /// Its width.
         width: Width,
-        /// The least.
+        /// The minimum.
         min: i64,
-        /// The largest.
+        /// The maximum.
         max: i64,
     },
-    /// A number with a fraction.
+    /// A floating-point number.
     Double,
-    /// Text; one of `choices`, unless these are empty.
+    /// A string, restricted to `choices` unless that is empty.
     Text {
-        /// What it may be.
+        /// The allowed values.
         choices: &'static [&'static str],
     },
-    /// Texts with commas between, each one of `choices` unless these are empty.
+    /// A comma-separated list, with elements restricted to `choices` unless that is empty.
     List {
-        /// What each may be.
+        /// The allowed elements.
         choices: &'static [&'static str],
     },
     /// The name of a Java class.
@@ -59,7 +59,7 @@ pub enum Kind {
     Password,
 }
 
-/// How wide a whole number is in Kafka.
+/// The width of an integer in Kafka.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Width {
     /// 16 bits.
@@ -70,14 +70,14 @@ pub enum Width {
     Long,
 }
 
-/// What becomes of a key here.
+/// How a key is supported here.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Support {
-    /// It is obeyed.
+    /// It is honoured.
     Full,
-    /// It is checked and has no effect, for this reason. A value other than the default is warned of.
+    /// It is validated but has no effect, for this reason. A non-default value gets a warning.
     NoEffect(&'static str),
-    /// Any value but the default is refused, with this cure.
+    /// Any value but the default is rejected, with this advice.
     OnlyDefault(&'static str),
 }
 
@@ -86,16 +86,16 @@ pub enum Support {
 pub enum Dynamic {
     /// It cannot.
     No,
-    /// For single brokers only.
+    /// Per broker only.
     PerBroker,
-    /// For single brokers and for all at once.
+    /// Per broker, or for all brokers at once.
     ClusterWide,
 }
 
-/// A key that Kafka had once.
+/// A key that Kafka has removed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Removed {
-    /// Its name. One that ends in a dot stands for all that begin so.
+    /// Its name. A name ending in a dot matches all keys with that prefix.
     pub name: &'static str,
     /// What to do instead.
     pub cure: &'static str,
@@ -103,7 +103,7 @@ pub struct Removed {
 
 const WITH_ZOOKEEPER: &str = "it was dropped along with ZooKeeper in Kafka 4.0; remove it";
 
-/// Keys that Kafka had once, and has no more.
+/// The keys that Kafka has removed.
 pub const REMOVED: &[Removed] = &[
     Removed { name: "zookeeper.", cure: WITH_ZOOKEEPER },
     Removed { name: "broker.id.generation.enable", cure: WITH_ZOOKEEPER },
@@ -138,17 +138,17 @@ pub const REMOVED: &[Removed] = &[
     },
 ];
 
-/// All keys, in the order of names.
+/// All keys, ordered by name.
 pub fn keys() -> &'static [Key] {
     KEYS
 }
 
-/// The key of this name.
+/// Looks up a key by name.
 pub fn find(name: &str) -> Option<&'static Key> {
     KEYS.binary_search_by_key(&name, |key| key.name).ok().map(|index| &KEYS[index])
 }
 
-/// The key that this name was once, if it was.
+/// Looks up a removed key by name.
 pub fn find_removed(name: &str) -> Option<&'static Removed> {
     REMOVED.iter().find(|removed| match removed.name.strip_suffix('.') {
         Some(_) => name.starts_with(removed.name),
@@ -156,7 +156,7 @@ pub fn find_removed(name: &str) -> Option<&'static Removed> {
     })
 }
 
-/// The known key whose name is most like this one, if any is like it.
+/// The known key with the most similar name, if any is close enough.
 pub fn nearest(name: &str) -> Option<&'static Key> {
     let likeness = |key: &'static Key| (strsim::normalized_damerau_levenshtein(name, key.name), key);
     let best = KEYS.iter().filter(|key| !key.is_internal).map(likeness).max_by(|a, b| a.0.total_cmp(&b.0));
@@ -164,7 +164,7 @@ pub fn nearest(name: &str) -> Option<&'static Key> {
 }
 
 impl Kind {
-    /// The number of its type in DescribeConfigs.
+    /// Its type code in DescribeConfigs.
     pub fn protocol_type(&self) -> i8 {
         match self {
             Self::Boolean => 1,
@@ -179,7 +179,7 @@ impl Kind {
         }
     }
 
-    /// What it takes, in words.
+    /// Describes the accepted values.
     pub fn expected(&self) -> String {
         match self {
             Self::Boolean => "true or false".to_owned(),
@@ -201,7 +201,7 @@ impl Kind {
         }
     }
 
-    /// Whether this text is a value of this kind.
+    /// Whether `text` is a valid value of this kind.
     pub fn takes(&self, text: &str) -> bool {
         let among = |choices: &[&str], text: &str| choices.is_empty() || choices.contains(&text);
         match self {
@@ -216,7 +216,7 @@ impl Kind {
         }
     }
 
-    /// Whether two texts say the same.
+    /// Whether two strings represent the same value.
     pub fn is_same(&self, one: &str, other: &str) -> bool {
         match self {
             Self::Boolean => one.eq_ignore_ascii_case(other),
@@ -238,7 +238,7 @@ impl Width {
     }
 }
 
-/// The elements of a list as Kafka reads it: commas between, blanks around them do not count, and nothing is no element.
+/// Splits a list as Kafka does: on commas, trimming whitespace and dropping empty elements.
 pub fn elements(text: &str) -> impl Iterator<Item = &str> {
     text.split(',').map(str::trim).filter(|element| !element.is_empty())
 }
@@ -252,7 +252,7 @@ mod tests {
         for pair in KEYS.windows(2) {
             assert!(pair[0].name < pair[1].name, "{} before {}", pair[0].name, pair[1].name);
         }
-        // 360 of Kafka 4.3.1's, ours, and those that went with ZooKeeper.
+        // The table has Kafka 4.3.1's 360 keys, plus ours and those that were removed with ZooKeeper.
         let others = ["highwater.", "zookeeper."];
         let of_kafka = KEYS.iter().filter(|key| !others.iter().any(|other| key.name.starts_with(other)));
         assert_eq!(of_kafka.count(), 360);

@@ -1,7 +1,7 @@
-//! IncrementalAlterConfigs (KIP-339), and AlterConfigs, its older form, which says what is set and by leaving out what is not (KIP-133).
+//! IncrementalAlterConfigs (KIP-339), and the older AlterConfigs (KIP-133), which unsets any key it omits.
 //!
-//! A topic's configuration, and what stands for it in brokers', can change while brokers run: nothing else can, and is refused with where it is
-//! set instead.
+//! Only topic configuration and its broker-level defaults can change at runtime. Other keys are rejected with
+//! a message saying where to set them.
 
 use std::sync::Arc;
 
@@ -22,10 +22,10 @@ use super::{Begun, Client, Context, cluster, controller, decode, ready};
 use crate::config::table;
 use crate::translate::{self, configs};
 
-/// What is wanted of a resource, or why it cannot be asked for.
+/// The requested changes to a resource, or why they are invalid.
 type Wanted = Result<(ConfigResource, Vec<ConfigChange>), ControllerError>;
 
-/// How long the controller may take: the requests do not say.
+/// The timeout for the controller, since these requests carry none.
 const TIMEOUT_MS: i32 = 30_000;
 
 /// Answers IncrementalAlterConfigs once the controller has decided.
@@ -49,7 +49,8 @@ pub(super) async fn begin(
 
 /// Answers AlterConfigs once the controller has decided.
 ///
-/// What is set and left out is deleted: as far as this node knows what is set. What somebody else sets meanwhile stays.
+/// Omitted keys are deleted if this node knows that they are set. Keys set concurrently by another client
+/// survive.
 pub(super) async fn begin_older(
     context: &Arc<Context>,
     client: &Client,
@@ -78,7 +79,7 @@ pub(super) async fn begin_older(
     ready::<AlterConfigsRequest>(header, &response)
 }
 
-/// The changes that leave a resource with this configuration and no other.
+/// The changes that replace a resource's whole configuration with this one.
 fn replacement(image: &Image, wanted: &older::AlterConfigsResource) -> Wanted {
     let resource = configs::resource(wanted.resource_type, &wanted.resource_name)?;
     let mut changes = Vec::with_capacity(wanted.configs.len());
@@ -101,7 +102,7 @@ fn replacement(image: &Image, wanted: &older::AlterConfigsResource) -> Wanted {
     Ok((resource, changes))
 }
 
-/// Has the controller decide on what can be asked for; one result each.
+/// Sends the valid changes to the controller. Returns one result per resource.
 async fn alter(
     context: &Context,
     client: &Client,
@@ -143,7 +144,7 @@ async fn alter(
     Ok(merged.collect())
 }
 
-/// What a controller does not check: names of topics, and configuration of brokers.
+/// Checks what the controller does not: topic names and broker configuration.
 fn check(resource: &ConfigResource, changes: &[ConfigChange]) -> Result<(), ControllerError> {
     if let ConfigResource::Topic(name) = resource {
         if cluster::is_valid_name(name) {
@@ -159,7 +160,7 @@ fn check(resource: &ConfigResource, changes: &[ConfigChange]) -> Result<(), Cont
     for ConfigChange { key, operation } in changes {
         let refused = |code: ErrorCode, message: String| Err(ControllerError { code: code.0, message });
         let Some((of_topics, synonym)) = topic_config_of_broker(key) else {
-            // What is not known may be deleted: it may come of another version.
+            // Unknown keys may be deleted, since they may come from another version.
             match (table::find(key), operation) {
                 (None, ConfigOperation::Delete) => continue,
                 (None, _) => {

@@ -1,4 +1,5 @@
-//! ApiVersions: what this listener serves, in which versions, and the cluster's features (KIP-35, KIP-511, KIP-584).
+//! ApiVersions: the APIs and versions that this listener serves, and the cluster's features (KIP-35, KIP-511,
+//! KIP-584).
 
 use std::sync::Arc;
 
@@ -16,19 +17,19 @@ use highwater_wire::{Api, ErrorCode, Str};
 
 use super::{Begun, Client, Context, ListenerKind, decode, is_served, ready};
 
-/// From here on clients say what software they are, and hear of features.
+/// The first version in which clients identify their software and receive features.
 const SOFTWARE_SINCE: i16 = 3;
-/// From here on a feature may have 0 as its least level: before, clients fail on it (KIP-1022).
+/// The first version in which a feature's minimum level may be 0. Older clients fail on it (KIP-1022).
 const LEVEL_0_SINCE: i16 = 4;
 
-/// The features that this broker supports, with their least and largest levels.
+/// The features that this broker supports, with their minimum and maximum levels.
 pub(crate) const FEATURES: [(&str, i16, i16); 3] = [
     (MetadataVersion::FEATURE, MetadataVersion::LOWEST.0, MetadataVersion::HIGHEST.0),
     ("eligible.leader.replicas.version", 0, 1),
     (KRAFT_FEATURE, 0, KRAFT_VERSION),
 ];
 
-/// Answers.
+/// Answers ApiVersions.
 pub(super) async fn begin(
     context: &Arc<Context>,
     client: &mut Client,
@@ -68,7 +69,7 @@ pub(super) async fn begin(
     ready::<ApiVersionsRequest>(header, &response)
 }
 
-/// Says to a client that asked in a version which is not known here, in which it may ask.
+/// Tells a client that used an unknown version which versions are supported.
 pub(super) fn unsupported(kind: ListenerKind, correlation: i32) -> Begun {
     let api_keys = served(kind).into_iter().filter(|api| api.api_key == Api::ApiVersions.key()).collect();
     let error_code = ErrorCode::UNSUPPORTED_VERSION.0;
@@ -79,7 +80,7 @@ pub(super) fn unsupported(kind: ListenerKind, correlation: i32) -> Begun {
     }
 }
 
-/// The levels that hold in the cluster, and the offset of the metadata that say so.
+/// The cluster's finalized feature levels, and the metadata offset they were read at.
 fn finalized(node: &Node<RealDisk>) -> (i64, Vec<FinalizedFeatureKey>) {
     let features = node.image().features().iter().map(|(name, level)| (name.as_str(), *level));
     let features = features.chain([(KRAFT_FEATURE, node.kraft_version())]).filter(|(_, level)| *level > 0);
@@ -91,7 +92,8 @@ fn finalized(node: &Node<RealDisk>) -> (i64, Vec<FinalizedFeatureKey>) {
     (node.metadata_applied() - 1, features.collect())
 }
 
-/// Whether this may be the name or the version of a client's software: letters, digits, dots and hyphens, these not at the ends.
+/// Whether this is a valid client software name or version: letters, digits, dots and hyphens, starting and
+/// ending with a letter or digit.
 fn is_software(text: &str) -> bool {
     let is_inner = |byte: u8| byte.is_ascii_alphanumeric() || b".-".contains(&byte);
     let ends = [text.bytes().next(), text.bytes().next_back()];

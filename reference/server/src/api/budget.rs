@@ -1,6 +1,7 @@
-//! Bounds the memory of requests whose handling takes far more than their own size.
+//! Bounds the memory of requests that need far more than their own size to handle.
 //!
-//! A name that a request states once is copied for each of its partitions, and stored data is copied each time it is named.
+//! A name that appears once in a request is copied for each of its partitions, and stored data is copied each
+//! time it is named.
 
 use std::collections::HashSet;
 use std::hash::Hash;
@@ -9,16 +10,17 @@ use highwater_wire::Api;
 
 use super::Begun;
 
-/// What the partitions of a request may take, with their names.
+/// The maximum memory for a request's partitions, including their names.
 const BYTES_MAX: usize = 128 << 20;
 
-/// What a partition takes beside its names.
+/// The memory per partition, excluding its names.
 const PARTITION_BYTES: usize = 64;
 
 /// How many entries of a request may repeat an earlier one.
 const REPEATS_MAX: usize = 100;
 
-/// Refuses too many partitions. `topics` has the length of the names that each partition gets, and the number of partitions.
+/// Rejects a request with too many partitions. `topics` yields the length of the names copied per partition,
+/// and the partition count.
 pub(super) fn partitions(api: Api, topics: impl Iterator<Item = (usize, usize)>) -> Result<(), Begun> {
     let sizes = topics.map(|(names, count)| (names + PARTITION_BYTES).saturating_mul(count));
     match sizes.fold(0, usize::saturating_add) {
@@ -30,7 +32,7 @@ pub(super) fn partitions(api: Api, topics: impl Iterator<Item = (usize, usize)>)
     }
 }
 
-/// Refuses a request that names the same groups or partitions over and over.
+/// Rejects a request that names the same groups or partitions over and over.
 pub(super) fn repeats<K: Eq + Hash>(api: Api, entries: impl Iterator<Item = K> + Clone) -> Result<(), Begun> {
     let mut seen = HashSet::new();
     if entries.clone().count() <= REPEATS_MAX

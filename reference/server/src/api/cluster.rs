@@ -1,4 +1,4 @@
-//! What several APIs say of brokers and partitions, as a listener's clients may see them.
+//! Brokers and partitions as seen by a listener's clients. Shared by several APIs.
 
 use highwater_core::controller::{Endpoint, INTERNAL_TOPICS, Image, PartitionRegistration};
 use highwater_core::partition::PartitionState;
@@ -7,20 +7,21 @@ use highwater_log::disk::RealDisk;
 use highwater_node::Node;
 use highwater_wire::{ErrorCode, Str};
 
-/// The longest topic name.
+/// The maximum length of a topic name.
 const NAME_MAX: usize = 249;
 
-/// No authorised operations were asked for.
+/// The value for authorised operations that were not requested.
 pub(super) const OPERATIONS_OMITTED: i32 = i32::MIN;
 
-/// What may be done to a topic, in bits of Kafka's numbers: READ, WRITE, CREATE, DELETE, ALTER, DESCRIBE, DESCRIBE_CONFIGS,
-/// ALTER_CONFIGS. There is no access control: everybody may do everything.
+/// The operations allowed on a topic, as a bit set of Kafka's codes: READ, WRITE, CREATE, DELETE, ALTER,
+/// DESCRIBE, DESCRIBE_CONFIGS, ALTER_CONFIGS. There is no access control, so everything is allowed.
 pub(super) const TOPIC_OPERATIONS: i32 = bits(&[3, 4, 5, 6, 7, 8, 10, 11]);
 
-/// What may be done to the cluster: CREATE, ALTER, DESCRIBE, CLUSTER_ACTION, DESCRIBE_CONFIGS, ALTER_CONFIGS, IDEMPOTENT_WRITE.
+/// The operations allowed on the cluster: CREATE, ALTER, DESCRIBE, CLUSTER_ACTION, DESCRIBE_CONFIGS,
+/// ALTER_CONFIGS, IDEMPOTENT_WRITE.
 pub(super) const CLUSTER_OPERATIONS: i32 = bits(&[5, 7, 8, 9, 10, 11, 12]);
 
-/// What may be done to a group: READ, DELETE, DESCRIBE, DESCRIBE_CONFIGS, ALTER_CONFIGS.
+/// The operations allowed on a group: READ, DELETE, DESCRIBE, DESCRIBE_CONFIGS, ALTER_CONFIGS.
 pub(super) const GROUP_OPERATIONS: i32 = bits(&[3, 6, 8, 10, 11]);
 
 const fn bits(numbers: &[u32]) -> i32 {
@@ -41,7 +42,7 @@ pub(super) struct Address {
     pub(super) rack: Option<Str>,
 }
 
-/// Where a registered broker has this listener.
+/// A registered broker's address on this listener.
 pub(super) fn address(image: &Image, id: NodeId, listener: &str) -> Option<Address> {
     let broker = image.broker(id)?;
     let endpoint = broker.endpoints.iter().find(|endpoint| endpoint.name == listener)?;
@@ -60,8 +61,8 @@ pub(super) fn alive(image: &Image, listener: &str) -> Vec<Address> {
     brokers.filter_map(|(id, _)| address(image, *id, listener)).collect()
 }
 
-/// The broker that clients are told is the controller: any that lives will do, since each sends on what only the controller decides. The active
-/// controller, where it is a broker too, spares them the way; else the broker that is asked.
+/// The broker reported to clients as the controller. Any live broker will do, since each forwards controller
+/// requests. Prefers the active controller if it is also a broker, which saves a hop, and then this broker.
 pub(super) fn controller_for_clients(node: &Node<RealDisk>, alive: &[Address]) -> i32 {
     let preferred = [node.active_controller(), Some(node.id())];
     let is_alive = |id: &NodeId| alive.iter().any(|broker| broker.id == id.0);
@@ -81,7 +82,7 @@ pub(super) fn is_offline(
     };
     let has_listener = broker.endpoints.iter().any(|endpoint| endpoint.name == listener);
     let lost = match partition.directories.get(place) {
-        // Not assigned, or migrating, or lost: the ids of Kafka that stand for no directory.
+        // Kafka's reserved ids, which name no directory: unassigned, migrating or lost.
         Some(Uuid(reserved @ 0..100)) => *reserved == LOST,
         Some(directory) => !broker.directories.is_empty() && !broker.directories.contains(directory),
         None => false,
@@ -99,7 +100,7 @@ pub(super) fn offline_replicas(image: &Image, partition: &PartitionRegistration,
     offline.map(|(_, id)| id.0).collect()
 }
 
-/// Who leads a partition, as far as clients of this listener can reach it; and why not, where they cannot.
+/// The partition's leader if clients of this listener can reach it, or else the error.
 pub(super) fn leader(
     image: &Image,
     state: &PartitionState,
@@ -108,24 +109,24 @@ pub(super) fn leader(
 ) -> (i32, ErrorCode) {
     match state.leader {
         Some(leader) if address(image, leader, listener).is_some() => (leader.0, ErrorCode::NONE),
-        // Before version 6 clients do not know that error.
+        // Clients do not know this error before version 6.
         Some(leader) if image.broker(leader).is_some() && version >= 6 => (-1, ErrorCode::LISTENER_NOT_FOUND),
         _ => (-1, ErrorCode::LEADER_NOT_AVAILABLE),
     }
 }
 
-/// Whether a topic may have this name.
+/// Whether this is a valid topic name.
 pub(super) fn is_valid_name(name: &str) -> bool {
     let is_allowed = |byte: u8| byte.is_ascii_alphanumeric() || b"._-".contains(&byte);
     !matches!(name, "" | "." | "..") && name.len() <= NAME_MAX && name.bytes().all(is_allowed)
 }
 
-/// Topics of the cluster's own.
+/// Whether this is an internal topic.
 pub(super) fn is_internal(name: &str) -> bool {
     INTERNAL_TOPICS.contains(&name)
 }
 
-/// The error to a topic of this name that there is not.
+/// The error for a topic that does not exist.
 pub(super) fn absent(name: &str) -> ErrorCode {
     if is_valid_name(name) {
         ErrorCode::UNKNOWN_TOPIC_OR_PARTITION

@@ -1,4 +1,4 @@
-//! What only the controller decides: requests are sent on to it, and what it answers is waited for.
+//! Forwards requests that only the controller can decide, and waits for its response.
 
 use std::collections::HashSet;
 use std::hash::Hash;
@@ -15,31 +15,32 @@ use tokio::time::Instant;
 use super::{Client, Context, ListenerKind};
 use crate::runtime::Stopped;
 
-/// No request may wait longer for the controller, whatever it says.
+/// The cap on a request's timeout for the controller.
 const PATIENCE_MAX: Duration = Duration::from_secs(300);
 
-/// How long after a controller was not found it is looked for again.
+/// The retry delay when no controller was found.
 const RETRY: Duration = Duration::from_millis(50);
 
-/// Between two looks at whether this broker knows already what was decided.
+/// The interval for polling whether this broker has seen the controller's decision.
 const LOOK: Duration = Duration::from_millis(2);
 
 /// See [`soon`].
 const SOON: Duration = Duration::from_millis(500);
 
-/// How many topics or resources a request may name. The controller bounds what it does of them; this bounds what it looks at.
+/// The maximum number of topics or resources in a request. The controller limits how many it acts on; this
+/// limits how many it examines.
 const PARTS_MAX: usize = 10_000;
 
-/// Who asks through a controller's listener says nowhere which node it is; nothing depends on it.
+/// The sender of requests on a controller listener, which carry no node id. Nothing depends on it.
 const NOBODY: NodeId = NodeId(-1);
 
-/// When a request with this time-out, in milliseconds, is to be answered.
+/// The deadline for a request with this timeout in milliseconds.
 pub(crate) fn deadline(timeout_ms: i32) -> Instant {
     let timeout = Duration::from_millis(timeout_ms.max(0).unsigned_abs().into());
     Instant::now() + timeout.min(PATIENCE_MAX)
 }
 
-/// Whether a request names too many topics or resources, and the error then.
+/// Fails if a request names too many topics or resources.
 pub(super) fn check_parts(count: usize) -> Result<(), ControllerError> {
     if count <= PARTS_MAX {
         return Ok(());
@@ -48,7 +49,8 @@ pub(super) fn check_parts(count: usize) -> Result<(), ControllerError> {
     Err(ControllerError { code: ErrorCode::POLICY_VIOLATION.0, message })
 }
 
-/// A check that refuses every mention of a topic or resource that is among `names` more than once. Kafka acts on none of them either.
+/// Returns a check that rejects every occurrence of a topic or resource that appears in `names` more than
+/// once. Kafka acts on none of them either.
 pub(super) fn named_once<K: Eq + Hash>(
     names: impl IntoIterator<Item = K>,
 ) -> impl Fn(&K) -> Result<(), ControllerError> {
@@ -63,15 +65,16 @@ pub(super) fn named_once<K: Eq + Hash>(
     }
 }
 
-/// By when a broker that is well knows what the controller decided.
+/// The time by which a healthy broker has seen the controller's decision.
 pub(super) fn soon() -> Instant {
     Instant::now() + SOON
 }
 
-/// Has the active controller decide, wherever it is.
+/// Sends a request to the active controller.
 ///
-/// Asked at a broker's listener, a controller is looked for until the deadline: what it decided before it was lost may then be found done
-/// already, as with Kafka's brokers. At a controller's listener this node decides or refuses.
+/// On a broker listener this retries until the deadline. As with Kafka's brokers, a retry may find that a
+/// controller applied the request before it failed. On a controller listener this node either decides or
+/// refuses.
 pub(super) async fn ask(
     context: &Context,
     client: &Client,
@@ -110,7 +113,7 @@ pub(super) async fn ask(
     }
 }
 
-/// Waits until this node sees so, or the deadline.
+/// Waits until `seen` holds on this node, or until the deadline.
 pub(super) async fn until(
     context: &Context,
     deadline: Instant,
@@ -127,7 +130,8 @@ pub(super) async fn until(
     }
 }
 
-/// Whether it was not the controller that answered. Where the wire has no place for the refusal of a whole request, all parts say so.
+/// Whether the responder was not the controller. If the wire format has no top-level error, every part
+/// carries it.
 fn is_lost(response: &ControllerResponse) -> bool {
     let lost = |error: &ControllerError| error.code == ControllerError::NOT_CONTROLLER;
     fn all<T>(

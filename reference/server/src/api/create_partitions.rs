@@ -1,4 +1,4 @@
-//! CreatePartitions: more partitions of topics (KIP-195).
+//! CreatePartitions: adds partitions to topics (KIP-195).
 
 use std::sync::Arc;
 

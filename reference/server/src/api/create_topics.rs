@@ -14,7 +14,7 @@ use highwater_wire::messages::{CreateTopicsRequest, CreateTopicsResponse};
 use super::{Begun, Client, Context, controller, decode, describe_configs, ready};
 use crate::translate::topics;
 
-/// From here on the answer says what was created.
+/// The first version whose response describes the created topics.
 const DESCRIBED_SINCE: i16 = 5;
 
 /// Answers once the controller has decided.
@@ -66,7 +66,7 @@ pub(super) async fn begin(
     let created: Vec<Uuid> =
         answers.iter().map(|answer| answer.topic_id).filter(|id| *id != Uuid::ZERO).collect();
     if !validate_only && !created.is_empty() {
-        // Who created a topic looks at it next, and most often here.
+        // A client that creates a topic usually looks it up next, most often on this broker.
         let known =
             move |node: &highwater_node::Node<_>| created.iter().all(|id| node.image().topic(*id).is_some());
         controller::until(context, deadline.min(controller::soon()), known).await?;
@@ -75,13 +75,13 @@ pub(super) async fn begin(
     ready::<CreateTopicsRequest>(header, &response)
 }
 
-/// Where a setting is given twice, the last value counts, as in Kafka.
+/// If a setting is given twice, the last value wins, as in Kafka.
 fn last_of_each_config(topic: NewTopic) -> NewTopic {
     let configs: BTreeMap<String, String> = topic.configs.into_iter().collect_tree();
     NewTopic { configs: configs.into_iter().collect(), ..topic }
 }
 
-/// What is created, or would be.
+/// Describes the topic that was, or would be, created.
 async fn describe(
     context: &Context,
     topic: &NewTopic,

@@ -1,6 +1,7 @@
-//! Topics that are created because somebody asks for them.
+//! Automatic topic creation.
 //!
-//! They are waited for, for a while, so that most clients need not ask twice. (Kafka's broker answers at once that it does not know the topic.)
+//! The broker waits briefly for the new topics, so that most clients need not retry. (Kafka's broker responds
+//! at once that the topic is unknown.)
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -15,10 +16,11 @@ use super::{Begun, Client, Context, cluster, controller};
 use crate::config::ServerConfig;
 use crate::runtime::OFFSETS_TOPIC;
 
-/// How long.
+/// How long to wait for new topics.
 const CREATION_WAIT: Duration = Duration::from_secs(1);
 
-/// Has those topics created that there are not, and waits until this broker knows them, for a while. Those that cannot be.
+/// Creates the topics that do not exist, and waits briefly for this broker to see them. Returns those that
+/// cannot be created.
 pub(super) async fn create_missing(
     context: &Context,
     client: &Client,
@@ -39,7 +41,7 @@ pub(super) async fn create_missing(
     let response = controller::ask(context, client, request, deadline).await?;
     let results = match response {
         ControllerResponse::CreateTopics(Ok(results)) => results,
-        // Whatever the reason: the client will ask again.
+        // Whatever the reason, the client will retry.
         _ => return Ok(Vec::new()),
     };
     let (mut created, mut refused) = (Vec::new(), Vec::new());
@@ -58,7 +60,7 @@ pub(super) async fn create_missing(
     Ok(refused)
 }
 
-/// A topic as it is created when somebody asks for it.
+/// The definition of an automatically created topic.
 fn automatic(config: &ServerConfig, name: &str) -> NewTopic {
     let (partitions, replication_factor, configs) = match name {
         OFFSETS_TOPIC => offsets_topic(config),
@@ -67,7 +69,7 @@ fn automatic(config: &ServerConfig, name: &str) -> NewTopic {
     NewTopic { name: name.to_owned(), partitions, replication_factor, assignments: Vec::new(), configs }
 }
 
-/// The topic of groups' offsets.
+/// The partition count, replication factor and settings of the offsets topic.
 fn offsets_topic(config: &ServerConfig) -> (i32, i16, Vec<(String, String)>) {
     let groups = &config.groups;
     let configs = [

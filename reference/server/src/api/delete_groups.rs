@@ -14,7 +14,7 @@ use super::describe_groups::by_partition;
 use super::groups::{code, other};
 use super::{Begun, Context, Later, answered, decode};
 
-/// Asks the coordinators of all these groups.
+/// Sends the request to each group's coordinator.
 pub(super) async fn begin(
     context: &Arc<Context>,
     header: &RequestHeader,

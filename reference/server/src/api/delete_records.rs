@@ -1,4 +1,4 @@
-//! DeleteRecords: moves the start of logs (KIP-107).
+//! DeleteRecords: advances log start offsets (KIP-107).
 
 use std::sync::Arc;
 
@@ -14,10 +14,10 @@ use highwater_wire::{ErrorCode, Str, Uuid};
 
 use super::{Begun, Context, decode, ready};
 
-/// What is asked for: the high watermark.
+/// The requested offset that means the high watermark.
 const HIGH_WATERMARK: Offset = -1;
 
-/// Answers once all live replicas have done it, or the time is up.
+/// Answers once all live replicas have deleted the records, or on timeout.
 pub(super) async fn begin(
     context: &Arc<Context>,
     header: &RequestHeader,
