@@ -1,7 +1,9 @@
-//! Where the controllers are: by the voter set in the log, by `controller.quorum.voters`, or by what other nodes said of the leader.
+//! Controller addresses, from the voter set in the log, from `controller.quorum.voters`, or from other nodes'
+//! reports of the leader.
 //!
-//! A node may have to reach a leader that is not in its voter set, because it is behind or the leader is leaving. So addresses of former voters
-//! are kept, and the quorum's messages carry that of the leader (KIP-853).
+//! A node may have to reach a leader that is not in its voter set, because the node is behind or the leader
+//! is leaving. So the addresses of former voters are kept, and the quorum's messages carry the leader's
+//! (KIP-853).
 
 use std::collections::BTreeMap;
 use std::sync::{Mutex, MutexGuard, PoisonError};
@@ -12,7 +14,7 @@ use highwater_core::{Epoch, NodeId};
 
 use crate::config::ServerConfig;
 
-/// How many leaders' addresses are kept. Anybody who reaches the listener can name one.
+/// The maximum number of reported leader addresses kept. Anyone who reaches the listener can report one.
 const HEARD_MAX: usize = 256;
 
 /// A host and a port.
@@ -27,7 +29,7 @@ pub(crate) struct Controllers {
     /// This node's own endpoints.
     pub(crate) own: Vec<VoterEndpoint>,
     configured: BTreeMap<NodeId, Address>,
-    /// `controller.quorum.bootstrap.servers`, under ids from -2 down.
+    /// `controller.quorum.bootstrap.servers`, under ids counting down from -2.
     contacts: BTreeMap<NodeId, Address>,
     known: Mutex<Known>,
 }
@@ -36,9 +38,9 @@ pub(crate) struct Controllers {
 struct Known {
     epoch: Epoch,
     voters: Vec<NodeId>,
-    /// By the last VotersRecord that had each.
+    /// Each voter's endpoints, from the last VotersRecord that included it.
     recorded: BTreeMap<NodeId, Vec<VoterEndpoint>>,
-    /// Where each was said to be when it led that epoch.
+    /// Each leader's reported address, with the epoch it led.
     heard: BTreeMap<NodeId, (Epoch, Address)>,
 }
 
@@ -59,12 +61,12 @@ impl Controllers {
         self.known.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// The ids that stand for the bootstrap servers.
+    /// The placeholder ids of the bootstrap servers.
     pub(crate) fn contacts(&self) -> Vec<NodeId> {
         self.contacts.keys().rev().copied().collect()
     }
 
-    /// Takes over the quorum's epoch and voters.
+    /// Copies the quorum's epoch and voters.
     pub(crate) fn follow(&self, quorum: &Quorum) {
         let mut known = self.known();
         known.epoch = quorum.epoch();
@@ -74,7 +76,7 @@ impl Controllers {
         }
     }
 
-    /// A message said where the leader of an epoch is.
+    /// Records the address that a message gave for an epoch's leader.
     pub(crate) fn heard(&self, epoch: Epoch, leader: NodeId, address: Address) {
         let heard = &mut self.known().heard;
         if heard.len() >= HEARD_MAX {
@@ -90,14 +92,14 @@ impl Controllers {
         self.known().voters.clone()
     }
 
-    /// The address among these at which this node reaches a controller.
+    /// Picks the endpoint through which this node reaches a controller.
     pub(crate) fn pick(&self, endpoints: &[VoterEndpoint]) -> Option<Address> {
         let endpoint =
             endpoints.iter().find(|endpoint| endpoint.name.eq_ignore_ascii_case(&self.listener))?;
         Some((endpoint.host.clone(), endpoint.port))
     }
 
-    /// Where a controller or a bootstrap server is now.
+    /// The current address of a controller or bootstrap server.
     pub(crate) fn address(&self, id: NodeId) -> Option<Address> {
         let known = self.known();
         let heard = known.heard.get(&id);
@@ -113,7 +115,7 @@ impl Controllers {
         }
     }
 
-    /// All endpoints of a voter, as the voter set or the configuration has them.
+    /// All endpoints of a voter, from the voter set or the configuration.
     pub(crate) fn endpoints(&self, id: NodeId) -> Vec<VoterEndpoint> {
         let recorded = self.known().recorded.get(&id).cloned();
         let configured = |(host, port)| VoterEndpoint { name: self.listener.clone(), host, port };

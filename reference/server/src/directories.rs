@@ -9,7 +9,7 @@ use highwater_log::files::meta_properties::{self, MetaProperties};
 use crate::config::ServerConfig;
 use crate::zookeeper;
 
-/// All directories as one disk, and the identity of the main one.
+/// Returns all directories joined as one disk, and the identity of the main one.
 pub(crate) fn open(config: &ServerConfig) -> Result<(RealDisk, MetaProperties), String> {
     let main = open_one(&config.log_directory)?;
     let others = config.directories().skip(1).map(open_one).collect::<Result<Vec<_>, _>>()?;
@@ -17,7 +17,8 @@ pub(crate) fn open(config: &ServerConfig) -> Result<(RealDisk, MetaProperties), 
     Ok((highwater_log::join_directories(&main, &others, takes_partitions)?, main.1))
 }
 
-/// A broker on ZooKeeper finds out its cluster when it starts, so nobody formats its directory before.
+/// Formats a directory on first use. A broker on ZooKeeper only learns its cluster id at startup, so it
+/// cannot be formatted in advance.
 pub(crate) fn format_if_new(directory: &Path, node_id: NodeId, cluster_id: &str) -> Result<(), String> {
     let place = directory.display();
     let told = |why: String| format!("{place}: {why}");

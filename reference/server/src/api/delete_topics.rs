@@ -14,7 +14,7 @@ use highwater_wire::{ErrorCode, Str};
 use super::{Begun, Client, Context, controller, decode, ready};
 use crate::translate::{self, topics};
 
-/// A topic as it was asked for, with what is known of it: name and id.
+/// A requested topic, with its name and id where known.
 struct Asked {
     reference: Result<TopicReference, ControllerError>,
     name: Option<Str>,
@@ -38,7 +38,7 @@ pub(super) async fn begin(
     }
     let references: Vec<TopicReference> = asked.iter().flat_map(|asked| asked.reference.clone()).collect();
     let results = if !may_delete {
-        // Since version 3 clients know what that is; before, that it cannot be.
+        // Clients know TOPIC_DELETION_DISABLED from version 3. Older ones get INVALID_REQUEST.
         let code =
             if header.version >= 3 { ErrorCode::TOPIC_DELETION_DISABLED } else { ErrorCode::INVALID_REQUEST };
         let message = "this broker is configured with delete.topic.enable=false".to_owned();
@@ -66,14 +66,14 @@ pub(super) async fn begin(
         }
         responses.push(topics::deleted(asked.name.as_deref(), asked.id, result));
     }
-    // Who deleted a topic looks whether it is gone, and most often here.
+    // A client that deletes a topic usually checks that it is gone, most often on this broker.
     let known = move |node: &highwater_node::Node<_>| gone.iter().all(|id| node.image().topic(*id).is_none());
     controller::until(context, deadline.min(controller::soon()), known).await?;
     let response = DeleteTopicsResponse { responses, ..Default::default() };
     ready::<DeleteTopicsRequest>(header, &response)
 }
 
-/// What is asked for, in the order of the request.
+/// The requested topics, in request order.
 async fn asked(context: &Context, request: DeleteTopicsRequest) -> Result<Vec<Asked>, Begun> {
     let named = |name: Str| DeleteTopicState { name: Some(name), topic_id: Uuid::ZERO };
     let states: Vec<_> =
@@ -94,7 +94,7 @@ async fn asked(context: &Context, request: DeleteTopicsRequest) -> Result<Vec<As
     Ok(known.await?)
 }
 
-/// A topic that is asked for twice is refused, all but the first time.
+/// Rejects every occurrence of a topic after the first.
 fn refuse_repeated(asked: &mut [Asked]) {
     let mut seen = HashSet::new();
     for asked in asked.iter_mut().filter(|asked| asked.id != Uuid::ZERO) {

@@ -15,7 +15,7 @@ use super::{Begun, Client, Context, ListenerKind, cluster, decode, ready};
 const BROKERS: i8 = 1;
 const CONTROLLERS: i8 = 2;
 
-/// Answers.
+/// Answers DescribeCluster.
 pub(super) async fn begin(
     context: &Arc<Context>,
     client: &Client,

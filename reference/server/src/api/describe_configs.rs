@@ -1,7 +1,7 @@
-//! DescribeConfigs: what holds, and who says so (KIP-133, KIP-226, KIP-524).
+//! DescribeConfigs: effective values and their sources (KIP-133, KIP-226, KIP-524).
 //!
-//! Topics and this broker are described, and what is set for all brokers. There are no documentation strings: where they are asked for they are
-//! null, as Kafka's own answer may be.
+//! Describes topics, this broker, and the defaults for all brokers. Documentation strings are always null,
+//! which Kafka's own response also allows.
 
 use std::collections::HashSet;
 use std::sync::Arc;
@@ -25,10 +25,10 @@ use crate::config::table::{self, Kind, Width};
 use crate::config::{Place, ServerConfig};
 use crate::translate::configs;
 
-/// Resources of Kafka that have no configuration here: loggers of a broker.
+/// Kafka's resource type for broker loggers, which have no configuration here.
 const BROKER_LOGGER: i8 = 8;
 
-/// Kafka's numbers of the types of values that topics do not have.
+/// Kafka's config type codes, for keys that are not topic keys.
 const STRING: i8 = 2;
 const INT: i8 = 3;
 const SHORT: i8 = 4;
@@ -39,7 +39,7 @@ const CLASS: i8 = 8;
 const PASSWORD: i8 = 9;
 const BOOLEAN: i8 = 1;
 
-/// Answers.
+/// Answers DescribeConfigs.
 pub(super) async fn begin(
     context: &Arc<Context>,
     header: &RequestHeader,
@@ -49,7 +49,7 @@ pub(super) async fn begin(
     let config = context.config.clone();
     let described = context.node.look(move |node| {
         let synonyms = request.include_synonyms;
-        // Each resource once: the answer is many times as long as the question.
+        // Describe each resource only once, since the response is many times larger than the request.
         let mut seen = HashSet::new();
         let mut is_new = |resource: &DescribeConfigsResource| {
             seen.insert((resource.resource_type, resource.resource_name.clone()))
@@ -150,7 +150,7 @@ fn of_topic(entry: TopicConfigEntry) -> DescribeConfigsResourceResult {
     }
 }
 
-/// What is set for all brokers, and for none in particular.
+/// The dynamic defaults for all brokers.
 fn of_all_brokers(image: &Image) -> Vec<DescribeConfigsResourceResult> {
     let set = image.configs().get(&ConfigKey::brokers()).into_iter().flatten();
     let entry = |(name, value): (&String, &String)| {
@@ -229,7 +229,7 @@ fn type_of(kind: &Kind) -> i8 {
     }
 }
 
-/// The configuration of a topic as CreateTopics answers it, with what the topic itself says over what else holds.
+/// A new topic's configuration for the CreateTopics response: its own settings over the inherited ones.
 pub(super) fn of_new_topic(
     node: &Node<RealDisk>,
     name: &str,

@@ -13,10 +13,10 @@ use highwater_wire::messages::{DescribeGroupsRequest, DescribeGroupsResponse};
 use super::groups::{bytes, code, other, text};
 use super::{Begun, Context, Later, answered, budget, cluster, decode};
 
-/// From here on it is an error that a group is not there (KIP-1043).
+/// The first version in which a missing group is an error (KIP-1043).
 const MISSING_IS_ERROR_SINCE: i16 = 6;
 
-/// Asks the coordinators of all these groups.
+/// Sends the request to each group's coordinator.
 pub(super) async fn begin(
     context: &Arc<Context>,
     header: &RequestHeader,
@@ -49,7 +49,7 @@ pub(super) async fn begin(
     Ok(Begun::Later(later))
 }
 
-/// Groups by the partition that they are in, each once.
+/// Deduplicates groups and sorts them by their offsets partition.
 pub(super) fn by_partition(context: &Context, groups: &[Str]) -> BTreeMap<Option<i32>, Vec<String>> {
     let coordinators = &context.state.coordinators;
     let mut found: BTreeMap<Option<i32>, Vec<String>> = BTreeMap::new();

@@ -1,4 +1,4 @@
-//! DescribeLogDirs: the log directories, and how large the replicas in them are (KIP-113, KIP-827).
+//! DescribeLogDirs: the log directories and the sizes of their replicas (KIP-113, KIP-827).
 
 use std::collections::HashSet;
 use std::path::Path;
@@ -18,13 +18,13 @@ use highwater_wire::messages::{DescribeLogDirsRequest, DescribeLogDirsResponse};
 
 use super::{Begun, Context, decode, ready};
 
-/// What is not known.
+/// An unknown value.
 const UNKNOWN: i64 = -1;
 
-/// A replica: topic, index, how many bytes it has, and how far its high watermark is behind its end.
+/// A replica: topic, partition index, size in bytes, and how far its high watermark lags its log end.
 type Held = (String, i32, i64, i64);
 
-/// Answers.
+/// Answers DescribeLogDirs.
 pub(super) async fn begin(
     context: &Arc<Context>,
     header: &RequestHeader,

@@ -1,4 +1,4 @@
-//! DescribeProducers: idempotent producers as the leaders of partitions know them (KIP-664).
+//! DescribeProducers: the idempotent producer state on partition leaders (KIP-664).
 
 use std::sync::Arc;
 
@@ -17,7 +17,7 @@ use highwater_wire::messages::{DescribeProducersRequest, DescribeProducersRespon
 
 use super::{Begun, Context, budget, cluster, decode, ready};
 
-/// Answers.
+/// Answers DescribeProducers.
 pub(super) async fn begin(
     context: &Arc<Context>,
     header: &RequestHeader,
@@ -43,7 +43,7 @@ pub(super) async fn begin(
 }
 
 fn describe(node: &Node<RealDisk>, mut topic: TopicRequest) -> TopicResponse {
-    // Each once: the answer is many times as long as the question.
+    // Deduplicate, since the response is many times larger than the request.
     topic.partition_indexes.sort_unstable();
     topic.partition_indexes.dedup();
     let id = node.image().topic_id(&topic.name);

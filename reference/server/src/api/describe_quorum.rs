@@ -1,6 +1,7 @@
 //! DescribeQuorum: the metadata quorum as its leader sees it (KIP-595, KIP-836, KIP-853).
 //!
-//! Who is no leader of the quorum asks it, and passes on what it says; where there is none, the client is told so in little time, and asks again.
+//! A node that is not the quorum leader forwards the request and relays the response. If there is no leader,
+//! the client gets a prompt error and retries.
 
 use std::sync::Arc;
 
@@ -18,10 +19,10 @@ use highwater_wire::{ErrorCode, Str};
 
 use super::{Begun, Client, Context, ListenerKind, decode, forward, ready};
 
-/// The one partition of the one topic that has a quorum.
+/// The only topic with a quorum. It has one partition.
 const TOPIC: &str = "__cluster_metadata";
 
-/// Answers.
+/// Answers DescribeQuorum.
 pub(super) async fn begin(
     context: &Arc<Context>,
     client: &Client,
@@ -53,7 +54,7 @@ pub(super) async fn begin(
     ready::<DescribeQuorumRequest>(header, &response)
 }
 
-/// To a request about anything but the metadata log.
+/// The error response, if the request is for anything but the metadata log.
 fn refusal(request: &DescribeQuorumRequest) -> Option<DescribeQuorumResponse> {
     let is_known = |name: &Str, index: i32| name == TOPIC && index == 0;
     let mut asked = request.topics.iter().flat_map(|topic| {
@@ -94,7 +95,7 @@ fn not_leader(leader: Option<NodeId>, epoch: Epoch) -> DescribeQuorumResponse {
     })
 }
 
-/// What the leader sees.
+/// The leader's view of the quorum.
 fn described(context: &Context, node: &Node<RealDisk>) -> DescribeQuorumResponse {
     let quorum = node.quorum();
     let timestamp = |at: Option<Instant>| at.map_or(-1, |at| node.config().timestamp_ms(at));

@@ -1,4 +1,4 @@
-//! DescribeTopicPartitions: partitions with their eligible leaders, a piece at a time (KIP-966).
+//! DescribeTopicPartitions: partitions with their eligible leaders, paginated (KIP-966).
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -16,7 +16,7 @@ use highwater_wire::{ErrorCode, Str, Uuid};
 
 use super::{Begun, Client, Context, cluster, decode, ready};
 
-/// Answers.
+/// Answers DescribeTopicPartitions.
 pub(super) async fn begin(
     context: &Arc<Context>,
     client: &Client,
@@ -38,7 +38,7 @@ pub(super) async fn begin(
     ready::<DescribeTopicPartitionsRequest>(header, &response.await?)
 }
 
-/// To a cursor that is none.
+/// The response to an invalid cursor.
 fn refusal(names: BTreeSet<Str>) -> DescribeTopicPartitionsResponse {
     let topic = |name| DescribeTopicPartitionsResponseTopic {
         error_code: ErrorCode::INVALID_REQUEST.0,
@@ -79,7 +79,7 @@ fn respond(
     response
 }
 
-/// Some of a topic's partitions, and the next, if there are more.
+/// Returns a page of a topic's partitions, and the next index if there are more.
 fn describe(
     image: &Image,
     listener: &str,

@@ -11,7 +11,7 @@ use highwater_wire::messages::{ElectLeadersRequest, ElectLeadersResponse};
 use super::{Begun, Client, Context, budget, controller, decode, ready};
 use crate::translate::elections;
 
-/// Before, an answer has no place for an error of the whole.
+/// The first version with a top-level error.
 const ERROR_SINCE: i16 = 1;
 
 /// Answers once the controller has decided.

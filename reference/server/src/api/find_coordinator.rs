@@ -1,11 +1,11 @@
-//! FindCoordinator: who coordinates a group (KIP-699).
+//! FindCoordinator: finds a group's coordinator (KIP-699).
 //!
-//! A group's offsets are in one partition of [`OFFSETS_TOPIC`], and who leads that coordinates the group. The topic is created when the first group is
-//! looked for.
+//! A group's offsets are in one partition of [`OFFSETS_TOPIC`], whose leader coordinates the group. The topic
+//! is created on the first lookup.
 //!
-//! There are no transactions. Who looks for the coordinator of a transactional id is refused as if it were not authorised to use it, with a
-//! sentence that says why: of all errors the one on which Java's, librdkafka's and kafka-python's producers give up at once; on others, one or the
-//! other asks again until its time is up.
+//! There are no transactions. A lookup for a transactional id gets an authorisation error with a message that
+//! explains why. That is the only error on which the Java, librdkafka and kafka-python producers all give up
+//! at once. On any other, at least one of them retries until it times out.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -21,18 +21,18 @@ use highwater_wire::{ErrorCode, Str};
 use super::{Begun, Client, Context, cluster, creation, decode, ready};
 use crate::runtime::OFFSETS_TOPIC;
 
-/// What is said to whoever wants a transaction.
+/// The error message for clients that want transactions.
 pub(super) const NO_TRANSACTIONS: &str =
     "transactions are not supported by this broker: remove transactional.id";
 
-/// From here on a request has several keys.
+/// The first version with multiple keys per request.
 const SEVERAL_SINCE: i16 = 4;
 
-/// What keys are.
+/// Key types.
 const GROUP: i8 = 0;
 const TRANSACTION: i8 = 1;
 
-/// Answers.
+/// Answers FindCoordinator.
 pub(super) async fn begin(
     context: &Arc<Context>,
     client: &Client,
@@ -87,7 +87,7 @@ async fn of_groups(
     let is_there = context.node.look(|node| node.image().topic_id(OFFSETS_TOPIC).is_some());
     if !is_there.await? {
         let topics = BTreeSet::from([Str::from_static(OFFSETS_TOPIC)]);
-        // If it cannot be created yet, nobody coordinates yet: who asks, asks again.
+        // If the topic cannot be created yet, there is no coordinator and the client retries.
         creation::create_missing(context, client, &topics).await?;
     }
     let listener = client.listener.clone();

@@ -1,6 +1,7 @@
-//! A request that only the active controller can answer, put to it at its listener.
+//! Forwards requests that only the active controller can answer to its listener.
 //!
-//! For questions that the node does not put itself: rare ones of administrators. Each has a connection of its own, and little time.
+//! This is for rare admin requests that the node does not send itself. Each gets its own connection and a
+//! short timeout.
 
 use std::fmt;
 use std::io;
@@ -18,15 +19,15 @@ use tokio::net::TcpStream;
 use super::Context;
 use crate::controllers::Address;
 
-/// How long all of it may take, if the controller need not wait for anything.
+/// The overall timeout, if the controller does not need to wait for anything.
 pub(crate) const PATIENCE: Duration = Duration::from_secs(2);
 
 const CLIENT: Str = Str::from_static("highwater-broker");
 
-/// No answer is longer.
+/// The maximum response size.
 const ANSWER_MAX: u32 = 16 << 20;
 
-/// Why there is no answer.
+/// Why there is no response.
 #[derive(Debug)]
 pub(crate) struct Unreachable(String);
 
@@ -36,7 +37,7 @@ impl fmt::Display for Unreachable {
     }
 }
 
-/// Asks a controller.
+/// Sends a request to a controller.
 pub(crate) async fn ask<R: Request>(
     context: &Context,
     to: NodeId,
@@ -46,7 +47,7 @@ pub(crate) async fn ask<R: Request>(
     ask_at(to, context.node.controllers.address(to), request, version, PATIENCE).await
 }
 
-/// Asks a controller at this address.
+/// Sends a request to a controller at this address.
 pub(crate) async fn ask_at<R: Request>(
     to: NodeId,
     address: Option<Address>,
@@ -59,7 +60,7 @@ pub(crate) async fn ask_at<R: Request>(
         .map_err(|error| undecodable(to, &error))
 }
 
-/// Asks a controller by an API outside [`highwater_wire::Api`].
+/// Sends a request to a controller, for an API outside [`highwater_wire::Api`].
 pub(crate) async fn ask_extension<R: Extension>(
     context: &Context,
     to: NodeId,

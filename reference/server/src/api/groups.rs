@@ -1,4 +1,4 @@
-//! What the APIs of groups share.
+//! Helpers shared by the group APIs.
 
 use highwater_core::group::{Blob, GroupError, GroupRequest, GroupResponse};
 use highwater_log::disk::RealDisk;
@@ -10,7 +10,7 @@ use super::{Answer, Begun, Context, Later, answered};
 use crate::group::Reply;
 use crate::runtime::Stopped;
 
-/// The coordinator gave another kind of answer than it was asked for.
+/// The error for a coordinator response that does not match its request.
 const OTHER: &str = "the coordinator returned the wrong type of response";
 
 /// Hands a request to the coordinator of a group.
@@ -19,7 +19,7 @@ pub(super) async fn ask(context: &Context, group: &str, request: GroupRequest) -
     coordinators.submit(coordinators.partition(group), request).await
 }
 
-/// Answers with what comes of a request.
+/// Responds once the coordinator has replied.
 pub(super) fn later<R>(
     header: &RequestHeader,
     reply: Reply,
@@ -39,32 +39,32 @@ where
     Begun::Later(later)
 }
 
-/// The coordinator gave another kind of answer than it was asked for.
+/// Closes the connection because the coordinator's response does not match the request.
 pub(super) fn other() -> Answer {
     Answer::Close(OTHER.to_owned())
 }
 
-/// The protocol's number for an error, or for none.
+/// The protocol's error code, or 0 for no error.
 pub(super) fn code(error: Option<GroupError>) -> i16 {
     error.map_or(0, GroupError::code)
 }
 
-/// A string that the coordinator keeps.
+/// Converts a wire string for the coordinator.
 pub(super) fn owned(text: &Option<Str>) -> Option<String> {
     text.as_ref().map(ToString::to_string)
 }
 
-/// A string that the coordinator kept.
+/// Converts a coordinator string for the wire.
 pub(super) fn text(text: Option<String>) -> Option<Str> {
     text.map(Str::from)
 }
 
-/// Bytes that the coordinator kept.
+/// Converts coordinator bytes for the wire.
 pub(super) fn bytes(blob: Blob) -> bytes::Bytes {
     bytes::Bytes::from_owner(blob)
 }
 
-/// A topic of a request, by its name or its id.
+/// A topic in a request, by name or id.
 #[derive(Debug, Default)]
 pub(super) struct NamedTopic {
     pub(super) name: Str,
@@ -72,16 +72,16 @@ pub(super) struct NamedTopic {
     pub(super) partitions: Vec<i32>,
 }
 
-/// A topic that there is.
+/// A topic that exists.
 #[derive(Debug)]
 pub(super) struct FoundTopic {
     pub(super) name: String,
     pub(super) id: Uuid,
-    /// Of each partition that was asked for, whether there is one.
+    /// Whether each requested partition exists.
     pub(super) partitions: Vec<bool>,
 }
 
-/// Looks topics up, in the order in which they are named.
+/// Looks up topics, in request order.
 pub(super) async fn find_topics(
     context: &Context,
     by_ids: bool,
@@ -101,7 +101,7 @@ pub(super) async fn find_topics(
     context.node.look(find).await
 }
 
-/// What is said of a partition that there is not.
+/// The error for a partition that does not exist.
 pub(super) fn unknown(by_ids: bool, topic: &Option<FoundTopic>) -> ErrorCode {
     if by_ids && topic.is_none() {
         ErrorCode::UNKNOWN_TOPIC_ID

@@ -1,4 +1,4 @@
-//! Heartbeat: a member of a group lives.
+//! Heartbeat: keeps a group member alive.
 
 use std::sync::Arc;
 

@@ -1,7 +1,7 @@
 //! InitProducerId: gives a producer its id (KIP-98, KIP-360, KIP-730).
 //!
-//! Ids come from the controller in blocks, each for one broker alone. There are no transactions: who names a transactional id is refused as
-//! if it were not authorised to, of all errors the one on which clients give up at once.
+//! The controller allocates ids in blocks, each to a single broker. There are no transactions: a request with
+//! a transactional id gets an authorisation error, the only one on which clients give up at once.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -16,17 +16,17 @@ use tokio::time::Instant;
 
 use super::{Begun, Client, Context, controller, decode, ready};
 
-/// How long a producer waits for a block of ids before it is told to try again.
+/// How long a producer waits for a block of ids before it is told to retry.
 const PATIENCE: Duration = Duration::from_secs(5);
 
-/// The ids that this broker may give.
+/// The ids that this broker may hand out.
 #[derive(Debug, Default)]
 pub(crate) struct ProducerIds {
-    /// First and end of what is left of a block.
+    /// The start and end of the block's unused range.
     block: Mutex<(i64, i64)>,
 }
 
-/// Answers.
+/// Answers InitProducerId.
 pub(super) async fn begin(
     context: &Arc<Context>,
     client: &Client,
@@ -39,7 +39,7 @@ pub(super) async fn begin(
     } else if (request.producer_id == -1) != (request.producer_epoch == -1) {
         Err(ErrorCode::INVALID_REQUEST)
     } else {
-        // A producer that had an id, and lost its place, gets another.
+        // A producer that already had an id and lost its position gets a new one.
         context.state.producer_ids.next(context, client).await?
     };
     let response = match result {
@@ -52,7 +52,7 @@ pub(super) async fn begin(
 }
 
 impl ProducerIds {
-    /// An id that no producer had, or the error to a producer that has to try again.
+    /// Returns an unused id, or an error that makes the producer retry.
     async fn next(&self, context: &Context, client: &Client) -> Result<Result<i64, ErrorCode>, Begun> {
         let deadline = Instant::now() + PATIENCE;
         let Ok(mut block) = tokio::time::timeout_at(deadline, self.block.lock()).await else {

@@ -11,16 +11,16 @@ use highwater_wire::messages::{JoinGroupRequest, JoinGroupResponse};
 use super::groups::{ask, bytes, code, later, owned, text};
 use super::{Begun, Client, Context, decode};
 
-/// From here on a rebalance has its own time-out.
+/// The first version with a separate rebalance timeout.
 const REBALANCE_TIMEOUT_SINCE: i16 = 1;
-/// From here on a member must have an id to join.
+/// The first version in which a member needs an id to join.
 const MEMBER_ID_SINCE: i16 = 4;
-/// From here on there may be no protocol.
+/// The first version in which the protocol may be null.
 const NO_PROTOCOL_SINCE: i16 = 7;
-/// From here on the leader can be told not to assign.
+/// The first version in which the leader can be told to skip the assignment.
 const SKIPPING_SINCE: i16 = 9;
 
-/// Hands the request to the group's coordinator, which answers when everybody has joined.
+/// Hands the request to the group's coordinator, which answers when all members have joined.
 pub(super) async fn begin(
     context: &Arc<Context>,
     client: &Client,

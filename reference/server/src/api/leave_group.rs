@@ -11,7 +11,7 @@ use highwater_wire::messages::{LeaveGroupRequest, LeaveGroupResponse};
 use super::groups::{ask, code, later, owned, text};
 use super::{Begun, Context, decode};
 
-/// From here on several members may leave at once.
+/// The first version in which several members can leave at once.
 const SEVERAL_SINCE: i16 = 3;
 
 /// Hands the request to the group's coordinator.

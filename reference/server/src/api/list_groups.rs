@@ -15,7 +15,7 @@ use super::{Begun, Context, Later, answered, decode};
 /// The type of all groups here.
 const CLASSIC: &str = "classic";
 
-/// Asks all coordinators of this broker.
+/// Queries all coordinators on this broker.
 pub(super) async fn begin(
     context: &Arc<Context>,
     header: &RequestHeader,
@@ -37,7 +37,7 @@ pub(super) async fn begin(
         let mut response = ListGroupsResponse::default();
         for reply in replies {
             match reply.get().await {
-                // It has just become another's.
+                // The partition has just moved to another broker.
                 Ok(GroupResponse::List(listed)) if listed.error == Some(GroupError::NotCoordinator) => {}
                 Ok(GroupResponse::List(listed)) => {
                     if listed.error.is_some() {

@@ -1,4 +1,4 @@
-//! ListOffsets: offsets by time, and where logs begin and end (KIP-79, KIP-320, KIP-734, KIP-1005).
+//! ListOffsets: offsets by time, and log start and end offsets (KIP-79, KIP-320, KIP-734, KIP-1005).
 
 use std::collections::HashSet;
 use std::sync::Arc;
@@ -24,11 +24,11 @@ use highwater_wire::{ErrorCode, Str, Uuid};
 use super::{Begun, Context, decode, ready};
 use crate::runtime::Stopped;
 
-/// Replica ids: a client's, and that of tools which want to know of any replica.
+/// The replica ids of clients, and of tools that may query any replica.
 const CLIENT: i32 = -1;
 const DEBUG: i32 = -2;
 
-/// What a timestamp below 0 stands for, and the first version that may say so.
+/// The special negative timestamps, with the first version that allows them.
 const LATEST: i64 = -1;
 const EARLIEST: i64 = -2;
 const MAX_TIMESTAMP: (i64, i16) = (-3, 7);
@@ -36,21 +36,22 @@ const EARLIEST_LOCAL: (i64, i16) = (-4, 8);
 const LATEST_TIERED: (i64, i16) = (-5, 9);
 const EARLIEST_PENDING_UPLOAD: (i64, i16) = (-6, 11);
 
-/// From here on clients know OFFSET_NOT_AVAILABLE.
+/// The first version whose clients know OFFSET_NOT_AVAILABLE.
 const NOT_AVAILABLE_SINCE: i16 = 5;
 
-/// What a partition is asked for.
+/// The query for a partition.
 enum Asked {
-    /// The node knows.
+    /// The node looks it up.
     Node(OffsetAt),
-    /// There is none: nothing is stored remotely.
+    /// There is no such offset, since nothing is stored remotely.
     Nothing,
-    /// It cannot be.
+    /// The query is rejected.
     Refused(ErrorCode),
 }
 
 impl Asked {
-    /// What the node is asked. Even where there is no offset to find, it checks partition, leader and epoch.
+    /// The query for the node. Even if there is no offset to find, the node checks partition, leader and
+    /// epoch.
     fn query(&self) -> Option<OffsetAt> {
         match self {
             Self::Node(at) => Some(*at),
@@ -60,7 +61,7 @@ impl Asked {
     }
 }
 
-/// Answers.
+/// Answers ListOffsets.
 pub(super) async fn begin(
     context: &Arc<Context>,
     header: &RequestHeader,
@@ -154,7 +155,8 @@ fn asked(version: i16, partition: &ListOffsetsPartition, topic: Uuid, is_repeate
     }
 }
 
-/// The record itself where the node found the compressed batch that holds it: its search does not decompress.
+/// Finds the exact record within the compressed batch that the node found. The node's search does not
+/// decompress.
 async fn exact(
     context: &Context,
     partition: TopicPartition,
@@ -171,11 +173,12 @@ async fn exact(
         return Ok(found);
     };
     let opened = tokio::task::spawn_blocking(move || first_since(&bytes, found, since)).await;
-    // Whose records cannot be read, or are too many, has the front of its batch for an answer: nothing before it is as new.
+    // If the records are unreadable or too large, answer with the start of the batch. No earlier record is as
+    // new.
     Ok(opened.ok().flatten().unwrap_or(found))
 }
 
-/// The first record of a compressed batch, from the offset that was found on, that is not older than `since`.
+/// The first record of a compressed batch that is at or after the found offset and not older than `since`.
 fn first_since(bytes: &[u8], found: ListedOffset, since: i64) -> Option<ListedOffset> {
     let codec = RecordBatch::parse(bytes).ok()?.header().codec();
     if codec == Codec::None {

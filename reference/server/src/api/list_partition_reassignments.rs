@@ -1,4 +1,5 @@
-//! ListPartitionReassignments: replicas on their way (KIP-455). None are begun here; a log that Kafka wrote may have some.
+//! ListPartitionReassignments: reassignments in progress (KIP-455). This broker starts none, but a log
+//! written by Kafka may contain some.
 
 use std::collections::HashSet;
 use std::sync::Arc;
@@ -16,7 +17,7 @@ use highwater_wire::messages::{ListPartitionReassignmentsRequest, ListPartitionR
 use super::{Begun, Context, decode, ready};
 use crate::translate::ids;
 
-/// Answers.
+/// Answers ListPartitionReassignments.
 pub(super) async fn begin(
     context: &Arc<Context>,
     header: &RequestHeader,

@@ -1,4 +1,4 @@
-//! Metadata: brokers, topics, leaders; topics are created where that is allowed (KIP-4, KIP-516, KIP-599).
+//! Metadata: brokers, topics and leaders. Creates topics if that is allowed (KIP-4, KIP-516, KIP-599).
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -20,27 +20,27 @@ use highwater_wire::{ErrorCode, Str};
 use super::cluster::{self, Address};
 use super::{Begun, Client, Context, creation, decode, ready};
 
-/// From here on unknown topics are named by id, and answered with a null name.
+/// The first version in which topics can be requested by id. Unknown ones get a null name.
 const NULL_NAMES_SINCE: i16 = 12;
 
-/// What a request is about.
+/// The requested topics.
 enum Wanted {
     All,
     Names(BTreeSet<Str>),
     Ids(BTreeSet<Uuid>),
 }
 
-/// By what a request is answered.
+/// The inputs for building a response.
 struct Query {
     wanted: Wanted,
     version: i16,
     listener: Arc<str>,
     topic_operations: i32,
-    /// What came of topics that were to be created.
+    /// The errors of topics that could not be created.
     refused: Vec<(Str, ErrorCode)>,
 }
 
-/// Answers.
+/// Answers Metadata.
 pub(super) async fn begin(
     context: &Arc<Context>,
     client: &Client,
@@ -72,7 +72,7 @@ pub(super) async fn begin(
     ready::<MetadataRequest>(header, &response)
 }
 
-/// What a request is about; none if it contradicts its version.
+/// The requested topics, or `None` if the request is invalid for its version.
 fn wanted(request: &MetadataRequest, version: i16) -> Option<Wanted> {
     let Some(topics) = &request.topics else { return Some(Wanted::All) };
     if version == 0 && topics.is_empty() {
@@ -94,7 +94,7 @@ fn refusal(request: MetadataRequest, error: ErrorCode) -> MetadataResponse {
     let topics = request.topics.into_iter().flatten();
     let topic = |topic: MetadataRequestTopic| MetadataResponseTopic {
         error_code: error.0,
-        // Nameless where that cannot be said.
+        // Use an empty name, since this version cannot express a null one.
         name: Some(topic.name.unwrap_or_default()),
         topic_id: topic.topic_id,
         ..Default::default()
@@ -102,7 +102,7 @@ fn refusal(request: MetadataRequest, error: ErrorCode) -> MetadataResponse {
     MetadataResponse { topics: topics.map(topic).collect(), ..Default::default() }
 }
 
-/// The answer, as this node knows the cluster.
+/// Builds the response from this node's view of the cluster.
 fn respond(node: &Node<RealDisk>, query: Query) -> MetadataResponse {
     let image = node.image();
     let alive = cluster::alive(image, &query.listener);
@@ -138,19 +138,19 @@ fn respond(node: &Node<RealDisk>, query: Query) -> MetadataResponse {
     MetadataResponse { brokers, controller_id, topics, ..Default::default() }
 }
 
-/// The error to a topic that is not there.
+/// The error for a topic that does not exist.
 fn refused(query: &Query, name: &str) -> ErrorCode {
     let refused = query.refused.iter().find(|(refused, _)| refused == name);
     refused.map_or_else(|| cluster::absent(name), |(_, error)| *error)
 }
 
-/// A topic that there is.
+/// Describes an existing topic.
 fn present(image: &Image, query: &Query, id: Uuid, topic: &Topic) -> MetadataResponseTopic {
     let is_alive = |id: &NodeId| {
         image.broker(*id).is_some_and(|broker| !broker.fenced)
             && cluster::address(image, *id, &query.listener).is_some()
     };
-    // In version 0 replicas that are not there are left out, and missed.
+    // Version 0 omits unavailable replicas, and reports an error for them.
     let shown = |ids: &[NodeId]| {
         ids.iter().filter(|id| query.version > 0 || is_alive(id)).map(|id| id.0).collect::<Vec<_>>()
     };

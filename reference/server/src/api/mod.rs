@@ -1,34 +1,41 @@
-//! What is answered to whom: one module an API.
+//! Request handling, with one module per API.
 //!
-//! A connection calls [`begin`] for each request in the order in which they came, and sends the answers in that order. Most APIs are
-//! answered within the call; those that may wait long (Produce, Fetch, those of groups) hand their request to the node in it and leave the answer for
-//! [later](Begun::Later), so that the connection goes on reading.
+//! A connection calls [`begin`] for each request in arrival order, and sends the responses in that order.
+//! Most APIs respond within the call. Those that may wait a long time (Produce, Fetch, the group APIs) hand
+//! their request to the node and respond [later](Begun::Later), so that the connection can keep reading.
 //!
-//! What only the controller decides is sent on to it through the node, and waited for as long as the request says. What a request wants to know
-//! of the cluster is looked up between two steps of the node.
+//! Requests that only the controller can decide are forwarded through the node, and awaited for up to the
+//! request's timeout. Cluster state is read between two steps of the node.
 //!
 //! # Invariants
-//! - What a connection asks reaches the node in the order in which it was asked.
-//! - A request that cannot be read closes its connection, and no other; so does one that the listener does not serve.
-//! - ApiVersions in a version that is not known is answered, in version 0 with UNSUPPORTED_VERSION (KIP-511); nothing else unknown is.
-//! - ApiVersions names the APIs that are served ([`is_served`]), and a few that are always refused so that clients fail fast.
-//! - An answer is bounded: by what a fetch may bring, by what there is, or by what was asked, never by a number in the request alone.
+//! - A connection's requests reach the node in the order in which they were sent.
+//! - A malformed request closes its own connection and no other. So does a request that the listener does not
+//!   serve.
+//! - ApiVersions in an unknown version gets a version 0 response with UNSUPPORTED_VERSION (KIP-511). No other
+//!   unknown request gets a response.
+//! - ApiVersions lists the APIs that are served ([`is_served`]), and a few that are always refused so that
+//!   clients fail fast.
+//! - A response's size is bounded by the fetch limit, the existing data, or the request's contents, never
+//!   just by a number in the request.
 //!
-//! # Where it differs from Kafka
-//! - A broker that created or deleted topics for a client answers once it knows of it itself, if that takes less than half a second. So who asks
-//!   next is not told that there is no such topic.
-//! - A topic that Metadata creates is waited for in the same way, up to a second.
-//! - Controllers are told to clients as Kafka does it, by the id of a broker that lives: here that of the active controller, if it is a broker too.
-//! - AlterConfigs replaces what this broker knows to be set; Kafka's controller replaces what is set.
-//! - Configuration of brokers can change while they run only where it stands for that of topics.
-//! - The results of UpdateFeatures for single features, before version 2, all say the same.
+//! # Differences from Kafka
+//! - A broker that creates or deletes topics for a client waits up to half a second to see the change itself
+//!   before it responds. So the client's next request does not find a new topic missing.
+//! - Metadata waits in the same way for a topic it creates, for up to a second.
+//! - As in Kafka, clients get a live broker's id as the controller. Here it is the active controller's, if
+//!   that is also a broker.
+//! - AlterConfigs replaces the keys that this broker knows to be set. Kafka's controller replaces those that
+//!   are actually set.
+//! - The only broker settings that can change at runtime are the defaults for topics.
+//! - Before version 2, UpdateFeatures returns the same result for every feature.
 //!
-//! # What is not implemented
-//! - Transactions: FindCoordinator and InitProducerId refuse transactional ids with TRANSACTIONAL_ID_AUTHORIZATION_FAILED, the error on which
-//!   producers give up at once; the other APIs are not advertised.
-//! - Reassignment of replicas, access control, quotas (no answer is ever throttled), delegation tokens, SCRAM, client metrics, share groups, the
-//!   consumer groups of KIP-848.
-//! - Documentation strings in DescribeConfigs; loggers as resources.
+//! # Not implemented
+//! - Transactions: FindCoordinator and InitProducerId reject transactional ids with
+//!   TRANSACTIONAL_ID_AUTHORIZATION_FAILED, on which producers give up at once. The other APIs are not
+//!   advertised.
+//! - Replica reassignment, access control, quotas (no response is ever throttled), delegation tokens, SCRAM,
+//!   client metrics, share groups, the consumer groups of KIP-848.
+//! - Documentation strings in DescribeConfigs, and loggers as resources.
 
 mod alter_configs;
 pub(crate) mod api_versions;
@@ -100,39 +107,39 @@ use init_producer_id::ProducerIds;
 use rare::Rare;
 use topics::Topics;
 
-/// What all connections of a server share.
+/// The state shared by all connections of a server.
 #[derive(Debug)]
 pub struct Context {
     /// The node.
     pub node: NodeHandle,
-    /// What the server was told at its start.
+    /// The server's startup configuration.
     pub config: Arc<ServerConfig>,
-    /// `cluster.id`, as the data directory has it.
+    /// `cluster.id`, from the data directory.
     pub cluster_id: Str,
-    /// In a cluster without a quorum: what the broker does by ZooKeeper.
+    /// The broker's ZooKeeper agent, in a cluster without a quorum.
     pub(crate) zookeeper: Option<Handle>,
-    /// What the APIs keep between requests.
+    /// State that the APIs keep between requests.
     pub(crate) state: State,
-    /// What is counted.
+    /// The server's metrics.
     pub(crate) metrics: Arc<Metrics>,
     rare: Rare,
 }
 
-/// What the APIs keep between requests.
+/// State that the APIs keep between requests.
 #[derive(Debug)]
 pub(crate) struct State {
-    /// The ids of topics by name.
+    /// Topic ids by name.
     pub(crate) topics: Topics,
-    /// What consumers fetch.
+    /// Consumers' fetch sessions.
     pub(crate) sessions: Sessions,
-    /// The ids that idempotent producers get.
+    /// The ids for idempotent producers.
     pub(crate) producer_ids: ProducerIds,
-    /// Who coordinates groups.
+    /// The group coordinators.
     pub(crate) coordinators: Coordinators,
 }
 
 impl Context {
-    /// Of a server that starts, on the runtime that it is to run on.
+    /// Creates a server's context. Must be called on the runtime that the server will run on.
     #[cfg_attr(not(debug_assertions), inline)]
     pub fn new(node: NodeHandle, config: Arc<ServerConfig>, cluster_id: Str) -> Self {
         Self::with(node, config, cluster_id, Rare::new())
@@ -148,46 +155,46 @@ impl Context {
     }
 }
 
-/// What a connection is for.
+/// The kind of peers that a listener serves.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum ListenerKind {
     /// Clients and brokers.
     Broker,
-    /// Clients and brokers of a cluster on ZooKeeper, the controller among them.
+    /// Clients and brokers of a cluster on ZooKeeper, including the controller.
     OnZooKeeper,
     /// Controllers, brokers as observers of the quorum, and admin clients.
     Controller,
 }
 
-/// Who is at the other end of a connection.
+/// The peer of a connection.
 #[derive(Debug)]
 pub struct Client {
-    /// From where.
+    /// Its address.
     pub address: SocketAddr,
     /// The listener's kind.
     pub kind: ListenerKind,
     /// The listener's name, in upper case.
     pub listener: Arc<str>,
-    /// What the client said in ApiVersions of its software: name and version (KIP-511).
+    /// The software name and version that the client sent in ApiVersions (KIP-511).
     pub software: Option<(Str, Str)>,
 }
 
-/// An answer that takes its time.
+/// A deferred response.
 pub type Later = Pin<Box<dyn Future<Output = Answer> + Send>>;
 
 /// A request's handler. `Err` ends it early.
 type Handler<'a> = Pin<Box<dyn Future<Output = Result<Begun, Begun>> + Send + 'a>>;
 
-/// What comes of a request that took its time.
+/// The outcome of a deferred request.
 #[derive(Debug)]
 pub enum Answer {
-    /// This goes out.
+    /// Send this frame.
     Frame(Frame),
-    /// Nothing does: a producer that wants no acknowledgement.
+    /// Send nothing, for a producer with acks=0.
     Silent,
-    /// The connection is closed, for this reason: so a producer that wants no acknowledgement hears of an error.
+    /// Close the connection for this reason. This is how a producer with acks=0 learns of an error.
     Close(String),
-    /// The connection is closed, since the node has stopped.
+    /// Close the connection because the node has stopped.
     Stopped,
 }
 
@@ -199,11 +206,11 @@ impl From<Stopped> for Answer {
 
 /// How a request is answered.
 pub enum Begun {
-    /// With this.
+    /// With this frame.
     Ready(Frame),
-    /// With what comes of this, in the order of requests. It is dropped if the connection ends first.
+    /// With this future's result, in request order. It is dropped if the connection ends first.
     Later(Later),
-    /// Not at all: a producer that wants no acknowledgement.
+    /// Not at all, for a producer with acks=0.
     Silent,
     /// By closing the connection, for this reason.
     Close(String),
@@ -227,13 +234,13 @@ impl From<Stopped> for Begun {
 }
 
 impl Client {
-    /// Nothing is known of it yet but from where it came, and to which listener.
+    /// A new client, known only by its address and listener.
     pub fn new(address: SocketAddr, kind: ListenerKind, listener: Arc<str>) -> Self {
         Self { address, kind, listener, software: None }
     }
 }
 
-/// Begins to answer the request that a frame (without its length) holds.
+/// Starts handling the request in a frame (without its length prefix).
 pub async fn answer(context: &Arc<Context>, client: &mut Client, frame: Bytes) -> Begun {
     answer_with(context, client, frame, None).await
 }
@@ -263,7 +270,7 @@ pub(crate) async fn answer_with(
     }
 }
 
-/// Begins to answer a request.
+/// Starts handling a request.
 pub async fn begin(context: &Arc<Context>, client: &mut Client, header: RequestHeader, body: Bytes) -> Begun {
     begin_with(context, client, header, body, None).await
 }
@@ -311,7 +318,7 @@ async fn begin_with(
     begun.await.unwrap_or_else(|refused| refused)
 }
 
-/// Fetch, which asks for different things at different listeners.
+/// Dispatches a Fetch, whose meaning depends on the listener.
 async fn fetch(
     context: &Arc<Context>,
     client: &Client,
@@ -380,25 +387,25 @@ pub fn is_served(kind: ListenerKind, api: Api) -> bool {
     }
 }
 
-/// Reads a request, or closes its connection.
+/// Decodes a request, or closes its connection.
 pub(crate) fn decode<R: Request>(header: &RequestHeader, body: Bytes) -> Result<R, Begun> {
     R::decode_lenient(header.version, body)
         .map_err(|error| Begun::Close(format!("{} v{} {error}", header.api.name(), header.version)))
 }
 
-/// The frame of a response to a request.
+/// Encodes a response frame.
 pub(crate) fn frame<R: Request>(header: &RequestHeader, response: &R::Response) -> Result<Frame, Begun> {
     Frame::response::<R>(response, header.version, header.correlation).map_err(|error| {
         Begun::Close(format!("the response to {} v{} has {error}", header.api.name(), header.version))
     })
 }
 
-/// Answers a request.
+/// Responds immediately.
 pub(crate) fn ready<R: Request>(header: &RequestHeader, response: &R::Response) -> Result<Begun, Begun> {
     frame::<R>(header, response).map(Begun::Ready)
 }
 
-/// The answer to a request that took its time.
+/// Encodes a deferred response.
 pub(crate) fn answered<R: Request>(header: &RequestHeader, response: &R::Response) -> Answer {
     match Frame::response::<R>(response, header.version, header.correlation) {
         Ok(frame) => Answer::Frame(frame),

@@ -17,12 +17,12 @@ use highwater_wire::{ErrorCode, Uuid};
 use super::groups::{self, FoundTopic, NamedTopic, ask, code, later, owned};
 use super::{Begun, Context, budget, decode, ready};
 
-/// From here on an error says that a group is not there.
+/// The first version that reports a missing group as such.
 const MISSING_IS_ERROR_SINCE: i16 = 9;
-/// From here on topics are named by ids.
+/// The first version that identifies topics by id.
 const IDS_SINCE: i16 = 10;
 
-/// Hands the offsets of partitions that there are to the group's coordinator.
+/// Hands the offsets of existing partitions to the group's coordinator.
 pub(super) async fn begin(
     context: &Arc<Context>,
     header: &RequestHeader,

@@ -14,7 +14,7 @@ use highwater_wire::{ErrorCode, Uuid};
 use super::groups::{self, NamedTopic, ask, code, later};
 use super::{Begun, Context, budget, decode};
 
-/// Has the offsets of partitions that there are deleted by the group's coordinator.
+/// Asks the group's coordinator to delete the offsets of existing partitions.
 pub(super) async fn begin(
     context: &Arc<Context>,
     header: &RequestHeader,

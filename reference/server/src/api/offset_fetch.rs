@@ -1,6 +1,6 @@
-//! OffsetFetch (KIP-447, KIP-709, KIP-848): what groups have committed.
+//! OffsetFetch (KIP-447, KIP-709, KIP-848): groups' committed offsets.
 //!
-//! Before version 8 a request is about one group; here it is one of a list all the same.
+//! Before version 8 a request names a single group, which is handled here as a list of one.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -24,22 +24,22 @@ use super::{Answer, Begun, Context, Later, answered, budget, decode};
 use crate::group::Reply;
 use crate::runtime::Stopped;
 
-/// From here on an error is about the whole group.
+/// The first version with a group-level error.
 const GROUP_ERROR_SINCE: i16 = 2;
-/// From here on a request names several groups (KIP-709).
+/// The first version with multiple groups per request (KIP-709).
 const SEVERAL_SINCE: i16 = 8;
-/// From here on topics are named by ids.
+/// The first version that identifies topics by id.
 const IDS_SINCE: i16 = 10;
 
-/// A group of which the coordinator was asked.
+/// A group with a request in flight to its coordinator.
 struct Open {
     asked: OffsetFetchRequestGroup,
-    /// Of topics that are named by ids, whether there is one.
+    /// Whether each topic requested by id exists.
     is_known: Vec<bool>,
     reply: Reply,
 }
 
-/// Asks the coordinators of all these groups.
+/// Sends the request to each group's coordinator.
 pub(super) async fn begin(
     context: &Arc<Context>,
     header: &RequestHeader,
@@ -82,7 +82,7 @@ pub(super) async fn begin(
     Ok(Begun::Later(later))
 }
 
-/// The groups that a request is about.
+/// The groups that a request names.
 fn groups_of(request: OffsetFetchRequest, version: i16) -> Vec<OffsetFetchRequestGroup> {
     if version >= SEVERAL_SINCE {
         return request.groups;
@@ -128,7 +128,7 @@ async fn begin_group(
     Ok(Open { asked, is_known, reply })
 }
 
-/// What is said of a group.
+/// Builds the response for a group.
 async fn present(
     context: &Context,
     version: i16,
@@ -163,7 +163,7 @@ async fn present(
     Ok(answer)
 }
 
-/// Before there was a place for an error of a group, each partition says it.
+/// Versions without a group-level error report it on each partition.
 fn refused(
     version: i16,
     asked: &OffsetFetchRequestGroup,
@@ -205,7 +205,8 @@ fn offsets(topic: group::OffsetFetchResponseTopic) -> OffsetFetchResponseTopics 
     }
 }
 
-/// Says by its id which topic has offsets. Those that are there no more have no name that the client could read.
+/// Fills in the ids of the topics with offsets. Deleted topics are dropped, since the client could not
+/// identify them.
 async fn name_by_ids(context: &Context, topics: &mut Vec<OffsetFetchResponseTopics>) -> Result<(), Stopped> {
     let named = topics.iter().map(|topic| NamedTopic { name: topic.name.clone(), ..NamedTopic::default() });
     let found = groups::find_topics(context, false, named.collect()).await?;

@@ -1,4 +1,5 @@
-//! OffsetForLeaderEpoch: where leader epochs end, so that clients see whether what they read is there still (KIP-101, KIP-279, KIP-320).
+//! OffsetForLeaderEpoch: the end offsets of leader epochs, which let clients detect truncation (KIP-101,
+//! KIP-279, KIP-320).
 
 use std::sync::Arc;
 
@@ -13,7 +14,7 @@ use highwater_wire::{ErrorCode, Str, Uuid};
 
 use super::{Begun, Context, decode, ready};
 
-/// Answers.
+/// Answers OffsetForLeaderEpoch.
 pub(super) async fn begin(
     context: &Arc<Context>,
     header: &RequestHeader,

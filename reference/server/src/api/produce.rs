@@ -1,8 +1,9 @@
 //! Produce: appends records (KIP-98, KIP-110, KIP-951).
 //!
 //! # Invariants
-//! - Each partition of a request is answered once, in the order in which it stands there.
-//! - A producer that wants no acknowledgement has its connection closed if anything was not appended: so it looks for the leader anew.
+//! - Each partition of a request gets one response, in request order.
+//! - With acks=0, the connection is closed if anything was not appended, so that the producer looks up the
+//!   leader again.
 
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
@@ -27,17 +28,17 @@ use super::{Answer, Begun, Client, Context, Later, answered, decode, ready};
 use crate::metrics::Metrics;
 use crate::runtime::Pending;
 
-/// From here on partitions are named by topic ids.
+/// The first version that identifies topics by id.
 const IDS_SINCE: i16 = 13;
-/// From here on zstd may be used (KIP-110).
+/// The first version that allows zstd (KIP-110).
 const ZSTD_SINCE: i16 = 7;
-/// From here on errors come with the current leader (KIP-951).
+/// The first version whose errors include the current leader (KIP-951).
 const LEADERS_SINCE: i16 = 10;
 
-/// What became of a partition before the node heard of it.
+/// The result of checking a partition before it is sent to the node.
 type Checked = Result<Bytes, (ErrorCode, &'static str)>;
 
-/// A request that the node has.
+/// A request in flight in the node.
 struct Open {
     context: Arc<Context>,
     header: RequestHeader,
@@ -52,15 +53,15 @@ struct OpenTopic {
     partitions: Vec<(i32, Outcome)>,
 }
 
-/// What became of a partition.
+/// The outcome for a partition.
 enum Outcome {
-    /// The node says, in the order in which it was asked.
+    /// Sent to the node, which responds in request order.
     Asked(Sent),
-    /// It was not asked.
+    /// Rejected without asking the node.
     Refused(ErrorCode, &'static str),
 }
 
-/// How much a partition was sent, for the metrics.
+/// The amount produced to a partition, for the metrics.
 #[derive(Clone, Copy)]
 struct Sent {
     records: u64,
@@ -68,7 +69,7 @@ struct Sent {
 }
 
 impl Sent {
-    /// A batch; what is none counts no records.
+    /// Measures a batch. An invalid one counts as no records.
     fn of(batch: &Bytes) -> Self {
         let records = BatchHeader::parse(batch).map_or(0, |header| header.count);
         Self { records: u64::try_from(records).unwrap_or(0), bytes: batch.len() as u64 }
@@ -142,7 +143,7 @@ async fn topic_ids(context: &Context, version: i16, topics: &[TopicProduceData])
     Ok(context.state.topics.ids(&context.node, &names).await?)
 }
 
-/// What can be said of records without the node: what is in them, that checks.
+/// Runs the checks that do not need the node. The node validates the records' contents.
 fn check(version: i16, topic: Uuid, records: Option<Bytes>) -> Checked {
     if topic == Uuid::ZERO {
         let unknown = if version >= IDS_SINCE {
@@ -162,7 +163,7 @@ fn check(version: i16, topic: Uuid, records: Option<Bytes>) -> Checked {
     Ok(records)
 }
 
-/// Refuses all of a request.
+/// Rejects a whole request.
 fn refuse(
     header: &RequestHeader,
     request: &ProduceRequest,
@@ -243,7 +244,7 @@ impl Open {
         answered::<ProduceRequest>(&self.header, &response)
     }
 
-    /// To a producer that wants no acknowledgement.
+    /// The outcome for a producer with acks=0.
     fn silence(&self, results: &[(TopicPartition, Result<Produced, Refusal>)]) -> Answer {
         let refused =
             self.topics.iter().flat_map(|topic| &topic.partitions).find_map(|(_, outcome)| match outcome {
@@ -281,7 +282,7 @@ fn appended(index: i32, produced: Produced) -> PartitionProduceResponse {
     }
 }
 
-/// Who leads a partition, and where.
+/// A partition's leader and its address.
 type Leader = (TopicPartition, LeaderIdAndEpoch, Option<NodeEndpoint>);
 
 fn leaders(node: &Node<RealDisk>, listener: &str, partitions: &[TopicPartition]) -> Vec<Leader> {

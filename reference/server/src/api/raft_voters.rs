@@ -1,6 +1,6 @@
 //! AddRaftVoter, RemoveRaftVoter, UpdateRaftVoter (KIP-853) and ControllerRegistration (KIP-919).
 //!
-//! A broker's listener passes the first two on to the leader. A controller's listener decides or refuses.
+//! A broker listener forwards the first two to the leader. A controller listener either decides or refuses.
 
 use std::ops::RangeInclusive;
 use std::sync::Arc;
@@ -108,7 +108,7 @@ fn check_cluster(context: &Context, cluster: Option<&Str>) -> Result<(), Control
     Err(refusal(ErrorCode::INCONSISTENT_CLUSTER_ID, &why))
 }
 
-/// The leader to which a request is passed on, if it is not decided here.
+/// The leader to forward a request to, unless it is decided here.
 async fn elsewhere(context: &Context, kind: ListenerKind) -> Result<Option<NodeId>, ControllerError> {
     let leader = context.node.look(|node| node.active_controller()).await?;
     Ok(leader.filter(|leader| kind == ListenerKind::Broker && *leader != context.config.node_id))
@@ -186,7 +186,7 @@ async fn update(
         () if request.current_leader_epoch > epoch => ErrorCode::UNKNOWN_LEADER_EPOCH,
         () if leader != Some(context.config.node_id) => ErrorCode::NOT_LEADER_OR_FOLLOWER,
         () if !is_valid => ErrorCode::INVALID_REQUEST,
-        // Kafka's leader collects these for an upgrade. This one asks the voters then.
+        // Kafka's leader collects these for a later upgrade. Ours asks the voters at upgrade time.
         () if level == 0 => ErrorCode::NONE,
         () => return voters::change(context, VoterChange::Update(voter), None).await,
     };

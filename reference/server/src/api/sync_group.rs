@@ -11,10 +11,10 @@ use super::groups::{ask, bytes, code, later, owned, text};
 use super::{Begun, Context, decode};
 use crate::group::Reply;
 
-/// From here on members say which protocol they take for the group's (KIP-559).
+/// The first version in which members state the protocol they believe the group uses (KIP-559).
 const PROTOCOL_SINCE: i16 = 5;
 
-/// Hands the request to the group's coordinator, which answers when the leader has assigned.
+/// Hands the request to the group's coordinator, which answers once the leader has sent the assignment.
 pub(super) async fn begin(
     context: &Arc<Context>,
     header: &RequestHeader,

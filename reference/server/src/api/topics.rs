@@ -1,8 +1,8 @@
-//! The ids of topics by name.
+//! A cache of topic ids by name.
 //!
-//! Producers and consumers before versions 13 name topics, while the node knows them by id. To ask the node for each request
-//! would cost as much as the request, so ids are kept here. An entry counts only while the metadata are those that it was looked up
-//! in: after any change the topic may have been deleted, or created again with another id.
+//! Before version 13, producers and consumers identify topics by name, while the node uses ids. Asking the
+//! node on each request would double its cost, so ids are cached here. An entry is only valid until the
+//! metadata changes, since the topic may then have been deleted, or recreated with another id.
 
 use std::collections::HashMap;
 use std::sync::RwLock;
@@ -13,18 +13,18 @@ use highwater_wire::{ErrorCode, Str, Uuid};
 
 use crate::runtime::{NodeHandle, Stopped};
 
-/// How many names are kept. Beyond that, all are forgotten.
+/// The maximum number of cached names. The cache is cleared beyond that.
 const NAMES_MAX: usize = 100_000;
 
-/// Ids of topics by name.
+/// Topic ids by name.
 #[derive(Debug, Default)]
 pub(crate) struct Topics {
-    /// With each id, up to where the metadata were applied when it was looked up.
+    /// Each id, with the applied metadata offset at the time of the lookup.
     ids: RwLock<HashMap<Str, (Uuid, Offset)>>,
 }
 
 impl Topics {
-    /// The id of each topic, in the order of names; [`Uuid::ZERO`] of those that there are not.
+    /// The id of each topic, in the order of `names`. [`Uuid::ZERO`] for topics that do not exist.
     pub(crate) async fn ids(&self, node: &NodeHandle, names: &[&Str]) -> Result<Vec<Uuid>, Stopped> {
         let applied = node.catalog().applied;
         let mut found: Vec<Uuid> = {
@@ -33,7 +33,7 @@ impl Topics {
             names.iter().map(|name| current(name).map_or(Uuid::ZERO, |(id, _)| *id)).collect()
         };
         let missing = found.iter().zip(names).filter(|(id, _)| **id == Uuid::ZERO);
-        // A name is kept: it must not keep the frame that it came in.
+        // Copy the name, so that the cache does not keep its frame alive.
         let missing: Vec<Str> = missing.map(|(_, name)| Str::from(&***name)).collect();
         if missing.is_empty() {
             return Ok(found);
@@ -55,7 +55,7 @@ impl Topics {
         Ok(found)
     }
 
-    /// What a client that named a topic is told of the node's error about its id.
+    /// Translates the node's error about a topic id for a client that used the name.
     pub(crate) fn error(&self, name: &Str, error: PartitionError) -> ErrorCode {
         match error {
             PartitionError::UnknownTopicId => {
@@ -66,7 +66,7 @@ impl Topics {
         }
     }
 
-    /// No topic of this name has the id any more that it had.
+    /// Drops a name whose cached id is stale.
     pub(crate) fn forget(&self, name: &Str) {
         self.ids.write().unwrap_or_else(|poisoned| poisoned.into_inner()).remove(name);
     }

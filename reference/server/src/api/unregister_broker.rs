@@ -1,4 +1,4 @@
-//! UnregisterBroker: a broker that will not come back is forgotten (KIP-631).
+//! UnregisterBroker: removes a broker that will not come back (KIP-631).
 
 use std::sync::Arc;
 
@@ -11,7 +11,7 @@ use highwater_wire::messages::{UnregisterBrokerRequest, UnregisterBrokerResponse
 use super::{Begun, Client, Context, controller, decode, ready};
 use crate::translate::brokers;
 
-/// How long the controller may take: the request does not say.
+/// The timeout for the controller, since the request carries none.
 const TIMEOUT_MS: i32 = 30_000;
 
 /// Answers once the controller has decided.

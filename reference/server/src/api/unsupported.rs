@@ -28,7 +28,7 @@ static APIS: [Unsupported; 3] = [
 const PLAIN: Form = Form { version: 0, flexible: false, nullable: true };
 const FLEXIBLE: Form = Form { flexible: true, ..PLAIN };
 
-/// Those that a listener of this kind refuses.
+/// The APIs that a listener of this kind refuses.
 pub(super) fn apis(kind: ListenerKind) -> &'static [Unsupported] {
     if kind == ListenerKind::Controller { &[] } else { &APIS }
 }

@@ -15,14 +15,14 @@ use super::{Begun, Client, Context, ListenerKind, controller, decode, forward, r
 use crate::translate::features;
 use crate::voters;
 
-/// From here on what a level may do stands in its own field.
+/// The first version with an `upgrade_type` field.
 const TYPES_SINCE: i16 = 1;
-/// From here on there is one answer for all features.
+/// The first version with a single result for all features.
 const ONE_ANSWER_SINCE: i16 = 2;
 
-/// `upgrade_type`: the level may only rise.
+/// `upgrade_type`: upgrade only.
 const UPGRADE: i8 = 1;
-/// `upgrade_type`: the level may fall where nothing is lost, or though something is.
+/// `upgrade_type`: safe (lossless) and unsafe (lossy) downgrade.
 const DOWNGRADES: [i8; 2] = [2, 3];
 
 /// Answers once the controller has decided.
@@ -42,7 +42,7 @@ pub(super) async fn begin(
     let kraft = request.feature_updates.iter().find(|update| update.feature == KRAFT_FEATURE);
     let kraft = kraft.map(|update| update.max_version_level);
     let deadline = controller::deadline(request.timeout_ms);
-    // The quorum keeps this feature, so the node cannot pass the request on as it does others.
+    // The quorum owns this feature, so the node cannot forward the request as it does others.
     if let Some(leader) = leader.filter(|leader| *leader != context.config.node_id)
         && kraft.is_some()
         && client.kind == ListenerKind::Broker
@@ -70,7 +70,7 @@ pub(super) async fn begin(
     ready::<UpdateFeaturesRequest>(header, &response)
 }
 
-/// Sets the levels. `kraft` is the one wanted of `kraft.version`, which is checked first and set last.
+/// Sets the levels. `kraft` is the requested `kraft.version`, which is checked first and set last.
 async fn update(
     context: &Context,
     client: &Client,
@@ -97,7 +97,7 @@ async fn update(
     }
 }
 
-/// Whether a level may be asked for in this way.
+/// Checks that the upgrade type allows this change of level.
 fn check(update: &FeatureUpdateKey, current: i16, version: i16) -> Result<(), ControllerError> {
     let (level, feature) = (update.max_version_level, &update.feature);
     let may_fall = if version < TYPES_SINCE {

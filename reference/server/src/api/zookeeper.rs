@@ -1,5 +1,5 @@
-//! What controllers that ZooKeeper elected say, and what brokers ask of them in a way of their own: LeaderAndIsr, UpdateMetadata, StopReplica,
-//! ControlledShutdown. Kafka 4 has none of it any more.
+//! The ZooKeeper-mode APIs between controller and brokers: LeaderAndIsr, UpdateMetadata, StopReplica,
+//! ControlledShutdown. Kafka 4 has removed them all.
 
 use std::sync::Arc;
 
@@ -38,7 +38,7 @@ pub(super) async fn leader_and_isr(
     let error_code = obey(context, Order::LeaderAndIsr(request.clone())).await?.0;
     let mut response = LeaderAndIsrResponse { error_code, ..Default::default() };
     if error_code == 0 {
-        // What a replica cannot do it says later, by its silence: a disk that fails stops the node.
+        // No per-partition errors: a disk failure stops the node, so it shows up later as silence.
         for topic in request.topic_states {
             let done = |partition_index: i32| PartitionError { partition_index, ..Default::default() };
             let partitions = topic.partition_states.iter().map(|partition| done(partition.partition_index));

@@ -1,4 +1,4 @@
-//! One connection: requests in, answers out.
+//! One connection: requests in, responses out.
 
 use std::collections::VecDeque;
 use std::future::{Future, poll_fn};
@@ -21,10 +21,10 @@ use super::{IDLE_QUEUE, PIPELINE_MAX, Stage, UNWRITTEN_MAX, WRITE_TIMEOUT};
 use crate::api::{self, Answer, Begun, Client, Context, Later};
 use crate::runtime::Stopped;
 
-/// How many pieces go to the socket at once.
+/// The maximum number of buffers per vectored write.
 const SLICES_MAX: usize = 64;
 
-/// What a connection may do.
+/// A connection's limits.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Terms {
     /// `socket.request.max.bytes`.
@@ -36,16 +36,16 @@ pub(super) struct Terms {
 /// Why a connection ended.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) enum End {
-    /// Its client closed it between two requests, or the server stops.
+    /// The client closed it between two requests, or the server is stopping.
     Closed,
-    /// It was silent for too long.
+    /// It was idle for too long.
     Idle,
-    /// It broke, or was closed for what came.
+    /// It broke, or was closed because of what the client sent.
     Because(String),
 }
 
 impl End {
-    /// Because of this, while doing that. That a client is gone is no news.
+    /// Classifies an I/O error during `doing`. A client disconnecting counts as a normal close.
     fn broken(doing: &str, error: &io::Error) -> Self {
         match error.kind() {
             io::ErrorKind::ConnectionReset | io::ErrorKind::ConnectionAborted | io::ErrorKind::BrokenPipe => {
@@ -55,19 +55,19 @@ impl End {
         }
     }
 
-    /// For this reason. That the server stops is no matter of the connection.
+    /// Classifies a reason for closing. A server shutdown counts as a normal close.
     fn because(reason: String) -> Self {
         if reason == Stopped.to_string() { Self::Closed } else { Self::Because(reason) }
     }
 }
 
-/// An answer in its place.
+/// A response's slot in the queue.
 enum Slot {
     Ready(Vec<Bytes>),
     Later(Later, Asked),
 }
 
-/// What was asked, for the metrics.
+/// A request's details, for the metrics.
 #[derive(Clone, Copy)]
 struct Asked {
     /// The key of the API.
@@ -76,7 +76,7 @@ struct Asked {
 }
 
 impl Asked {
-    /// By this frame, whatever it may be.
+    /// Reads them from a frame, which may be malformed.
     fn by(frame: &Bytes) -> Self {
         let key = frame.first_chunk().map_or(-1, |key| i16::from_be_bytes(*key));
         Self { key, at: Instant::now() }
@@ -87,7 +87,8 @@ impl Asked {
     }
 }
 
-/// Answers on their way, between the half that reads and the half that writes. Both are of one task, so that nobody ever waits for the lock.
+/// The queue of pending responses between the read half and the write half. Both run in one task, so the lock
+/// is never contended.
 #[derive(Default)]
 struct Answers {
     state: Mutex<State>,
@@ -97,9 +98,9 @@ struct Answers {
 #[derive(Default)]
 struct State {
     slots: VecDeque<Slot>,
-    /// How many bytes wait to be written.
+    /// Bytes waiting to be written.
     unwritten: usize,
-    /// The half that reads waits for room.
+    /// Whether the read half is waiting for room.
     wanted: bool,
 }
 
@@ -118,7 +119,7 @@ impl Answers {
         self.state().slots.push_back(slot);
     }
 
-    /// Waits until there is room for one more.
+    /// Waits until there is room for another response.
     fn room(&self) -> impl Future<Output = ()> {
         poll_fn(|_| {
             let mut state = self.state();
@@ -127,14 +128,14 @@ impl Answers {
         })
     }
 
-    /// Whether the half that reads waits, and may go on now.
+    /// Whether the read half is waiting and can now continue.
     fn is_wanted(&self) -> bool {
         let state = self.state();
         state.wanted && state.has_room()
     }
 }
 
-/// Serves a connection to its end.
+/// Serves a connection until it ends.
 pub(super) async fn run(
     context: Arc<Context>,
     mut client: Client,
@@ -152,7 +153,7 @@ pub(super) async fn run(
     let mut reading = pin!(read(&context, &mut client, reader, &answers, terms, &clock, stage));
     let mut writing =
         Writing { context: &context, writer, out: Outgoing::default(), answers: &answers, clock: &clock };
-    // Set once nothing more is read: why.
+    // Why reading has stopped, once it has.
     let mut end: Option<End> = None;
     let exchange = poll_fn(|poller| {
         if cut.as_mut().poll(poller).is_ready() {
@@ -167,7 +168,7 @@ pub(super) async fn run(
             match writing.poll(poller) {
                 Poll::Ready(Err(broken)) => return Poll::Ready(broken),
                 Poll::Ready(Ok(())) => {
-                    // All that was asked is answered.
+                    // Every request has been answered.
                     if let Some(end) = end.take() {
                         return Poll::Ready(end);
                     }
@@ -183,7 +184,7 @@ pub(super) async fn run(
     exchange.await
 }
 
-/// Reads requests and begins to answer them, until there is a reason to stop.
+/// Reads requests and starts handling them, until there is a reason to stop.
 async fn read(
     context: &Arc<Context>,
     client: &mut Client,
@@ -237,7 +238,7 @@ async fn read(
     }
 }
 
-/// Reads what there is. Room is made once there is something.
+/// Reads the available bytes. The buffer is only allocated once the socket is readable.
 fn fill(
     poller: &mut Poller<'_>,
     reader: &mut ReadHalf<'_>,
@@ -250,7 +251,7 @@ fn fill(
     polled
 }
 
-/// The half that writes.
+/// The write half.
 struct Writing<'a> {
     context: &'a Context,
     writer: WriteHalf<'a>,
@@ -260,7 +261,7 @@ struct Writing<'a> {
 }
 
 impl Writing<'_> {
-    /// Writes what is ready, in order. Ready itself if nothing is left, or the connection is of no more use.
+    /// Writes the ready responses in order. Returns `Ready` if nothing is left or the connection has failed.
     fn poll(&mut self, poller: &mut Poller<'_>) -> Poll<Result<(), End>> {
         loop {
             let all = match self.collect(poller) {
@@ -297,7 +298,7 @@ impl Writing<'_> {
         }
     }
 
-    /// Takes the answers that are ready from the front. Whether that was all.
+    /// Takes the ready responses from the front of the queue. Returns whether it is now empty.
     fn collect(&mut self, poller: &mut Poller<'_>) -> Result<bool, End> {
         let mut state = self.answers.state();
         while self.out.remaining() < UNWRITTEN_MAX {
@@ -311,7 +312,7 @@ impl Writing<'_> {
                         Answer::Frame(frame) => frame.pieces,
                         Answer::Silent => Vec::new(),
                         Answer::Close(reason) => return Err(End::because(reason)),
-                        // The server stops, which is no matter of this connection.
+                        // A server shutdown counts as a normal close.
                         Answer::Stopped => return Err(End::Closed),
                     }
                 }
@@ -331,9 +332,9 @@ impl Writing<'_> {
     }
 }
 
-/// When a connection has been silent, or taken nothing, for too long.
+/// Tracks a connection's idle timeout and write timeout.
 ///
-/// One timer serves both. It is set anew only when it runs out, so that requests cost no timers.
+/// One timer serves both. It is only reset when it fires, so requests cost no timer operations.
 struct Clock {
     idle_max: Option<Duration>,
     heard: Instant,
@@ -357,16 +358,16 @@ impl Clock {
         self.stalled = None;
     }
 
-    /// When to look again.
+    /// When to check again.
     fn deadline(&self) -> Instant {
-        /// Long enough to be never.
+        /// Effectively never.
         const NEVER: Duration = Duration::from_secs(30 * 365 * 24 * 3600);
         let idle = self.heard + self.idle_max.unwrap_or(NEVER);
         self.stalled.map_or(idle, |stalled| idle.min(stalled + WRITE_TIMEOUT))
     }
 }
 
-/// Ready with the end of a connection that has taken too long.
+/// Returns `Ready` once the connection has timed out.
 fn overdue(
     poller: &mut Poller<'_>,
     clock: &Mutex<Clock>,
@@ -385,7 +386,7 @@ fn overdue(
             return Poll::Ready(End::Because(format!("it read nothing for {WRITE_TIMEOUT:?}")));
         }
         if waiting {
-            // Whoever waits for an answer may be silent.
+            // A client that is waiting for a response is not idle.
             clock.heard = now;
         }
         if clock.deadline() <= now {

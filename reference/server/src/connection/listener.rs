@@ -25,30 +25,30 @@ pub(crate) struct Gate {
 }
 
 impl Gate {
-    /// With these limits.
+    /// Creates a gate with these limits.
     pub(crate) fn new(limits: Limits) -> Arc<Self> {
         let stage = watch::Sender::new(Stage::Serving);
         Arc::new(Self { limits, slots: Slots::default(), log: LogLimit::default(), stage })
     }
 
-    /// How many connections there are.
+    /// The number of open connections.
     pub(crate) fn count(&self) -> usize {
         self.slots.count()
     }
 
-    /// Lets nobody in any more, and all out once they are answered.
+    /// Stops accepting connections, and closes each one once its requests are answered.
     pub(crate) fn close(&self) {
         self.stage.send_replace(Stage::Draining);
     }
 
-    /// Lets nobody in any more, and all out at once.
+    /// Stops accepting connections, and closes them all at once.
     pub(crate) fn cut(&self) {
         self.stage.send_replace(Stage::Cut);
     }
 
-    /// Waits until all are out.
+    /// Waits until all connections have closed.
     pub(crate) async fn empty(&self) {
-        // Every connection holds a receiver, and every listener.
+        // Every connection and every listener holds a receiver.
         self.stage.closed().await;
     }
 
@@ -72,7 +72,7 @@ impl Gate {
     }
 }
 
-/// Takes connections in until the gate is closed.
+/// Accepts connections until the gate is closed.
 pub(crate) async fn listen(
     listener: TcpListener,
     kind: ListenerKind,

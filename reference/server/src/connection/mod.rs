@@ -1,22 +1,24 @@
-//! Listeners and the connections that come in at them.
+//! Listeners and their inbound connections.
 //!
-//! A connection is one task. It reads requests as long as there is room for their answers, hands each to [`api`](crate::api), and
-//! writes the answers in the order of the requests, as many at a time as there are.
+//! A connection is one task. It reads requests while there is room for their responses, hands each to
+//! [`api`](crate::api), and writes the responses in request order, batching those that are ready.
 //!
 //! # Invariants
-//! - A frame's length is judged before any of it is read, and memory is taken as its bytes come.
-//! - At most [`PIPELINE_MAX`] requests of a connection are under way, and at most [`UNWRITTEN_MAX`] bytes (and one answer) wait to be written:
-//!   who does not read is not read from.
-//! - A connection that waits for its client holds no buffers.
-//! - A connection ends when its client closes it, says something that is no request, takes nothing for [`WRITE_TIMEOUT`], or says nothing for
-//!   `connections.max.idle.ms` while nothing is under way. The reason is logged, at most 30 times a minute.
-//! - What waits in the node for a connection that ended is forgotten.
+//! - A frame's length is checked before any of it is read, and memory is allocated as its bytes arrive.
+//! - A connection has at most [`PIPELINE_MAX`] requests in flight, and at most [`UNWRITTEN_MAX`] bytes (plus
+//!   one response) waiting to be written. The server stops reading from a client that does not read.
+//! - A connection that is waiting for its client holds no buffers.
+//! - A connection ends when its client closes it, sends an invalid request, reads nothing for
+//!   [`WRITE_TIMEOUT`], or sends nothing for `connections.max.idle.ms` with no request in flight. The reason
+//!   is logged, at most 30 times a minute.
+//! - When a connection ends, its requests waiting in the node are dropped.
 //!
-//! # Where it differs from Kafka
-//! - Kafka reads the next request of a connection when the last was answered; here some are under way at once, and still
-//!   reach the node, and are answered, in order.
-//! - `max.connections.per.ip.overrides` go by address; names in it are not resolved.
-//! - Over `max.connections` Kafka closes the connection that was idle for longest, or lets new ones wait; here the new one is closed.
+//! # Differences from Kafka
+//! - Kafka reads a connection's next request only after answering the last. Here several can be in flight at
+//!   once. They still reach the node, and are answered, in order.
+//! - `max.connections.per.ip.overrides` matches addresses. Host names in it are not resolved.
+//! - Above `max.connections`, Kafka closes the longest-idle connection or makes new ones wait. Here the new
+//!   connection is closed.
 
 mod exchange;
 mod files;
@@ -29,25 +31,25 @@ pub(crate) use files::{Files, placeholder};
 pub(crate) use listener::{Gate, listen};
 pub(crate) use outgoing::Outgoing;
 
-/// How far a server is in stopping.
+/// The stage of a server's shutdown.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Stage {
-    /// It is not.
+    /// Not shutting down.
     Serving,
-    /// Nothing more is read; what was asked is answered.
+    /// No more requests are read, but those in flight are answered.
     Draining,
-    /// Connections end as they are.
+    /// Connections are closed immediately.
     Cut,
 }
 
-/// How many requests of a connection may be under way.
+/// The maximum number of requests in flight per connection.
 pub(crate) const PIPELINE_MAX: usize = 32;
 
-/// How many places a connection keeps in its empty queues.
+/// The capacity that a connection keeps in its empty queues.
 const IDLE_QUEUE: usize = 8;
 
-/// How many bytes may wait to be written to a connection before the next request is taken.
+/// The number of unwritten bytes at which a connection stops taking requests.
 pub(crate) const UNWRITTEN_MAX: usize = 1 << 20;
 
-/// How long a client may take nothing of what is written to it.
+/// How long a client may go without reading any of its pending responses.
 pub(crate) const WRITE_TIMEOUT: Duration = Duration::from_secs(30);

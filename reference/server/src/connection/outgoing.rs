@@ -1,4 +1,4 @@
-//! The bytes that wait to be written to a socket.
+//! The bytes waiting to be written to a socket.
 
 use std::collections::VecDeque;
 use std::io::IoSlice;
@@ -7,7 +7,7 @@ use bytes::{Buf, Bytes};
 
 use super::IDLE_QUEUE;
 
-/// Pieces that wait to be written.
+/// A queue of buffers waiting to be written.
 #[derive(Debug, Default)]
 pub(crate) struct Outgoing {
     pieces: VecDeque<Bytes>,
@@ -15,7 +15,7 @@ pub(crate) struct Outgoing {
 }
 
 impl Outgoing {
-    /// Puts pieces behind all others.
+    /// Appends buffers to the queue.
     pub(crate) fn push(&mut self, pieces: Vec<Bytes>) {
         self.length += pieces.iter().map(Bytes::len).sum::<usize>();
         self.pieces.extend(pieces);

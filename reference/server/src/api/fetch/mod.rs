@@ -1,10 +1,11 @@
-//! Fetch of consumers (KIP-74, KIP-227, KIP-320, KIP-392, KIP-516, KIP-951).
+//! Consumer fetches (KIP-74, KIP-227, KIP-320, KIP-392, KIP-516, KIP-951).
 //!
-//! What a request wants is looked up in its [session](session), handed to the node, which waits where there is nothing to say, and answered.
-//! Fetches of followers and of the metadata quorum are the [nodes'](crate) own and do not come here.
+//! A request is resolved against its [session](session) and handed to the node, which holds it while there is
+//! nothing to return. Follower and metadata quorum fetches are handled by the [nodes](crate) and do not come
+//! here.
 //!
-//! There are no transactions: what is committed is stable, so that `read_committed` reads what `read_uncommitted` does, and no transaction was
-//! ever aborted.
+//! There are no transactions, so everything committed is stable: `read_committed` reads the same as
+//! `read_uncommitted`, and there are no aborted transactions.
 
 mod session;
 
@@ -32,26 +33,26 @@ use super::{Answer, Begun, Client, Context, Later, answered, cluster, ready};
 use crate::connection::{Files, placeholder};
 use crate::runtime::{Pending, Stopped};
 
-/// From here on topics are named by ids.
+/// The first version that identifies topics by id.
 const IDS_SINCE: i16 = 13;
-/// From here on consumers may read of followers (KIP-392).
+/// The first version in which consumers may read from followers (KIP-392).
 const FOLLOWERS_SINCE: i16 = 11;
-/// From here on errors come with the current leader (KIP-951).
+/// The first version whose errors include the current leader (KIP-951).
 const LEADERS_SINCE: i16 = 16;
-/// The replica ids with which tools see all that a replica has. Any other negative id is a consumer's.
+/// The replica ids that let tools read a replica's whole log. Any other negative id is a consumer.
 const DEBUG: i32 = -2;
 const FUTURE_REPLICA: i32 = -3;
-/// The isolation level whose answers list aborted transactions.
+/// The isolation level whose responses list aborted transactions.
 const READ_COMMITTED: i8 = 1;
 
-/// A request that the node has.
+/// A request in flight in the node.
 struct Open {
     context: Arc<Context>,
     header: RequestHeader,
     listener: Arc<str>,
     scope: Scope,
     read_committed: bool,
-    /// With the topic's id, if there is one.
+    /// Each with its topic id, if the topic exists.
     partitions: Vec<(Key, Wanted, Uuid)>,
 }
 
@@ -88,7 +89,7 @@ pub(super) async fn begin(
         begun.partitions.into_iter().zip(ids).map(|((key, wanted), id)| (key, wanted, id)).collect();
     let known = partitions.iter().filter(|(_, _, id)| *id != Uuid::ZERO);
     let asked: Vec<FetchPartition> = known.map(|(key, wanted, id)| asked(key, wanted, *id)).collect();
-    // Who asks for what there is not shall know at once.
+    // Respond at once if the request names an unknown topic.
     let waits = asked.len() == partitions.len();
     let bytes_max = i32::try_from(context.config.topics.fetch_bytes_max).unwrap_or(i32::MAX);
     let fetch = Fetch {
@@ -231,7 +232,7 @@ fn refused(partition_index: i32, error: ErrorCode) -> PartitionData {
     }
 }
 
-/// What there is of a partition; the leader is noted if the client is to hear of it.
+/// Builds a partition's response. Adds its leader to `leaders` if the client should be told about it.
 fn data(
     key: &Key,
     fetched: FetchedPartition,
@@ -270,7 +271,7 @@ fn data(
     data
 }
 
-/// Answers by topic: what follows each other and belongs to one topic goes together.
+/// Groups consecutive partitions of the same topic.
 fn by_topic(answers: Vec<(Key, PartitionData)>) -> Vec<FetchableTopicResponse> {
     let mut topics: Vec<FetchableTopicResponse> = Vec::new();
     for (key, data) in answers {

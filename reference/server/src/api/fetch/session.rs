@@ -1,9 +1,10 @@
-//! Fetch sessions (KIP-227): who fetches often says once what it wants, and then only what changed; and hears only what changed.
+//! Fetch sessions (KIP-227): after one full fetch, requests and responses carry only what changed.
 //!
 //! # Invariants
-//! - At most so many sessions, and in all of them at most [`PARTITIONS_MAX`] partitions, are kept. Who gets none fetches in full.
-//! - A session answers the epoch that it expects, and no other: a request that was lost or came twice is seen.
-//! - What was answered with records goes to the end of the line, so that no partition starves behind others.
+//! - The number of sessions is capped, and together they hold at most [`PARTITIONS_MAX`] partitions. A client
+//!   without a session sends full fetches.
+//! - A session accepts only the epoch it expects, so lost and duplicated requests are detected.
+//! - A partition that returned records moves to the back of the queue, so that none starves.
 
 use std::collections::{BTreeMap, HashMap, HashSet};
 use std::hash::{BuildHasher, Hasher};
@@ -18,16 +19,16 @@ use highwater_wire::{ErrorCode, Str, Uuid};
 pub(super) const NO_SESSION: i32 = 0;
 /// The epoch of a request that wants a new session.
 const INITIAL_EPOCH: i32 = 0;
-/// The epoch of a request that wants none.
+/// The epoch of a request that wants no session.
 const FINAL_EPOCH: i32 = -1;
 
-/// A session that was not used for so long makes room for any other; one that is younger does not.
+/// A session may be evicted once it has been idle for this long, and not before.
 const STALE_AFTER: Duration = Duration::from_secs(120);
 
-/// How many partitions all sessions together have at most.
+/// The maximum number of partitions across all sessions.
 pub(super) const PARTITIONS_MAX: usize = 1_000_000;
 
-/// A partition, by what requests call its topic: an id since version 13, a name before.
+/// A partition as requests identify it: by topic id from version 13, by topic name before.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub(super) struct Key {
     pub(super) name: Str,
@@ -35,7 +36,7 @@ pub(super) struct Key {
     pub(super) partition: i32,
 }
 
-/// What is wanted of a partition, and what was said of it last.
+/// A partition's fetch parameters, and the last response for it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct Wanted {
     pub(super) leader_epoch: i32,
@@ -45,7 +46,7 @@ pub(super) struct Wanted {
     said: Said,
 }
 
-/// What was said of a partition last: what differs from it is worth an answer.
+/// The last response for a partition. Any change from it must be sent.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 struct Said {
     high_watermark: i64,
@@ -58,11 +59,11 @@ const NOTHING_SAID: Said = Said { high_watermark: -1, log_start: -1, error: fals
 /// A session.
 #[derive(Debug)]
 struct Session {
-    /// The epoch that its next request has.
+    /// The epoch expected in the next request.
     epoch: i32,
     uses_ids: bool,
     used: Instant,
-    /// In the order of turns.
+    /// The partitions in serving order.
     turns: BTreeMap<u64, (Key, Wanted)>,
     places: HashMap<Key, u64>,
     next_turn: u64,
@@ -78,24 +79,24 @@ pub(crate) struct Sessions {
 #[derive(Debug, Default)]
 struct Kept {
     sessions: HashMap<i32, Arc<Mutex<Session>>>,
-    /// Of each, as it was last seen: when it was used, and how many partitions it has.
+    /// Each session's last known time of use and partition count.
     sizes: HashMap<i32, (Instant, usize)>,
     partitions: usize,
 }
 
-/// How a request is to be answered.
+/// What a response must cover.
 #[derive(Debug)]
 pub(super) enum Scope {
-    /// About all that it names, and with a new session if there is room.
+    /// Every partition that the request lists, plus a new session if there is room.
     Full {
         /// Whether a session is wanted.
         wants_session: bool,
     },
-    /// About what changed of this session.
+    /// Only what changed in this session.
     Incremental(i32),
 }
 
-/// What a request wants: of which partitions, in which order.
+/// A request's scope and its partitions, in serving order.
 #[derive(Debug)]
 pub(super) struct Begun {
     pub(super) scope: Scope,
@@ -106,12 +107,12 @@ fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(|poisoned| poisoned.into_inner())
 }
 
-/// The epoch after this one: it comes back to 1, since 0 is the first.
+/// The next epoch. Wraps to 1, since 0 is the initial epoch.
 fn next_epoch(epoch: i32) -> i32 {
     epoch.checked_add(1).unwrap_or(1)
 }
 
-/// What a request names, in its order.
+/// The partitions that a request lists, in order.
 fn named(topics: Vec<FetchTopic>) -> impl Iterator<Item = (Key, Wanted)> {
     topics.into_iter().flat_map(|topic| {
         let (name, id) = (topic.topic, topic.topic_id);
@@ -134,22 +135,22 @@ fn wanted(partition: &FetchPartition) -> Wanted {
 }
 
 impl Key {
-    /// The same in memory of its own: a session must not keep the frames that its partitions came in.
+    /// Copies the name, so that a session does not keep request frames alive.
     fn owned(self) -> Self {
         Self { name: Str::from(&*self.name), ..self }
     }
 }
 
 impl Sessions {
-    /// Room for so many.
+    /// Creates a cache for up to `sessions_max` sessions.
     pub(crate) fn new(sessions_max: usize) -> Self {
         Self { kept: Mutex::default(), sessions_max }
     }
 
-    /// What a request wants.
+    /// Resolves a request against its session.
     ///
     /// # Errors
-    /// If it belongs to a session that there is not, or not so.
+    /// If the session does not exist or does not match the request.
     pub(super) fn begin(
         &self,
         (id, epoch): (i32, i32),
@@ -189,7 +190,7 @@ impl Sessions {
         Ok(Begun { scope: Scope::Incremental(id), partitions: session.turns.values().cloned().collect() })
     }
 
-    /// Opens a session for a request that was answered in full, if there is room: its id, or none.
+    /// Opens a session after a full fetch, if there is room. Returns its id, or `NO_SESSION`.
     pub(super) fn open(
         &self,
         uses_ids: bool,
@@ -219,14 +220,14 @@ impl Sessions {
         id
     }
 
-    /// Notes what is answered about the partitions of a session. Those that it need not hear of are left out.
+    /// Records the responses for a session's partitions, and removes those with nothing new.
     pub(super) fn filter(&self, id: i32, answers: &mut Vec<(Key, PartitionData)>) {
         let Some(session) = lock(&self.kept).sessions.get(&id).cloned() else { return };
         let mut session = lock(&session);
         answers.retain(|(key, answer)| session.note(key, answer));
     }
 
-    /// How many there are, and of how many partitions all of them.
+    /// The number of sessions and their total number of partitions.
     #[cfg(test)]
     fn count(&self) -> (usize, usize) {
         let kept = lock(&self.kept);
@@ -235,7 +236,7 @@ impl Sessions {
 }
 
 impl Wanted {
-    /// With what is said of the partition.
+    /// Records the response sent for the partition.
     pub(super) fn told(mut self, answer: &PartitionData) -> Self {
         self.said = said(answer);
         self
@@ -263,7 +264,7 @@ impl Session {
         self.next_turn += 1;
     }
 
-    /// Takes what changed. What there is no room for is not taken, and so not answered.
+    /// Applies an incremental request. Partitions that do not fit are dropped, and so get no response.
     fn update(&mut self, topics: Vec<FetchTopic>, forgotten: Vec<ForgottenTopic>, room: usize) {
         let size_max = self.turns.len() + room;
         for (key, wanted) in named(topics) {
@@ -281,7 +282,7 @@ impl Session {
         }
     }
 
-    /// Notes what is said of a partition, and whether that is worth saying.
+    /// Records a partition's response, and returns whether it needs to be sent.
     fn note(&mut self, key: &Key, answer: &PartitionData) -> bool {
         let Some(turn) = self.places.get_mut(key) else { return true };
         let Some((_, wanted)) = self.turns.get_mut(turn) else { return true };
@@ -311,7 +312,7 @@ impl Kept {
         self.partitions = self.partitions - before + size;
     }
 
-    /// Makes room for a session of so many partitions, at the cost of those that are not used any more.
+    /// Makes room for a session of `size` partitions by evicting stale sessions.
     fn make_room(&mut self, size: usize, sessions_max: usize, now: Instant) -> bool {
         let fits = |kept: &Self| {
             kept.sessions.len() < sessions_max && kept.partitions.saturating_add(size) <= PARTITIONS_MAX
@@ -328,7 +329,7 @@ impl Kept {
         fits(self)
     }
 
-    /// An id that nobody has, and nobody guesses.
+    /// An unused, unguessable id.
     fn unused_id(&self) -> i32 {
         loop {
             let mut hasher = std::hash::RandomState::new().build_hasher();

@@ -7,7 +7,7 @@ fn topic(partitions: std::ops::Range<i32>) -> Vec<FetchTopic> {
     vec![FetchTopic { topic_id: Uuid(7), partitions: partitions.collect(), ..Default::default() }]
 }
 
-/// Opens a session as a request in full does.
+/// Opens a session as a full fetch does.
 fn open(sessions: &Sessions, partitions: std::ops::Range<i32>, now: Instant) -> i32 {
     let begun = sessions.begin((0, 0), true, topic(partitions), Vec::new(), now).expect("in full");
     assert!(matches!(begun.scope, Scope::Full { wants_session: true }));
