@@ -1,28 +1,29 @@
 //! The broker: a node behind sockets that speak Kafka's protocol.
 //!
-//! One OS thread owns the node ([`runtime`]) and does nothing but its steps; sockets live on a tokio runtime beside it. What decides is in
-//! the node and its cores, which the simulation runs as they are; here are bytes, connections and clocks.
+//! One task owns the node ([`runtime`]) and only runs its steps. Sockets run alongside it on a tokio runtime.
+//! All decisions are made in the node and its cores, which the simulation runs unchanged. This crate handles
+//! bytes, connections and clocks.
 //!
 //! # Parts
-//! | part | does |
+//! | part | purpose |
 //! |---|---|
-//! | [`config`] | reads `server.properties` in Kafka's names, checks all of it, and says what is wrong by file and line |
-//! | [`runtime`] | the node's task, and the handle by which all others reach it |
+//! | [`config`] | reads and validates `server.properties`, with Kafka's key names, and reports errors by file and line |
+//! | [`runtime`] | the node's task, and the handle through which everything else reaches it |
 //! | connection | sockets, frames, limits |
-//! | [`api`] | answers requests, one module an API |
-//! | group | coordinators of groups, over `__consumer_offsets` |
-//! | peer | what nodes ask of each other, both sides |
-//! | controllers | where the controllers are |
+//! | [`api`] | handles requests, one module per API |
+//! | group | group coordinators, backed by `__consumer_offsets` |
+//! | peer | requests between nodes, client and server side |
+//! | controllers | controller addresses |
 //! | voters | adds, removes and updates voters; keeps this controller's own entry up to date |
-//! | zookeeper | clusters without a quorum: the session, and what the controller tells |
-//! | (another crate) | a server of the coordination service in the same process, if the file asks for one: [`highwater_coordination`] |
-//! | translate | between the node's types and Kafka's messages |
-//! | metrics | what is counted and looked at, in the words of Kafka's exporters |
-//! | server | puts them together, starts and stops them |
+//! | zookeeper | clusters without a quorum: the session, and the controller's updates |
+//! | (another crate) | an in-process coordination server, if configured: [`highwater_coordination`] |
+//! | translate | converts between the node's types and Kafka's messages |
+//! | metrics | counters and gauges, named as in Kafka's exporters |
+//! | server | wires the parts together, and starts and stops them |
 //!
 //! # Not implemented
 //! - TLS and SASL, quotas.
-//! - Kafka lets go of the listeners first when it stops; here they serve until the node has stopped.
+//! - Kafka closes its listeners first on shutdown. Here they serve until the node has stopped.
 
 pub mod api;
 mod block_on;

@@ -1,4 +1,4 @@
-//! A server: a node in its task, its listeners, its way to others; started and stopped in good order.
+//! A server: the node's task, its listeners and its peer connections, with orderly startup and shutdown.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -31,20 +31,20 @@ use crate::translate::{FETCH_OF_KAFKA_3, Speaker};
 use crate::zookeeper::{self, Surroundings, Ways};
 use crate::{directories, metrics, voters};
 
-/// How long connections may take to be told what they wait for, once the node has stopped.
+/// How long connections may take to drain once the node has stopped.
 const DRAIN_MAX: Duration = Duration::from_secs(2);
 
-/// How long a node that was told to stop may take beyond its controlled shutdown.
+/// How long a node may take to stop beyond its controlled shutdown timeout.
 const STOP_MAX: Duration = Duration::from_secs(10);
 
-/// How often a server looks whether its broker serves.
+/// How often a server checks whether its broker is ready.
 const READY_INTERVAL: Duration = Duration::from_millis(2);
 
-/// Sockets that are bound already, by the names of the listeners for which they are taken. Whoever starts several nodes at once knows
-/// all their ports before any of them runs.
+/// Pre-bound sockets, by listener name. They let a caller that starts several nodes know all their ports
+/// before any of them runs.
 pub type Sockets = BTreeMap<String, StdListener>;
 
-/// Why a server does not start.
+/// Why a server failed to start.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct StartError(String);
 
@@ -56,18 +56,18 @@ impl fmt::Display for StartError {
 
 impl std::error::Error for StartError {}
 
-/// A listener and where it is.
+/// A listener and its address.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct BoundListener {
     /// Its name, in upper case.
     pub name: Arc<str>,
-    /// What it is for.
+    /// Its kind.
     pub kind: ListenerKind,
-    /// Where it listens: the port is never 0.
+    /// Its bound address. The port is never 0.
     pub address: SocketAddr,
 }
 
-/// A server that runs. To drop it leaves it running as long as its runtime does.
+/// A running server. If dropped, it keeps running as long as its runtime does.
 #[derive(Debug)]
 pub struct Server {
     context: Arc<Context>,
@@ -75,18 +75,19 @@ pub struct Server {
     listeners: Vec<BoundListener>,
     metrics_address: Option<SocketAddr>,
     gate: Arc<Gate>,
-    /// Ends when all lanes to other nodes have.
+    /// Closes once all lanes to other nodes have ended.
     lanes: mpsc::Receiver<()>,
-    /// The server of the coordination service that it hosts, if any. It starts first and stops last.
+    /// The hosted coordination server, if any. It starts first and stops last.
     coordination: Option<highwater_coordination::Server>,
     began: Instant,
 }
 
 impl Server {
-    /// Starts a server on the runtime that this is called on. Listeners that `sockets` does not have are bound as the configuration says.
+    /// Starts a server on the current runtime. Listeners missing from `sockets` are bound as configured.
     ///
     /// # Errors
-    /// If an address cannot be listened at, or the data directory is not this node's, is not formatted, or is damaged.
+    /// If an address cannot be bound, or the data directory is not this node's, is not formatted, or is
+    /// damaged.
     #[cfg_attr(not(debug_assertions), inline)]
     pub fn start(
         config: ServerConfig,
@@ -113,7 +114,7 @@ impl Server {
             Ok(server) => Ok(Self { coordination, ..server }),
             Err(error) => {
                 if let Some(coordination) = coordination {
-                    // The first error says what is wrong.
+                    // Only the first error is reported.
                     let _ = coordination.stop().await;
                 }
                 Err(error)
@@ -128,7 +129,7 @@ impl Server {
     ) -> Result<Self, StartError> {
         let joined = match &config.zookeeper {
             Some(zookeeper) => {
-                // What is wrong with the directory is told later.
+                // Problems with the directory are reported later.
                 let disk = RealDisk::open(&config.log_directory).ok();
                 let known = disk.and_then(|disk| meta_properties::load(&disk).ok()?);
                 let (cluster_id, node_id) = known.map(|found| (found.cluster_id, found.node_id)).unzip();
@@ -194,40 +195,41 @@ impl Server {
         Ok(Self { context, node, listeners, metrics_address, gate, lanes, coordination: None, began })
     }
 
-    /// Reaches the node.
+    /// The handle to the node.
     pub fn node(&self) -> &NodeHandle {
         &self.node.handle
     }
 
-    /// What it was told at its start.
+    /// Its startup configuration.
     pub fn config(&self) -> &ServerConfig {
         &self.context.config
     }
 
-    /// Its listeners, in the order of the configuration.
+    /// Its listeners, in configuration order.
     pub fn listeners(&self) -> &[BoundListener] {
         &self.listeners
     }
 
-    /// Where metrics are read, if anywhere.
+    /// The address that serves metrics, if any.
     pub fn metrics_address(&self) -> Option<SocketAddr> {
         self.metrics_address
     }
 
-    /// How many connections there are, of clients and nodes.
+    /// The number of open connections from clients and nodes.
     pub fn connections(&self) -> usize {
         self.gate.count()
     }
 
-    /// When it began to start.
+    /// When startup began.
     pub fn began(&self) -> Instant {
         self.began
     }
 
-    /// Waits until it serves: its broker is registered and not fenced. A controller serves at once.
+    /// Waits until the server is ready: its broker is registered and not fenced. A controller is ready at
+    /// once.
     ///
     /// # Errors
-    /// If the node stops before.
+    /// If the node stops first.
     pub async fn serves(&self) -> Result<(), StartError> {
         loop {
             let look = self.node().look(|node| {
@@ -245,7 +247,8 @@ impl Server {
         }
     }
 
-    /// Waits until the node has ended by itself, or the coordination server that it hosts: a disk failed it. Says why.
+    /// Waits until the node or the hosted coordination server stops on its own after a disk failure, and
+    /// returns the reason.
     pub async fn ended(&mut self) -> Result<(), String> {
         let node = node_ended(&mut self.node, &self.context.config);
         match &mut self.coordination {
@@ -257,13 +260,14 @@ impl Server {
         }
     }
 
-    /// Stops in good order: leaderships move, the controller resigns, logs are flushed, and what was asked is answered.
+    /// Shuts down cleanly: leaderships move, the controller resigns, logs are flushed, and requests in flight
+    /// are answered.
     ///
     /// # Errors
-    /// If the node ended in another way than it was told to, or did not end in time.
+    /// If the node stopped for another reason, or did not stop in time.
     pub async fn stop(mut self) -> Result<(), String> {
         tracing::info!("stopping");
-        // It may have stopped by itself.
+        // It may have stopped on its own.
         let _ = self.node.handle.tell(Input::ShutDown).await;
         let patience = self.node.handle.look(|node| node.config().controlled_shutdown_timeout).await;
         let patience = patience.unwrap_or_default() + STOP_MAX;
@@ -300,14 +304,14 @@ impl Server {
         ended.and(hosted)
     }
 
-    /// Ends as by a crash, for tests: what the disk has is all that is left.
+    /// Stops as in a crash, for tests. Only what is on disk survives.
     pub async fn abandon(mut self) {
         let _ = self.node.handle.abandon().await;
         let _ = node_ended(&mut self.node, &self.context.config).await;
         self.gate.cut();
         self.gate.empty().await;
         if let Some(coordination) = self.coordination {
-            // Sessions are the other servers' now, as after a crash.
+            // The other servers take over its sessions, as after a crash.
             let _ = coordination.stop().await;
         }
     }
@@ -321,14 +325,14 @@ async fn node_ended(node: &mut NodeTask, config: &ServerConfig) -> Result<(), St
     }
 }
 
-/// Why the node ended, with the directory that files are named from.
+/// Prefixes an error with the directory that its file names are relative to.
 fn placed(config: &ServerConfig, why: &str) -> String {
     format!("in {}: {why}", config.log_directory.display())
 }
 
 /// Binds `highwater.metrics.listener`, if there is one.
 fn bind_metrics(config: &ServerConfig) -> Result<Option<(TcpListener, SocketAddr)>, StartError> {
-    /// Few read metrics, and seldom.
+    /// Scrapers are few and infrequent.
     const BACKLOG: u32 = 16;
     let Some((host, port)) = &config.metrics_listener else { return Ok(None) };
     let bound = bind(host, *port, BACKLOG).and_then(|socket| {
@@ -457,7 +461,7 @@ async fn open_node(
     Ok((node, handle))
 }
 
-/// Another at each start.
+/// A different seed at each start.
 pub(crate) fn seed() -> u64 {
     RandomState::new().build_hasher().finish()
 }

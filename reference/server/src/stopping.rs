@@ -1,21 +1,24 @@
-//! How a node that was told to stop finds that no controller is left which could move its leaderships.
+//! Detects during shutdown that no controller is left to move this node's leaderships.
 //!
-//! A controlled shutdown waits for the active controller. When all nodes of a cluster stop, the last of them wait in vain: what is left of the
-//! quorum elects nobody. There are two signs of that, and each will do.
+//! A controlled shutdown waits for the active controller. When a whole cluster stops, the last nodes would
+//! wait in vain, because what remains of the quorum cannot elect a leader. Either of two signs is enough to
+//! stop waiting.
 //!
-//! | sign | how long |
+//! | sign | for how long |
 //! |---|---|
-//! | so many voters have nobody who listens that the others are no majority | [`VACANT_FOR`] |
-//! | no controller has answered this broker | as long as two elections may take |
+//! | the voters that are still listening are not a majority | [`VACANT_FOR`] |
+//! | no controller has responded to this broker | as long as two elections may take |
 //!
-//! Without a quorum it is ZooKeeper that has to be there. Only the first sign counts then: brokers that host its servers take it with them when all stop.
+//! Without a quorum, the node depends on ZooKeeper instead, and only the first sign applies. When brokers
+//! host the ZooKeeper servers, stopping them all stops ZooKeeper too.
 //!
 //! # Invariants
-//! - While a majority of the voters listens, a node waits for it as long as the second sign takes: an election may be underway.
-//! - Silence is no sign that nobody listens: packets may be lost, and a process may be paused. Only a refusal is, or a connection that is closed
-//!   before anything was said, as by a proxy with nobody behind it.
-//! - A controller that goes on answering is there, whatever is refused; unless it is this node itself, which may not know yet that it
-//!   leads nobody.
+//! - While a majority of the voters is listening, a node waits for the second sign, since an election may be
+//!   in progress.
+//! - Silence does not show that a voter is down: packets may be lost, or its process paused. Only a refused
+//!   connection does, or one that is closed before any data is sent, as by a proxy with no backend.
+//! - A controller that keeps responding is up, whichever connections are refused. The exception is this node
+//!   itself, which may not know yet that it has no followers.
 
 use std::time::{Duration, Instant};
 
@@ -29,16 +32,16 @@ use tokio::time::{sleep, timeout};
 use crate::config::ServerConfig;
 use crate::runtime::NodeHandle;
 
-/// How long a majority has to be gone: as long as a process may take to be started again by whoever watches over it.
+/// How long a majority must be down: long enough for a supervisor to restart a process.
 const VACANT_FOR: Duration = Duration::from_millis(500);
 
-/// How often it is looked, at the least.
+/// The maximum interval between checks.
 const LOOK_INTERVAL: Duration = Duration::from_millis(100);
 
-/// How long a voter is given to show that it is there, by accepting a connection and then by not closing it.
+/// How long a voter has to accept a probe's connection, and then how long it must keep it open.
 const PROBE_MAX: Duration = Duration::from_millis(200);
 
-/// Ready once there is no controller any more.
+/// Completes once no controller is left.
 pub(crate) async fn nobody_answers(node: &NodeHandle, config: &ServerConfig) {
     let election = |node: &Node<RealDisk>| {
         let config = node.config();
@@ -76,7 +79,7 @@ pub(crate) async fn nobody_answers(node: &NodeHandle, config: &ServerConfig) {
     }
 }
 
-/// Ready once the servers of ZooKeeper that still listen are no majority.
+/// Completes once the ZooKeeper servers still listening are not a majority.
 async fn zookeeper_is_gone(config: &ServerConfig) {
     let servers: Vec<(String, u16)> = config
         .zookeeper
@@ -97,7 +100,7 @@ async fn zookeeper_is_gone(config: &ServerConfig) {
     }
 }
 
-/// Whether so many voters are gone that the others are no majority.
+/// Whether the voters still listening are not a majority.
 async fn no_majority(node: &NodeHandle, config: &ServerConfig) -> bool {
     let voters = node.controllers.voters();
     let others = voters.iter().filter(|id| **id != config.node_id);
@@ -105,7 +108,7 @@ async fn no_majority(node: &NodeHandle, config: &ServerConfig) -> bool {
     is_minority(voters.len(), others).await
 }
 
-/// Whether those that listen are no majority of `all`. Who is not among `asked` does.
+/// Whether the servers still listening are not a majority of `all`. Any not in `asked` count as listening.
 async fn is_minority(all: usize, asked: Vec<(String, u16)>) -> bool {
     let mut probes: JoinSet<bool> = asked.into_iter().map(|(host, port)| is_vacant(host, port)).collect();
     let mut vacant = 0;
@@ -115,7 +118,7 @@ async fn is_minority(all: usize, asked: Vec<(String, u16)>) -> bool {
     (all - vacant) * 2 <= all
 }
 
-/// Whether certainly nobody listens there.
+/// Whether it is certain that nothing listens at this address.
 async fn is_vacant(host: String, port: u16) -> bool {
     match timeout(PROBE_MAX, TcpStream::connect((host, port))).await {
         Err(_) => false,
@@ -152,7 +155,7 @@ mod tests {
 
     #[tokio::test]
     async fn listener_that_is_silent_is_not_vacant() {
-        // It accepts nothing, as a paused process does: the system does so for it.
+        // Like a paused process, it never calls accept. The kernel completes the connection for it.
         let (_listener, port) = listener().await;
         assert!(!vacant(port).await);
     }

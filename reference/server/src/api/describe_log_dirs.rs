@@ -21,7 +21,7 @@ use super::{Begun, Context, decode, ready};
 /// An unknown value.
 const UNKNOWN: i64 = -1;
 
-/// A replica: topic, partition index, size in bytes, and how far its high watermark lags its log end.
+/// A replica: topic, partition index, size in bytes, and how far its log end lags its high watermark.
 type Held = (String, i32, i64, i64);
 
 /// Answers DescribeLogDirs.

@@ -1,4 +1,4 @@
-//! One coordinator: a group core over its partition.
+//! One coordinator: a group core and its partition.
 
 use std::collections::HashMap;
 use std::hash::{BuildHasher, Hasher, RandomState};
@@ -17,54 +17,54 @@ use tokio::time::{Instant as Clock, sleep_until};
 use super::load::{self, Extent, Piece};
 use crate::runtime::{Leads, NodeHandle, Stopped, Term};
 
-/// How often the core is told what the clock on the wall shows.
+/// How often the core is given the wall-clock time.
 const CLOCK_INTERVAL: Duration = Duration::from_secs(1);
 
-/// After this time a term that seemed to be over, and is not, is begun anew.
+/// The delay before restarting a term that seemed to be over but is not.
 const AGAIN: Duration = Duration::from_millis(200);
 
-/// What a coordinator is asked to do.
+/// A job for a coordinator.
 #[derive(Debug)]
 pub(super) enum Job {
     /// Answer a request.
     Ask {
-        /// What.
+        /// The request.
         request: GroupRequest,
-        /// To whom.
+        /// Where to send the response.
         reply: oneshot::Sender<GroupResponse>,
     },
     /// Delete the offsets of these topics.
     Forget(Arc<[String]>),
 }
 
-/// What was done beside the coordinator.
+/// The result of a background task.
 #[derive(Debug)]
 enum Done {
-    /// It is known how far to load; or the node does not lead in this term.
+    /// The range to load, or `None` if the node does not lead in this term.
     Measured(Option<Extent>),
-    /// A piece was read that begins here.
+    /// A chunk read from this offset.
     Read(Offset, Piece),
-    /// What came of a write.
+    /// The result of a write.
     Written(u64, Result<Offset, PartitionError>),
 }
 
-/// Where a coordinator is in the term of its broker.
+/// A coordinator's stage within its broker's term.
 #[derive(Debug)]
 enum Stage {
-    /// There is no term, or its log is of no use.
+    /// There is no term, or the log is unusable.
     Idle,
-    /// The log is read.
+    /// Loading the log.
     Loading { term: Term, end: Offset, loaded: Loaded, began: Clock },
-    /// Requests are served.
+    /// Serving requests.
     Serving(Term),
-    /// The term seemed to be over. If it is not, it begins anew then.
+    /// The term seemed to be over. If it is not, it restarts at this time.
     Doubting(Clock),
 }
 
 /// A coordinator.
 ///
-/// - `errands` are of the present term only.
-/// - `waiting` has each token that the core has not answered.
+/// - `errands` only holds tasks of the current term.
+/// - `waiting` holds every token that the core has not answered.
 pub(super) struct Coordinator {
     partition: i32,
     node: NodeHandle,
@@ -75,7 +75,7 @@ pub(super) struct Coordinator {
     origin: Clock,
     clock_told: Clock,
     stage: Stage,
-    /// The term that the stage is about, or was.
+    /// The term that the stage belongs to, or last belonged to.
     term: Option<Term>,
     errands: JoinSet<Done>,
     waiting: HashMap<Token, oneshot::Sender<GroupResponse>>,
@@ -113,7 +113,7 @@ impl Coordinator {
         }
     }
 
-    /// Until the node stops. Who waits then hears of that by the end of the reply.
+    /// Runs until the node stops. Waiting callers then see their reply channel close.
     pub(super) async fn run(mut self) {
         self.follow();
         while self.step().await.is_ok() {}
@@ -127,7 +127,8 @@ impl Coordinator {
                 self.follow();
             }
             Some(done) = self.errands.join_next() => {
-                // One that panicked or was aborted says nothing: of a write, that it failed, its term's end will say.
+                // A task that panicked or was aborted has no result. If it was a write, the end of its term
+                // fails it.
                 if let Ok(done) = done {
                     self.take_done(done);
                 }
@@ -145,7 +146,7 @@ impl Coordinator {
         }
     }
 
-    /// Now, as the core counts; and the clock on the wall, now and then.
+    /// The current time for the core. Also updates the core's wall clock periodically.
     fn now(&mut self) -> Instant {
         let now = instant(self.origin);
         if self.clock_told.elapsed() >= CLOCK_INTERVAL {
@@ -155,7 +156,7 @@ impl Coordinator {
         now
     }
 
-    /// Does as the leadership says.
+    /// Reacts to a change of leadership.
     fn follow(&mut self) {
         let term = self.leads.borrow_and_update().term(self.partition);
         if term == self.term {
@@ -183,7 +184,7 @@ impl Coordinator {
         self.errands.spawn(async move { Done::Measured(load::extent(node, term).await) });
     }
 
-    /// The node does not lead in this term, or so it seems: what the watch says of it may be on its way.
+    /// The node appears not to lead in this term. The watch's update may still be on its way.
     fn doubt(&mut self) {
         let now = self.now();
         self.core.unlead(now);
@@ -191,7 +192,7 @@ impl Coordinator {
         self.stage = Stage::Doubting(Clock::now() + AGAIN);
     }
 
-    /// The log cannot be loaded: nothing is served of it in this term.
+    /// Gives up on a log that cannot be loaded. Nothing is served from it in this term.
     fn give_up(&mut self, why: &str) {
         tracing::error!(
             "__consumer_offsets-{} cannot be loaded, so its groups have no coordinator: {why}",
@@ -252,7 +253,7 @@ impl Coordinator {
         }
     }
 
-    /// Goes on loading, or serves.
+    /// Continues loading, or starts serving once done.
     fn load_from(&mut self, from: Offset) {
         let Stage::Loading { term, end, loaded, began } = &self.stage else { return };
         let (term, node) = (*term, self.node.clone());
@@ -274,13 +275,13 @@ impl Coordinator {
         self.core.lead(now, term.epoch);
     }
 
-    /// Carries out what the core wants.
+    /// Carries out the core's effects.
     async fn carry_out(&mut self) -> Result<(), Stopped> {
         while let Some(effect) = self.core.poll() {
             match effect {
                 Effect::Reply { token, response } => {
                     if let Some(reply) = self.waiting.remove(&token) {
-                        // Who asked may be gone.
+                        // The caller may have gone.
                         let _ = reply.send(response);
                     }
                 }
@@ -293,7 +294,7 @@ impl Coordinator {
     }
 
     async fn append(&mut self, write: u64, timestamp: i64, records: &[GroupRecord]) -> Result<(), Stopped> {
-        // Only who leads has anything to write.
+        // Only a leader has anything to write.
         let Stage::Serving(term) = self.stage else { return Ok(()) };
         let mut batch = BatchBuilder::default();
         for record in records {
@@ -322,7 +323,7 @@ impl Coordinator {
     }
 }
 
-/// Whether a write failed because the broker does not lead.
+/// Whether a write failed because the broker is not the leader.
 fn is_end(error: PartitionError) -> bool {
     matches!(
         error,
@@ -335,12 +336,12 @@ fn is_end(error: PartitionError) -> bool {
     )
 }
 
-/// The time since an origin, as cores count.
+/// The time since `origin`, as a core `Instant`.
 fn instant(origin: Clock) -> Instant {
     Instant(u64::try_from(origin.elapsed().as_micros()).unwrap_or(u64::MAX))
 }
 
-/// The clock on the wall, in milliseconds since 1970.
+/// The wall-clock time, in milliseconds since 1970.
 fn wall_ms() -> i64 {
     let since = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
     i64::try_from(since.as_millis()).unwrap_or(i64::MAX)

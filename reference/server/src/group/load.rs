@@ -1,4 +1,4 @@
-//! Reading the log of a partition of `__consumer_offsets`, in pieces.
+//! Reads the log of a `__consumer_offsets` partition in chunks.
 
 use std::time::Duration;
 
@@ -15,10 +15,10 @@ use crate::runtime::{NodeHandle, OFFSETS_TOPIC, Term};
 /// How many bytes are read at once.
 const PIECE: u32 = 256 << 10;
 
-/// How long a piece is waited for until the high watermark is known to be past it, in milliseconds.
+/// How long a read waits for the high watermark to pass its offset, in milliseconds.
 const WAIT_MS: u32 = 500;
 
-/// How long after a new leader did not know how far records are committed it is asked again.
+/// The retry delay when a new leader does not know its high watermark yet.
 const RETRY: Duration = Duration::from_millis(20);
 
 /// Where loading starts and ends.
@@ -28,7 +28,7 @@ pub(super) struct Extent {
     pub(super) end: Offset,
 }
 
-/// Where the log begins and ends, if the node leads in this term.
+/// The log's start and end offsets, if the node leads in this term.
 pub(super) async fn extent(node: NodeHandle, term: Term) -> Option<Extent> {
     let look = node.look(move |node| {
         let log = node.replica(term.partition).filter(|_| term.holds(node))?.log;
@@ -37,12 +37,12 @@ pub(super) async fn extent(node: NodeHandle, term: Term) -> Option<Extent> {
     look.await.ok().flatten()
 }
 
-/// A piece of the log.
+/// The result of reading a chunk of the log.
 #[derive(Debug)]
 pub(super) enum Piece {
-    /// These batches; none if none is committed yet.
+    /// These batches. Empty if nothing is committed yet.
     Batches(Bytes),
-    /// The log starts only here now.
+    /// The log start has moved to this offset.
     StartsAt(Offset),
     /// The node does not lead in this term.
     Lost,
@@ -50,7 +50,7 @@ pub(super) enum Piece {
     Failed(PartitionError),
 }
 
-/// Reads what is committed from an offset on.
+/// Reads committed records from an offset.
 pub(super) async fn piece(node: NodeHandle, term: Term, from: Offset) -> Piece {
     let fetch = PartitionFetch { leader_epoch: term.epoch, offset: from, last_epoch: NO_EPOCH };
     let partition = FetchPartition { partition: term.partition, fetch, max_bytes: PIECE };
@@ -70,7 +70,7 @@ pub(super) async fn piece(node: NodeHandle, term: Term, from: Offset) -> Piece {
         Some(PartitionError::OffsetOutOfRange) if from < fetched.answer.log_start => {
             Piece::StartsAt(fetched.answer.log_start)
         }
-        // A new leader that does not know yet how far its records are committed.
+        // A new leader that does not know its high watermark yet.
         Some(PartitionError::OffsetNotAvailable) => {
             tokio::time::sleep(RETRY).await;
             Piece::Batches(Bytes::new())
@@ -86,12 +86,14 @@ pub(super) async fn piece(node: NodeHandle, term: Term, from: Offset) -> Piece {
     }
 }
 
-/// Gives batches to a core; where they end. They may be compressed, as Kafka writes them with `offsets.topic.compression.codec`. What is before `from` is passed over.
+/// Loads batches into a core, skipping records before `from`, and returns their end offset. Batches may be
+/// compressed, as Kafka writes them with `offsets.topic.compression.codec`.
 ///
-/// Records that no coordinator wrote are skipped with a warning: earlier versions let clients produce to the topic.
+/// Records that no coordinator wrote are skipped with a warning: earlier versions let clients produce to the
+/// topic.
 ///
 /// # Errors
-/// A sentence, if a batch is damaged.
+/// A message, if a batch is damaged.
 pub(super) fn load(
     partition: i32,
     core: &mut Groups,
@@ -117,7 +119,7 @@ pub(super) fn load(
     Ok(end)
 }
 
-/// Loads every record of a batch that can be read. The error is that of the first which cannot.
+/// Loads every readable record of a batch. Returns the error of the first unreadable one.
 fn load_batch(
     core: &mut Groups,
     batch: &RecordBatch<'_>,

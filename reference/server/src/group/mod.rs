@@ -1,34 +1,39 @@
-//! Coordinators of groups: one group core for each partition of `__consumer_offsets` that this broker leads.
+//! Group coordinators: one group core for each partition of `__consumer_offsets` that this broker leads.
 //!
-//! The core decides ([`highwater_core::group`]); what is here carries it: requests to it, its records into the log of its partition, its answers
-//! back, time. Each coordinator is a task. It follows the leadership of its partition: when this broker becomes leader, it loads the log, and
-//! then serves; when it is leader no more, it forgets everything. A task, once started, lives as long as the node.
+//! The core makes the decisions ([`highwater_core::group`]). This module drives it: it passes in requests and
+//! the time, appends the core's records to its partition, and returns its responses. Each coordinator is a
+//! task that follows its partition's leadership. When this broker becomes the leader, it loads the log and
+//! then serves. When the broker loses leadership, it drops all its state. Once started, a task lives as long
+//! as the node.
 //!
 //! # What a coordinator does
 //! | when | it |
 //! |---|---|
-//! | this broker leads the partition in a new epoch | reads the log in pieces from its start to the end that it had then, waiting for the high watermark |
-//! | a request comes | hands it to the core, which answers at once or later |
-//! | the core wants records appended | hands them to the node as one batch with acks=all, in the order of the core, and says what came of each |
-//! | the log takes nothing, since this broker leads no more | tells the core so; loads again if the leadership is found unchanged |
-//! | the broker leads no more, or in another epoch | tells the core so, and drops what is under way |
-//! | a topic is deleted | has its offsets deleted |
+//! | this broker leads the partition in a new epoch | reads the log in chunks from its start to its end at that time, waiting for the high watermark |
+//! | a request arrives | hands it to the core, which responds at once or later |
+//! | the core has records to append | hands them to the node as one batch with acks=all, in the core's order, and reports each result |
+//! | an append fails because this broker is not the leader | tells the core, and reloads if the leadership turns out to be unchanged |
+//! | the broker loses leadership, or leads in another epoch | tells the core, and drops the work in flight |
+//! | a topic is deleted | deletes its offsets |
 //!
 //! # Invariants
-//! - Requests of one connection to one group reach the core in the order in which they came.
-//! - Records of a term are appended in that term or not at all: the node compares epochs when it appends
+//! - Requests from one connection to one group reach the core in arrival order.
+//! - A term's records are appended in that term or not at all: the node checks the epoch on append
 //!   ([`NodeHandle::submit_as_leader`]).
-//! - A core leads only when it has loaded everything that was in the log when its term began, and all of it is committed.
-//! - Queues are bounded: who asks waits while a coordinator is busy.
+//! - A core only leads once it has loaded everything that was in the log when its term began, and all of that
+//!   is committed.
+//! - Queues are bounded: callers wait while a coordinator is busy.
 //!
-//! # Where it differs from Kafka
-//! - Kafka loads up to the end of the log, committed or not. Here clients are told that the coordinator loads until the high watermark is there: a
-//!   leader that can commit nothing, since its ISR is too small, can serve no commits either.
-//! - A new epoch of the same leader loads the log anew. Kafka keeps what it has.
-//! - Deleted topics are looked for before offsets are committed or read, and twice a second ([`TOPICS_INTERVAL`]), not with each change of the metadata.
+//! # Differences from Kafka
+//! - Kafka loads up to the log end, committed or not. Here clients are told that the coordinator is loading
+//!   until the high watermark reaches that point. A leader whose ISR is too small to commit anything could
+//!   not serve offset commits anyway.
+//! - A new epoch on the same leader reloads the log. Kafka keeps its state.
+//! - Deleted topics are detected before offsets are committed or read, and twice a second
+//!   ([`TOPICS_INTERVAL`]), not on every metadata change.
 //!
 //! # Not implemented
-//! - Writing compressed records (`offsets.topic.compression.codec`). They are read.
+//! - Writing compressed records (`offsets.topic.compression.codec`). Reading them works.
 //! - Several commits in one batch (`group.coordinator.append.linger.ms`).
 
 mod coordinator;
@@ -51,32 +56,32 @@ use topics::Topics;
 /// How many requests may wait for a coordinator.
 const QUEUE: usize = 256;
 
-/// How often it is looked whether topics were deleted.
+/// How often to check for deleted topics.
 const TOPICS_INTERVAL: Duration = Duration::from_millis(500);
 
-/// The way to the coordinators of this broker.
+/// A handle to this broker's coordinators.
 #[derive(Debug)]
 pub(crate) struct Coordinators {
     leads: watch::Receiver<Leads>,
     routes: Arc<Routes>,
-    /// Asks the keeper to look for deleted topics now, and to say when it has.
+    /// Asks the keeper to check for deleted topics now, and to signal when it has.
     checks: mpsc::Sender<oneshot::Sender<()>>,
 }
 
 /// The coordinators by partition.
 type Routes = RwLock<BTreeMap<i32, mpsc::Sender<Job>>>;
 
-/// An answer that is there, or on its way.
+/// A response that is ready or pending.
 #[derive(Debug)]
 pub(crate) enum Reply {
-    /// It is there.
+    /// Ready.
     Known(GroupResponse),
-    /// It is on its way.
+    /// Pending.
     Awaited(oneshot::Receiver<GroupResponse>),
 }
 
 impl Reply {
-    /// Waits for it.
+    /// Waits for the response.
     pub(crate) async fn get(self) -> Result<GroupResponse, Stopped> {
         match self {
             Self::Known(response) => Ok(response),
@@ -86,7 +91,7 @@ impl Reply {
 }
 
 impl Coordinators {
-    /// Starts them, on the runtime that this is called on.
+    /// Starts the coordinators on the current runtime.
     pub(crate) fn start(node: &NodeHandle, config: &ServerConfig) -> Self {
         let (leads, routes) = (node.leads(), Arc::new(Routes::default()));
         let keeper = Keeper {
@@ -110,18 +115,18 @@ impl Coordinators {
         checked.await.map_err(|_| Stopped)
     }
 
-    /// The partition of a group; none if nothing is known of `__consumer_offsets`.
+    /// A group's partition, or `None` if `__consumer_offsets` is unknown.
     pub(crate) fn partition(&self, group: &str) -> Option<i32> {
         let partitions = self.leads.borrow().partitions;
         (partitions > 0).then(|| partition_of(group, partitions))
     }
 
-    /// The partitions that are led here.
+    /// The partitions that this broker leads.
     pub(crate) fn led(&self) -> Vec<i32> {
         self.leads.borrow().epochs.keys().copied().collect()
     }
 
-    /// Hands a request to the coordinator of a partition, and waits as long as its queue is full.
+    /// Hands a request to a partition's coordinator, waiting while its queue is full.
     pub(crate) async fn submit(&self, partition: Option<i32>, request: GroupRequest) -> Reply {
         let route = partition.and_then(|partition| {
             let routes = self.routes.read().unwrap_or_else(PoisonError::into_inner);
@@ -135,7 +140,7 @@ impl Coordinators {
     }
 }
 
-/// Starts coordinators where this broker leads, and looks for deleted topics.
+/// Starts coordinators for the partitions this broker leads, and checks for deleted topics.
 struct Keeper {
     node: NodeHandle,
     leads: watch::Receiver<Leads>,
@@ -146,7 +151,7 @@ struct Keeper {
 }
 
 impl Keeper {
-    /// Until the node stops.
+    /// Runs until the node stops.
     async fn run(mut self, mut asked: mpsc::Receiver<oneshot::Sender<()>>) {
         let mut ticks = interval(TOPICS_INTERVAL);
         ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
@@ -169,7 +174,8 @@ impl Keeper {
             if self.leads.borrow_and_update().epochs.is_empty() {
                 continue;
             }
-            // What is deleted from here on is missed, once somebody can have committed an offset for it.
+            // Check before starting coordinators, so that any topic deleted after an offset was committed for
+            // it is detected.
             match topics.deleted(&self.node).await {
                 Ok(deleted) => self.forget(deleted.into()).await,
                 Err(Stopped) => return,
@@ -194,7 +200,7 @@ impl Keeper {
         }
     }
 
-    /// Has the offsets of deleted topics deleted.
+    /// Tells the coordinators to delete the offsets of deleted topics.
     async fn forget(&self, deleted: Arc<[String]>) {
         if deleted.is_empty() {
             return;
@@ -210,7 +216,7 @@ impl Keeper {
     }
 }
 
-/// The configuration of a core.
+/// The configuration for a group core.
 fn core_config(config: &ServerConfig) -> Config {
     let groups = &config.groups;
     Config {

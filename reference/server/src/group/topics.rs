@@ -1,4 +1,4 @@
-//! Which topics were deleted since it was last looked.
+//! Detects the topics deleted since the last check.
 
 use std::collections::BTreeMap;
 
@@ -8,16 +8,16 @@ use highwater_node::Node;
 
 use crate::runtime::{NodeHandle, Stopped};
 
-/// The topics as they were.
+/// The topics as of the last check.
 #[derive(Debug, Default)]
 pub(super) struct Topics {
-    /// Up to where the metadata were applied.
+    /// The applied metadata offset.
     applied: Option<Offset>,
     ids: BTreeMap<String, Uuid>,
 }
 
 impl Topics {
-    /// The names that stood for a topic that is there no more, whether another has the name now or not.
+    /// The names of the topics deleted since the last call, even if a name has been reused.
     pub(super) async fn deleted(&mut self, node: &NodeHandle) -> Result<Vec<String>, Stopped> {
         let mut topics = std::mem::take(self);
         let looked = node.look(move |node| {

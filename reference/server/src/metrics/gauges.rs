@@ -1,4 +1,4 @@
-//! What is looked at when somebody asks.
+//! Gauges, which are sampled on each scrape.
 
 use highwater_log::disk::RealDisk;
 use highwater_node::message::LogId;
@@ -9,16 +9,16 @@ use prometheus_client::registry::Registry;
 /// The key of `min.insync.replicas`.
 const MIN_ISR: &str = "min.insync.replicas";
 
-/// Declares what is looked at: a field, the name in the exporter's words, what it is.
+/// Declares the gauges: a field, the exporter's metric name, and the help text.
 macro_rules! gauges {
     ($($field:ident: $name:literal, $help:literal;)*) => {
-        /// What a look at the node found.
+        /// The values sampled from the node.
         #[derive(Debug, Default, Clone, Copy, PartialEq, Eq)]
         pub(super) struct Seen {
             $(#[doc = $help] pub(super) $field: i64,)*
         }
 
-        /// The gauges that tell it.
+        /// The gauges that expose them.
         #[derive(Debug)]
         pub(super) struct Gauges {
             $($field: Gauge,)*
@@ -64,7 +64,8 @@ fn count(number: usize) -> i64 {
     i64::try_from(number).unwrap_or(i64::MAX)
 }
 
-/// Looks at a node, between two of its steps: goes over its replicas, and on the active controller over all partitions.
+/// Samples a node between two of its steps. Iterates over its replicas, and on the active controller over all
+/// partitions.
 pub(super) fn look(node: &Node<RealDisk>) -> Seen {
     let mut seen = Seen::default();
     see_quorum(node, &mut seen);

@@ -1,19 +1,21 @@
-//! Metrics in the text format of OpenMetrics, which Prometheus reads, under the names that exporters of Kafka's JMX beans give them.
+//! Metrics in the OpenMetrics text format for Prometheus, under the names that exporters give Kafka's JMX
+//! beans.
 //!
-//! Counters count as things happen; what can be looked at (leaders, epochs, offsets) is looked at when somebody asks.
+//! Counters are updated as events happen. Gauges (leaders, epochs, offsets) are sampled on each scrape.
 //!
-//! | name | of |
+//! | name | covers |
 //! |---|---|
-//! | `kafka_server_brokertopicmetrics_*` | records and bytes of clients, all topics together |
-//! | `kafka_network_requestmetrics_*` | requests and how long they take, by API |
+//! | `kafka_server_brokertopicmetrics_*` | client records and bytes, summed over all topics |
+//! | `kafka_network_requestmetrics_*` | request counts and latencies, by API |
 //! | `kafka_network_socketserver_*` | connections |
-//! | `kafka_server_replicamanager_*` | replicas of this broker |
+//! | `kafka_server_replicamanager_*` | this broker's replicas |
 //! | `kafka_controller_kafkacontroller_*` | the cluster, on the active controller; 0 on all others |
-//! | `kafka_server_raftmetrics_*` | the metadata quorum as this node knows it |
+//! | `kafka_server_raftmetrics_*` | this node's view of the metadata quorum |
 //!
 //! # Not implemented
-//! - Metrics of single topics, of producers' and consumers' throttling, and of the JVM.
-//! - Kafka tells request times as quantiles of a sample; here they are histograms, in milliseconds, from which any quantile follows.
+//! - Per-topic metrics, producer and consumer throttling metrics, and JVM metrics.
+//! - Kafka reports request times as quantiles of a sample. Here they are histograms in milliseconds, from
+//!   which any quantile can be derived.
 
 mod gauges;
 mod page;
@@ -31,28 +33,28 @@ use prometheus_client::registry::Registry;
 use gauges::Gauges;
 use highwater_wire::Api;
 
-/// An API by its name.
+/// The label that names an API.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, EncodeLabelSet)]
 struct RequestLabel {
     request: &'static str,
 }
 
-/// What a server counts.
+/// A server's metrics.
 #[derive(Debug)]
 pub(crate) struct Metrics {
     registry: Registry,
     gauges: Gauges,
-    /// By the key of the API.
+    /// Indexed by API key.
     apis: Vec<Option<ApiMetrics>>,
-    /// Records that producers had appended.
+    /// Records appended by producers.
     pub(crate) messages_in: Counter,
     /// Their bytes.
     pub(crate) bytes_in: Counter,
-    /// Bytes of records that consumers were sent.
+    /// Bytes of records sent to consumers.
     pub(crate) bytes_out: Counter,
-    /// Partitions of Produce requests that were refused.
+    /// Partitions rejected in Produce requests.
     pub(crate) failed_produces: Counter,
-    /// Connections that were closed for what they did.
+    /// Connections closed for misbehaving.
     pub(crate) connections_closed: Counter,
 }
 
@@ -63,7 +65,7 @@ struct ApiMetrics {
 }
 
 impl Metrics {
-    /// Nothing counted yet.
+    /// Creates the metrics, all at zero.
     pub(crate) fn new() -> Arc<Self> {
         let mut registry = Registry::default();
         let mut counter = |name: &str, help: &str| {
@@ -124,7 +126,7 @@ impl Metrics {
         apis
     }
 
-    /// A request to the API with this key was answered, after so long.
+    /// Records a response for the API with this key, and its latency.
     pub(crate) fn answered(&self, key: i16, took: Duration) {
         let api = usize::try_from(key).ok().and_then(|key| self.apis.get(key)?.as_ref());
         if let Some(api) = api {

@@ -1,4 +1,4 @@
-//! The page that Prometheus reads: `GET /metrics`, and no more of HTTP than that takes.
+//! The page that Prometheus scrapes: `GET /metrics`, with only as much HTTP as that needs.
 
 use std::io;
 use std::sync::Arc;
@@ -14,13 +14,13 @@ use super::{Metrics, gauges};
 use crate::connection::Gate;
 use crate::runtime::NodeHandle;
 
-/// So many ask at once at most; others wait.
+/// The maximum number of concurrent scrapes. Others wait.
 const READERS_MAX: usize = 8;
 
-/// No request for a page is longer.
+/// The maximum request size.
 const REQUEST_MAX: usize = 8 << 10;
 
-/// So long a reader may take, from its request to the end of the page.
+/// The timeout for a scrape, from the request to the end of the page.
 const READER_TIMEOUT: Duration = Duration::from_secs(10);
 
 const CONTENT_TYPE: &str = "application/openmetrics-text; version=1.0.0; charset=utf-8";
@@ -62,7 +62,7 @@ async fn answer(mut stream: TcpStream, metrics: &Metrics, node: &NodeHandle, gat
     stream.shutdown().await
 }
 
-/// The status, and the page.
+/// Returns the HTTP status and the body.
 async fn page(request: &[u8], metrics: &Metrics, node: &NodeHandle, gate: &Gate) -> (&'static str, String) {
     let mut words = request.split(|byte| byte.is_ascii_whitespace());
     let (method, path) = (words.next().unwrap_or_default(), words.next().unwrap_or_default());

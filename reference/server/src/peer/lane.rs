@@ -1,4 +1,4 @@
-//! A lane: one connection to one peer, made anew when it breaks.
+//! A lane: one connection to one peer, reopened when it breaks.
 
 use std::collections::VecDeque;
 use std::io;
@@ -23,26 +23,26 @@ use crate::connection::Outgoing;
 use crate::runtime::Stopped;
 use crate::translate;
 
-/// No answer of another node is longer.
+/// The maximum size of a response from another node.
 const RESPONSE_MAX: usize = 1 << 30;
 
-/// How long what a node that stopped still wanted sent may take.
+/// The timeout for sending a stopped node's last requests.
 const LAST_WORDS_MAX: Duration = Duration::from_millis(300);
 
 /// A request that was sent.
 struct Sent {
     correlation: u64,
-    /// As the connection counts.
+    /// The correlation id on this connection.
     number: i32,
     request: PeerRequest,
     deadline: Instant,
 }
 
-/// Why a connection is of no more use.
+/// Why a connection is unusable.
 enum Broken {
-    /// It says why.
+    /// It failed for this reason.
     Because(String),
-    /// The node has stopped: there is nobody to tell.
+    /// The node has stopped, so there is no one to report to.
     Stopped,
 }
 
@@ -59,7 +59,7 @@ pub(super) async fn run(
     lane: Lane,
     mut requests: mpsc::UnboundedReceiver<Sending>,
 ) {
-    // Each reason once, until it works again.
+    // Log each error once, until a connection succeeds again.
     let mut told: Option<String> = None;
     while let Some(first) = requests.recv().await {
         let mut connection = Connection { sent: VecDeque::new(), next: 0, out: Outgoing::default() };
@@ -69,7 +69,7 @@ pub(super) async fn run(
                 connection.talk(&shared, &mut stream, first, &mut requests).await
             }
             Err(why) => {
-                // What came meanwhile is as late as this: the node asks again in its own time.
+                // Fail the requests queued in the meantime too. The node retries on its own schedule.
                 let mut next = Some(first);
                 while let Some(late) = next {
                     if fail(&shared, late.correlation).await.is_err() {
@@ -101,7 +101,7 @@ async fn fail(shared: &Shared, correlation: u64) -> Result<(), Stopped> {
     shared.node.tell(Input::Failed { correlation }).await
 }
 
-/// Connects to where the peer is now.
+/// Connects to the peer's current address.
 async fn connect(shared: &Shared, to: NodeId, lane: Lane) -> Result<TcpStream, String> {
     let (host, port) = address(shared, to, lane).await?;
     let connecting = timeout(shared.connection_setup_timeout, TcpStream::connect((host.as_str(), port)));
@@ -135,16 +135,16 @@ async fn address(shared: &Shared, to: NodeId, lane: Lane) -> Result<(String, u16
     found.ok_or_else(|| format!("broker {} has not registered an inter-broker listener", to.0))
 }
 
-/// What is under way on a connection.
+/// The requests in flight on a connection.
 struct Connection {
-    /// In the order in which they were sent, which is that of the answers.
+    /// In send order, which is also the order of the responses.
     sent: VecDeque<Sent>,
     next: i32,
     out: Outgoing,
 }
 
 impl Connection {
-    /// Sends and receives until the connection breaks; or until the node has stopped, which is no error.
+    /// Sends and receives until the connection breaks or the node stops. The latter is not an error.
     async fn talk(
         &mut self,
         shared: &Shared,
@@ -161,7 +161,7 @@ impl Connection {
                 biased;
                 request = requests.recv() => match request {
                     Some(request) => self.send(shared, request).await?,
-                    // Its last words may be that it resigns.
+                    // Its last requests may announce its resignation.
                     None => return self.flush(&mut writer).await,
                 },
                 written = write(&mut writer, &mut self.out), if self.out.has_remaining() => {
@@ -214,7 +214,7 @@ impl Connection {
         Ok(())
     }
 
-    /// Takes an answer, which is that to the oldest request.
+    /// Handles a response, which belongs to the oldest request.
     async fn receive(&mut self, shared: &Shared, frame: Bytes) -> Result<(), Broken> {
         let Some(sent) = self.sent.pop_front() else {
             return Err(Broken::Because("an unsolicited response".to_owned()));
@@ -235,7 +235,7 @@ impl Connection {
     }
 }
 
-/// Decodes a response, and notes where it says that the quorum's leader is.
+/// Decodes a response, and records any address it gives for the quorum leader.
 fn decode(shared: &Shared, request: &PeerRequest, frame: Bytes) -> Result<PeerResponse, Untranslatable> {
     let PeerRequest::Quorum(request) = request else { return translate::decode(request, frame) };
     let mut address = None;

@@ -1,23 +1,28 @@
-//! What nodes ask of each other, over TCP: the client's side ([`TcpPeers`]) and the server's ([`serve`]).
+//! Requests between nodes over TCP: the client side ([`TcpPeers`]) and the server side ([`serve`]).
 //!
-//! What a node wants sent goes in Kafka's own APIs, one connection for each peer and lane. A lane is a kind of request that must not wait
-//! behind another: a vote behind a long fetch, a heartbeat behind the creation of ten thousand partitions.
+//! Nodes use Kafka's own APIs, with one connection per peer and lane. Lanes separate kinds of request that
+//! must not queue behind each other: a vote behind a long fetch, or a heartbeat behind the creation of ten
+//! thousand partitions.
 //!
 //! # Invariants
-//! - Requests of a lane leave in the order in which the node sent them.
-//! - What was sent on a connection that breaks is failed, each once; so is what waited for one that did not come about. What was
-//!   not sent yet when a connection broke goes out on the next.
-//! - The node never waits for a lane.
-//! - A connection on which a request stays unanswered for longer than the node waits for it is closed: the next may find another way.
+//! - A lane's requests go out in the order in which the node sent them.
+//! - When a connection breaks, each request in flight on it is failed exactly once. So is each request that
+//!   waited for a failed connection attempt. Requests not yet sent when a connection breaks go out on the
+//!   next one.
+//! - The node never blocks on a lane.
+//! - A connection is closed if a request on it goes unanswered for longer than the node's timeout, since a
+//!   new connection may take another route.
 //!
 //! # Addresses
-//! Controllers are where [`Controllers`](crate::controllers::Controllers) says; brokers are where the image says that they registered, which is looked up at each
-//! connecting. A lane connects when there is something to send, and holds on to the connection. How soon it is tried again is the node's matter:
-//! it has its own backoffs.
+//! Controller addresses come from [`Controllers`](crate::controllers::Controllers). Broker addresses come
+//! from their registrations in the image, looked up on each connect. A lane connects when it has something to
+//! send, and keeps the connection open. The node decides when to retry, with its own backoffs.
 //!
-//! # Where it differs from Kafka
-//! - There is no ApiVersions among nodes: each speaks the newest versions, and all nodes of a cluster are of one make.
-//! - What clients ask of the controller is passed on as the node's own request, not in an Envelope: there are no principals.
+//! # Differences from Kafka
+//! - Nodes do not exchange ApiVersions. Each speaks the newest versions, and all nodes of a cluster run the
+//!   same implementation.
+//! - Client requests for the controller are forwarded as the node's own, not in an Envelope, since there are
+//!   no principals.
 
 mod lane;
 pub(crate) mod serve;
@@ -38,18 +43,18 @@ use crate::controllers::Address;
 use crate::runtime::{NodeHandle, Peers};
 use crate::translate::Speaker;
 
-/// What must not wait behind another.
+/// Kinds of request that must not queue behind each other.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub(crate) enum Lane {
-    /// Votes, and who leads.
+    /// Votes and leader announcements.
     Quorum,
     /// Fetches of the metadata log and of snapshots.
     QuorumFetch,
-    /// Fetches of followers.
+    /// Follower fetches.
     ReplicaFetch,
-    /// What a broker asks for itself: to be registered, to live, other ISRs.
+    /// A broker's own requests: registration, heartbeats, ISR changes.
     Broker,
-    /// What clients asked for.
+    /// Forwarded client requests.
     Forward,
 }
 
@@ -71,7 +76,7 @@ impl Lane {
     }
 }
 
-/// How long a request may go unanswered before its connection is given up.
+/// How long a request may go unanswered before its connection is dropped.
 #[derive(Debug, Clone, Copy)]
 struct Patience {
     quorum: Duration,
@@ -80,7 +85,7 @@ struct Patience {
 }
 
 impl Patience {
-    /// As long as the node itself waits, at least.
+    /// The timeout for a request, which is at least the node's own.
     fn with(self, request: &PeerRequest) -> Duration {
         match request {
             PeerRequest::Quorum(quorum::Request::Fetch(fetch)) => {
@@ -93,7 +98,7 @@ impl Patience {
     }
 }
 
-/// What all lanes share.
+/// The state shared by all lanes.
 #[derive(Debug)]
 struct Shared {
     node: NodeHandle,
@@ -106,7 +111,7 @@ struct Shared {
     patience: Patience,
 }
 
-/// A request on its way to a lane.
+/// A request queued for a lane.
 #[derive(Debug)]
 struct Sending {
     correlation: u64,
@@ -120,12 +125,12 @@ pub(crate) struct TcpPeers {
     runtime: Handle,
     /// Held by each lane as long as it runs.
     running: mpsc::Sender<()>,
-    /// Each with the address of its controller when it was opened.
+    /// Each lane, with its controller's address at the time it was opened.
     lanes: HashMap<(NodeId, Lane), (Option<Address>, mpsc::UnboundedSender<Sending>)>,
 }
 
 impl TcpPeers {
-    /// Those of this node. Their lanes run on the runtime that this is called on; each holds `running` until it ends.
+    /// Creates this node's peers. Lanes run on the current runtime, and each holds `running` until it ends.
     pub(crate) fn new(
         node: NodeHandle,
         speaker: Speaker,
@@ -146,7 +151,7 @@ impl TcpPeers {
 }
 
 impl Peers for TcpPeers {
-    /// How much may wait for a lane is bounded by how much the node leaves outstanding.
+    /// A lane's queue is bounded by the number of requests that the node keeps in flight.
     fn send(&mut self, to: NodeId, correlation: u64, request: PeerRequest) {
         let lane = Lane::of(&request);
         let address =

@@ -1,7 +1,8 @@
-//! What other nodes ask of this one.
+//! Serves requests from other nodes.
 //!
-//! All of it is left for later, so that a connection of a node is pipelined: a heartbeat counts when it comes, though an answer before
-//! it may still be due. To drop an answer forgets the request, as when its connection breaks.
+//! All responses are deferred, so a node's connection is pipelined: a heartbeat takes effect when it arrives,
+//! even if an earlier response is still pending. Dropping a response cancels its request, as happens when the
+//! connection breaks.
 
 use std::sync::Arc;
 
@@ -23,7 +24,8 @@ use crate::api::{Answer, Begun, Context, decode, ready};
 use crate::runtime::Pending;
 use crate::translate::{brokers, fetch};
 
-/// Leaves the answer for when the node has given it. `say` is `None` if the node answered something else than was asked, which it does not.
+/// Defers the response until the node has produced it. `say` returns `None` if the node's response is of the
+/// wrong type, which should not happen.
 fn later<R: Asks>(
     header: &RequestHeader,
     pending: Pending<PeerResponse>,
@@ -43,7 +45,7 @@ fn later<R: Asks>(
     }))
 }
 
-/// Whether a request is meant for this cluster: it says so, or does not say.
+/// Whether a request is for this cluster: it names this cluster or none.
 fn is_ours(context: &Context, cluster: Option<&Str>) -> bool {
     cluster.is_none_or(|cluster| *cluster == context.cluster_id)
 }
@@ -87,7 +89,7 @@ pub(crate) async fn quorum(
     })))
 }
 
-/// Who asks.
+/// The node that sent a request.
 fn sender(request: &Request) -> NodeId {
     match request {
         Request::Vote(asked) => asked.candidate.id,
@@ -105,7 +107,7 @@ fn refuse_fetch(header: &RequestHeader, error: ErrorCode) -> Result<Begun, Begun
     ready::<FetchRequest>(header, &response)
 }
 
-/// `Fetch` of a follower.
+/// A follower's `Fetch`.
 pub(crate) async fn fetch_as_leader(
     context: &Arc<Context>,
     header: &RequestHeader,

@@ -1,14 +1,14 @@
-//! What connections need to know of the metadata for each request, without a trip to the node's task.
+//! The metadata that connections need for each request, without a round trip to the node's task.
 
 use highwater_core::controller::INTERNAL_TOPICS;
 use highwater_core::{Offset, Uuid};
 use highwater_log::disk::RealDisk;
 use highwater_node::Node;
 
-/// Published before anybody can learn of the metadata that it describes.
+/// Published before anyone can observe the metadata that it describes.
 #[derive(Debug, Clone, Copy, Default)]
 pub(crate) struct Catalog {
-    /// Up to where the metadata are applied. What was looked up at a lower offset may be stale.
+    /// The applied metadata offset. Anything looked up at a lower offset may be stale.
     pub(crate) applied: Offset,
     /// Id and partition count of the internal topics that exist.
     internal: [Option<(Uuid, usize)>; INTERNAL_TOPICS.len()],

@@ -1,7 +1,8 @@
-//! Flushes, beside the node: a disk takes milliseconds for what the node does in microseconds.
+//! Runs flushes off the node's task, since a disk takes milliseconds where the node takes microseconds.
 //!
-//! The metadata log has a thread of its own, since elections and all that controllers decide wait for it; partitions share some. What was
-//! appended while a flush is under way is flushed by the next: so many requests share one.
+//! The metadata log has its own thread, because elections and all controller decisions wait for it.
+//! Partitions share a pool. Records appended during a flush are covered by the next one, so many requests
+//! share a flush.
 
 use std::io;
 use std::sync::mpsc::{Receiver, Sender, channel};
@@ -15,12 +16,12 @@ use tokio::sync::mpsc;
 
 use super::handle::Job;
 
-/// How many flushes of partitions are under way at once.
+/// The number of concurrent partition flushes.
 const PARTITION_THREADS: usize = 2;
 
 type Work = (LogId, Flusher<RealDisk>);
 
-/// Threads that flush.
+/// The flush threads.
 pub(super) struct Flushers {
     done: mpsc::Sender<Job>,
     metadata: Option<Sender<Work>>,
@@ -28,15 +29,15 @@ pub(super) struct Flushers {
 }
 
 impl Flushers {
-    /// Whose results go to `done`. Threads start when there is something to do.
+    /// Results are sent to `done`. Threads start on demand.
     pub(super) fn new(done: mpsc::Sender<Job>) -> Self {
         Self { done, metadata: None, partitions: None }
     }
 
-    /// Flushes a log, and tells the node when that is done.
+    /// Flushes a log, and notifies the node when done.
     ///
     /// # Errors
-    /// If there is no thread to be had.
+    /// If no flush thread is available.
     pub(super) fn flush(&mut self, log: LogId, flusher: Flusher<RealDisk>) -> io::Result<()> {
         let (queue, threads) = match log {
             LogId::Metadata => (&mut self.metadata, 1),
@@ -60,7 +61,7 @@ fn start(threads: usize, done: &mpsc::Sender<Job>) -> io::Result<Sender<Work>> {
     Ok(queue)
 }
 
-/// Until the node has ended.
+/// Runs until the node has stopped.
 fn run(work: &Mutex<Receiver<Work>>, done: &mpsc::Sender<Job>) {
     loop {
         let next = work.lock().unwrap_or_else(PoisonError::into_inner).recv();

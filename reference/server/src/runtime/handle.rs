@@ -1,4 +1,4 @@
-//! How others reach the node.
+//! The handle through which other tasks reach the node.
 
 use std::fmt;
 use std::future::Future;
@@ -17,21 +17,21 @@ use super::catalog::Catalog;
 use super::leads::{Leads, Term};
 use crate::controllers::Controllers;
 
-/// Looks at the node.
+/// A closure that reads the node.
 type Look = Box<dyn FnOnce(&Node<RealDisk>) + Send>;
 
-/// Calls the node, at the node's time.
+/// A closure that mutates the node, given the node's time.
 type Call = Box<dyn FnOnce(&mut Node<RealDisk>, Instant) + Send>;
 
-/// What the node's task is asked to do.
+/// A job for the node's task.
 pub(super) enum Job {
-    /// Take this input, for which nobody waits.
+    /// Handle an input that needs no response.
     Input(Input),
-    /// Take a client's request.
+    /// Handle a client's request.
     Client { token: Token, request: ClientRequest, reply: oneshot::Sender<ClientResponse> },
-    /// Take a client's request as the leader in this term; if the node is that no more, the reply is dropped.
+    /// Handle a client's request as the leader in this term. If the node no longer is, the reply is dropped.
     Leader { term: Term, token: Token, request: ClientRequest, reply: oneshot::Sender<ClientResponse> },
-    /// Take a node's request.
+    /// Handle another node's request.
     Peer { token: Token, from: NodeId, request: PeerRequest, reply: oneshot::Sender<PeerResponse> },
     /// A consumer's fetch. With `in_files`, it may leave records in their files.
     Fetch {
@@ -42,24 +42,24 @@ pub(super) enum Job {
     },
     /// Look.
     Look(Look),
-    /// Call.
+    /// Mutate the node.
     Call(Call),
-    /// Go, as in a crash: nothing is said, nothing is written.
+    /// Stop as in a crash, without sending or writing anything.
     Abandon,
 }
 
-/// Reaches the node. Clones reach the same one.
+/// A handle to the node. Clones refer to the same node.
 #[derive(Debug, Clone)]
 pub struct NodeHandle {
     jobs: mpsc::Sender<Job>,
     tokens: Arc<AtomicU64>,
     leads: watch::Receiver<Leads>,
     catalog: watch::Receiver<Catalog>,
-    /// Where the controllers are.
+    /// The controllers' addresses.
     pub(crate) controllers: Arc<Controllers>,
 }
 
-/// The node has stopped, or stopped before it answered: what became of the request is not known.
+/// The node has stopped, or stopped before it responded. The request's outcome is unknown.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Stopped;
 
@@ -71,11 +71,11 @@ impl fmt::Display for Stopped {
 
 impl std::error::Error for Stopped {}
 
-/// An answer that is on its way. To drop it is to say that nobody waits any more.
+/// A pending response. Dropping it tells the node that no one is waiting.
 #[derive(Debug)]
 pub struct Pending<R = ClientResponse> {
     answer: oneshot::Receiver<R>,
-    /// Until it is answered.
+    /// Set until the response arrives.
     open: Option<(Token, mpsc::Sender<Job>)>,
 }
 
@@ -89,7 +89,7 @@ impl NodeHandle {
         Self { jobs, tokens: Arc::default(), leads, catalog, controllers }
     }
 
-    /// What the node last published of its metadata.
+    /// The metadata that the node last published.
     pub(crate) fn catalog(&self) -> Catalog {
         *self.catalog.borrow()
     }
@@ -123,7 +123,7 @@ impl NodeHandle {
         self.jobs.send(job).await.map_err(|_| Stopped)
     }
 
-    /// Puts a client's request in the queue, and waits as long as that is full.
+    /// Queues a client's request, waiting while the queue is full.
     ///
     /// # Errors
     /// If the node has stopped.
@@ -134,8 +134,9 @@ impl NodeHandle {
         Ok(Pending { answer, open: Some((token, self.jobs.clone())) })
     }
 
-    /// Puts a request in the queue that the node takes only if it leads in this term when its turn comes: a leader that has not heard of its
-    /// end yet appends nothing behind what its successors did. Otherwise the answer is [`Stopped`], which the node may be or not.
+    /// Queues a request that the node handles only if it still leads in this term when it dequeues it. So a
+    /// caller that has not yet seen its term end cannot append after its successors. Otherwise the response
+    /// is [`Stopped`], whether or not the node has stopped.
     ///
     /// # Errors
     /// If the node has stopped.
@@ -150,15 +151,15 @@ impl NodeHandle {
         Ok(Pending { answer, open: Some((token, self.jobs.clone())) })
     }
 
-    /// Asks, and waits for the answer.
+    /// Sends a request and waits for the response.
     ///
     /// # Errors
-    /// If the node has stopped, or stops before it answers.
+    /// If the node has stopped, or stops before it responds.
     pub async fn ask(&self, request: ClientRequest) -> Result<ClientResponse, Stopped> {
         self.submit(request).await?.await
     }
 
-    /// Puts in the queue what another node asks, and waits as long as that is full.
+    /// Queues another node's request, waiting while the queue is full.
     ///
     /// # Errors
     /// If the node has stopped.
@@ -173,15 +174,15 @@ impl NodeHandle {
         Ok(Pending { answer, open: Some((token, self.jobs.clone())) })
     }
 
-    /// Hands on what another node asks, and waits for the answer.
+    /// Passes on another node's request and waits for the response.
     ///
     /// # Errors
-    /// If the node has stopped, or stops before it answers.
+    /// If the node has stopped, or stops before it responds.
     pub async fn serve(&self, from: NodeId, request: PeerRequest) -> Result<PeerResponse, Stopped> {
         self.submit_of_peer(from, request).await?.await
     }
 
-    /// Looks at the node, between two of its steps and in its task: shortly, then.
+    /// Reads the node between two of its steps. `look` runs in the node's task, so it should be short.
     ///
     /// # Errors
     /// If the node has stopped.
@@ -190,13 +191,13 @@ impl NodeHandle {
         look: impl FnOnce(&Node<RealDisk>) -> R + Send + 'static,
     ) -> Result<R, Stopped> {
         let (reply, answer) = oneshot::channel();
-        // Nobody may be there any more to hear what was seen.
+        // The caller may have stopped waiting.
         let job = Job::Look(Box::new(move |node| drop(reply.send(look(node)))));
         self.send(job).await?;
         answer.await.map_err(|_| Stopped)
     }
 
-    /// As [`NodeHandle::look`], for what changes the node or needs its time.
+    /// Like [`NodeHandle::look`], for closures that change the node or need its time.
     pub(crate) async fn call<R: Send + 'static>(
         &self,
         call: impl FnOnce(&mut Node<RealDisk>, Instant) -> R + Send + 'static,
@@ -206,7 +207,7 @@ impl NodeHandle {
         answer.await.map_err(|_| Stopped)
     }
 
-    /// Tells the node something for which it owes no answer: a peer's response, a flush, the end.
+    /// Gives the node an input that needs no response: a peer's response, a flush, a shutdown.
     ///
     /// # Errors
     /// If the node has stopped.
@@ -214,7 +215,7 @@ impl NodeHandle {
         self.send(Job::Input(input)).await
     }
 
-    /// Ends the node as a crash would: it says nothing more and writes nothing more.
+    /// Stops the node as a crash would: it sends and writes nothing more.
     ///
     /// # Errors
     /// If it has stopped already.
@@ -238,7 +239,7 @@ impl<R> Future for Pending<R> {
 impl<R> Drop for Pending<R> {
     fn drop(&mut self) {
         if let Some((token, jobs)) = self.open.take() {
-            // If the queue is full, the request waits until its own time is over, and its answer goes nowhere.
+            // If the queue is full, the request stays until it times out, and its response is discarded.
             let _ = jobs.try_send(Job::Input(Input::Forget { token }));
         }
     }

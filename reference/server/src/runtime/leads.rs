@@ -1,7 +1,7 @@
-//! Which partitions of `__consumer_offsets` this broker leads: told to whoever hosts the coordinators of groups.
+//! Tracks which `__consumer_offsets` partitions this broker leads, for the group coordinators.
 //!
-//! After each step of the node it is looked whether metadata were applied or the broker was registered anew: only then can leaderships have
-//! changed. What changed is told before what the step wants sent is sent.
+//! After each step of the node, this checks whether metadata was applied or the broker registered again,
+//! since only then can leadership have changed. Changes are published before the step's messages are sent.
 
 use std::collections::BTreeMap;
 
@@ -14,7 +14,7 @@ use tokio::sync::watch;
 
 pub(crate) use highwater_core::controller::OFFSETS_TOPIC;
 
-/// What this broker leads of `__consumer_offsets`.
+/// The `__consumer_offsets` partitions that this broker leads.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub(crate) struct Leads {
     /// The topic's id; zero if there is no such topic.
@@ -28,7 +28,7 @@ pub(crate) struct Leads {
 /// A partition that this broker leads in an epoch.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub(crate) struct Term {
-    /// Which.
+    /// The partition.
     pub(crate) partition: TopicPartition,
     /// The leader epoch.
     pub(crate) epoch: Epoch,
@@ -65,11 +65,11 @@ impl Term {
     }
 }
 
-/// Tells of leaderships.
+/// Publishes leadership changes.
 #[derive(Debug)]
 pub(super) struct Observer {
     leads: watch::Sender<Leads>,
-    /// Metadata and registration as they were looked at last.
+    /// The applied metadata offset and broker epoch at the last check.
     seen: Option<(Offset, Option<i64>)>,
 }
 
@@ -79,7 +79,7 @@ impl Observer {
         (Self { leads, seen: None }, receiver)
     }
 
-    /// Looks at the node after a step.
+    /// Checks the node after a step.
     pub(super) fn look(&mut self, node: &Node<RealDisk>) {
         let seen = (node.metadata_applied(), node.broker_epoch());
         if self.seen == Some(seen) {

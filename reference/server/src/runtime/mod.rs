@@ -1,18 +1,22 @@
-//! The node's task, and the handle by which all others reach it.
+//! The node's task, and the handle through which everything else reaches it.
 //!
-//! The task takes jobs from one bounded queue, as many at a time as there are, and gives each to the node; then it lets run out what is due,
-//! and hands out what the node wants said. Between two jobs it may be asked to look at the node ([`NodeHandle::look`]).
+//! The task takes jobs in batches from one bounded queue and gives each to the node. It then fires the timers
+//! that are due and dispatches the node's outputs. Other tasks can read the node between two jobs
+//! ([`NodeHandle::look`]).
 //!
-//! It runs on the threads that serve the sockets. Were it a thread of its own, a record with `acks=all` would wait for nine threads to wake, in turn,
-//! on three nodes; so most of what is woken runs next on the thread that woke it. With one thread there is nothing else to wake.
+//! It runs on the threads that serve the sockets. On a thread of its own, a record with `acks=all` would wait
+//! for nine successive thread wakeups across three nodes. As it is, a woken task usually runs next on the
+//! thread that woke it. With a single thread there are no wakeups at all.
 //!
 //! # Invariants
-//! - Jobs that one task submitted one after the other reach the node in that order.
-//! - Who submits waits while the queue is full: what waits to be done is bounded, and the sockets push back.
-//! - Who waits for an answer hears of the node's end: [`Stopped`].
-//! - Of leaderships of `__consumer_offsets` is told before anything else that comes of the step in which they changed.
-//! - A flush never holds up the node's task: a thread does it, and tells.
-//! - Time never goes back, and starts near zero: its origin is in the node's configuration.
+//! - Jobs submitted by one task reach the node in submission order.
+//! - Submitters wait while the queue is full, which bounds pending work and applies backpressure to the
+//!   sockets.
+//! - A caller waiting for a response gets [`Stopped`] if the node stops.
+//! - Leadership changes in `__consumer_offsets` are published before any other output of the step that caused
+//!   them.
+//! - A flush never blocks the node's task: a separate thread performs it and reports back.
+//! - Time is monotonic and starts near zero. Its origin is in the node's configuration.
 
 mod catalog;
 mod flush;

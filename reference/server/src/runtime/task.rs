@@ -19,25 +19,26 @@ use super::leads::Observer;
 use super::trace::TraceFile;
 use crate::controllers::Controllers;
 
-/// How many jobs are done before what is due and what came of them are looked at.
+/// The maximum number of jobs handled before timers and outputs are processed.
 const BATCH_MAX: usize = 64;
 
 /// Carries requests to other nodes.
 pub trait Peers: Send + 'static {
-    /// Sends it, without waiting. [`Input::Response`] or [`Input::Failed`] comes back under the number, or neither.
+    /// Sends a request without blocking. The outcome comes back as [`Input::Response`] or [`Input::Failed`]
+    /// with the same correlation id, or not at all.
     fn send(&mut self, to: NodeId, correlation: u64, request: PeerRequest);
 }
 
-/// A node that runs.
+/// A running node.
 #[derive(Debug)]
 pub struct NodeTask {
-    /// By which it is reached.
+    /// The handle to the node.
     pub handle: NodeHandle,
-    /// How it ended, once it has: with nothing if it was told to, else with the reason.
+    /// How it ended, once it has: `Ok` if it was told to stop, or else the reason.
     pub ended: watch::Receiver<Option<Result<(), String>>>,
 }
 
-/// The requests that wait for the node. Tokens come from a counter, so a fast hash is safe.
+/// The requests waiting for the node. Tokens come from a counter, so a fast hash is safe.
 #[derive(Default)]
 struct Waiting {
     clients: FxHashMap<Token, oneshot::Sender<ClientResponse>>,
@@ -54,14 +55,14 @@ struct Driver<P: Peers> {
     observer: Observer,
     catalog: watch::Sender<Catalog>,
     controllers: Arc<Controllers>,
-    /// The epoch, and the offset of the voter set, that `controllers` was told last.
+    /// The epoch and voter set offset last passed to `controllers`.
     followed: Option<(Epoch, Option<Offset>)>,
     trace: Option<TraceFile>,
 }
 
-/// Opens a node, and runs it as a task of the runtime that this is called on: in step with the connections that a thread serves, so that a request
-/// need not wake another thread for each of its stages. `origin` is the moment that its configuration's `clock_origin_ms` names; at most
-/// `jobs_max` requests wait for it.
+/// Opens a node and runs it as a task on the current runtime. It shares threads with the connections, so a
+/// request need not wake another thread at each stage. `origin` is the instant that the configuration's
+/// `clock_origin_ms` refers to. At most `jobs_max` requests can be queued.
 ///
 /// # Errors
 /// If the node cannot be opened.
@@ -89,7 +90,7 @@ pub(crate) async fn spawn<P: Peers>(
         });
         let end = match traced {
             Ok((node, trace)) => {
-                // Whoever started it may be gone.
+                // The caller may have gone.
                 let _ = opening.send(Ok(()));
                 let driver = Driver {
                     node,
@@ -132,7 +133,7 @@ fn now(origin: Clock) -> Instant {
 impl<P: Peers> Driver<P> {
     async fn run(mut self, mut jobs: mpsc::Receiver<Job>) -> Result<(), String> {
         let mut batch = Vec::with_capacity(BATCH_MAX);
-        // Set anew only when the deadline is another: most steps leave it.
+        // Only reset when the deadline changes, which most steps do not do.
         let mut alarm = pin!(tokio::time::sleep_until(self.origin.into()));
         loop {
             if let Some(end) = self.hand_out() {
@@ -211,7 +212,8 @@ impl<P: Peers> Driver<P> {
         }
     }
 
-    /// Follows every step of the node. A trace with a gap would be worthless, so a failed write ends the node.
+    /// Called after every step of the node. A trace with a gap would be worthless, so a failed write stops
+    /// the node.
     fn record(&mut self) -> Result<(), String> {
         match &mut self.trace {
             // A step that failed may not have reached the disk. The next start shows what did.
@@ -220,7 +222,7 @@ impl<P: Peers> Driver<P> {
         }
     }
 
-    /// Updates what other tasks know of the node without asking it.
+    /// Updates the node state that other tasks read without asking it.
     fn publish(&mut self) {
         let quorum = self.node.quorum();
         let state = (quorum.epoch(), quorum.recorded_voters().map(|(offset, _)| offset));
@@ -232,7 +234,8 @@ impl<P: Peers> Driver<P> {
         }
     }
 
-    /// Hands out what the node wants said; its end, if that is among it. Who has stopped to wait is no concern.
+    /// Dispatches the node's outputs, and returns its result if it has stopped. Callers that stopped waiting
+    /// are ignored.
     fn hand_out(&mut self) -> Option<Result<(), String>> {
         self.publish();
         self.observer.look(&self.node);

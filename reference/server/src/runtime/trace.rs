@@ -8,7 +8,7 @@ use std::path::{Path, PathBuf};
 use highwater_core::quorum::{Quorum, RoleName};
 use highwater_core::{Epoch, LogView, NodeId, Offset};
 
-/// What an event shows. A step that changes none of it is not written.
+/// The state that an event shows. A step that changes none of it is not written.
 #[derive(Clone, Copy, PartialEq, Eq)]
 struct State {
     role: &'static str,
@@ -46,7 +46,7 @@ pub(super) struct TraceFile {
 }
 
 impl TraceFile {
-    /// Opens the file for appending, and writes that the node has started.
+    /// Opens the file for appending, and records that the node has started.
     pub(super) fn open(path: PathBuf, quorum: &Quorum) -> Result<Self, String> {
         let file = resume(&path, &header(quorum)).map_err(|error| failed(&path, &error))?;
         let mut trace = Self { path, file, events: 0, last: None };
@@ -105,7 +105,7 @@ fn log_since(log: &LogView, last: Option<State>) -> String {
     format!(r#""after":{{"epoch":{},"end":{end}}},"log":[{}]"#, epoch.max(0), runs.join(","))
 }
 
-/// Opens a new file, or one with this header, from which it cuts a line that a kill left unfinished.
+/// Opens a new file, or an existing one with this header. Truncates any partial line left by a kill.
 fn resume(path: &Path, header: &str) -> io::Result<File> {
     let mut file = OpenOptions::new().read(true).append(true).create(true).open(path)?;
     let mut length = file.metadata()?.len();

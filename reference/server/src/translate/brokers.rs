@@ -1,5 +1,5 @@
-//! What brokers ask of their controller: BrokerRegistration and BrokerHeartbeat (KIP-631), UnregisterBroker, AlterPartition (KIP-497,
-//! KIP-903) and AllocateProducerIds (KIP-730).
+//! Brokers' requests to their controller: BrokerRegistration and BrokerHeartbeat (KIP-631), UnregisterBroker,
+//! AlterPartition (KIP-497, KIP-903) and AllocateProducerIds (KIP-730).
 
 use std::collections::{BTreeMap, HashMap};
 
@@ -16,12 +16,12 @@ use highwater_wire::messages::{
 use super::quorum::{leader, leader_id};
 use super::{Untranslatable, partition_error, refusal, untranslatable};
 
-/// What a broker asks of one partition.
+/// A broker's requested change to one partition.
 pub(crate) type Asked = (Uuid, i32, AlterPartition);
 
 // ---- BrokerRegistration ----
 
-/// Asks.
+/// Builds the wire request.
 pub(crate) fn register(asked: &RegisterBroker) -> broker_registration::BrokerRegistrationRequest {
     use broker_registration::request::{BrokerRegistrationRequest, Feature, Listener};
     let listener = |endpoint: &Endpoint| Listener {
@@ -48,7 +48,7 @@ pub(crate) fn register(asked: &RegisterBroker) -> broker_registration::BrokerReg
     }
 }
 
-/// Is asked.
+/// Parses the wire request.
 pub(crate) fn register_asked(request: broker_registration::BrokerRegistrationRequest) -> RegisterBroker {
     let endpoint = |listener: broker_registration::request::Listener| Endpoint {
         name: listener.name.to_string(),
@@ -75,7 +75,7 @@ pub(crate) fn register_asked(request: broker_registration::BrokerRegistrationReq
     }
 }
 
-/// Answers.
+/// Builds the wire response.
 pub(crate) fn register_answer(
     answer: &ControllerResponse,
 ) -> broker_registration::BrokerRegistrationResponse {
@@ -88,7 +88,7 @@ pub(crate) fn register_answer(
     response
 }
 
-/// Is answered.
+/// Parses the wire response.
 pub(crate) fn registered(response: &broker_registration::BrokerRegistrationResponse) -> ControllerResponse {
     ControllerResponse::RegisterBroker(match refusal(response.error_code) {
         None => Ok(response.broker_epoch),
@@ -98,7 +98,7 @@ pub(crate) fn registered(response: &broker_registration::BrokerRegistrationRespo
 
 // ---- BrokerHeartbeat ----
 
-/// Asks. On the wire stands the offset of the last record that was applied, in the core the one after it.
+/// Builds the wire request. The wire has the offset of the last applied record, the core the one after it.
 pub(crate) fn heartbeat(asked: &Heartbeat) -> broker_heartbeat::BrokerHeartbeatRequest {
     broker_heartbeat::BrokerHeartbeatRequest {
         broker_id: asked.id.0,
@@ -110,7 +110,7 @@ pub(crate) fn heartbeat(asked: &Heartbeat) -> broker_heartbeat::BrokerHeartbeatR
     }
 }
 
-/// Is asked.
+/// Parses the wire request.
 pub(crate) fn heartbeat_asked(request: &broker_heartbeat::BrokerHeartbeatRequest) -> Heartbeat {
     Heartbeat {
         id: NodeId(request.broker_id),
@@ -121,7 +121,7 @@ pub(crate) fn heartbeat_asked(request: &broker_heartbeat::BrokerHeartbeatRequest
     }
 }
 
-/// Answers.
+/// Builds the wire response.
 pub(crate) fn heartbeat_answer(answer: &ControllerResponse) -> broker_heartbeat::BrokerHeartbeatResponse {
     let mut response = broker_heartbeat::BrokerHeartbeatResponse::default();
     match answer {
@@ -136,7 +136,7 @@ pub(crate) fn heartbeat_answer(answer: &ControllerResponse) -> broker_heartbeat:
     response
 }
 
-/// Is answered.
+/// Parses the wire response.
 pub(crate) fn heard(response: &broker_heartbeat::BrokerHeartbeatResponse) -> ControllerResponse {
     ControllerResponse::Heartbeat(match refusal(response.error_code) {
         None => Ok(BrokerStanding {
@@ -150,12 +150,12 @@ pub(crate) fn heard(response: &broker_heartbeat::BrokerHeartbeatResponse) -> Con
 
 // ---- UnregisterBroker ----
 
-/// Asks.
+/// Builds the wire request.
 pub(crate) fn unregister(broker: NodeId) -> unregister_broker::UnregisterBrokerRequest {
     unregister_broker::UnregisterBrokerRequest { broker_id: broker.0 }
 }
 
-/// Answers.
+/// Builds the wire response.
 pub(crate) fn unregister_answer(answer: &ControllerResponse) -> unregister_broker::UnregisterBrokerResponse {
     let mut response =
         unregister_broker::UnregisterBrokerResponse { error_message: None, ..Default::default() };
@@ -170,7 +170,7 @@ pub(crate) fn unregister_answer(answer: &ControllerResponse) -> unregister_broke
     response
 }
 
-/// Is answered.
+/// Parses the wire response.
 pub(crate) fn unregistered(response: &unregister_broker::UnregisterBrokerResponse) -> ControllerResponse {
     ControllerResponse::UnregisterBroker(match refusal(response.error_code) {
         None => Ok(()),
@@ -185,12 +185,12 @@ pub(crate) fn unregistered(response: &unregister_broker::UnregisterBrokerRespons
 
 // ---- AlterPartition ----
 
-/// The newest broker epoch under which anything is asked: the only one that can still be right.
+/// The newest broker epoch among the changes, which is the only one that can still be valid.
 fn newest_epoch(asked: &[Asked]) -> i64 {
     asked.iter().map(|(_, _, ask)| ask.broker_epoch).max().unwrap_or(-1)
 }
 
-/// Asks.
+/// Builds the wire request.
 pub(crate) fn alter_partitions(asked: &[Asked]) -> alter_partition::AlterPartitionRequest {
     use alter_partition::request::{AlterPartitionRequest, BrokerState, PartitionData, TopicData};
     let broker_epoch = newest_epoch(asked);
@@ -214,7 +214,7 @@ pub(crate) fn alter_partitions(asked: &[Asked]) -> alter_partition::AlterPartiti
     AlterPartitionRequest { broker_id, broker_epoch, topics }
 }
 
-/// Is asked.
+/// Parses the wire request.
 pub(crate) fn alter_partitions_asked(
     request: alter_partition::AlterPartitionRequest,
 ) -> Result<Vec<Asked>, Untranslatable> {
@@ -249,7 +249,7 @@ fn recovery(found: i8) -> Result<LeaderRecovery, Untranslatable> {
     }
 }
 
-/// Answers.
+/// Builds the wire response.
 pub(crate) fn alter_partitions_answer(
     answer: &ControllerResponse,
 ) -> alter_partition::AlterPartitionResponse {
@@ -286,7 +286,7 @@ pub(crate) fn alter_partitions_answer(
     response
 }
 
-/// Is answered, in the order asked. The replicas of a partition and its ELR are not in the answer; they stay empty.
+/// Parses the wire response into request order. It carries no replicas or ELR, so those stay empty.
 pub(crate) fn altered(
     asked: &[Asked],
     response: alter_partition::AlterPartitionResponse,
@@ -330,7 +330,7 @@ pub(crate) fn altered(
 
 // ---- AllocateProducerIds ----
 
-/// Asks.
+/// Builds the wire request.
 pub(crate) fn allocate_producer_ids(
     broker: NodeId,
     broker_epoch: i64,
@@ -338,7 +338,7 @@ pub(crate) fn allocate_producer_ids(
     allocate_producer_ids::AllocateProducerIdsRequest { broker_id: broker.0, broker_epoch }
 }
 
-/// Answers.
+/// Builds the wire response.
 pub(crate) fn allocate_answer(
     answer: &ControllerResponse,
 ) -> allocate_producer_ids::AllocateProducerIdsResponse {
@@ -354,7 +354,7 @@ pub(crate) fn allocate_answer(
     response
 }
 
-/// Is answered.
+/// Parses the wire response.
 pub(crate) fn allocated(response: &allocate_producer_ids::AllocateProducerIdsResponse) -> ControllerResponse {
     ControllerResponse::AllocateProducerIds(match refusal(response.error_code) {
         None => Ok((response.producer_id_start, response.producer_id_len)),

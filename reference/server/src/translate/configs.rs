@@ -17,16 +17,16 @@ const DELETE: i8 = 1;
 const APPEND: i8 = 2;
 const SUBTRACT: i8 = 3;
 
-/// Kafka's number and name of a resource.
+/// A resource's type code and name in Kafka.
 pub(crate) fn name_of(resource: &ConfigResource) -> (i8, Str) {
     let ConfigKey { kind, name } = ConfigKey::from(resource);
     (kind, name.into())
 }
 
-/// The resource of this number and name.
+/// Parses a resource from its type code and name.
 ///
 /// # Errors
-/// If it is none that can be configured here.
+/// If it is not a resource that can be configured here.
 pub(crate) fn resource(kind: i8, name: &str) -> Result<ConfigResource, ControllerError> {
     let refused = |message| Err(ControllerError { code: ControllerError::INVALID_REQUEST, message });
     match kind {
@@ -67,10 +67,10 @@ pub(crate) fn alter_configs(
     IncrementalAlterConfigsRequest { resources: resources.collect(), validate_only }
 }
 
-/// The changes that a request wants made to one resource.
+/// Parses the requested changes to one resource.
 ///
 /// # Errors
-/// If the resource cannot be configured, or a change is none.
+/// If the resource cannot be configured, or a change is invalid.
 pub(crate) fn changes(
     wanted: &request::AlterConfigsResource,
 ) -> Result<(ConfigResource, Vec<ConfigChange>), ControllerError> {
@@ -98,7 +98,7 @@ pub(crate) fn changes(
     Ok((resource, wanted.configs.iter().map(change).collect::<Result<_, _>>()?))
 }
 
-/// What was answered about these.
+/// Parses the response for these resources.
 pub(crate) fn configs_altered(
     asked: &[(ConfigResource, Vec<ConfigChange>)],
     response: IncrementalAlterConfigsResponse,
@@ -113,7 +113,7 @@ pub(crate) fn configs_altered(
     ControllerResponse::AlterConfigs(Ok(altered.collect()))
 }
 
-/// The answer about one resource, by its number and name.
+/// Builds the response for one resource, given its type code and name.
 pub(crate) fn altered(
     kind: i8,
     name: &Str,

@@ -37,10 +37,10 @@ pub(crate) fn elect_leaders(
     }
 }
 
-/// The kind of election of this number.
+/// Parses an election type code.
 ///
 /// # Errors
-/// If there is none.
+/// If the code is unknown.
 pub(crate) fn election_kind(number: i8) -> Result<ElectionKind, ControllerError> {
     match number {
         0 => Ok(ElectionKind::Preferred),
@@ -60,7 +60,7 @@ pub(crate) fn partitions(request: &ElectLeadersRequest) -> Option<Vec<(String, i
     Some(named.collect())
 }
 
-/// What was answered.
+/// Parses the response.
 pub(crate) fn leaders_elected(response: ElectLeadersResponse) -> ControllerResponse {
     if let Err(error) = outcome(response.error_code, None) {
         return ControllerResponse::ElectLeaders(Err(error));
@@ -76,7 +76,7 @@ pub(crate) fn leaders_elected(response: ElectLeadersResponse) -> ControllerRespo
     ControllerResponse::ElectLeaders(Ok(answers.collect()))
 }
 
-/// The answer, topics in the order of names.
+/// Builds the response, with topics ordered by name.
 pub(crate) fn elected(result: Result<Vec<ElectionAnswer>, ControllerError>) -> ElectLeadersResponse {
     let answers = match result {
         Ok(answers) => answers,

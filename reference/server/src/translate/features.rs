@@ -24,7 +24,7 @@ pub(crate) fn update_features(
     UpdateFeaturesRequest { timeout_ms, feature_updates: updates.iter().map(update).collect(), validate_only }
 }
 
-/// What was answered: before version 2 with each feature, since then for all at once.
+/// Parses the response, which has a result per feature before version 2 and a single result from then on.
 pub(crate) fn features_updated(response: UpdateFeaturesResponse) -> ControllerResponse {
     let whole = outcome(response.error_code, response.error_message);
     let results = response.results.into_iter();
@@ -32,7 +32,7 @@ pub(crate) fn features_updated(response: UpdateFeaturesResponse) -> ControllerRe
     ControllerResponse::UpdateFeatures(parts.fold(whole, Result::and))
 }
 
-/// The answer about these features.
+/// Builds the response for these features.
 pub(crate) fn updated<'a>(
     names: impl Iterator<Item = &'a str>,
     result: Result<(), ControllerError>,

@@ -1,4 +1,5 @@
-//! Fetch of followers, in sessions (KIP-227, KIP-903). That of the metadata log, and FetchSnapshot, are the quorum's.
+//! Follower fetches, with sessions (KIP-227, KIP-903). The quorum crate handles metadata log fetches and
+//! FetchSnapshot.
 
 use highwater_core::partition::{PartitionFetch, PartitionFetched};
 use highwater_core::{Epoch, NodeId, Offset};
@@ -18,7 +19,8 @@ fn bytes_max(bytes: u32) -> i32 {
     i32::try_from(bytes).unwrap_or(i32::MAX)
 }
 
-/// Asks. Partitions stay in their order: those of a topic that stand together are one entry.
+/// Builds the wire request. Partitions keep their order, and consecutive partitions of a topic share one
+/// entry.
 pub(crate) fn replica(asked: &ReplicaFetch, me: NodeId, speaker: &Speaker) -> fetch::FetchRequest {
     let mut topics: Vec<FetchTopic> = Vec::new();
     for ReplicaFetchPartition { partition: id, fetch, log_start, max_bytes } in &asked.partitions {
@@ -54,7 +56,7 @@ pub(crate) fn replica(asked: &ReplicaFetch, me: NodeId, speaker: &Speaker) -> fe
     }
 }
 
-/// What is wanted no more, by topic: those of a topic that stand together are one entry.
+/// Groups the forgotten partitions by topic. Consecutive partitions of a topic share one entry.
 fn forgotten(partitions: &[TopicPartition]) -> Vec<ForgottenTopic> {
     let mut topics: Vec<ForgottenTopic> = Vec::new();
     for id in partitions {
@@ -70,7 +72,7 @@ fn forgotten(partitions: &[TopicPartition]) -> Vec<ForgottenTopic> {
     topics
 }
 
-/// Is asked, by whom.
+/// Parses the wire request, and returns it with its sender.
 pub(crate) fn replica_asked(request: fetch::FetchRequest) -> Result<(NodeId, ReplicaFetch), Untranslatable> {
     let (from, broker_epoch) =
         fetcher(&request).ok_or_else(|| Untranslatable("the Fetch request has no replica id".to_owned()))?;
@@ -107,7 +109,7 @@ pub(crate) fn replica_asked(request: fetch::FetchRequest) -> Result<(NodeId, Rep
     Ok((from, fetch))
 }
 
-/// Answers.
+/// Builds the wire response.
 pub(crate) fn replica_answer(fetched: Result<ReplicaFetched, FetchSessionError>) -> fetch::FetchResponse {
     let ReplicaFetched { session, answers } = match fetched {
         Ok(fetched) => fetched,
@@ -137,7 +139,7 @@ pub(crate) fn replica_answer(fetched: Result<ReplicaFetched, FetchSessionError>)
     fetch::FetchResponse { session_id: session, responses, ..Default::default() }
 }
 
-/// Is answered. Which records the bytes are, the node finds out.
+/// Parses the wire response. The node parses the record bytes.
 pub(crate) fn replica_answered(
     response: fetch::FetchResponse,
 ) -> Result<Result<ReplicaFetched, FetchSessionError>, Untranslatable> {

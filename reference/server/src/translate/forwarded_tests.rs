@@ -1,4 +1,4 @@
-//! What clients want of the controller comes to it as they said it, and its answer comes back.
+//! Client requests forwarded to the controller, and its responses, round-trip unchanged.
 
 use bytes::Bytes;
 use highwater_core::controller::{
@@ -29,14 +29,14 @@ fn speaker() -> Speaker {
     }
 }
 
-/// A request as the controller gets it.
+/// A request as the controller receives it.
 fn sent<R: Request>(request: &ControllerRequest) -> R {
     let frame = encode(&PeerRequest::Controller(request.clone()), &speaker(), 1).expect("a frame").to_bytes();
     let (header, body) = RequestHeader::decode(Bytes::from(frame).slice(4..)).expect("a header");
     R::decode(header.version, body).expect("the request")
 }
 
-/// An answer as the broker gets it.
+/// A response as the broker receives it.
 fn back<R: Request>(request: &ControllerRequest, response: &R::Response) -> ControllerResponse {
     let frame = Frame::response::<R>(response, *R::VERSIONS.end(), 1).expect("a frame").to_bytes();
     let request = PeerRequest::Controller(request.clone());
@@ -74,7 +74,7 @@ fn topics_to_create() {
     assert!(got.validate_only);
     let read: Vec<_> = got.topics.iter().map(topics::new_topic).collect();
     assert_eq!(read, asked.into_iter().map(Ok).collect::<Vec<_>>());
-    // Answered in another order, and the last not at all.
+    // The response is in a different order and omits the last topic.
     let refused = refusal(ErrorCode::INVALID_PARTITIONS);
     let answers = vec![topics::created("assigned", Err(refused.clone())), topics::created("a", Ok(Uuid(5)))];
     let response = wire::CreateTopicsResponse { topics: answers, ..Default::default() };
@@ -110,7 +110,7 @@ fn topics_to_delete() {
     let read: Vec<_> = got.topics.iter().flat_map(topics::topic_reference).collect();
     assert_eq!(read, asked);
     let refused = refusal(ErrorCode::UNKNOWN_TOPIC_ID);
-    // The controller says name and id of both, as far as it knows them.
+    // The controller returns the name and id of both topics, where it knows them.
     let responses = vec![
         topics::deleted(Some("other"), Uuid(9), Err(refused.clone())),
         topics::deleted(Some("a"), Uuid(3), Ok(())),

@@ -1,21 +1,23 @@
-//! Between the node's types and Kafka's messages, both ways.
+//! Translates between the node's types and Kafka's messages.
 //!
-//! What nodes ask of each other goes in Kafka's own APIs, each in its newest version. [`encode`] makes a frame of what the node wants
-//! sent; [`decode`] makes of the frame that answers it what the node expects. The other side has the same in single functions, which
-//! its APIs call.
+//! Requests between nodes use Kafka's own APIs, each in its newest version. [`encode`] turns the node's
+//! request into a frame, and [`decode`] parses the response frame. The server side uses individual functions,
+//! which its API handlers call.
 //!
 //! # Invariants
-//! - Every field that a core needs comes out as it went in: request and response of each kind, as property tests hold.
-//! - What the node does not expect (another topic, an error code that it does not know) is an error here, never a guess.
-//! - An answer about several topics or resources is paired with what was asked for by name, not by position; what was not answered
-//!   counts as failed. A refusal as a whole, where the wire has no place for it, stands with each part.
+//! - Every field that a core needs round-trips unchanged. Property tests check this for each kind of request
+//!   and response.
+//! - Unexpected input (another topic, an unknown error code) is an error, never guessed at.
+//! - A response covering several topics or resources is matched to the request by name, not by position.
+//!   Missing parts count as failed. If the wire format has no top-level error, an error for the whole request
+//!   is repeated on each part.
 //!
-//! # Where it differs from Kafka
-//! - The protocol has no room for a sentence in answers to brokers; who gets one reads the error code's name.
-//! - A request of a client goes to the controller as if the broker had it of itself, not in an Envelope: there is no access control for which
-//!   the controller would have to know the client.
-//! - AlterPartition says one broker epoch for all partitions: entries of an earlier one are not sent, and answered
-//!   STALE_BROKER_EPOCH, as the controller would.
+//! # Differences from Kafka
+//! - Responses to brokers have no field for an error message, so the receiver sees the error code's name.
+//! - A client's request goes to the controller as the broker's own, not in an Envelope. Without access
+//!   control the controller need not know the client.
+//! - AlterPartition carries one broker epoch for all partitions. Entries from an earlier epoch are not sent,
+//!   and get STALE_BROKER_EPOCH as they would from the controller.
 
 pub(crate) mod brokers;
 pub(crate) mod configs;
@@ -40,25 +42,25 @@ use highwater_wire::header::decode_response;
 use highwater_wire::messages as wire;
 use highwater_wire::{ErrorCode, Request, Str};
 
-/// What a node says of itself in what it asks of others.
+/// The details about itself that a node puts in its requests.
 #[derive(Debug, Clone)]
 pub(crate) struct Speaker {
-    /// To members of the quorum, and in part to all.
+    /// The details for quorum members, some of which go in all requests.
     pub(crate) quorum: kafka::Speaker,
     /// `node.id`.
     pub(crate) node: NodeId,
-    /// How long the controller may take over what clients asked for, in milliseconds.
+    /// The timeout for client requests forwarded to the controller, in milliseconds.
     pub(crate) timeout_ms: i32,
-    /// In which version followers fetch.
+    /// The Fetch version that followers use.
     pub(crate) fetch_version: i16,
 }
 
-/// An error with a sentence.
+/// Returns an error with this message.
 pub(crate) fn untranslatable<T>(what: impl Into<String>) -> Result<T, Untranslatable> {
     Err(Untranslatable(what.into()))
 }
 
-/// The frame that asks another node this.
+/// Encodes a request to another node.
 pub(crate) fn encode(
     request: &PeerRequest,
     speaker: &Speaker,
@@ -74,7 +76,7 @@ pub(crate) fn encode(
     }
 }
 
-/// What another node answered to this.
+/// Decodes another node's response to `request`.
 pub(crate) fn decode(request: &PeerRequest, frame: Bytes) -> Result<PeerResponse, Untranslatable> {
     Ok(match request {
         PeerRequest::Quorum(request) => {
@@ -157,14 +159,14 @@ fn decode_of_controller(
     })
 }
 
-/// A request that is being written.
+/// A request being encoded.
 struct Asking<'a> {
     speaker: &'a Speaker,
     correlation: i32,
 }
 
 impl Asking<'_> {
-    /// In its newest version.
+    /// Encodes a request in its newest version.
     fn frame<R: Request>(&self, request: &R) -> Result<Frame, Untranslatable> {
         self.frame_in(*R::VERSIONS.end(), request)
     }
@@ -176,23 +178,24 @@ impl Asking<'_> {
     }
 }
 
-/// The newest version of Fetch that Kafka 3.9 knows: its brokers may be in a cluster on ZooKeeper. Answers have the same form in the one after it.
+/// The newest Fetch version of Kafka 3.9, whose brokers may be in a cluster on ZooKeeper. The next version's
+/// responses have the same format.
 pub(crate) const FETCH_OF_KAFKA_3: i16 = 17;
 
-/// The answer to an `R` of its newest version.
+/// Decodes the response to an `R` in its newest version.
 fn answer<R: Request>(frame: Bytes) -> Result<R::Response, Untranslatable> {
     decode_response::<R>(*R::VERSIONS.end(), frame)
         .map_err(|error| Untranslatable(format!("the response to {} {error}", R::NAME)))
 }
 
-/// The controller's refusal, if this code is one.
+/// The controller's error, if this code is not 0.
 pub(crate) fn refusal(code: i16) -> Option<ControllerError> {
     let code = ErrorCode(code);
     code.is_error()
         .then(|| ControllerError { code: code.0, message: format!("the controller returned {code}") })
 }
 
-/// The error about a partition that this code is; none for 0.
+/// Parses an error code as a partition error. `None` for 0.
 pub(crate) fn partition_error(code: i16) -> Result<Option<PartitionError>, Untranslatable> {
     if code == 0 {
         return Ok(None);
@@ -203,7 +206,7 @@ pub(crate) fn partition_error(code: i16) -> Result<Option<PartitionError>, Untra
     }
 }
 
-/// All that a partition may say.
+/// Every error a partition can return.
 const PARTITION_ERRORS: &[PartitionError] = {
     use PartitionError::*;
     &[
@@ -241,17 +244,17 @@ const PARTITION_ERRORS: &[PartitionError] = {
     ]
 };
 
-/// Ids as the wire has them.
+/// Converts node ids for the wire.
 pub(crate) fn ids(nodes: &[NodeId]) -> Vec<i32> {
     nodes.iter().map(|node| node.0).collect()
 }
 
-/// Ids as the cores have them.
+/// Converts wire ids to node ids.
 pub(crate) fn nodes(ids: &[i32]) -> Vec<NodeId> {
     ids.iter().copied().map(NodeId).collect()
 }
 
-/// The result that an error code and its message stand for.
+/// Converts an error code and its message to a result.
 pub(crate) fn outcome(code: i16, message: Option<Str>) -> Result<(), ControllerError> {
     match code {
         0 => Ok(()),
@@ -267,7 +270,7 @@ pub(crate) fn codes<T>(result: Result<T, ControllerError>) -> (i16, Option<Str>)
     }
 }
 
-/// What stands for an answer that is missing.
+/// The error for a part that is missing from a response.
 pub(crate) fn unanswered() -> ControllerError {
     let message = "the controller did not answer this part of the request".to_owned();
     ControllerError { code: ControllerError::UNKNOWN_SERVER_ERROR, message }

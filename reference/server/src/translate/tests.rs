@@ -1,4 +1,4 @@
-//! What goes out in Kafka's words comes in as what it was, through bytes.
+//! Messages round-trip unchanged through Kafka's wire format.
 
 use bytes::Bytes;
 use highwater_core::controller::{
@@ -45,7 +45,7 @@ fn speaker() -> Speaker {
     }
 }
 
-/// A request as it comes out of the bytes that go over the wire.
+/// Encodes a request and decodes it again.
 fn over_the_wire<R: Request>(request: &PeerRequest) -> R {
     let frame = encode(request, &speaker(), CORRELATION).expect("a frame").to_bytes();
     let (header, body) = RequestHeader::decode(Bytes::from(frame).slice(4..)).expect("a header");
@@ -53,7 +53,7 @@ fn over_the_wire<R: Request>(request: &PeerRequest) -> R {
     R::decode(header.version, body).expect("the request")
 }
 
-/// What comes out of a response that goes over the wire.
+/// Encodes a response and decodes it again.
 fn back<R: Request>(request: &PeerRequest, response: &R::Response) -> PeerResponse {
     let frame = Frame::response::<R>(response, *R::VERSIONS.end(), CORRELATION).expect("a frame").to_bytes();
     decode(request, Bytes::from(frame).slice(4..)).expect("the response")
@@ -188,7 +188,7 @@ fn snapshot_part() -> impl Strategy<Value = FetchSnapshotRequest> {
 }
 
 fn topic_partition() -> impl Strategy<Value = TopicPartition> {
-    // Few topics, so that some stand together.
+    // Few topics, so that some partitions of a topic are consecutive.
     (1..4_u128, 0..50_i32)
         .prop_map(|(topic, partition)| TopicPartition { topic: Uuid(topic << 64), partition })
 }
@@ -256,7 +256,7 @@ fn recovery() -> impl Strategy<Value = LeaderRecovery> {
     prop_oneof![Just(LeaderRecovery::Recovered), Just(LeaderRecovery::Recovering)]
 }
 
-/// What one broker asks under one broker epoch, of each partition once.
+/// One broker's changes under one broker epoch, at most one per partition.
 fn alterations() -> impl Strategy<Value = Vec<(Uuid, i32, AlterPartition)>> {
     let ask = (epoch(), any::<i32>(), vec((node(), any::<i64>()), 0..4), recovery());
     let asks = proptest::collection::btree_map((1..4_u128, 0..20_i32), ask, 1..20);
@@ -269,7 +269,7 @@ fn alterations() -> impl Strategy<Value = Vec<(Uuid, i32, AlterPartition)>> {
     })
 }
 
-/// A partition as far as the answer to AlterPartition says it.
+/// The part of a partition's state that an AlterPartition response carries.
 fn altered() -> impl Strategy<Value = Result<PartitionState, PartitionError>> {
     let state = (vec(node(), 0..4), option::of(node()), epoch(), any::<i32>(), recovery()).prop_map(
         |(isr, leader, leader_epoch, partition_epoch, recovery)| PartitionState {
@@ -440,7 +440,7 @@ fn errors_have_the_codes_of_their_names() {
     }
     for error in PARTITION_ERRORS {
         let expected = match error {
-            // Kafka's names of these are longer.
+            // Kafka's names for these are longer.
             PartitionError::StorageError => "kafkastorageerror".to_owned(),
             PartitionError::InvalidTopic => "invalidtopicexception".to_owned(),
             error => format!("{error:?}").to_lowercase(),

@@ -45,10 +45,10 @@ pub(crate) fn create_topics(
     CreateTopicsRequest { topics: topics.iter().map(topic).collect(), timeout_ms, validate_only }
 }
 
-/// The topic that a request wants created.
+/// Parses a topic to create.
 ///
 /// # Errors
-/// If it is none that a controller could be asked for: partitions that do not count from 0, a configuration without a value.
+/// If it cannot be sent to a controller: its partitions are not numbered from 0, or a setting has no value.
 pub(crate) fn new_topic(topic: &topics_request::CreatableTopic) -> Result<NewTopic, ControllerError> {
     let mut by_index: Vec<_> =
         topic.assignments.iter().map(|each| (each.partition_index, nodes(&each.broker_ids))).collect();
@@ -75,7 +75,7 @@ pub(crate) fn new_topic(topic: &topics_request::CreatableTopic) -> Result<NewTop
     })
 }
 
-/// What was answered about these.
+/// Parses the response for these topics.
 pub(crate) fn topics_created(asked: &[NewTopic], response: CreateTopicsResponse) -> ControllerResponse {
     let mut answers: HashMap<_, _> =
         response.topics.into_iter().map(|topic| (topic.name.clone(), topic)).collect();
@@ -86,7 +86,7 @@ pub(crate) fn topics_created(asked: &[NewTopic], response: CreateTopicsResponse)
     ControllerResponse::CreateTopics(Ok(created.collect()))
 }
 
-/// The answer about one topic, by its name.
+/// Builds the response for one topic.
 pub(crate) fn created(
     name: &str,
     result: Result<Uuid, ControllerError>,
@@ -127,7 +127,7 @@ pub(crate) fn create_partitions(
     CreatePartitionsRequest { topics: topics.iter().map(topic).collect(), timeout_ms, validate_only }
 }
 
-/// The partitions that a request wants added.
+/// Parses the partitions to add to a topic.
 pub(crate) fn more_partitions(topic: &partitions_request::CreatePartitionsTopic) -> MorePartitions {
     let assignments = topic.assignments.iter().flatten();
     MorePartitions {
@@ -137,7 +137,7 @@ pub(crate) fn more_partitions(topic: &partitions_request::CreatePartitionsTopic)
     }
 }
 
-/// What was answered about these.
+/// Parses the response for these topics.
 pub(crate) fn partitions_created(
     asked: &[MorePartitions],
     response: CreatePartitionsResponse,
@@ -151,7 +151,7 @@ pub(crate) fn partitions_created(
     ControllerResponse::CreatePartitions(Ok(created.collect()))
 }
 
-/// The answer about one topic.
+/// Builds the response for one topic.
 pub(crate) fn added(
     name: &str,
     result: Result<(), ControllerError>,
@@ -173,10 +173,10 @@ pub(crate) fn delete_topics(topics: &[TopicReference], timeout_ms: i32) -> Delet
     DeleteTopicsRequest { topics: topics.iter().map(topic).collect(), topic_names: Vec::new(), timeout_ms }
 }
 
-/// The topic that a request of version 6 wants deleted.
+/// Parses a topic to delete from a version 6 request.
 ///
 /// # Errors
-/// If it names none, or one twice over.
+/// If it has neither a name nor an id, or both.
 pub(crate) fn topic_reference(
     topic: &delete_request::DeleteTopicState,
 ) -> Result<TopicReference, ControllerError> {
@@ -191,7 +191,7 @@ pub(crate) fn topic_reference(
     }
 }
 
-/// What was answered about these.
+/// Parses the response for these topics.
 pub(crate) fn topics_deleted(
     asked: &[TopicReference],
     response: &DeleteTopicsResponse,
@@ -200,7 +200,7 @@ pub(crate) fn topics_deleted(
         Some(name) if id == Uuid::ZERO => TopicReference::Name(name.to_owned()),
         _ => TopicReference::Id(id),
     };
-    // An answer may carry the name to an id that was asked for, and the other way round.
+    // A response may add the name of a topic requested by id, and vice versa.
     let find = |asked: &TopicReference| {
         response.responses.iter().find(|answer| match asked {
             TopicReference::Name(name) => answer.name.as_deref() == Some(name.as_str()),
@@ -214,7 +214,7 @@ pub(crate) fn topics_deleted(
     ControllerResponse::DeleteTopics(Ok(deleted.collect()))
 }
 
-/// The answer about one topic: with its name, its id, or both, as far as they are known.
+/// Builds the response for one topic, with its name and id where known.
 pub(crate) fn deleted(
     name: Option<&str>,
     id: Uuid,

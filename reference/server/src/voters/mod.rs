@@ -1,4 +1,5 @@
-//! Changes of the voters (KIP-853), on the leader: what is checked over the network before one is appended, and the wait for its commit.
+//! Voter changes on the leader (KIP-853): the network checks before a change is appended, and the wait for
+//! its commit.
 
 mod upkeep;
 
@@ -18,10 +19,11 @@ use crate::api::forward::{self, Unreachable};
 use crate::runtime::Stopped;
 pub(crate) use upkeep::keep_up;
 
-/// Between two looks at the node.
+/// The interval for polling the node.
 const LOOK: Duration = Duration::from_millis(10);
 
-/// How long a change waits for replicas to fetch from a leader that is new, or from a quorum that they have just found.
+/// How long a change waits for replicas to fetch from a new leader, or from a quorum that they have just
+/// found.
 const SETTLE_MAX: Duration = Duration::from_secs(2);
 
 pub(crate) fn refusal(code: ErrorCode, why: &dyn Display) -> ControllerError {
@@ -66,7 +68,7 @@ fn refused(change: &VoterChange, why: ChangeError) -> ControllerError {
     refusal(code, &why)
 }
 
-/// Waits until the leader would make this change, for as long as it may only be waiting for fetches.
+/// Waits until the leader would accept this change, as long as more fetches could still remove the obstacle.
 async fn check(context: &Context, change: &VoterChange) -> Result<(), ControllerError> {
     use ChangeError::{EpochNotCommitted, NoMajority, NotCaughtUp};
     let deadline = Instant::now() + SETTLE_MAX;
@@ -124,7 +126,7 @@ pub(crate) async fn change(
     }
 }
 
-/// Asks a controller which levels of `kraft.version` it supports. That also shows that its endpoints are right.
+/// Asks a controller which levels of `kraft.version` it supports. That also verifies its endpoints.
 async fn probe(
     context: &Context,
     mut voter: Voter,
@@ -163,7 +165,8 @@ pub(crate) async fn plan_addition(
     probe(context, voter, ErrorCode::INVALID_REQUEST).await
 }
 
-/// The change that takes `kraft.version` to this level; none if it is there. Every voter and every broker must support it.
+/// The change that upgrades `kraft.version` to this level, or `None` if it is already there. Every voter and
+/// every broker must support the level.
 pub(crate) async fn plan_upgrade(
     context: &Context,
     level: i16,
