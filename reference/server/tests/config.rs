@@ -1,4 +1,4 @@
-//! `server.properties`: what a file means, and how each mistake in one is told.
+//! `server.properties`: how a file is interpreted, and how each mistake is reported.
 
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -10,7 +10,7 @@ use highwater_log::files::meta_properties::MetaProperties;
 use highwater_server::config::table::{self, Dynamic, Support};
 use highwater_server::config::{Bootstrap, NodeFile, Place, Roles, ServerConfig, parse_override};
 
-/// A combined node in as few lines as it takes.
+/// A minimal configuration of a combined node.
 const COMBINED: &str = "process.roles=broker,controller\n\
     node.id=1\n\
     controller.quorum.voters=1@127.0.0.1:9093\n\
@@ -44,7 +44,7 @@ fn warnings(text: &str) -> Vec<String> {
     read(text).warnings.iter().map(ToString::to_string).collect()
 }
 
-/// `base` with the line of each key in `lines` replaced, or added at its end.
+/// `base` with each of `lines` replacing the line of the same key, or appended.
 fn with(base: &str, lines: &str) -> String {
     let key = |line: &str| line.split('=').next().map(str::to_owned);
     let mut text: Vec<String> = base.lines().map(str::to_owned).collect();
@@ -89,7 +89,7 @@ fn listeners_without_a_host_are_bound_to_loopback() {
     assert!(config.listeners.iter().all(|listener| listener.host == "127.0.0.1"), "{:?}", config.listeners);
     assert_eq!(config.advertised_listeners[0].host, "127.0.0.1");
     assert!(warnings(&without)[0].contains("bound to loopback only"));
-    // So is Kafka's default.
+    // Kafka's default listener is bound to loopback too.
     let default: String = BROKER
         .lines()
         .filter(|line| !line.starts_with("listeners="))
@@ -163,7 +163,7 @@ fn values_reach_the_node() {
     assert_eq!((node.unclean_leader_election_enable, node.rack.as_deref()), (true, Some("r")));
 }
 
-/// Each mistake, and all that is said of it.
+/// Each mistake and its full error message.
 #[test]
 fn mistakes_are_told_with_line_key_value_and_cure() {
     let cases = [

@@ -1,4 +1,4 @@
-//! What is wrong with a file: all of it at once, each by file and line.
+//! A file's errors, all reported at once, each by file and line.
 
 use std::fmt;
 
@@ -7,51 +7,52 @@ use std::fmt;
 pub enum Place {
     /// This line of the file, counted from 1.
     Line(usize),
-    /// The how manieth `--override`, counted from 1.
+    /// The nth `--override`, counted from 1.
     Override(usize),
-    /// Nowhere: it is not set.
+    /// It is not set.
     Unset,
 }
 
-/// Something wrong.
+/// A configuration error.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Fault {
-    /// Where.
+    /// Its location.
     pub place: Place,
-    /// Of which key.
+    /// The key concerned.
     pub key: String,
-    /// What stands there.
+    /// What was found.
     pub found: String,
-    /// What should.
+    /// What was expected.
     pub expected: String,
-    /// What to do: a sentence or several.
+    /// How to fix it, in one or more sentences.
     pub cure: String,
 }
 
-/// Something to know that does not keep the server from starting.
+/// A problem that does not prevent the server from starting.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Warning {
     /// The file.
     pub file: String,
-    /// Where.
+    /// Its location.
     pub place: Place,
-    /// Of which key.
+    /// The key concerned.
     pub key: String,
-    /// What.
+    /// The message.
     pub message: String,
 }
 
-/// A configuration that cannot be used: never without faults, sorted by place. Its text has a line for each.
+/// An invalid configuration. It has at least one fault, and they are sorted by place. Displays as one line
+/// per fault.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ConfigError {
     /// The file.
     pub file: String,
-    /// What is wrong with it.
+    /// The file's errors.
     pub faults: Vec<Fault>,
 }
 
 impl Place {
-    /// The place in front of a message: `server.properties:7`.
+    /// Writes the location prefix of a message: `server.properties:7`.
     fn write(self, file: &str, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Line(line) => write!(f, "{file}:{line}"),

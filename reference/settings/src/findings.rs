@@ -1,4 +1,4 @@
-//! What is found while a file is read.
+//! Collects errors and warnings while a file is read.
 
 use std::collections::BTreeMap;
 use std::io::ErrorKind;
@@ -6,13 +6,13 @@ use std::path::Path;
 
 use crate::{ConfigError, Fault, Place, Warning, properties};
 
-/// No property file is larger.
+/// The maximum size of a properties file.
 pub const FILE_SIZE_MAX: u64 = 1 << 20;
 
-/// How much of a wrong value a message shows.
+/// How much of an invalid value a message shows.
 const SHOWN_MAX: usize = 80;
 
-/// All that is wrong with a file, and all that is to be warned of, as far as it was read.
+/// The errors and warnings found in a file so far.
 #[derive(Debug)]
 pub struct Findings {
     file: String,
@@ -20,7 +20,7 @@ pub struct Findings {
     warnings: Vec<Warning>,
 }
 
-/// A value as a message shows it.
+/// Formats a value for a message.
 pub fn shown(value: &str) -> String {
     match value.char_indices().nth(SHOWN_MAX) {
         None if value.is_empty() => "nothing".to_owned(),
@@ -29,10 +29,10 @@ pub fn shown(value: &str) -> String {
     }
 }
 
-/// Reads a file whole: its name for messages, and its bytes.
+/// Reads a whole file. Returns its name for messages, and its bytes.
 ///
 /// # Errors
-/// If it cannot be read, or is too large to be one.
+/// If it cannot be read, or is too large for a properties file.
 pub fn load(path: &Path) -> Result<(String, Vec<u8>), ConfigError> {
     let file = path.display().to_string();
     let refuse = |found: String, cure: &str| {
@@ -51,25 +51,26 @@ pub fn load(path: &Path) -> Result<(String, Vec<u8>), ConfigError> {
     Ok((file, bytes))
 }
 
-/// Whether the characters, taken as bytes, are UTF-8 beyond ASCII.
+/// Whether the characters, read as bytes, are non-ASCII UTF-8.
 fn is_misread_utf8(value: &str) -> bool {
     let bytes: Result<Vec<u8>, _> = value.chars().map(u8::try_from).collect();
     !value.is_ascii() && bytes.is_ok_and(|bytes| str::from_utf8(&bytes).is_ok())
 }
 
 impl Findings {
-    /// Nothing yet of the file that messages call `file`.
+    /// Empty findings for the file named `file` in messages.
     pub fn of(file: &str) -> Self {
         Self { file: file.to_owned(), faults: Vec::new(), warnings: Vec::new() }
     }
 
-    /// What messages call the file.
+    /// The file's name in messages.
     pub fn file(&self) -> &str {
         &self.file
     }
 
-    /// The last value of each key in the bytes of the file and then in `overrides`, without blanks around it, and where it stands. `name` says what a key is
-    /// called, where it may be written in several ways. What cannot be read is a fault, and what does not hold is warned of.
+    /// Returns each key's last value, trimmed, and its place, reading the file's bytes and then `overrides`.
+    /// `name` maps a key to its canonical spelling. Unreadable input is a fault, and superseded values get a
+    /// warning.
     pub fn last_values(
         &mut self,
         bytes: &[u8],
@@ -117,13 +118,13 @@ impl Findings {
                 format!("is set again in line {later}, which takes precedence")
             }
             (Place::Override(_), Place::Override(_)) => "is given twice; the last value is used".to_owned(),
-            // What an override is for.
+            // Overriding the file is what an override is for.
             _ => return,
         };
         self.warn(earlier, key, message);
     }
 
-    /// Notes something wrong.
+    /// Records an error.
     pub fn fault(
         &mut self,
         place: Place,
@@ -136,18 +137,18 @@ impl Findings {
         self.faults.push(Fault { place, key: key.to_owned(), found, expected, cure });
     }
 
-    /// Notes something to know.
+    /// Records a warning.
     pub fn warn(&mut self, place: Place, key: &str, message: impl Into<String>) {
         let (file, key, message) = (self.file.clone(), key.to_owned(), message.into());
         self.warnings.push(Warning { file, place, key, message });
     }
 
-    /// Whether anything is wrong so far.
+    /// Whether any error has been recorded.
     pub fn has_faults(&self) -> bool {
         !self.faults.is_empty()
     }
 
-    /// What is to be warned of, sorted by place.
+    /// Returns the warnings, sorted by place.
     ///
     /// # Errors
     /// All faults, if there are any.

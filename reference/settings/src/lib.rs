@@ -1,8 +1,9 @@
-//! Property files of servers: what is set, where, and all that is wrong with it.
+//! Servers' properties files: their values, where each is set, and all their errors.
 //!
-//! Kafka's `server.properties` and ZooKeeper's `zoo.cfg` are files of one format, that of [`properties`], and our servers read both in the same way:
-//! `--override KEY=VALUE` pairs stand over the file, the last value of a key holds, and whoever starts a server with a wrong file is told of every fault at
-//! once, each by its line, with what was found, what was expected, and what to do. Which keys there are, and what becomes of them, each server knows itself.
+//! Kafka's `server.properties` and ZooKeeper's `zoo.cfg` share the [`properties`] format, and our servers
+//! read both the same way. `--override KEY=VALUE` pairs take precedence over the file, and a key's last value
+//! wins. All errors are reported at once, each with its line, what was found, what was expected, and how to
+//! fix it. Each server defines its own keys and their meaning.
 //!
 //! ```
 //! # use highwater_settings::{Findings, shown};

@@ -1,33 +1,34 @@
 //! The `.properties` format as `java.util.Properties` reads it.
 //!
-//! - Bytes are ISO 8859-1, whatever the machine's encoding: other characters are written `\uXXXX`.
-//! - A line that begins with `#` or `!`, blanks aside, is a comment; one of blanks is nothing.
-//! - A line that ends in an odd number of backslashes goes on in the next, whose leading blanks do not count.
-//! - A key ends at the first `=`, `:` or blank that has no backslash before it; blanks around the separator do not count, blanks at
-//!   the end of a value do.
-//! - `\t`, `\n`, `\r`, `\f` and `\uXXXX` stand for a character; before any other character a backslash is dropped.
+//! - Bytes are ISO 8859-1, whatever the machine's encoding. Other characters are written `\uXXXX`.
+//! - A line whose first non-blank character is `#` or `!` is a comment. Blank lines are ignored.
+//! - A line that ends in an odd number of backslashes continues on the next, whose leading blanks are
+//!   ignored.
+//! - A key ends at the first unescaped `=`, `:` or blank. Blanks around the separator are ignored, but those
+//!   at the end of a value are kept.
+//! - `\t`, `\n`, `\r`, `\f` and `\uXXXX` are escapes. A backslash before any other character is dropped.
 
-/// A property, where it stands.
+/// A property and its location.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Property {
-    /// The line that it begins in, counted from 1.
+    /// The line it starts on, counted from 1.
     pub line: usize,
     /// The key.
     pub key: String,
-    /// The value. Blanks at its end are kept.
+    /// The value. Trailing blanks are kept.
     pub value: String,
 }
 
-/// A `\u` that is not followed by four hexadecimal digits. Java refuses the whole file then.
+/// A `\u` that is not followed by four hexadecimal digits. Java rejects the whole file for this.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Malformed {
-    /// The line that the property begins in, counted from 1.
+    /// The line the property starts on, counted from 1.
     pub line: usize,
-    /// What stands there.
+    /// The offending text.
     pub found: String,
 }
 
-/// The properties of a file in their order, keys that come twice included; and what cannot be read.
+/// Parses a file. Returns its properties in order, including duplicate keys, and the malformed ones.
 pub fn parse(bytes: &[u8]) -> (Vec<Property>, Vec<Malformed>) {
     parse_text(&latin1(bytes))
 }
@@ -41,7 +42,7 @@ pub fn decode(bytes: &[u8]) -> std::io::Result<String> {
     if highwater_text::declares_unicode(bytes) {
         return highwater_text::decode(bytes);
     }
-    // A fragment appended to the file may bring its own mark, which would hide the key behind it.
+    // A fragment appended to the file may bring its own mark, which would hide the key after it.
     highwater_text::decode(latin1(bytes).replace("\u{ef}\u{bb}\u{bf}", "").as_bytes())
 }
 
@@ -62,7 +63,7 @@ pub fn parse_text(text: &str) -> (Vec<Property>, Vec<Malformed>) {
     (properties, malformed)
 }
 
-/// One property for each pair, in a form that [`parse`] reads back.
+/// Writes one property per pair, in a form that [`parse`] reads back.
 pub fn write<K: AsRef<str>, V: AsRef<str>>(pairs: impl IntoIterator<Item = (K, V)>) -> String {
     let mut text = String::new();
     for (key, value) in pairs {
@@ -74,12 +75,12 @@ pub fn write<K: AsRef<str>, V: AsRef<str>>(pairs: impl IntoIterator<Item = (K, V
     text
 }
 
-/// A blank within a line. What ends a line is none.
+/// Whether this is whitespace within a line. Line terminators do not count.
 fn is_blank(character: char) -> bool {
     matches!(character, ' ' | '\t' | '\u{c}')
 }
 
-/// Natural lines put together: comments and empty lines are gone, continuations joined.
+/// Logical lines: comments and empty lines are removed, and continuations are joined.
 struct LogicalLines {
     lines: std::vec::IntoIter<(usize, String)>,
 }
@@ -133,7 +134,7 @@ fn goes_on(text: &str) -> bool {
     text.bytes().rev().take_while(|byte| *byte == b'\\').count() % 2 == 1
 }
 
-/// Key and value, still escaped.
+/// Splits a line into key and value, both still escaped.
 fn split(text: &str) -> (&str, &str) {
     let mut escaped = false;
     let end = text.char_indices().find(|&(_, character)| {
@@ -148,7 +149,8 @@ fn split(text: &str) -> (&str, &str) {
 }
 
 fn unescape(text: &str) -> Result<String, String> {
-    // As in Java a character beyond 16 bits is two escapes, so that these are put together at the end.
+    // As in Java, a character beyond 16 bits is two escapes, so collect UTF-16 units and decode them at the
+    // end.
     let mut units = Vec::with_capacity(text.len());
     let mut characters = text.chars();
     while let Some(character) = characters.next() {
@@ -252,7 +254,7 @@ mod tests {
             pairs(text),
             [(1, "a".into(), "1,2,3".into()), (4, "b".into(), "4\\".into()), (5, "c".into(), "5".into())]
         );
-        // A comment sign in a continuation is none, and an empty line ends it.
+        // A `#` in a continuation does not start a comment, and an empty line ends the continuation.
         assert_eq!(pairs("a=1\\\n#2\nb=3\\\n\nc=4").len(), 3);
         assert_eq!(one("a=1\\\n#2"), ("a".into(), "1#2".into()));
     }

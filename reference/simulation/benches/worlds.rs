@@ -1,7 +1,8 @@
-//! How many events a CPU second worlds do: deliveries, timers, flushes, operations of clients.
+//! Simulation throughput in events per CPU second: deliveries, timers, flushes, client operations.
 //!
-//! `cargo bench -p highwater-simulation --bench worlds` prints the machine and a row a profile. On one thread, so that wall time is CPU time but for
-//! what the machine does beside; the figure to reach is 300,000 events a CPU second.
+//! `cargo bench -p highwater-simulation --bench worlds` prints the machine and one row per profile. It runs
+//! on one thread, so wall time equals CPU time apart from other load on the machine. The target is 300,000
+//! events per CPU second.
 
 #![allow(clippy::print_stdout, reason = "a benchmark prints its figures")]
 
@@ -14,11 +15,12 @@ use highwater_simulation::report::Counts;
 use highwater_simulation::{Profile, Wishes, sweep};
 use rustix::time::{ClockId, clock_gettime};
 
-/// Seeds a row.
+/// Seeds per row.
 const SEEDS: u64 = 150;
 
 fn main() {
-    // Cargo passes this when it benchmarks; `cargo test --all-targets` runs this too, and wants no figures.
+    // Cargo passes this flag when benchmarking. `cargo test --all-targets` also runs this binary, and should
+    // skip the measurement.
     if !std::env::args().any(|argument| argument == "--bench") {
         return;
     }

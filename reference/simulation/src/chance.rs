@@ -1,34 +1,34 @@
-//! Decisions that hang on a seed and a name, and on nothing that happened before.
+//! Random decisions that depend only on a seed and a key, not on earlier events.
 //!
-//! A sequence of random numbers makes a run fall apart when one fault is taken out of it: all numbers after that mean something
-//! else. So whatever is decided about a message is decided by the message's own number on its link.
+//! With a single random sequence, removing one fault derails the whole run, because every later number takes
+//! on a different meaning. So each decision about a message is keyed by its sequence number on its link.
 
 use highwater_core::Dice;
 
-/// A purpose that random numbers are drawn for. Streams of different purposes have nothing to do with one another.
+/// What random numbers are drawn for. Streams of different purposes are independent.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[repr(u64)]
 pub(crate) enum Purpose {
     /// The shape of the world: nodes, timing, which faults.
     Shape = 1,
-    /// When which fault strikes.
+    /// Which faults strike, and when.
     Faults = 2,
     /// What clients do.
     Clients = 3,
     /// What happens to a message.
     Message = 4,
-    /// A node's own dice, by start.
+    /// A node's own RNG, per start.
     Node = 5,
-    /// How long a disk takes.
+    /// Disk latency.
     Disk = 6,
 }
 
-/// Dice for a purpose.
+/// An RNG for a purpose.
 pub(crate) fn dice(seed: u64, purpose: Purpose) -> Dice {
     keyed(seed, purpose, 0, 0)
 }
 
-/// Dice for a purpose and what it is about.
+/// An RNG for a purpose and a key.
 pub(crate) fn keyed(seed: u64, purpose: Purpose, which: u64, number: u64) -> Dice {
     let mut state = Dice::new(seed).roll();
     for part in [purpose as u64, which, number] {
@@ -37,13 +37,13 @@ pub(crate) fn keyed(seed: u64, purpose: Purpose, which: u64, number: u64) -> Dic
     Dice::new(state)
 }
 
-/// Shorthands for drawing.
+/// Helpers for drawing random values.
 pub(crate) trait Draw {
     /// A number from `low` to `high`, both inclusive.
     fn between(&mut self, low: u64, high: u64) -> u64;
-    /// True in so many of a thousand cases.
+    /// True with a probability of `rate` in 1,000.
     fn permille(&mut self, rate: u32) -> bool;
-    /// One of these, which must not be empty.
+    /// A random element of a non-empty slice.
     fn one_of<'a, T>(&mut self, of: &'a [T]) -> &'a T;
 }
 

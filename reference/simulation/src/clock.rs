@@ -1,8 +1,8 @@
-//! A node's clock: ahead of the world's, and faster or slower.
+//! A node's clock, with an offset and a drift relative to world time.
 
 use highwater_core::Instant;
 
-/// Turns the world's time into a node's and back. A node's time never goes back.
+/// Converts between world time and a node's time. A node's time is monotonic.
 #[derive(Debug, Clone)]
 pub(crate) struct Clock {
     /// The node's time at `since`.
@@ -12,18 +12,18 @@ pub(crate) struct Clock {
 }
 
 impl Clock {
-    /// A clock that is ahead by `offset_us` at the world's time 0, and gains `drift_ppm` microseconds a second.
+    /// A clock that is ahead by `offset_us` at world time 0, and gains `drift_ppm` microseconds per second.
     pub(crate) fn new(offset_us: u64, drift_ppm: i32) -> Self {
         Self { then: offset_us, since: 0, drift_ppm: i64::from(drift_ppm).clamp(-900_000, 900_000) }
     }
 
-    /// The node's time at the world's.
+    /// The node's time at this world time.
     pub(crate) fn at(&self, now_us: u64) -> Instant {
         let passed = now_us.saturating_sub(self.since) as i64;
         Instant(self.then + (passed + passed * self.drift_ppm / 1_000_000) as u64)
     }
 
-    /// The first moment of the world at which the node's clock shows at least `time`; `now_us` if it does already.
+    /// The first world time at which the node's clock shows at least `time`, or `now_us` if it already does.
     pub(crate) fn when(&self, time: Instant, now_us: u64) -> u64 {
         if self.at(now_us) >= time {
             return now_us;

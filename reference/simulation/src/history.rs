@@ -1,14 +1,15 @@
-//! What clients saw: which records they sent, which were acknowledged, which were read where.
+//! The client history: which records were sent, which were acknowledged, and which were read where.
 //!
-//! | acks | may be lost | may be doubled | may be out of order |
+//! | acks | may be lost | may be duplicated | may be out of order |
 //! |---|---|---|---|
-//! | all | never, unless replication lost it by right (the partition is tainted) | no: clients do not retry | no |
-//! | all, idempotent | the same | no, though its client sends it until it is acknowledged | no: not behind what the client sent later |
-//! | 1 | once the leader that took it is gone | no | no |
+//! | all | never, unless replication was allowed to lose it (the partition is tainted) | no: clients do not retry | no |
+//! | all, idempotent | the same | no, although its client retries until it is acknowledged | no: never after what the client sent later |
+//! | 1 | once the leader that accepted it is gone | no | no |
 //! | 0 | always | no | no |
 //!
-//! A record that was refused by name (no leader, too few replicas, ...) is nowhere. A record whose producer got no answer, or one that leaves
-//! it open, may be there or not. Only idempotent producers send again what may be there already.
+//! A record rejected with a definite error (no leader, too few replicas, ...) is in no log. A record whose
+//! producer got no response, or an ambiguous one, may or may not be there. Only idempotent producers resend
+//! records that may already be there.
 
 use std::collections::BTreeMap;
 
@@ -31,41 +32,41 @@ pub(crate) struct Sent {
     pub(crate) epoch: Epoch,
     /// Where it was read: the offset of its first record.
     pub(crate) read_at: Option<Offset>,
-    /// The client whose batches are in the order of their numbers, if it promises that.
+    /// The client that sent it, if that client guarantees that its batches are in number order.
     pub(crate) in_order_of: Option<u32>,
 }
 
 /// What a client knows of a batch that it sent.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Outcome {
-    /// No answer, or one that leaves it open.
+    /// No response, or an ambiguous one.
     Open,
-    /// It is at this offset, says the leader of this epoch.
+    /// The leader acknowledged it at this offset.
     Acknowledged {
         /// The offset of the first record.
         at: Offset,
     },
-    /// It is not there.
+    /// It was rejected, and is not in the log.
     Refused,
 }
 
-/// What all clients saw.
+/// The history of all clients.
 #[derive(Debug, Default)]
 pub(crate) struct History {
-    /// By the number that its records carry.
+    /// Indexed by the batch number that the records carry.
     sent: Vec<Sent>,
-    /// By log: what was read at an offset, batch and index in it.
+    /// The batch number and record index read at each log and offset.
     read: FxHashMap<(LogIndex, Offset), (u64, u32)>,
-    /// By client and log of idempotent producers: where their batches were read.
+    /// Where each idempotent producer's batches were read, by client and log.
     orders: FxHashMap<(u32, LogIndex), BTreeMap<Offset, u64>>,
-    /// By client and log: the last offset that was acknowledged.
+    /// The last acknowledged offset, by client and log.
     last: FxHashMap<(u32, LogIndex), Offset>,
     pub(crate) acknowledged: u64,
     pub(crate) records_read: u64,
 }
 
 impl History {
-    /// Notes a batch that is being sent; returns its number.
+    /// Records a batch that is being sent, and returns its number.
     pub(crate) fn send(&mut self, log: LogIndex, acks: i8, records: u32) -> u64 {
         let outcome = Outcome::Open;
         self.sent.push(Sent {
@@ -80,17 +81,17 @@ impl History {
         self.sent.len() as u64 - 1
     }
 
-    /// Notes that the batches of this client are in order in each log, and this is the next of them.
+    /// Marks a batch as the next from a client whose batches must be in order in each log.
     pub(crate) fn in_order_of(&mut self, number: u64, client: u32) {
         self.sent[number as usize].in_order_of = Some(client);
     }
 
-    /// Notes the epoch of the leader that acknowledges a batch.
+    /// Records the epoch of the leader that acknowledges a batch.
     pub(crate) fn answered_by(&mut self, number: u64, epoch: Epoch) {
         self.sent[number as usize].epoch = epoch;
     }
 
-    /// Notes that a batch was acknowledged to its client.
+    /// Records that a batch was acknowledged to its client.
     pub(crate) fn acknowledge(
         &mut self,
         client: u32,
@@ -116,7 +117,7 @@ impl History {
         }
     }
 
-    /// Notes that a batch was refused. An error that leaves it open whether the records were appended is no refusal.
+    /// Records that a batch was rejected. An error that leaves open whether it was appended does not count.
     pub(crate) fn refuse(&mut self, number: u64, error: PartitionError) {
         let open = matches!(
             error,
@@ -131,7 +132,7 @@ impl History {
         }
     }
 
-    /// Notes that a record was read: the `index`th of batch `number`, at `offset`.
+    /// Records a read of record `index` of batch `number` at `offset`.
     pub(crate) fn read(
         &mut self,
         log: LogIndex,
@@ -200,8 +201,8 @@ impl History {
         }
     }
 
-    /// At the end, with a whole log read: what was acknowledged and is not there. `present` tells whether a batch is, by number;
-    /// `gone` whether the leader of an epoch lost what only it had.
+    /// The final check for acknowledged batches missing from a fully read log. `present` says whether the
+    /// batch with a number is there. `gone` says whether an epoch's leader lost records that only it had.
     pub(crate) fn missing(
         &self,
         log: LogIndex,

@@ -1,4 +1,4 @@
-//! The kill table: each flaw of the reference, and how many seeds it takes until an invariant falls.
+//! The kill table: each flaw of the reference, and how many seeds it takes to violate an invariant.
 
 use crate::numbered::numbered;
 use crate::rules::{UnknownFlaw, flaws};
@@ -6,32 +6,32 @@ use crate::run::sweep;
 use crate::scenario::{Profile, Wishes};
 use crate::shrink::shrink;
 
-/// A flaw that must fall, in which worlds, within how many seeds.
+/// A flaw that must be caught, with its profile and seed budget.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Target {
-    /// The flaw.
+    /// The flaw's id.
     pub id: &'static str,
-    /// The kind of world that it is looked for in.
+    /// The kind of world to search.
     pub profile: Profile,
-    /// The budget: seeds from 0 on.
+    /// The budget: the number of seeds, starting at 0.
     pub seeds: u64,
 }
 
 /// A row of the table.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Row {
-    /// What was looked for.
+    /// The flaw searched for.
     pub target: Target,
     /// The flaw's name.
     pub name: &'static str,
-    /// How it fell, if it did.
+    /// How it was caught, if it was.
     pub killed: Option<Killed>,
 }
 
-/// How a flaw fell.
+/// How a flaw was caught.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Killed {
-    /// The tag of the invariant.
+    /// The tag of the violated invariant.
     pub invariant: &'static str,
     /// How many seeds were run.
     pub seeds: u64,
@@ -41,11 +41,11 @@ pub struct Killed {
     pub steps_shrunk: u64,
     /// Faults and operations after shrinking.
     pub happenings: usize,
-    /// Messages gone astray after shrinking.
+    /// Message faults after shrinking.
     pub mischief: usize,
 }
 
-/// How many runs shrinking takes at most.
+/// The maximum number of runs for shrinking.
 const SHRINK_RUNS: u32 = 1_000;
 
 const fn target(id: &'static str, profile: Profile, seeds: u64) -> Target {
@@ -81,7 +81,7 @@ pub const TARGETS: &[Target] = &[
     target("B43", Profile::Stale, 40_000),
 ];
 
-/// Looks for a flaw.
+/// Searches for a flaw.
 ///
 /// # Errors
 /// If the flaw cannot be switched on.
@@ -89,8 +89,9 @@ pub fn kill(target: Target, threads: usize) -> Result<Row, UnknownFlaw> {
     fall(target, 0, target.seeds, threads)
 }
 
-/// The rows of a table that still hold: with the last seed that a row counts, the flaw falls as the row says. A search from seed 0 on takes minutes, that takes
-/// seconds. Nothing in the place of a row that is not there or does not hold: its flaw has to be looked for.
+/// Confirms a table's rows by rerunning only the last seed that each counts, which must catch the flaw as the
+/// row says. This takes seconds, where a search from seed 0 takes minutes. A row that is missing or no longer
+/// holds is `None`, and its flaw needs a new search.
 ///
 /// # Errors
 /// If a flaw cannot be switched on.
@@ -122,7 +123,7 @@ fn still_falls(target: Target, text: &str) -> Result<Option<Row>, UnknownFlaw> {
     Ok(Some(row).filter(|row| told(row).trim_end() == line))
 }
 
-/// Runs so many seeds from one on, until the flaw falls.
+/// Runs up to `count` seeds starting at `from`, until the flaw is caught.
 fn fall(target: Target, from: u64, count: u64, threads: usize) -> Result<Row, UnknownFlaw> {
     let wishes =
         Wishes { profile: Some(target.profile), flaw: Some(target.id.to_owned()), ..Wishes::default() };
@@ -142,7 +143,7 @@ fn fall(target: Target, from: u64, count: u64, threads: usize) -> Result<Row, Un
     Ok(Row { target, name, killed })
 }
 
-/// The table in Markdown, as it stands in `specs/simulation.md`.
+/// The table in Markdown, as it appears in `specs/simulation.md`.
 pub fn table(rows: &[Row]) -> String {
     let mut text = String::from(
         "| flaw | worlds | budget of seeds | seeds needed | invariant | steps | steps shrunk | faults and operations left | messages left |\n\

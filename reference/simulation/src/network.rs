@@ -1,4 +1,4 @@
-//! The network: who reaches whom, how long a message takes, what it meets with.
+//! The network: connectivity, message delays, and message faults.
 
 use highwater_core::Dice;
 use rustc_hash::FxHashMap;
@@ -13,30 +13,30 @@ pub(crate) struct Network {
     nodes: usize,
     ids: Vec<i32>,
     delay_us: (u64, u64),
-    /// Cuts on the way from one node to another; it is open at 0.
+    /// The number of active cuts on each directed link. A link is open at 0.
     cuts: Vec<u32>,
-    /// Messages sent on that way so far.
+    /// The number of messages sent on each directed link.
     sent: Vec<u64>,
     source: Source,
-    /// Nothing goes astray yet.
+    /// While set, no message faults are injected.
     leashed: bool,
 }
 
-/// Where mischief comes from.
+/// The source of message faults.
 #[derive(Debug)]
 enum Source {
-    /// Drawn by rates; what was drawn is kept.
+    /// Drawn at these rates, and recorded.
     Rates(Box<Rates>, Vec<Mischief>),
-    /// Written.
+    /// Scripted.
     Script(FxHashMap<(usize, usize, u64), MischiefKind>),
 }
 
-/// What becomes of a message.
+/// The fate of a message.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Passage {
-    /// It takes so long.
+    /// Its delay.
     pub(crate) delay_us: u64,
-    /// What it meets with.
+    /// Its fault, if any.
     pub(crate) mischief: Option<MischiefKind>,
 }
 
@@ -66,7 +66,7 @@ impl Network {
         }
     }
 
-    /// Opens or closes the ways from these nodes to those once more.
+    /// Adds or removes one cut on each link from these nodes to those.
     pub(crate) fn cut(&mut self, from: &[usize], to: &[usize], cut: bool) {
         for &from in from {
             for &to in to.iter().filter(|&&to| to != from) {
@@ -76,12 +76,12 @@ impl Network {
         }
     }
 
-    /// Whether messages pass.
+    /// Whether a link is open.
     pub(crate) fn passes(&self, from: usize, to: usize) -> bool {
         self.cuts[from * self.nodes + to] == 0
     }
 
-    /// The passage of the next message on a way.
+    /// Decides the fate of the next message on a link.
     pub(crate) fn send(&mut self, from: usize, to: usize, subject: Subject) -> Passage {
         let way = from * self.nodes + to;
         let number = self.sent[way];
@@ -104,7 +104,7 @@ impl Network {
         Passage { delay_us, mischief }
     }
 
-    /// Between a client and a node nothing is lost but with the node: how long a message takes.
+    /// The delay of a message between a client and a node. These are only lost if the node goes down.
     pub(crate) fn client_delay(&self, client: u64, number: u64) -> u64 {
         let mut dice = keyed(self.seed, Purpose::Clients, client, number);
         self.delay(&mut dice)
@@ -114,19 +114,19 @@ impl Network {
         dice.between(self.delay_us.0, self.delay_us.1)
     }
 
-    /// From now on messages go astray; they are counted anew.
+    /// Enables message faults, and restarts message numbering.
     pub(crate) fn unleash(&mut self) {
         self.leashed = false;
         self.sent.fill(0);
     }
 
-    /// Heals everything, for good.
+    /// Heals everything permanently.
     pub(crate) fn heal(&mut self) {
         self.cuts.fill(0);
         self.leashed = true;
     }
 
-    /// What was drawn so far.
+    /// The message faults drawn so far.
     pub(crate) fn drawn(&self) -> &[Mischief] {
         match &self.source {
             Source::Rates(_, drawn) => drawn,

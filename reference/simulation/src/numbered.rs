@@ -1,11 +1,11 @@
-//! Numbered runs on threads, whose results come in the order of their numbers.
+//! Runs numbered jobs on threads, and returns the results in number order.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Mutex, PoisonError};
 use std::thread;
 
-/// Calls `run` with 0, 1, 2 and so on, on so many threads, each of which ends once it is answered `None`. What came of the others is in order; there are gaps
-/// if a number was answered `None` and a larger one was not.
+/// Calls `run` with 0, 1, 2 and so on, on `threads` threads. Each thread exits when `run` returns `None`. The
+/// results are in order, with gaps if one number returned `None` and a larger one did not.
 pub(crate) fn numbered<T: Send>(threads: usize, run: impl Fn(u64) -> Option<T> + Sync) -> Vec<(u64, T)> {
     let next = AtomicU64::new(0);
     let results = Mutex::new(Vec::new());

@@ -1,8 +1,10 @@
-//! How long things take: something goes wrong in a cluster with Kafka's own timeouts, and what do its clients notice?
+//! Recovery times: what do clients notice when something goes wrong in a cluster with Kafka's default
+//! timeouts?
 //!
-//! Safety says nothing of waiting: a cluster that elects its next leader after a minute loses nothing, nor does one in which everybody asks again all
-//! the time. So each [`Trouble`] is played in some worlds, and what was noticed stands in a [`table`]. It is virtual time, and so the same on every
-//! machine: who changes how long somebody waits, or how often somebody asks, changes the table, and has to mean it.
+//! Safety says nothing about delays. A cluster that takes a minute to elect a leader loses no data, and
+//! neither does one in which everyone retries constantly. So each [`Trouble`] is run in several worlds, and
+//! the results go in a [`table`]. Time is virtual, so the table is the same on every machine. Any change to a
+//! timeout or a retry rate shows up in it, and has to be deliberate.
 
 use std::fmt::Write as _;
 
@@ -16,28 +18,28 @@ use crate::scenario::{
 };
 use crate::world::{Seen, Standing, World};
 
-/// In so many worlds each trouble is played.
+/// The number of worlds per trouble.
 const WORLDS: usize = 20;
-/// Each is watched for so long,
+/// How long each world is observed.
 const WATCHED_MS: u64 = 60_000;
-/// and things go wrong after so long.
+/// When the faults start.
 const WRONG_MS: u64 = 5_000;
-/// A record is produced each time so much has passed.
+/// The interval between produced records.
 const PRODUCE_MS: usize = 50;
-/// More messages than there are on any way.
+/// More messages than any link carries.
 const MESSAGES: u64 = 20_000;
 const SECOND_US: u64 = 1_000_000;
 
-/// Something that goes wrong.
+/// A failure scenario.
 #[derive(Debug, Clone, Copy)]
 pub struct Trouble {
-    /// What, for people.
+    /// Its description.
     pub name: &'static str,
     faults: fn(&Standing) -> Vec<Fault>,
-    /// What every hundredth message meets with; between controllers alone, if so it says.
+    /// The fault applied to every hundredth message, optionally only between controllers.
     mischief: Option<(MischiefKind, Among)>,
     controllers: i32,
-    /// What is not as Kafka has it by default.
+    /// Changes to Kafka's default timing.
     timing: fn(&mut Timing),
 }
 
@@ -51,7 +53,7 @@ const fn trouble(name: &'static str, faults: fn(&Standing) -> Vec<Fault>) -> Tro
     Trouble { name, faults, mischief: None, controllers: 3, timing: |_| {} }
 }
 
-/// What goes wrong, in the order of the table.
+/// The failure scenarios, in table order.
 pub const TROUBLES: &[Trouble] = &[
     trouble("nothing", |_| Vec::new()),
     Trouble { controllers: 1, ..trouble("nothing, with a single controller", |_| Vec::new()) },
@@ -119,7 +121,7 @@ fn stopped(node: i32, seconds: u64) -> Fault {
     Fault::ShutDown { node, down_us: seconds * SECOND_US }
 }
 
-/// It comes back with a log that is too short to be elected.
+/// The controller comes back with a log that is too short for it to be elected.
 fn cut_off(standing: &Standing) -> Vec<Fault> {
     let others = standing.voters.iter().skip(1).chain([&standing.controller]).copied().collect();
     let cut =
@@ -132,18 +134,18 @@ fn all_controllers_killed(standing: &Standing) -> Vec<Fault> {
     others.chain([killed(standing.controller, 1)]).collect()
 }
 
-/// What was noticed of a trouble in all its worlds.
+/// The observations of a trouble across all its worlds.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Row {
-    /// What went wrong.
+    /// The trouble's name.
     pub name: &'static str,
     seen: Vec<Seen>,
 }
 
-/// Plays all troubles, on so many threads.
+/// Runs all troubles on `threads` threads.
 ///
 /// # Errors
-/// What does not hold, and in which world of which trouble.
+/// The violation, and the trouble in which it occurred.
 pub fn measure(threads: usize) -> Result<Vec<Row>, (&'static str, Violation)> {
     let played = numbered(threads, |number| {
         let trouble = TROUBLES.get(number as usize / WORLDS)?;
@@ -172,7 +174,7 @@ fn play(trouble: &Trouble, seed: u64) -> Result<Seen, Violation> {
     })
 }
 
-/// Every hundredth message meets with something; not the same ones in each world.
+/// Applies the fault to every hundredth message, at a different offset in each world.
 fn mischief(trouble: &Trouble, shape: &Shape, seed: u64) -> Vec<Mischief> {
     let Some((kind, among)) = trouble.mischief else { return Vec::new() };
     let nodes =
@@ -183,7 +185,7 @@ fn mischief(trouble: &Trouble, shape: &Shape, seed: u64) -> Vec<Mischief> {
         .collect()
 }
 
-/// A client produces, another one reads.
+/// One client produces and another consumes.
 fn operations() -> impl Iterator<Item = Happening> {
     (0..WATCHED_MS).step_by(PRODUCE_MS).flat_map(|at_ms| {
         let produce = Operation::Produce { partition: 0, acks: -1, records: 1 };
@@ -195,7 +197,8 @@ fn operations() -> impl Iterator<Item = Happening> {
     })
 }
 
-/// Controllers, three brokers, and a partition on all of these, with Kafka's defaults. Clients are less patient than Kafka's.
+/// Controllers, three brokers, and a partition on all three, with Kafka's defaults. Clients have shorter
+/// timeouts than Kafka's.
 fn shape(controllers: i32) -> Shape {
     let node = |id: i32| NodeSetup {
         id,
@@ -250,8 +253,8 @@ fn shape(controllers: i32) -> Shape {
     }
 }
 
-/// The table in Markdown, as it stands in `specs/simulation.md`. Times are the median and the longest of all worlds, in milliseconds; the rest is of all
-/// worlds together.
+/// The table in Markdown, as it appears in `specs/simulation.md`. Times are the median and maximum over all
+/// worlds, in milliseconds. The other columns aggregate all worlds.
 pub fn table(rows: &[Row]) -> String {
     let mut text = String::from(
         "| what goes wrong | next controller | quorum elections | other leaders | nothing acknowledged for | nothing read for | acknowledged | in µs | messages |\n\
@@ -287,7 +290,7 @@ fn spread(mut times_us: Vec<u64>) -> String {
 mod tests {
     use super::*;
 
-    /// The first world of a trouble.
+    /// Runs the first world of a trouble.
     fn seen(name: &str) -> Seen {
         let trouble = TROUBLES.iter().find(|trouble| trouble.name == name).expect("a trouble");
         play(trouble, 0).unwrap_or_else(|violation| panic!("{name}: {violation}"))
@@ -298,7 +301,7 @@ mod tests {
         let seen = seen("nothing");
         assert_eq!((seen.elected_us, seen.elections), (None, (0, 0)));
         assert!(seen.unacknowledged_us < 60_000 && seen.unread_us < 60_000, "{seen:?}");
-        // Of twelve hundred; the first second is spent on finding out who leads.
+        // Out of 1,200. The first second is spent finding the leader.
         assert!(seen.acknowledged > 1_150, "{seen:?}");
     }
 

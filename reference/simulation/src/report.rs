@@ -1,4 +1,4 @@
-//! What runs come to.
+//! The results of runs.
 
 use std::collections::BTreeMap;
 
@@ -7,7 +7,7 @@ use serde::Serialize;
 use crate::Violation;
 use crate::scenario::{FaultKind, Scenario, Script};
 
-/// Where in a run something is.
+/// A position in a run.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
 pub struct Place {
     /// Events so far.
@@ -16,61 +16,61 @@ pub struct Place {
     pub time_us: u64,
 }
 
-/// What one run came to.
+/// The result of one run.
 #[derive(Debug, Clone)]
 pub struct Outcome {
-    /// What was run.
+    /// The scenario that was run.
     pub scenario: Scenario,
     /// Where it ended.
     pub place: Place,
-    /// What does not hold, if anything.
+    /// The violation, if any.
     pub violation: Option<Violation>,
-    /// All that happened, written down.
+    /// A script of everything that happened.
     pub script: Script,
-    /// What there was of what.
+    /// Event counts.
     pub counts: Counts,
-    /// What happened step by step, if asked for.
+    /// A step-by-step trace, if requested.
     pub trace: Option<String>,
 }
 
-/// What there was of what: so that one sees that a run was not vacuous.
+/// Event counts, which show that a run was not vacuous.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize)]
 pub struct Counts {
     /// Runs.
     pub worlds: u64,
     /// Events under faults.
     pub steps: u64,
-    /// All events: deliveries, timers, flushes, operations of clients, starts.
+    /// All events: deliveries, timers, flushes, client operations, starts.
     pub events: u64,
-    /// Messages delivered among nodes.
+    /// Messages delivered between nodes.
     pub deliveries: u64,
-    /// Elections of a quorum leader.
+    /// Quorum leader elections.
     pub quorum_elections: u64,
-    /// Leaders of partitions that took over.
+    /// Partition leaders that took over.
     pub partition_elections: u64,
-    /// Batches of metadata committed.
+    /// Metadata batches committed.
     pub metadata_batches: u64,
-    /// Logs cut.
+    /// Log truncations.
     pub truncations: u64,
     /// Starts after the first.
     pub restarts: u64,
     /// Restarts that lost records.
     pub lossy_restarts: u64,
-    /// Requests of clients that were answered.
+    /// Client requests answered.
     pub operations: u64,
     /// Records acknowledged to their producers.
     pub acknowledged: u64,
-    /// Batches of idempotent producers that were acknowledged after they were sent more than once.
+    /// Idempotent producers' batches that were acknowledged after a retry.
     pub repeated: u64,
     /// Records read by consumers.
     pub read: u64,
-    /// Elections of who led last, since nobody was eligible any more (KIP-966).
+    /// Elections of the last leader because no replica was eligible (KIP-966).
     pub forsaken: u64,
     /// Runs that settled after their faults.
     pub settled: u64,
     /// Virtual time, in microseconds.
     pub time_us: u64,
-    /// Partitions of which less is claimed, since they lost by right, by how they did.
+    /// Partitions with weaker checks after an allowed data loss, by cause.
     pub tainted: BTreeMap<&'static str, u64>,
     /// Faults by kind.
     pub faults: BTreeMap<&'static str, u64>,
@@ -83,7 +83,7 @@ impl Counts {
         *self.faults.entry(kind.name()).or_default() += 1;
     }
 
-    /// Adds another run's.
+    /// Adds another run's counts.
     pub fn add(&mut self, other: &Counts) {
         let pairs: [(&mut u64, u64); 17] = [
             (&mut self.worlds, other.worlds),

@@ -1,4 +1,4 @@
-//! The rules of the nodes of a world: as they should be, or with one flaw.
+//! The rules for a world's nodes: correct, or with one flaw.
 
 use std::fmt;
 
@@ -7,7 +7,7 @@ use highwater_node::Rules;
 /// A flaw that cannot be switched on.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum UnknownFlaw {
-    /// There is none of that id.
+    /// There is no flaw with this id.
     Id(String),
     /// This program was built without flaws.
     NotBuilt(String),
@@ -30,7 +30,7 @@ impl fmt::Display for UnknownFlaw {
 
 impl std::error::Error for UnknownFlaw {}
 
-/// All flaws of the reference: id and name. None without the feature `flaws`.
+/// The id and name of every flaw of the reference. Empty without the `flaws` feature.
 #[cfg(feature = "flaws")]
 pub fn flaws() -> impl Iterator<Item = (&'static str, &'static str)> {
     let mut all: Vec<(&str, &str)> = Vec::new();
@@ -42,7 +42,7 @@ pub fn flaws() -> impl Iterator<Item = (&'static str, &'static str)> {
     all.into_iter()
 }
 
-/// All flaws of the reference: id and name. None without the feature `flaws`.
+/// The id and name of every flaw of the reference. Empty without the `flaws` feature.
 #[cfg(not(feature = "flaws"))]
 pub fn flaws() -> impl Iterator<Item = (&'static str, &'static str)> {
     std::iter::empty()
@@ -69,7 +69,7 @@ pub(crate) fn rules(flaw: Option<&str>) -> Result<Rules, UnknownFlaw> {
     if found { Ok(rules) } else { Err(UnknownFlaw::Id(id.to_owned())) }
 }
 
-/// The rules; there are no flaws.
+/// The correct rules, since this build has no flaws.
 #[cfg(not(feature = "flaws"))]
 pub(crate) fn rules(flaw: Option<&str>) -> Result<Rules, UnknownFlaw> {
     match flaw {

@@ -1,4 +1,4 @@
-//! One run, and many.
+//! Single runs and sweeps over many seeds.
 
 use std::any::Any;
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -24,32 +24,32 @@ pub fn run(scenario: &Scenario, trace: bool) -> Result<Outcome, UnknownFlaw> {
     Ok(world.outcome(result))
 }
 
-/// What a panic said.
+/// A panic's message.
 pub(crate) fn message(panic: &(dyn Any + Send)) -> String {
     let text = panic.downcast_ref::<&str>().map(|text| (*text).to_owned());
     text.or_else(|| panic.downcast_ref::<String>().cloned()).unwrap_or_else(|| "(no message)".to_owned())
 }
 
-/// What many seeds came to.
+/// The result of a sweep.
 #[derive(Debug, Clone, Default)]
 pub struct Sweep {
-    /// How many seeds were run, in order from the first, without a gap.
+    /// How many consecutive seeds were run, starting at the first.
     pub seeds: u64,
-    /// What there was of what, in those.
+    /// The event counts of those seeds.
     pub counts: Counts,
-    /// The first seed that failed, and what it came to.
+    /// The first seed that failed, and its outcome.
     pub failed: Option<(u64, Outcome)>,
-    /// It was stopped before all seeds had run, and not by a violation.
+    /// Whether it was stopped early, other than by a violation.
     pub stopped: bool,
 }
 
-/// Runs the seeds from `from` on, `count` of them, on so many threads, and stops at the first that fails. Which that is does not depend on
-/// the threads: a later seed that fails earlier waits for those before it.
+/// Runs `count` seeds starting at `from`, on `threads` threads, and stops at the first that fails. The result
+/// does not depend on the threads: a later seed that fails sooner waits for those before it.
 ///
-/// `go_on` is asked before each seed.
+/// `go_on` is called before each seed.
 ///
 /// # Errors
-/// If the flaw that is wished for cannot be switched on.
+/// If the requested flaw cannot be switched on.
 pub fn sweep(
     from: u64,
     count: u64,

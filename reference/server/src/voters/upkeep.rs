@@ -1,4 +1,5 @@
-//! What a controller asks of the leader for itself: to join, to have its endpoints updated, to be registered.
+//! A controller's requests to the leader on its own behalf: to join, to update its endpoints, and to
+//! register.
 
 use std::sync::Arc;
 
@@ -28,9 +29,11 @@ enum Chore {
     Remove(ReplicaKey),
     /// With that setting: become a voter.
     Join(ReplicaKey),
-    /// The voter set has other endpoints for this node. Kafka's leader also wants to hear them before it upgrades static voters.
+    /// The voter set has different endpoints for this node. Kafka's leader also needs them before it upgrades
+    /// static voters.
     Update(ReplicaKey, Epoch),
-    /// Kafka's controllers know each other only by their registrations. Without one of them, nobody registers.
+    /// Kafka's controllers know each other only by their registrations. Nobody registers unless one of them
+    /// has.
     Register,
 }
 
@@ -63,7 +66,8 @@ pub(crate) async fn keep_up(context: Arc<Context>) {
     }
 }
 
-/// What to ask, and of whom. `updated` is the epoch whose leader has taken this node's endpoints.
+/// The next request due, and its recipient. `updated` is the epoch whose leader has accepted this node's
+/// endpoints.
 fn due(
     context: &Context,
     node: &Node<RealDisk>,

@@ -1,4 +1,4 @@
-//! The agent's task, and that which keeps its session.
+//! The agent's task, and the task that maintains its session.
 
 use std::collections::HashMap;
 use std::time::{Duration, Instant as Clock};
@@ -21,22 +21,22 @@ use crate::config::ZooKeeper;
 use crate::peer::TcpPeers;
 use crate::runtime::{NodeHandle, Peers};
 
-/// Between two tries to get a new session.
+/// The delay between attempts to open a new session.
 const RETRY: Duration = Duration::from_millis(200);
 
-/// How long a broker that stops waits for ZooKeeper to take its nodes away.
+/// How long a stopping broker waits for ZooKeeper to delete its znodes.
 const LEAVE_MAX: Duration = Duration::from_secs(1);
 
-/// What an agent works with.
+/// An agent's dependencies.
 pub(crate) struct Surroundings {
     pub(crate) config: Config,
     pub(crate) zookeeper: ZooKeeper,
-    /// The session that the server began with.
+    /// The session that the server started with.
     pub(crate) client: Client,
-    /// The moment that the node's clock counts from.
+    /// The origin of the node's clock.
     pub(crate) origin: Clock,
     pub(crate) node: NodeHandle,
-    /// To who is the controller.
+    /// For requests to the controller.
     pub(crate) peers: TcpPeers,
     pub(crate) connection_setup_timeout: Duration,
     pub(crate) request_timeout: Duration,
@@ -82,18 +82,18 @@ struct Driver {
     peers: TcpPeers,
     jobs: mpsc::UnboundedSender<Job>,
     client: Option<Client>,
-    /// To who waits for answers of ZooKeeper.
+    /// Feeds the task that awaits ZooKeeper's responses.
     asked: mpsc::UnboundedSender<(u64, client::Asked)>,
     orders: Orders,
     patience: orders::Patience,
-    /// Controllers that wait.
+    /// Controller requests awaiting a response.
     obeyed: HashMap<Token, oneshot::Sender<ErrorCode>>,
-    /// Brokers that want to stop, and wait.
+    /// Controlled shutdown requests awaiting a response.
     stopping: HashMap<Token, oneshot::Sender<StillLed>>,
     next: Token,
 }
 
-/// Hands on what ZooKeeper answers, in the order asked: an older state must not be taken for the newer.
+/// Forwards ZooKeeper's responses in request order, so that an older state is never mistaken for a newer one.
 async fn wait_for_answers(
     mut asked: mpsc::UnboundedReceiver<(u64, client::Asked)>,
     jobs: mpsc::UnboundedSender<Job>,
@@ -106,7 +106,7 @@ async fn wait_for_answers(
     }
 }
 
-/// Keeps a session: tells of each that begins, and of its end.
+/// Maintains a session, and reports each time one starts or ends.
 async fn keep_session(zookeeper: ZooKeeper, first: Client, jobs: mpsc::UnboundedSender<Job>) {
     let mut next = Some(first);
     loop {
@@ -157,7 +157,7 @@ impl Driver {
                 Some(Job::Stop(done)) => {
                     tasks.shutdown().await;
                     self.leave().await;
-                    // Who stops may have given up to wait.
+                    // The caller may have stopped waiting.
                     let _ = done.send(());
                     return;
                 }
@@ -196,7 +196,7 @@ impl Driver {
                 self.client = Some(client);
                 Input::Session(session)
             }
-            // Was taken before.
+            // Already handled by the caller.
             Job::Stop(_) => return,
         };
         self.agent.handle(now(self.origin), input);
@@ -245,7 +245,7 @@ impl Driver {
         }
     }
 
-    /// Who has stopped needs to know nothing.
+    /// Sends an input to the node, unless it has stopped.
     async fn tell_node(&self, input: ToNode) {
         let _ = self.node.tell(input).await;
     }
@@ -255,7 +255,7 @@ impl Driver {
             Some(client) => client::ask(client, ask).await,
             None => Box::pin(std::future::ready(Answer::Lost)),
         };
-        // It ends with this task.
+        // The receiver only ends with this task.
         let _ = self.asked.send((number, asked));
     }
 
@@ -288,7 +288,7 @@ impl Driver {
         });
     }
 
-    /// Takes this broker's nodes away, so that nobody has to wait for the end of its session.
+    /// Deletes this broker's znodes, so that others need not wait for its session to expire.
     async fn leave(&mut self) {
         let Some(client) = self.client.take() else { return };
         let delete = |path: String| Ask::Write(vec![vec![Op::Delete { path }]]);
@@ -307,7 +307,7 @@ impl Driver {
         if tokio::time::timeout(LEAVE_MAX, leave).await.is_err() {
             tracing::warn!("ZooKeeper is not responding: this broker's znodes will expire with its session");
         }
-        // A session that was ended is over at once, if there is time left to say so.
+        // Closing the session ends it at once, provided there is time to send the request.
         let mut state = client.state_watcher();
         drop(client);
         let _ = tokio::time::timeout(Duration::from_millis(100), async {

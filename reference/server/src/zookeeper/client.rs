@@ -1,4 +1,4 @@
-//! What an agent asks of ZooKeeper, carried out.
+//! Executes an agent's ZooKeeper requests.
 
 use std::pin::Pin;
 
@@ -8,14 +8,14 @@ use zookeeper_client::{Acls, Client, CreateMode, Error, MultiWriteError};
 
 use super::Job;
 
-/// An answer that is on its way.
+/// A pending response.
 pub(super) type Asked = Pin<Box<dyn Future<Output = Answer> + Send>>;
 
-/// Asks. By the time that this returns it is sent.
+/// Starts a request. It has been sent by the time this returns.
 pub(super) async fn ask(client: &Client, ask: Ask) -> Asked {
     let client = client.clone();
     let mut asked: Asked = Box::pin(async move { perform(&client, ask).await.unwrap_or(Answer::Lost) });
-    // The library sends when a request is first looked after.
+    // The library sends a request when it is first polled.
     let first = std::future::poll_fn(|context| std::task::Poll::Ready(asked.as_mut().poll(context))).await;
     match first {
         std::task::Poll::Ready(answer) => Box::pin(std::future::ready(answer)),
@@ -49,7 +49,7 @@ async fn names(client: &Client, path: &str) -> Result<Vec<String>, Error> {
     }
 }
 
-/// All at once.
+/// Reads all the paths concurrently.
 async fn get(client: &Client, paths: &[String]) -> Result<Vec<Option<Node>>, Error> {
     let asked: Vec<_> = paths.iter().map(|path| client.get_data(path)).collect();
     let mut nodes = Vec::with_capacity(paths.len());
@@ -98,7 +98,7 @@ async fn write(client: &Client, transactions: &[Vec<Op>]) -> Result<Answer, Erro
         }
         asked.push(writer.commit());
     }
-    // The first that was refused says why; those behind it may be so for its sake. But all have to be over.
+    // Report the first failure, since later ones may be caused by it. But wait for all to finish.
     let mut answer = Answer::Written;
     for (ops, asked) in transactions.iter().zip(asked) {
         let refused = match asked.await {
@@ -125,7 +125,7 @@ async fn write(client: &Client, transactions: &[Vec<Op>]) -> Result<Answer, Erro
     Ok(answer)
 }
 
-/// Tells of changes as long as the session lasts.
+/// Reports changes for as long as the session lasts.
 pub(super) async fn watch(client: Client, watched: Watched, jobs: mpsc::UnboundedSender<Job>) {
     let path = match watched {
         Watched::Controller => tree::CONTROLLER,

@@ -1,18 +1,19 @@
-//! A broker on ZooKeeper: its agent (`highwater-zookeeper-mode`), with a session, and ways to other brokers.
+//! A broker on ZooKeeper: its agent (`highwater-zookeeper-mode`), its session, and its connections to other
+//! brokers.
 //!
-//! | task | does |
+//! | task | purpose |
 //! |---|---|
-//! | agent | owns the [`Agent`], gives it what comes, and carries out what it wants |
-//! | session | keeps a session; when one has ended, the next; watches what the agent wants to know of |
-//! | one for each broker | tells it what the controller orders, until it has answered |
+//! | agent | owns the [`Agent`], feeds it inputs, and carries out its effects |
+//! | session | maintains a session, opens a new one when it ends, and sets the agent's watches |
+//! | one per broker | sends the controller's requests to that broker, retrying until it responds |
 //!
-//! The node reaches its agent in the place of controllers ([`Peers`]); others reach it through the APIs that Kafka has for this
-//! ([`Handle`]).
+//! The node sends its controller requests to the agent ([`Peers`]). Other brokers reach the agent through
+//! Kafka's APIs for this ([`Handle`]).
 //!
 //! # Invariants
-//! - What is asked of ZooKeeper is sent in the order in which the agent asked, in one session.
-//! - Sessions are kept by a thread that does nothing else: a busy broker is not a dead one.
-//! - A broker that has stopped in good order leaves no node behind: nobody waits for its session to end.
+//! - ZooKeeper requests are sent in the order in which the agent made them, in one session.
+//! - Sessions are kept alive by a dedicated thread, so a busy broker does not look dead.
+//! - A broker that shuts down cleanly leaves no znode behind, so nobody waits for its session to expire.
 
 mod agent;
 mod client;
@@ -37,31 +38,33 @@ use crate::config::ZooKeeper;
 use crate::peer::TcpPeers;
 use crate::runtime::Peers;
 
-/// How long a broker that starts waits for ZooKeeper: so many sessions, but no less than this. Its servers may be starting beside it, or in other brokers.
+/// How long a starting broker waits for ZooKeeper: this many session timeouts, but at least `CONNECT_LEAST`.
+/// The servers may be starting alongside it, or in other brokers.
 const CONNECT_SESSIONS: u32 = 2;
 const CONNECT_LEAST: Duration = Duration::from_secs(30);
 
-/// Between two tries to join.
+/// The delay between attempts to join.
 const RETRY: Duration = Duration::from_millis(100);
 
-/// What the agent's task is asked to do.
+/// A job for the agent's task.
 #[derive(Debug)]
 pub(crate) enum Job {
-    /// Take this input.
+    /// Handle this input.
     Input(Input),
-    /// The node asks, under this number; `elected`: the active controller, wherever it is, else this broker as such.
+    /// A request from the node. If `elected` is set it is for the active controller, wherever that is.
+    /// Otherwise it is for this broker's own controller.
     Node { elected: bool, correlation: u64, request: ControllerRequest },
-    /// A controller tells this broker.
+    /// A controller's request to this broker.
     Order(Order, oneshot::Sender<ErrorCode>),
-    /// A broker wants to stop, in this broker epoch.
+    /// A controlled shutdown request from a broker with this broker epoch.
     Shutdown(NodeId, i64, oneshot::Sender<StillLed>),
-    /// A session began.
+    /// A session has started.
     Session(Client),
-    /// Leave nothing behind, and end.
+    /// Delete this broker's znodes and exit.
     Stop(oneshot::Sender<()>),
 }
 
-/// Reaches the agent.
+/// A handle to the agent.
 #[derive(Debug, Clone)]
 pub(crate) struct Handle {
     jobs: mpsc::UnboundedSender<Job>,
@@ -73,31 +76,32 @@ impl Handle {
         (Self { jobs }, receiver)
     }
 
-    /// Has the broker obey a controller. Without an answer it has stopped.
+    /// Applies a controller's request. `None` if the broker has stopped.
     pub(crate) async fn order(&self, order: Order) -> Option<ErrorCode> {
         let (reply, answer) = oneshot::channel();
         self.jobs.send(Job::Order(order, reply)).ok()?;
         answer.await.ok()
     }
 
-    /// Has the controller move the leaderships of a broker that wants to stop. Without an answer it has stopped.
+    /// Asks the controller to move the leaderships of a broker that is shutting down. `None` if the agent has
+    /// stopped.
     pub(crate) async fn shut_down(&self, broker: NodeId, broker_epoch: i64) -> Option<StillLed> {
         let (reply, answer) = oneshot::channel();
         self.jobs.send(Job::Shutdown(broker, broker_epoch, reply)).ok()?;
         answer.await.ok()
     }
 
-    /// Takes the broker's nodes out of ZooKeeper.
+    /// Deletes the broker's znodes from ZooKeeper.
     pub(crate) async fn stop(&self) {
         let (reply, answer) = oneshot::channel();
         if self.jobs.send(Job::Stop(reply)).is_ok() {
-            // It may have ended already.
+            // It may have exited already.
             let _ = answer.await;
         }
     }
 }
 
-/// The other nodes; and, if the cluster has no quorum, the agent in the place of controllers.
+/// Routes requests to other nodes. If the cluster has no quorum, controller requests go to the agent.
 #[derive(Debug)]
 pub(crate) struct Ways {
     pub(crate) tcp: TcpPeers,
@@ -109,7 +113,7 @@ impl Peers for Ways {
         match (&self.agent, request) {
             (Some(agent), PeerRequest::Controller(request)) => {
                 let elected = to == highwater_node::ELECTED;
-                // The agent ends after the node.
+                // The agent outlives the node.
                 let _ = agent.jobs.send(Job::Node { elected, correlation, request });
             }
             (_, request) => self.tcp.send(to, correlation, request),
@@ -117,10 +121,11 @@ impl Peers for Ways {
     }
 }
 
-/// Connects to ZooKeeper, and finds out the cluster's id. The first broker gives it one: that of its data directory, if that has any.
+/// Connects to ZooKeeper and gets the cluster id. The first broker sets it, using the id in its data
+/// directory if there is one.
 ///
 /// # Errors
-/// A sentence, if ZooKeeper is not there, or refuses.
+/// A message, if ZooKeeper is unreachable or refuses.
 pub(crate) async fn join(config: &ZooKeeper, known: Option<String>) -> Result<(Client, String), String> {
     let connect = &config.connect;
     let patience = (config.session_timeout * CONNECT_SESSIONS).max(CONNECT_LEAST);
@@ -142,7 +147,7 @@ pub(crate) async fn join(config: &ZooKeeper, known: Option<String>) -> Result<(C
             Ok(Err(error @ (Error::NoAuth | Error::AuthFailed | Error::BadArguments(_)))) => {
                 return Err(format!("zookeeper.connect={connect}: {error}"));
             }
-            // Its servers may have lost their leader, or be busy: they come back.
+            // The servers may have lost their leader or be busy, so retry.
             Ok(Err(error)) => format!(" ({error})"),
             Err(_) => String::new(),
         };
@@ -155,10 +160,10 @@ pub(crate) async fn join(config: &ZooKeeper, known: Option<String>) -> Result<(C
     }
 }
 
-/// A broker id that nobody has had, from the counter that Kafka's brokers use.
+/// Generates an unused broker id from the counter that Kafka's brokers use.
 ///
 /// # Errors
-/// A sentence, if ZooKeeper refuses or the ids are used up.
+/// A message, if ZooKeeper refuses or the ids are exhausted.
 pub(crate) async fn generate_id(client: &Client, reserved: i32) -> Result<NodeId, String> {
     let failed = |why: String| format!("could not generate a broker id: {why}. Restart, or set broker.id.");
     let stat =
@@ -169,9 +174,9 @@ pub(crate) async fn generate_id(client: &Client, reserved: i32) -> Result<NodeId
         .ok_or_else(|| failed("reserved.broker.max.id is too large".to_owned()))
 }
 
-/// A new session, with the nodes that every cluster has.
+/// Opens a session, and creates the znodes that every cluster has.
 async fn open(config: &ZooKeeper) -> Result<Client, Error> {
-    // Without the path, which the first broker creates.
+    // Connect without the chroot path, which the first broker has to create.
     let (servers, root) = config.connect.split_at(config.connect.find('/').unwrap_or(config.connect.len()));
     let mut client = loop {
         match connect(servers.to_owned(), config.session_timeout).await {
@@ -193,7 +198,8 @@ async fn open(config: &ZooKeeper) -> Result<Client, Error> {
     Ok(client)
 }
 
-/// A new session, on a thread of its own: who connects is the task that keeps it. A broker that is busy, with making ten thousand logs for example, lives all the same, and has to say so.
+/// Opens a session on a dedicated thread, since the runtime that connects also keeps the session alive. A
+/// busy broker, for example one creating ten thousand logs, must still send heartbeats.
 async fn connect(servers: String, session_timeout: Duration) -> Result<Client, Error> {
     static SESSIONS: OnceLock<Option<Runtime>> = OnceLock::new();
     let sessions = SESSIONS.get_or_init(|| {
@@ -214,7 +220,7 @@ async fn connect(servers: String, session_timeout: Duration) -> Result<Client, E
     }
 }
 
-/// Creates a node that stays, unless it is there; whether it was not.
+/// Creates a persistent znode unless it exists. Returns whether it was created.
 async fn create(client: &Client, path: &str, data: &[u8]) -> Result<bool, Error> {
     match client.create(path, data, &CreateMode::Persistent.with_acls(Acls::anyone_all())).await {
         Ok(_) => Ok(true),
@@ -223,7 +229,7 @@ async fn create(client: &Client, path: &str, data: &[u8]) -> Result<bool, Error>
     }
 }
 
-/// What stands in the node of the cluster's id; if there is none, `new` is made it.
+/// Reads the cluster id znode, creating it with `new` if it does not exist.
 async fn cluster_id(client: &Client, new: &str) -> Result<Vec<u8>, Error> {
     create(client, "/cluster", &[]).await?;
     loop {
@@ -236,7 +242,7 @@ async fn cluster_id(client: &Client, new: &str) -> Result<Vec<u8>, Error> {
     }
 }
 
-/// A new identity, as text. It does not begin with what tools take for an option.
+/// A new random id as text. It never starts with a hyphen, which tools would take for an option.
 fn random_id() -> String {
     loop {
         let text = uuid::format(random_uuid());
@@ -246,7 +252,7 @@ fn random_id() -> String {
     }
 }
 
-/// A new identity.
+/// A new random id.
 pub(crate) fn random_uuid() -> Uuid {
     let half = || u128::from(crate::server::seed());
     Uuid(half() << 64 | half())

@@ -1,7 +1,8 @@
-//! What a controller tells other brokers, each over a connection of its own: one order after the other, each until it is answered.
+//! Sends a controller's requests to other brokers, each over its own connection. Requests go one at a time,
+//! and each is retried until it gets a response.
 //!
-//! A broker that does not answer holds up nobody else. What waits for it is bounded by its life: once ZooKeeper says that it is gone, all of
-//! it is forgotten.
+//! An unresponsive broker does not delay the others. Its queue is bounded by its lifetime: once ZooKeeper
+//! reports it gone, the queue is dropped.
 
 use std::collections::HashMap;
 use std::io;
@@ -19,32 +20,32 @@ use tokio::sync::mpsc;
 use tokio::task::AbortHandle;
 use tokio::time::timeout;
 
-/// After a failure it is tried again so much later, as in Kafka.
+/// The retry delay after a failure, as in Kafka.
 const RETRY: Duration = Duration::from_millis(100);
 
-/// No answer to an order is longer.
+/// The maximum response size.
 const RESPONSE_MAX: usize = 64 << 20;
 
 /// Host and port.
 pub(super) type Address = (String, u16);
 
-/// How long another broker may take.
+/// The timeouts for another broker.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Patience {
-    /// To accept a connection.
+    /// For accepting a connection.
     pub(super) setup: Duration,
-    /// To answer.
+    /// For responding.
     pub(super) answer: Duration,
 }
 
-/// A broker that is told.
+/// The request queue for one broker.
 struct Lane {
     broker_epoch: i64,
     orders: mpsc::UnboundedSender<(Address, Order)>,
     task: AbortHandle,
 }
 
-/// All that are.
+/// The request queues for all brokers.
 pub(super) struct Orders {
     me: NodeId,
     patience: Patience,
@@ -56,7 +57,7 @@ impl Orders {
         Self { me, patience, lanes: HashMap::new() }
     }
 
-    /// Tells a broker, after all that it is told already. If it is another process than before, that is forgotten.
+    /// Queues a request for a broker. If its broker epoch has changed, the earlier requests are dropped.
     pub(super) fn send(&mut self, to: NodeId, broker_epoch: i64, address: Address, order: Order) {
         if self.lanes.get(&to).is_some_and(|lane| lane.broker_epoch != broker_epoch) {
             self.forget(to);
@@ -67,7 +68,7 @@ impl Orders {
             let task = highwater_net::spawn(tell(me, to, receiver, patience)).abort_handle();
             Lane { broker_epoch, orders, task }
         });
-        // It ends with its lane only.
+        // The task only ends with its lane.
         let _ = lane.orders.send((address, order));
     }
 
@@ -100,7 +101,7 @@ async fn tell(
         loop {
             let error = match deliver(&mut connection, &address, &order, me, patience).await {
                 Ok(ErrorCode::NONE) => break,
-                // There is a successor, or another process: ZooKeeper will say so.
+                // There is a newer controller, or the broker has restarted. ZooKeeper will report it.
                 Ok(error) => {
                     tracing::info!(broker = to.0, "a controller request was rejected: {error}");
                     break;
@@ -135,10 +136,10 @@ async fn deliver(
     Ok(ErrorCode(code))
 }
 
-/// Asks another broker once.
+/// Sends one request to another broker, without retries.
 ///
 /// # Errors
-/// Why there is no answer.
+/// Why there is no response.
 pub(super) async fn ask_once<R: Request>(
     address: &Address,
     request: &R,
@@ -166,7 +167,7 @@ impl Connection {
         Ok(Self { stream, client, correlation: 0, patience: patience.answer })
     }
 
-    /// In the newest version, which every broker of Kafka since 3.4 knows.
+    /// Sends a request in its newest version, which Kafka brokers support from 3.4.
     async fn ask<R: Request>(&mut self, request: &R) -> Result<R::Response, String> {
         self.correlation = self.correlation.wrapping_add(1);
         let version = *R::VERSIONS.end();
@@ -177,7 +178,7 @@ impl Connection {
             let length = self.stream.read_u32().await?;
             let length = usize::try_from(length).ok().filter(|length| *length <= RESPONSE_MAX);
             let length = length.ok_or_else(|| io::Error::other("a response that is too long"))?;
-            // Grows with what comes, not by what was announced.
+            // The buffer grows as bytes arrive, not to the announced length.
             let mut response = BytesMut::new();
             while response.len() < length {
                 let mut rest = (&mut self.stream).take((length - response.len()) as u64);

@@ -1,4 +1,4 @@
-//! Topics, elections, features, producers' ids, the cluster.
+//! Topics, elections, features, producer ids, and the cluster.
 
 use std::collections::BTreeSet;
 
@@ -70,7 +70,7 @@ fn topics_that_cannot_be_created_are_refused() {
             assert_eq!(error(created.error_code), expected, "{topic:?}");
             assert!(created.error_message.is_some());
         }
-        // The good one of two is created.
+        // Of two topics, the valid one is created.
         let response = connection.ask(&of(vec![topic("a b", 1, 1), topic("good", 1, 1)]), 7).await;
         let codes: Vec<_> = response.topics.iter().map(|topic| error(topic.error_code)).collect();
         assert_eq!(codes, [ErrorCode::INVALID_TOPIC_EXCEPTION, ErrorCode::NONE]);

@@ -1,4 +1,5 @@
-//! Where clients depend on what Kafka does rather than on what its protocol guide says. `.ci/differential` compares much more, with the real Kafka.
+//! Cases where clients depend on what Kafka does rather than on its protocol guide. `.ci/differential`
+//! compares much more against real Kafka.
 
 use highwater_core::batch::{BatchBuilder, Codec};
 use highwater_wire::messages::create_topics::request::{CreatableTopic, CreatableTopicConfig};
@@ -111,7 +112,7 @@ fn fetch_takes_any_negative_replica_id() {
 fn list_offsets_checks_its_queries_as_kafka_does() {
     with_node(&[], async |_server, mut connection| {
         create(&mut connection, "t", 1, 1).await;
-        // Partition, timestamp and how often it is asked for; the error and the leader epoch.
+        // Partition, timestamp and number of repeats, then the expected error and leader epoch.
         for (partition_index, timestamp, times, expected) in [
             (0, -2, 1, (ErrorCode::NONE, 0)),
             (0, -2, 2, (ErrorCode::INVALID_REQUEST, -1)),

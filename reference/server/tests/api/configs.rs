@@ -34,7 +34,7 @@ async fn describe(
     connection.ask(&request, 4).await.results.remove(0)
 }
 
-/// Value and source of a key.
+/// A key's value and source.
 fn holds<'a>(described: &'a DescribeConfigsResult, key: &str) -> (Option<&'a str>, i8) {
     let config = described.configs.iter().find(|config| config.name == key);
     let config = config.unwrap_or_else(|| panic!("{key} is not described"));

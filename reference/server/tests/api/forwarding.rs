@@ -1,4 +1,4 @@
-//! Three nodes: what only the controller decides, asked of others; leaders elsewhere.
+//! Three nodes: controller requests sent to other brokers, and partitions led elsewhere.
 
 use std::collections::BTreeSet;
 
@@ -10,7 +10,7 @@ use highwater_wire::{ErrorCode, Str};
 use crate::harness::{SOON, batch, create, error, fetch, produce, produced};
 use crate::support::{Connection, Place, address, newest, places, run};
 
-/// Three nodes that serve, a connection to each, and which of them is the controller.
+/// Three ready nodes, a connection to each, and the controller's index.
 async fn cluster(places: &[Place]) -> (Vec<Server>, Vec<Connection>, usize) {
     let mut servers = Vec::new();
     for place in places {
@@ -33,14 +33,14 @@ fn broker_sends_on_what_the_controller_decides() {
         let other = (controller + 1) % 3;
         let connection = &mut connections[other];
         let id = create(connection, "t", 3, 3).await;
-        // Who created it finds it here.
+        // The client that created the topic sees it on this broker.
         let topic = MetadataRequestTopic { name: Some("t".into()), ..Default::default() };
         let request = MetadataRequest { topics: Some(vec![topic]), ..Default::default() };
         let metadata = connection.ask(&request, 12).await;
         assert_eq!(metadata.topics[0].topic_id, id);
         assert_eq!(metadata.brokers.len(), 3);
         assert_eq!(metadata.controller_id, controller as i32 + 1, "the active controller is a broker, too");
-        // A refusal comes back with its sentence.
+        // A rejection comes back with its message.
         let again = create_topics::request::CreatableTopic {
             name: Str::from_static("t"),
             num_partitions: 1,
@@ -93,7 +93,7 @@ fn who_does_not_lead_names_the_leader() {
                 assert!(response.node_endpoints.is_empty());
                 continue;
             }
-            // A broker that has not heard of the topic yet says so.
+            // This broker has not heard of the topic yet.
             if error == ErrorCode::UNKNOWN_TOPIC_ID {
                 continue;
             }

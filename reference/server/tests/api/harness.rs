@@ -1,4 +1,4 @@
-//! What these tests share: a node of one, topics, records.
+//! Shared helpers: a single node, topics, records.
 
 use std::future::Future;
 
@@ -15,10 +15,10 @@ use highwater_wire::{ErrorCode, Str, Uuid};
 
 use crate::support::{Connection, address, newest, places, run};
 
-/// A node elects itself soon: nothing here is about elections.
+/// Makes a node elect itself quickly, since these tests are not about elections.
 pub(crate) const SOON: [(&str, &str); 1] = [("controller.quorum.election.timeout.ms", "20")];
 
-/// Runs a test with a connection to one node that serves.
+/// Runs a test with a connection to a single ready node.
 pub(crate) fn with_node<F: Future<Output = ()>>(
     further: &[(&str, &str)],
     test: impl FnOnce(Server, Connection) -> F,
@@ -32,7 +32,7 @@ pub(crate) fn with_node<F: Future<Output = ()>>(
     });
 }
 
-/// Creates a topic with so many partitions and replicas. Its id.
+/// Creates a topic with this many partitions and replicas, and returns its id.
 pub(crate) async fn create(
     connection: &mut Connection,
     name: &'static str,
@@ -82,7 +82,7 @@ pub(crate) fn produce(name: &'static str, id: Uuid, acks: i16, records: Option<B
     ProduceRequest { acks, timeout_ms: 5_000, topic_data: vec![topic], ..Default::default() }
 }
 
-/// Error and offset of the one partition.
+/// The error and offset of the only partition.
 pub(crate) fn produced(response: &ProduceResponse) -> (ErrorCode, i64) {
     let partition = &response.responses[0].partition_responses[0];
     (error(partition.error_code), partition.base_offset)
@@ -100,7 +100,7 @@ pub(crate) fn fetch(name: &'static str, id: Uuid, offset: i64) -> FetchRequest {
     FetchRequest { max_wait_ms: 100, min_bytes: 1, topics: vec![topic], ..Default::default() }
 }
 
-/// Error, high watermark and records of the one partition.
+/// The error, high watermark and records of the only partition.
 pub(crate) fn fetched(response: &FetchResponse) -> (ErrorCode, i64, Bytes) {
     let partition = &response.responses[0].partitions[0];
     let records = partition.records.clone().unwrap_or_default();

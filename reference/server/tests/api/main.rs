@@ -1,4 +1,4 @@
-//! The APIs of clients, over real sockets: what is asked byte for byte, and what is answered.
+//! Tests of the client APIs, at the wire level over real sockets.
 
 mod admin;
 mod compatibility;

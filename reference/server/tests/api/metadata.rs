@@ -1,4 +1,4 @@
-//! Metadata, and topics that are created because somebody asks for them.
+//! Metadata, and automatic topic creation.
 
 use highwater_wire::messages::MetadataRequest;
 use highwater_wire::messages::metadata::request::MetadataRequestTopic;

@@ -1,4 +1,4 @@
-//! Names of topics that are reserved, long or used again: with a quorum, and on ZooKeeper.
+//! Reserved, long and reused topic names, with a quorum and on ZooKeeper.
 
 use std::fs;
 
@@ -70,7 +70,7 @@ async fn delete(connection: &mut Connection, name: &str) {
     until("the topic is gone", async || look_up(connection, name, false).await != ErrorCode::NONE).await;
 }
 
-/// Appends a record once the topic has a leader. Its offset.
+/// Appends a record once the topic has a leader, and returns its offset.
 async fn append(connection: &mut Connection, name: &'static str) -> i64 {
     found("a record is acknowledged", async || {
         let (error, offset) =
@@ -159,7 +159,7 @@ fn topic_with_the_longest_name_is_deleted() {
         append(&mut c, name).await;
         delete(&mut c, name).await;
         server.stop().await.expect("it stops");
-        // What a deletion leaves that failed at the rename: a log without `partition.metadata`.
+        // A deletion that fails at the rename leaves this behind: a log without `partition.metadata`.
         let left = place.directory().join(format!("{name}-0"));
         fs::create_dir(&left).expect("it was removed");
         fs::write(left.join("00000000000000000000.log"), batch(&["x"])).expect("written");
@@ -198,7 +198,7 @@ fn log_without_a_topic_id_keeps_its_records() {
         fs::remove_file(log.join(partition_metadata::NAME)).expect("removed");
         let (mut server, mut c) = start(place).await;
         if !server.node().look(|node| node.config().zookeeper).await.expect("it runs") {
-            // Bring it back as the warning says.
+            // Restore it as the warning describes.
             assert_eq!(append(&mut c, "t").await, 0);
             server.stop().await.expect("it stops");
             let mut paths =

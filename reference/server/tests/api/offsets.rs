@@ -55,7 +55,7 @@ fn offset_by_time_of_a_compressed_batch_is_that_of_the_record() {
         let id = create(&mut connection, "t", 1, 1).await;
         for codec in [Codec::None, Codec::Gzip, Codec::Snappy, Codec::Lz4, Codec::Zstd] {
             let base = listed(&mut connection, &list("t", -1), 7).await.1;
-            // Later than what came before, and the newest in the middle.
+            // Later than all earlier records, with the newest in the middle of the batch.
             let first = now_ms() + base * 100;
             let mut builder = BatchBuilder::new(0, 0);
             for delta in [0, 10, 30, 20] {

@@ -1,4 +1,4 @@
-//! Produce: what is appended, and what is refused.
+//! Produce: what is appended, and what is rejected.
 
 use bytes::Bytes;
 use highwater_core::batch::{BatchBuilder, Codec};

@@ -9,7 +9,7 @@ use highwater_wire::{ErrorCode, Message, Uuid};
 use crate::harness::{batch, create, fetch, fetched, produce, produced, with_node};
 use crate::support::{Connection, address, newest};
 
-/// Asks in a session, about what it has.
+/// Sends a fetch in this session.
 async fn in_session(
     connection: &mut Connection,
     session: (i32, i32),
@@ -114,7 +114,7 @@ fn session_is_told_only_what_changed() {
         append(c, id, "news").await;
         let news = in_session(c, (session, 2), nothing_new()).await;
         assert_eq!((fetched(&news).1, fetched(&news).2.is_empty()), (1, false));
-        // From behind the record on there is nothing new again.
+        // Once the fetch offset is past the record, there is nothing new again.
         let on = in_session(c, (session, 3), FetchRequest { max_wait_ms: 0, ..fetch("t", id, 1) }).await;
         assert_eq!((on.error_code, on.responses.len()), (0, 0));
         let topic_id = id;

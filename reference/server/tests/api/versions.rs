@@ -1,4 +1,4 @@
-//! Every API in every version that is advertised.
+//! Every API in every advertised version.
 
 use std::collections::BTreeSet;
 
@@ -40,7 +40,7 @@ fn every_api_answers_in_every_version() {
         let key = "g".into();
         let group = FindCoordinatorRequest { key, coordinator_keys: vec!["g".into()], ..Default::default() };
         every_version(c, group).await;
-        // What is advertised, and nothing else.
+        // APIs between nodes are not advertised to clients.
         let advertised: BTreeSet<i16> = advertised.iter().map(|api| api.api_key).collect();
         for api in [Api::Vote, Api::AlterPartition, Api::BrokerRegistration, Api::AllocateProducerIds] {
             assert!(!advertised.contains(&api.key()), "{api:?} is for nodes");

@@ -1,4 +1,4 @@
-//! Coordinators come and go: what they knew stays.
+//! Group state survives changes of coordinator.
 
 use highwater_codec::compressed;
 
@@ -28,7 +28,7 @@ fn offsets_survive_a_restart_of_their_coordinator() {
         let server = coordinator(&servers, "g").await;
         let mut connection = Connection::open(address(server, "PLAINTEXT")).await;
         assert_eq!(fetched(&mut connection, "g", 0).await, (0, 42));
-        // The generation is the one that had assignments last: its member goes on in it.
+        // The last generation with assignments is restored, so its member carries on.
         assert_eq!(member.heartbeat(&mut connection).await, ErrorCode::NONE);
         assert_eq!(committed(&connection.ask(&member.commit(43), 9).await), ErrorCode::NONE);
         let [server] = servers;
@@ -70,7 +70,7 @@ fn offsets_survive_the_death_of_their_coordinator() {
         assert_ne!(second.config().node_id, id);
         let mut connection = Connection::open(address(second, "PLAINTEXT")).await;
         assert_eq!(fetched(&mut connection, "g", 0).await, (0, 20));
-        // Its member lives on under the new coordinator; with two of three it commits again.
+        // The member survives under the new coordinator, and can commit again with two of three brokers.
         assert_eq!(member.heartbeat(&mut connection).await, ErrorCode::NONE);
         until("it commits", async || {
             let mut connection = Connection::open(address(second, "PLAINTEXT")).await;
@@ -85,7 +85,7 @@ fn offsets_survive_the_death_of_their_coordinator() {
     });
 }
 
-/// Three nodes that serve, and the topics `t` and `__consumer_offsets` on all of them.
+/// Three ready nodes, with the topics `t` and `__consumer_offsets` on all of them.
 async fn three() -> (Vec<crate::support::Place>, Vec<Server>) {
     let places = places(3, &SOON);
     let mut servers = Vec::new();
@@ -111,7 +111,7 @@ async fn three() -> (Vec<crate::support::Place>, Vec<Server>) {
 fn coordinator_that_loads_asks_for_patience_and_then_knows_everything() {
     run(async {
         let (place, server, mut connection) = one().await;
-        // More than a piece of the log, all in one partition.
+        // More than one chunk of log, all in one partition.
         let long: highwater_wire::Str = "n".repeat(4_000).into();
         for offset in 0..200 {
             let mut commit = Member::of("g").commit(offset);
@@ -157,7 +157,8 @@ fn compressed_records_of_offsets_are_loaded() {
     });
 }
 
-/// Writes a committed offset for partition 0 of `t` as a Kafka with `offsets.topic.compression.codec` does, past the coordinator.
+/// Writes a committed offset for partition 0 of `t`, bypassing the coordinator, as Kafka does with
+/// `offsets.topic.compression.codec`.
 async fn write_as_kafka(server: &Server, group: &str, offset: i64, codec: Codec) {
     let record = GroupRecord::OffsetCommit {
         key: OffsetCommitKey { group: group.to_owned(), topic: "t".to_owned(), partition: 0 },

@@ -1,4 +1,4 @@
-//! What these tests share: a cluster, a member of a group, offsets.
+//! Shared helpers: a cluster, a group member, offsets.
 
 use bytes::Bytes;
 use highwater_core::NodeId;
@@ -16,10 +16,10 @@ use highwater_wire::{ErrorCode, Str, Uuid};
 
 use crate::support::{Connection, Place, address, found, newest, places, run, until};
 
-/// One partition of offsets would hide that groups are spread.
+/// With a single offsets partition, the tests would not exercise how groups are spread.
 pub(crate) const PARTITIONS: i32 = 3;
 
-/// Elections and rebalances are quick.
+/// Settings for fast elections and rebalances.
 pub(crate) const SOON: [(&str, &str); 6] = [
     ("controller.quorum.election.timeout.ms", "100"),
     ("controller.quorum.fetch.timeout.ms", "400"),
@@ -29,7 +29,7 @@ pub(crate) const SOON: [(&str, &str); 6] = [
     ("broker.heartbeat.interval.ms", "100"),
 ];
 
-/// Runs a test with a connection to one node that serves and has the topic `t` of two partitions.
+/// Runs a test with a connection to a single ready node that has the two-partition topic `t`.
 pub(crate) fn with_node<F: Future<Output = ()>>(test: impl FnOnce(Server, Connection) -> F) {
     run(async {
         let (_place, server, connection) = one().await;
@@ -37,7 +37,8 @@ pub(crate) fn with_node<F: Future<Output = ()>>(test: impl FnOnce(Server, Connec
     });
 }
 
-/// One node that serves, has the topic `t` and coordinates the group `g`; where it is at home, and a connection to it.
+/// A single ready node that has the topic `t` and coordinates the group `g`, with its place and a connection
+/// to it.
 pub(crate) async fn one() -> (Place, Server, Connection) {
     let further = [&SOON[..], &[("offsets.topic.replication.factor", "1")]].concat();
     let place = places(1, &further).remove(0);
@@ -50,7 +51,7 @@ pub(crate) async fn one() -> (Place, Server, Connection) {
     (place, server, connection)
 }
 
-/// Creates a topic of two partitions. Its id.
+/// Creates a topic with two partitions, and returns its id.
 pub(crate) async fn create(connection: &mut Connection, name: &'static str, replicas: i16) -> Uuid {
     let topic = CreatableTopic {
         name: Str::from_static(name),
@@ -64,7 +65,7 @@ pub(crate) async fn create(connection: &mut Connection, name: &'static str, repl
     response.topics[0].topic_id
 }
 
-/// Errors on which clients ask again.
+/// Whether clients retry on this error.
 pub(crate) fn is_passing(error: i16) -> bool {
     let passing = [
         ErrorCode::COORDINATOR_NOT_AVAILABLE,
@@ -74,7 +75,7 @@ pub(crate) fn is_passing(error: i16) -> bool {
     passing.contains(&ErrorCode(error))
 }
 
-/// Finds the coordinator of a group, and waits until there is one. It may still load.
+/// Waits until a group has a coordinator, and returns it. It may still be loading.
 pub(crate) async fn find(connection: &mut Connection, group: &str) -> NodeId {
     found("the group has a coordinator", async || {
         let keys = vec![group.into()];
@@ -87,19 +88,19 @@ pub(crate) async fn find(connection: &mut Connection, group: &str) -> NodeId {
     .await
 }
 
-/// Waits until the only server has loaded the partition of a group.
+/// Waits until the only server has loaded a group's partition.
 pub(crate) async fn loaded(connection: &mut Connection, group: &str) {
     until("the group is loaded", async || serves(connection, group).await).await;
 }
 
-/// Whether the server at the other end has loaded the partition of a group.
+/// Whether the connected server has loaded a group's partition.
 async fn serves(connection: &mut Connection, group: &str) -> bool {
     let (error, _) = fetched(connection, group, 0).await;
     assert!(error == 0 || is_passing(error), "{error}");
     error == 0
 }
 
-/// The server that leads the partition of a group, once it serves it.
+/// The server that leads a group's partition, once it has loaded it.
 pub(crate) async fn coordinator<'a>(servers: &'a [Server], group: &str) -> &'a Server {
     found("somebody coordinates the group", async || {
         for server in servers {
@@ -113,14 +114,14 @@ pub(crate) async fn coordinator<'a>(servers: &'a [Server], group: &str) -> &'a S
     .await
 }
 
-/// A group of another partition than this one's.
+/// A group that maps to a different partition than this one.
 pub(crate) fn elsewhere(group: &str) -> String {
     let here = partition_of(group, PARTITIONS);
     let others = (0..).map(|number| format!("other-{number}"));
     others.into_iter().find(|other| partition_of(other, PARTITIONS) != here).expect("one of them")
 }
 
-/// A member as its client knows it.
+/// A member's client-side state.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Member {
     pub(crate) group: Str,
@@ -129,7 +130,7 @@ pub(crate) struct Member {
 }
 
 impl Member {
-    /// One that has no id yet.
+    /// A member without an id yet.
     pub(crate) fn of(group: &str) -> Self {
         Self { group: group.into(), generation: -1, ..Self::default() }
     }
@@ -149,7 +150,7 @@ impl Member {
         }
     }
 
-    /// Gets an id, without which nobody joins, once the coordinator has loaded the group.
+    /// Gets the member id needed to join, once the coordinator has loaded the group.
     pub(crate) async fn introduce(&mut self, connection: &mut Connection) {
         loaded(connection, &self.group.clone()).await;
         let response = connection.ask(&self.join(), 9).await;
@@ -157,7 +158,7 @@ impl Member {
         self.id = response.member_id;
     }
 
-    /// Takes the answer to a join.
+    /// Applies a join response.
     pub(crate) fn joined(&mut self, response: &JoinGroupResponse) {
         assert_eq!(response.error_code, 0, "{response:?}");
         assert_eq!(response.member_id, self.id);
@@ -190,7 +191,7 @@ impl Member {
         ErrorCode(connection.ask(&request, 4).await.error_code)
     }
 
-    /// Joins alone and has everything assigned.
+    /// Joins as the only member and assigns everything to itself.
     pub(crate) async fn settle(&mut self, connection: &mut Connection) {
         self.introduce(connection).await;
         let response = connection.ask(&self.join(), 9).await;
@@ -225,7 +226,7 @@ pub(crate) fn committed(response: &OffsetCommitResponse) -> ErrorCode {
     ErrorCode(response.topics[0].partitions[0].error_code)
 }
 
-/// Error and offset of what a group committed for a partition of `t`.
+/// The error and a group's committed offset for a partition of `t`.
 pub(crate) async fn fetched(connection: &mut Connection, group: &str, partition: i32) -> (i16, i64) {
     let topic = OffsetFetchRequestTopics {
         name: "t".into(),

@@ -1,4 +1,4 @@
-//! Groups, over real sockets: what members ask of their coordinator, and what outlives it.
+//! Groups over real sockets: members' requests to their coordinator, and the state that outlives it.
 
 mod coordinators;
 mod harness;

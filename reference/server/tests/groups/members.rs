@@ -1,4 +1,4 @@
-//! Members: join, sync, heartbeat, leave; what of groups is described, listed and deleted.
+//! Members: join, sync, heartbeat, leave. Also describing, listing and deleting groups.
 
 use highwater_wire::ErrorCode;
 use highwater_wire::messages::leave_group::request::MemberIdentity;
@@ -28,7 +28,7 @@ fn second_member_begins_a_rebalance_that_both_share() {
         let mut second_connection = Connection::open(address(&server, "PLAINTEXT")).await;
         second.introduce(&mut second_connection).await;
         second_connection.send(&second.join(), 9).await;
-        // The first learns of it by its heartbeat.
+        // The first member learns of the rebalance through its heartbeat.
         crate::support::until("the first is told to join again", || {
             let (first, server) = (first.clone(), &server);
             async move {
@@ -43,7 +43,7 @@ fn second_member_begins_a_rebalance_that_both_share() {
         let response = second_connection.receive::<JoinGroupRequest>(9).await;
         second.joined(&response);
         assert_eq!((second.generation, response.members.len()), (first.generation, 0));
-        // Who does not lead waits for who does.
+        // The follower waits for the leader's assignment.
         second_connection.send(&second.sync(&[]), 5).await;
         let assignments = [(&first.id, "one"), (&second.id, "two")];
         let synced = first_connection.ask(&first.sync(&assignments), 5).await;

@@ -1,4 +1,4 @@
-//! Committed offsets: in every version, by names and ids, of what there is and what there is not.
+//! Committed offsets: in every version, by name and by id, for existing and missing partitions.
 
 use highwater_wire::messages::offset_delete::request::{
     OffsetDeleteRequestPartition, OffsetDeleteRequestTopic,
@@ -143,7 +143,8 @@ fn recreated_topic_keeps_its_own_offsets_and_none_of_its_predecessor() {
     with_node(async |_server, mut connection| {
         let c = &mut connection;
         for round in 0..4 {
-            // Commit for one partition, in turns. The other's offset belongs to the topic deleted before.
+            // Alternate the partition committed to. The other one's offset belongs to the previously deleted
+            // topic.
             let mut commit = Member::of("g").commit(round.into());
             commit.topics[0].partitions[0].partition_index = round % 2;
             assert_eq!(committed(&c.ask(&commit, 9).await), ErrorCode::NONE);

@@ -8,7 +8,7 @@ use highwater_wire::messages::create_topics::request::CreatableTopic;
 
 use crate::support::{Connection, Place, address, places, run, until};
 
-/// So that elections do not take the time of the test.
+/// Short timeouts, so that elections do not dominate the test's run time.
 const QUICK: &[(&str, &str)] = &[
     ("controller.quorum.fetch.timeout.ms", "400"),
     ("controller.quorum.election.timeout.ms", "200"),
@@ -23,12 +23,12 @@ async fn start(places: &[Place]) -> Vec<Server> {
     servers
 }
 
-/// Whom this node takes for the leader of the quorum.
+/// The quorum leader according to this node.
 async fn leader(server: &Server) -> Option<NodeId> {
     server.node().look(|node| node.quorum().leader()).await.expect("it runs")
 }
 
-/// How many brokers this node knows to be there and not fenced.
+/// The number of registered, unfenced brokers according to this node.
 async fn brokers(server: &Server) -> usize {
     let count =
         server.node().look(|node| node.image().brokers().values().filter(|broker| !broker.fenced).count());
@@ -101,10 +101,10 @@ fn nodes_that_stop_at_once_do_not_wait_for_each_other_for_long() {
 #[test]
 fn last_node_of_a_cluster_stops_without_waiting_for_those_that_are_gone() {
     run(async {
-        // An election that took its time would take more than the test has.
+        // Waiting for an election would exceed the test's time limit.
         let mut places = places(3, &[("controller.quorum.fetch.timeout.ms", "20000")]);
         let servers = start(&places).await;
-        // Nobody but the servers listens, so that nobody does when they have stopped.
+        // Drop the test's copies of the sockets, so that nothing listens once the servers have stopped.
         places.iter_mut().for_each(|place| place.sockets.clear());
         for server in &servers {
             server.serves().await.expect("it serves");

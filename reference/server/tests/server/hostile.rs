@@ -1,4 +1,4 @@
-//! What comes in that should not: it ends its own connection, and nothing else.
+//! Bad input closes its own connection and affects nothing else.
 
 use std::sync::Mutex;
 use std::time::Duration;
@@ -19,7 +19,7 @@ fn framed(content: &[u8]) -> Vec<u8> {
     frame
 }
 
-/// A request's header as far as API, version and correlation, and a client that has no name.
+/// A request header with API, version and correlation id, and a null client id.
 fn header(key: i16, version: i16) -> Vec<u8> {
     let mut bytes = Vec::new();
     bytes.extend_from_slice(&key.to_be_bytes());
@@ -29,7 +29,8 @@ fn header(key: i16, version: i16) -> Vec<u8> {
     bytes
 }
 
-/// Sends these bytes on a connection of their own, which has to be closed without an answer while another goes on.
+/// Sends these bytes on a new connection, and checks that it is closed without a response while another keeps
+/// working.
 fn closes(bytes: &[u8]) {
     run(async {
         let place = &places(1, &[("socket.request.max.bytes", "1000")])[0];
@@ -125,7 +126,7 @@ fn unknown_version_of_api_versions_is_answered_with_those_that_are_known() {
         assert_eq!(response.error_code, ErrorCode::UNSUPPORTED_VERSION.0);
         let of_itself = response.api_keys.iter().find(|api| api.api_key == Api::ApiVersions.key());
         assert_eq!(of_itself.map(|api| api.max_version), Some(*Api::ApiVersions.versions().end()));
-        // The client may ask again on the same connection.
+        // The client can retry on the same connection.
         assert_eq!(connection.ask(&api_versions(), 3).await.error_code, 0);
         server.abandon().await;
     });
@@ -175,7 +176,7 @@ fn client_that_does_not_read_is_not_read_from() {
         let address = address(&server, "PLAINTEXT");
         let mut connection = Connection::open(address).await;
         let request = framed(&header(Api::ApiVersions.key(), 0)).repeat(1000);
-        // Writes until nothing is taken any more: what waits is bounded, so that comes to pass.
+        // Write until the server stops reading. It must, since its queues are bounded.
         let mut written = 0;
         while timeout(Duration::from_millis(500), connection.stream.write_all(&request)).await.is_ok() {
             written += request.len();
@@ -233,7 +234,7 @@ fn random_requests_end_their_connections_only() {
                     let mut connection = Connection::open(address).await;
                     connection.write(&request).await;
                     connection.stream.shutdown().await.expect("its end");
-                    // Answered or not, it ends.
+                    // The connection ends, with or without a response.
                     while connection.frame().await.is_some() {}
                 }
             }
@@ -293,7 +294,7 @@ fn clients_that_vanish_leave_nothing_behind() {
             let mut connection = Connection::open(address).await;
             let fetch = FetchRequest { max_wait_ms: i32::MAX, min_bytes: i32::MAX, ..Default::default() };
             connection.send(&fetch, 4).await;
-            // With a reset, not in good order.
+            // Close with a reset instead of gracefully.
             connection.stream.set_zero_linger().expect("a socket");
         }
         until("all are out", async || server.connections() == 0).await;
@@ -306,7 +307,7 @@ fn clients_that_vanish_leave_nothing_behind() {
 #[cfg(target_os = "linux")]
 #[test]
 fn frames_that_are_announced_and_do_not_come_take_no_memory() {
-    /// What each says that it sends: as much as is allowed.
+    /// The length that each client announces: the maximum allowed.
     const ANNOUNCED: u32 = 100 << 20;
     const CLIENTS: u64 = 200;
     run(async {
@@ -324,14 +325,14 @@ fn frames_that_are_announced_and_do_not_come_take_no_memory() {
         until("all are in", async || server.connections() == connections.len()).await;
         let mut other = Connection::open(address).await;
         assert_eq!(other.ask(&ApiVersionsRequest::default(), 0).await.error_code, 0);
-        // Other tests take some meanwhile, but nothing like that.
+        // Other tests allocate in the meantime, but far less than this.
         let grown = address_space().saturating_sub(before);
         assert!(grown < CLIENTS * u64::from(ANNOUNCED) / 4, "{grown} bytes more were asked of the system");
         server.abandon().await;
     });
 }
 
-/// The most bytes that this process ever had mapped, touched or not.
+/// The peak number of bytes that this process has had mapped, touched or not.
 #[cfg(target_os = "linux")]
 fn address_space() -> u64 {
     let status = std::fs::read_to_string("/proc/self/status").expect("it is there");
@@ -340,10 +341,10 @@ fn address_space() -> u64 {
     kib << 10
 }
 
-/// What servers of all tests log, as warnings.
+/// The warnings logged by the servers of all tests.
 static LOGGED: Mutex<Vec<String>> = Mutex::new(Vec::new());
 
-/// Keeps warnings.
+/// A subscriber that collects warnings.
 struct Log;
 
 impl tracing::Subscriber for Log {
@@ -374,7 +375,7 @@ impl tracing::Subscriber for Log {
 
 #[test]
 fn reason_for_closing_a_connection_is_logged_once_with_its_client() {
-    // The only subscriber of all these tests.
+    // No other test sets a subscriber.
     tracing::subscriber::set_global_default(Log).expect("there is no other");
     run(async {
         let place = &places(1, &[])[0];

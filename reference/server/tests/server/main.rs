@@ -1,4 +1,4 @@
-//! Servers over real sockets, on ports that the system gives.
+//! Servers over real sockets, on ports assigned by the system.
 
 mod cluster;
 mod deployments;

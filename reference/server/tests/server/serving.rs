@@ -58,7 +58,7 @@ fn stop_closes_connections_and_listeners() {
         connection.ask(&ApiVersionsRequest::default(), 0).await;
         server.stop().await.expect("a stop in good order");
         assert_eq!(connection.frame().await, None);
-        // Another test may have been given the port by now, for as long as it takes.
+        // Another test may have the port by now, until it finishes.
         let refused = async {
             while TcpStream::connect(address).await.is_ok() {
                 tokio::time::sleep(Duration::from_millis(50)).await;
@@ -118,7 +118,7 @@ fn observer_fetches_the_metadata_log() {
 
 #[test]
 fn many_idle_connections_take_little_memory() {
-    /// As many as two ends in one process leave files for.
+    /// As many as the file descriptor limit allows with both ends in one process.
     const CONNECTIONS: usize = 400;
     run(async {
         let place = &places(1, &[])[0];

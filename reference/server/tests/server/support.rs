@@ -1,4 +1,4 @@
-//! Servers in directories of their own, and a small client.
+//! Servers in their own directories, and a small client.
 
 use std::future::Future;
 use std::net::{SocketAddr, TcpListener as StdListener};
@@ -20,24 +20,24 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 use tokio::time::{Instant, timeout};
 
-/// Nothing in these tests takes longer.
+/// The timeout for everything in these tests.
 pub(crate) const PATIENCE: Duration = Duration::from_secs(20);
 
 pub(crate) const CLUSTER: &str = "dGVzdHRlc3R0ZXN0dGVzdA";
 
-/// Runs a test on a runtime of its own, which ends with it.
+/// Runs a test on its own runtime, which ends with it.
 pub(crate) fn run(test: impl Future<Output = ()>) {
     let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(2).enable_all().build();
     let runtime = runtime.expect("a runtime");
     runtime.block_on(async { timeout(PATIENCE, test).await.expect("the test takes too long") });
 }
 
-/// Waits until something is so.
+/// Waits until a condition holds.
 pub(crate) async fn until(what: &str, mut is_so: impl AsyncFnMut() -> bool) {
     found(what, async || is_so().await.then_some(())).await;
 }
 
-/// Waits until something is found: by asking again, for what nothing tells of.
+/// Polls until `look` returns a value. For events that have no notification.
 pub(crate) async fn found<T>(what: &str, mut look: impl AsyncFnMut() -> Option<T>) -> T {
     let deadline = Instant::now() + PATIENCE;
     loop {
@@ -49,15 +49,15 @@ pub(crate) async fn found<T>(what: &str, mut look: impl AsyncFnMut() -> Option<T
     }
 }
 
-/// A formatted directory of one node, with the file that configures it and the sockets that are its.
+/// One node's formatted directory, configuration and sockets.
 pub(crate) struct Place {
     pub(crate) config: ServerConfig,
     pub(crate) sockets: Sockets,
-    /// Removed with this.
+    /// Removed on drop.
     _directory: tempfile::TempDir,
 }
 
-/// The places of a cluster of combined nodes with ids from 1 on.
+/// The places for a cluster of combined nodes, with ids from 1.
 pub(crate) fn places(count: usize, further: &[(&str, &str)]) -> Vec<Place> {
     let sockets: Vec<Sockets> = (0..count)
         .map(|_| ["PLAINTEXT", "CONTROLLER"].map(|name| (name.to_owned(), socket())).into())
@@ -102,7 +102,7 @@ fn format(directory: PathBuf, id: i32) {
 }
 
 impl Place {
-    /// Starts the node that is at home here, at the ports that it had before.
+    /// Starts this place's node, on the same ports as before.
     pub(crate) async fn start(&self) -> Server {
         let again = |(name, socket): (&String, &StdListener)| {
             (name.clone(), socket.try_clone().expect("another handle"))
@@ -116,7 +116,7 @@ impl Place {
     }
 }
 
-/// A request for versions as clients send it from version 3 on.
+/// An ApiVersions request as clients send it from version 3.
 pub(crate) fn api_versions() -> ApiVersionsRequest {
     ApiVersionsRequest { client_software_name: "test".into(), client_software_version: "1".into() }
 }
@@ -126,7 +126,7 @@ pub(crate) fn address(server: &Server, name: &str) -> SocketAddr {
     listener.expect("such a listener").address
 }
 
-/// A connection to a server, byte for byte.
+/// A wire-level connection to a server.
 pub(crate) struct Connection {
     pub(crate) stream: TcpStream,
     bytes: BytesMut,
@@ -143,14 +143,14 @@ impl Connection {
         self.stream.write_all(bytes).await.expect("written");
     }
 
-    /// Sends a request without waiting for its answer.
+    /// Sends a request without waiting for its response.
     pub(crate) async fn send<R: Request>(&mut self, request: &R, version: i16) {
         self.correlation += 1;
         let frame = Frame::request(request, version, self.correlation, Some("test".into()));
         self.write(&frame.expect("a frame").to_bytes()).await;
     }
 
-    /// The next frame, without its length; none if the server closed the connection.
+    /// The next frame, without its length prefix. `None` if the server closed the connection.
     pub(crate) async fn frame(&mut self) -> Option<Bytes> {
         loop {
             if let Some(prefix) = self.bytes.first_chunk::<4>() {
@@ -183,7 +183,7 @@ pub(crate) fn newest<R: Request>() -> i16 {
     *R::VERSIONS.end()
 }
 
-/// Asks in all versions: what comes back is an answer of the same version.
+/// Sends a request in every version, and checks that each response decodes in the same version.
 pub(crate) async fn every_version<R: Request>(connection: &mut Connection, request: R) {
     for version in R::VERSIONS {
         connection.send(&request, version).await;

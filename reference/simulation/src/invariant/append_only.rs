@@ -1,4 +1,4 @@
-//! LAO: who leads never cuts its own log.
+//! LAO: a leader never truncates its own log.
 
 use highwater_core::Offset;
 

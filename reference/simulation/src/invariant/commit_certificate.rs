@@ -1,4 +1,4 @@
-//! QC: what a quorum leader calls committed is on the disks of a majority of the voters.
+//! QC: whatever a quorum leader considers committed is on the disks of a majority of the voters.
 
 use super::Check;
 use crate::ledger::{Ledger, METADATA, members};
@@ -15,7 +15,8 @@ pub(super) fn moved(ledger: &Ledger, node: usize) -> Check {
             .replica(*voter, METADATA)
             .is_some_and(|replica| replica.flushed >= end && replica.shadow.agrees(&leader.shadow, end))
     };
-    // A voter whose disk was lost may have been counted before. It votes no more, so that every majority contains the others.
+    // A voter that lost its disk may have been counted earlier. It no longer votes, so every majority
+    // includes the other holders.
     let holders = members(ledger.voters)
         .filter(holds)
         .fold(ledger.wiped & ledger.voters, |set, voter| set | 1 << voter);

@@ -1,4 +1,4 @@
-//! CTRL: what controllers committed goes one way: broker epochs, leader epochs and partition epochs never go back.
+//! CTRL: committed metadata is monotonic: broker epochs, leader epochs and partition epochs never decrease.
 
 use std::collections::BTreeSet;
 
@@ -11,7 +11,8 @@ use super::{Check, election};
 use crate::ledger::{Crashed, Ledger, LogIndex, Loss};
 use crate::{Invariant, Violation};
 
-/// A batch of the metadata log was committed: applies it to the books, checks what it changed, and returns the partitions that have to be looked at.
+/// Applies a committed metadata batch to the ledger and checks its changes. Returns the partitions that need
+/// checking.
 pub(crate) fn metadata_committed(
     ledger: &mut Ledger,
     bytes: &[u8],
@@ -50,7 +51,7 @@ pub(crate) fn metadata_committed(
     settle(ledger, partitions, &brokers)
 }
 
-/// A record changed a partition: it goes one way, and its leader may lead.
+/// Checks a record's change to a partition: its epochs are monotonic and its leader is eligible.
 fn partition_changed(
     ledger: &mut Ledger,
     (topic, partition): (Uuid, i32),
@@ -71,7 +72,7 @@ fn partition_changed(
         && after.leader.is_some_and(|leader| before.last_known_elr == [leader])
     {
         ledger.forsaken += 1;
-        // Who led last is elected (KIP-966). It has all that was committed, unless its disk has lost it.
+        // The last leader is elected (KIP-966). It has everything committed, unless its disk lost it.
         if ledger.has_lost_committed(after.leader, log) {
             ledger.logs[log]
                 .tainted
@@ -91,7 +92,7 @@ fn touched(ledger: &Ledger, record: &MetadataRecord) -> Vec<(Uuid, i32)> {
             let partitions = ledger.image.topic(record.topic).map(|topic| topic.partitions.keys());
             partitions.into_iter().flatten().map(|&partition| (record.topic, partition)).collect()
         }
-        // Of the named topic, or of all: those where there is something to clear.
+        // The partitions with something to clear, in the named topic or in all topics.
         MetadataRecord::ClearElr(record) => {
             let named = ledger.image.topic_id(&record.topic);
             let topics = ledger.image.topics().iter();
@@ -126,7 +127,7 @@ fn broker_epoch(ledger: &Ledger, record: &MetadataRecord) -> Check {
     let MetadataRecord::RegisterBroker(record) = record else { return Ok(()) };
     let broker = ledger.image.broker(record.broker);
     let known = broker.map_or(-1, |broker| broker.epoch);
-    // The same process may register again, and stays who it is (KAFKA-16952).
+    // The same process may register again and keep its epoch (KAFKA-16952).
     let again = broker.is_some_and(|broker| broker.incarnation == record.incarnation);
     if record.broker_epoch > known || again && record.broker_epoch == known {
         return Ok(());
@@ -138,7 +139,7 @@ fn broker_epoch(ledger: &Ledger, record: &MetadataRecord) -> Check {
     ))
 }
 
-/// Takes the changed partitions into the books, and checks them as the batch leaves them.
+/// Records the changed partitions in the ledger, and checks their state after the batch.
 fn settle(
     ledger: &mut Ledger,
     partitions: BTreeSet<(Uuid, i32)>,
@@ -202,8 +203,8 @@ fn epochs(ledger: &Ledger, log: LogIndex, before: &PartitionState, after: &Parti
     ))
 }
 
-/// A replica that crashed is as good as any once it has left the ISR and come back. Without eligible leader replicas the last member does
-/// not leave, and what it lost is lost by right.
+/// A crashed replica counts as healthy again once it has left the ISR and rejoined. Without eligible leader
+/// replicas the last member never leaves, so whatever it lost is an allowed loss.
 fn forgive(ledger: &mut Ledger, log: LogIndex) {
     let elr = ledger.elr;
     let epoch_of = |node: usize| ledger.image.broker(ledger.ids[node]).map_or(-1, |broker| broker.epoch);
@@ -214,7 +215,7 @@ fn forgive(ledger: &mut Ledger, log: LogIndex) {
     }
     let is_back = |one: &Crashed| isr >> one.node & 1 == 1 && epoch_of(one.node) > one.broker_epoch;
     let lost = !elr && crashed.iter().any(|one| one.loss > Loss::Nothing && !one.left && is_back(one));
-    // Or it is last already, and stays in it whoever comes back first.
+    // Or it is already the last member, and stays in the ISR whichever replica returns first.
     let lost = lost || !elr && crashed.iter().any(|one| one.loss > Loss::Nothing && isr == 1 << one.node);
     crashed.retain(|one| !(one.left && is_back(one)));
     let book = &mut ledger.logs[log];

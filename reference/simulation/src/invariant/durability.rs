@@ -1,4 +1,5 @@
-//! DUR: what was acknowledged to `acks=all` is committed, is held by the leader of the newest epoch and by whoever may be elected.
+//! DUR: records acknowledged with `acks=all` are committed, and are held by the newest epoch's leader and by
+//! every electable replica.
 
 use highwater_core::Offset;
 
@@ -6,7 +7,7 @@ use super::Check;
 use crate::ledger::{Ledger, LogIndex, members, told};
 use crate::{Invariant, Violation};
 
-/// A leader has acknowledged the batch that begins at `base` to a producer that asked for all.
+/// Checks a leader's acknowledgement of the batch at `base` to a producer with `acks=all`.
 pub(crate) fn acknowledged(ledger: &mut Ledger, node: usize, log: LogIndex, base: Offset) -> Check {
     let Some(replica) = ledger.replica(node, log) else { return Ok(()) };
     let held = replica.shadow.batch_at(base).copied();

@@ -1,4 +1,5 @@
-//! ELECT: a leader comes from ISR or ELR, unless unclean election is allowed; nobody fenced leads or is in the ISR.
+//! ELECT: a leader comes from the ISR or ELR, unless unclean election is allowed. No fenced broker leads or
+//! is in the ISR.
 
 use highwater_core::partition::{LeaderRecovery, PartitionState};
 
@@ -6,14 +7,15 @@ use super::Check;
 use crate::ledger::{Ledger, LogIndex, members};
 use crate::{Invariant, Violation};
 
-/// Whether the change of a partition elects a leader that may lack records.
+/// Whether a partition change elects a leader that may lack records.
 pub(super) fn is_unclean(before: &PartitionState, after: &PartitionState) -> bool {
     let elected = after.leader.filter(|_| after.leader_epoch > before.leader_epoch);
     elected.is_some_and(|leader| !before.isr.contains(&leader) && !before.elr.contains(&leader))
         || (after.recovery == LeaderRecovery::Recovering && before.recovery == LeaderRecovery::Recovered)
 }
 
-/// A leader was elected that may lack records: only where that is allowed, which taints the partition.
+/// Checks the election of a leader that may lack records. It is only legal where allowed, which taints the
+/// partition.
 pub(super) fn elected(
     ledger: &Ledger,
     log: LogIndex,
@@ -35,7 +37,7 @@ pub(super) fn elected(
     ))
 }
 
-/// What a batch of metadata leaves.
+/// Checks a partition's state after a metadata batch.
 pub(super) fn changed(ledger: &Ledger, log: LogIndex) -> Check {
     let Some(after) = &ledger.logs[log].state else { return Ok(()) };
     let wrong = |found: String, expected: String| Err(Violation::new(Invariant::Election, found, expected));
@@ -48,7 +50,7 @@ pub(super) fn changed(ledger: &Ledger, log: LogIndex) -> Check {
             "an unfenced leader that is in the ISR".to_owned(),
         );
     }
-    // Without eligible leader replicas the last member stays, fenced or not.
+    // Without eligible leader replicas, the last member stays even if it is fenced.
     let outside = members(ledger.logs[log].isr).find(|&node| fenced(node));
     match outside {
         Some(node) if ledger.elr || after.isr.len() > 1 => wrong(

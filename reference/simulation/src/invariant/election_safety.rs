@@ -1,4 +1,4 @@
-//! ES: at most one leader an epoch, ever.
+//! ES: there is never more than one leader per epoch.
 
 use highwater_core::Epoch;
 

@@ -1,4 +1,4 @@
-//! HWM: the quorum's high watermark never falls on a node while it is up.
+//! HWM: the quorum's high watermark never decreases on a node while it is up.
 
 use highwater_core::Offset;
 

@@ -1,4 +1,4 @@
-//! LC: who leads the quorum holds all that was committed in earlier epochs.
+//! LC: the quorum leader holds everything that was committed in earlier epochs.
 
 use super::Check;
 use crate::ledger::{Ledger, METADATA};

@@ -1,4 +1,4 @@
-//! LM and UNIQ: an offset and epoch are one batch, ever, and the same batches come before it.
+//! LM and UNIQ: an offset and epoch always identify the same batch, preceded by the same batches.
 
 use super::Check;
 use crate::ledger::{Held, Ledger, LogIndex, told};

@@ -1,8 +1,9 @@
-//! What must hold in every world: one file an invariant; [`Invariant`](crate::Invariant) has them in a table.
+//! The invariants of every world, one per file. [`Invariant`](crate::Invariant) lists them in a table.
 //!
-//! Each check looks at what a step changed and at nothing else. What the checks assume is what the models assume (`specs/isr.md`):
-//! fewer than `min.insync.replicas` replicas of a partition have lost their tails and are not back in the ISR. Where a world goes beyond
-//! that, or elects uncleanly, the partition is **tainted**: of it nothing more is claimed than that logs match and that an epoch has one leader.
+//! Each check only examines what a step changed. The checks make the same assumption as the models
+//! (`specs/isr.md`): fewer than `min.insync.replicas` replicas of a partition have lost their tails and not
+//! yet rejoined the ISR. If a world breaks that assumption, or has an unclean election, the partition is
+//! **tainted**. Only log matching and one leader per epoch are then checked for it.
 
 mod append_only;
 mod commit_certificate;
@@ -28,15 +29,15 @@ use crate::Violation;
 use crate::ledger::{Held, Ledger, LogIndex, METADATA};
 use highwater_core::{Epoch, Offset};
 
-/// Whether something holds.
+/// The result of a check.
 pub(crate) type Check = Result<(), Violation>;
 
-/// A node has appended a batch.
+/// Called when a node has appended a batch.
 pub(crate) fn appended(ledger: &mut Ledger, node: usize, log: LogIndex, held: Held) -> Check {
     log_matching::appended(ledger, node, log, held)
 }
 
-/// A node is about to cut its log to `end`.
+/// Called when a node is about to truncate its log to `end`.
 pub(crate) fn truncating(
     ledger: &Ledger,
     node: usize,
@@ -48,17 +49,17 @@ pub(crate) fn truncating(
     state_machine::truncating(ledger, node, log, end)
 }
 
-/// A node has begun to lead an epoch.
+/// Called when a node starts to lead an epoch.
 pub(crate) fn elected(ledger: &mut Ledger, node: usize, log: LogIndex, epoch: Epoch) -> Check {
     election_safety::elected(ledger, node, log, epoch)
 }
 
-/// A node leads, and its log in the books is what it leads with.
+/// Called when a node leads, once the ledger has the log it leads with.
 pub(crate) fn leads(ledger: &Ledger, node: usize, log: LogIndex) -> Check {
     if log == METADATA { leader_completeness::leads(ledger, node) } else { Ok(()) }
 }
 
-/// A node's high watermark has moved from `before`. Returns whether anything was committed that was not before.
+/// Called when a node's high watermark has moved from `before`. Returns whether anything new was committed.
 pub(crate) fn high_watermark_moved(
     ledger: &mut Ledger,
     node: usize,
@@ -72,7 +73,8 @@ pub(crate) fn high_watermark_moved(
     state_machine::moved(ledger, node, log)
 }
 
-/// Something about a partition has changed: a log, a high watermark, a role, the ISR, a registration.
+/// Called when anything about a partition has changed: a log, a high watermark, a role, the ISR, a
+/// registration.
 pub(crate) fn partition_changed(ledger: &Ledger, log: LogIndex) -> Check {
     if log == METADATA || ledger.logs[log].tainted.is_some() || ledger.logs[log].state.is_none() {
         return Ok(());

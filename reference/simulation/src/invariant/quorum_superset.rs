@@ -1,4 +1,5 @@
-//! RQS: the set by which the leader of the newest epoch moves its high watermark contains the controller's ISR.
+//! RQS: the set of replicas that the newest epoch's leader uses to advance its high watermark contains the
+//! controller's ISR.
 
 use super::Check;
 use crate::ledger::{Ledger, LogIndex};

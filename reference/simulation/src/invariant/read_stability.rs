@@ -1,10 +1,10 @@
-//! READ: what a consumer read is committed, and the leader of the newest epoch holds it.
+//! READ: whatever a consumer has read is committed, and the newest epoch's leader holds it.
 
 use super::Check;
 use crate::ledger::{Batch, Ledger, LogIndex, told};
 use crate::{Invariant, Violation};
 
-/// A node has given a consumer this batch.
+/// Checks a batch that a node has served to a consumer.
 pub(crate) fn read(ledger: &mut Ledger, node: usize, log: LogIndex, batch: Batch) -> Check {
     let book = &mut ledger.logs[log];
     if book.tainted.is_some() || book.state.is_none() {

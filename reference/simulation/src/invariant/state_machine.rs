@@ -1,4 +1,4 @@
-//! SMS: what is below one high watermark is the same below every other, and nobody cuts below its own.
+//! SMS: all replicas agree below their high watermarks, and none truncates below its own.
 
 use highwater_core::Offset;
 
@@ -21,7 +21,8 @@ pub(super) fn truncating(ledger: &Ledger, node: usize, log: LogIndex, end: Offse
     ))
 }
 
-/// Compares what a node's high watermark covers with what was committed before, and adds to that what is new.
+/// Compares the records below a node's high watermark with the committed log, and extends that with the new
+/// ones.
 pub(super) fn moved(ledger: &mut Ledger, node: usize, log: LogIndex) -> Result<bool, Violation> {
     if ledger.logs[log].tainted.is_some() {
         return Ok(false);

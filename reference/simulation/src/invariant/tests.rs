@@ -1,4 +1,4 @@
-//! Each check catches a hand-made bad history, and lets the good one beside it pass.
+//! Each check rejects a constructed bad history, and accepts the corresponding good one.
 
 use highwater_core::controller::{PartitionRecord, RegisterBrokerRecord, TopicRecord};
 use highwater_core::partition::{LeaderRecovery, PartitionState};
@@ -9,7 +9,7 @@ use super::*;
 use crate::Invariant;
 use crate::ledger::{Batch, Crashed, Loss};
 
-/// Three nodes that are voters and hold one partition, all of them in its ISR.
+/// Three voters that hold one partition, all of them in its ISR.
 fn ledger() -> (Ledger, LogIndex) {
     let ids = vec![NodeId(1), NodeId(2), NodeId(3)];
     let mut ledger = Ledger::new(ids.clone(), 0b111, 2, true);
@@ -250,7 +250,7 @@ fn read_of_what_is_not_committed_breaks_read_stability() {
     assert_eq!(broken(read(&mut ledger, 0, log, batch(6))), Invariant::ReadStability);
 }
 
-/// The partition in the committed metadata, its replicas on the disks that the nodes have.
+/// Adds the partition to the committed metadata, with its replicas on the nodes' current disks.
 fn place(ledger: &mut Ledger) {
     let nodes = ledger.ids.clone();
     for (node, member) in ledger.nodes.iter_mut().enumerate() {
@@ -281,7 +281,7 @@ fn replica_placed_on_a_disk_lost_since_counts_as_lost() {
     for (lost, expected) in [(false, Loss::Nothing), (true, Loss::Records)] {
         let (mut ledger, log) = ledger();
         place(&mut ledger);
-        // n3 starts again, and has not registered yet.
+        // n3 has restarted, and has not registered yet.
         ledger.nodes[2].broker_epoch = None;
         if lost {
             ledger.nodes[2].directory = Uuid(0x2000);

@@ -1,6 +1,7 @@
-//! What the world knows of all nodes at once, and no node does: every log, who leads, what was committed, acknowledged, read.
+//! The global view that no single node has: every log, every leader, and what was committed, acknowledged and
+//! read.
 //!
-//! The ledger keeps books and judges nothing; the [invariants](crate::invariant) judge.
+//! The ledger only records. The [invariants](crate::invariant) do the checking.
 
 mod shadow;
 
@@ -13,92 +14,94 @@ use highwater_core::{Epoch, NodeId, Offset, Uuid};
 use highwater_node::message::LogId;
 use rustc_hash::FxHashMap;
 
-/// A set of nodes, a bit for each index.
+/// A set of nodes, one bit per index.
 pub(crate) type NodeSet = u32;
 
-/// The index of a log in the ledger; [`METADATA`] is that of the metadata log.
+/// The index of a log in the ledger. The metadata log is [`METADATA`].
 pub(crate) type LogIndex = usize;
 
 /// The metadata log.
 pub(crate) const METADATA: LogIndex = 0;
 
-/// The books.
+/// The global state of a world.
 #[derive(Debug)]
 pub(crate) struct Ledger {
     pub(crate) ids: Vec<NodeId>,
     pub(crate) nodes: Vec<Member>,
     pub(crate) logs: Vec<LogBook>,
     index: FxHashMap<LogId, LogIndex>,
-    /// The metadata as committed.
+    /// The committed metadata.
     pub(crate) image: Image,
     /// The voters of the metadata quorum.
     pub(crate) voters: NodeSet,
-    /// Those whose disk was lost since: they are other replicas now, and vote no more.
+    /// Voters that have lost their disks. They count as different replicas and no longer vote.
     pub(crate) wiped: NodeSet,
-    /// `min.insync.replicas` of topics that do not say otherwise.
+    /// The default `min.insync.replicas`.
     min_isr: usize,
-    /// Whether eligible leader replicas are kept.
+    /// Whether eligible leader replicas are tracked.
     pub(crate) elr: bool,
-    /// How often who led last was elected, since nobody was eligible any more.
+    /// How often the last leader was elected because no replica was eligible.
     pub(crate) forsaken: u64,
 }
 
 /// A node.
 #[derive(Debug, Default)]
 pub(crate) struct Member {
-    /// It runs (or is paused).
+    /// Whether it is running or paused.
     pub(crate) up: bool,
-    /// The identity of its disk; that of a new one once it has lost the old.
+    /// The id of its current disk, which changes when the disk is lost.
     pub(crate) directory: Uuid,
-    /// Its broker epoch in this start, once it is registered.
+    /// Its broker epoch since its last start, once it is registered.
     pub(crate) broker_epoch: Option<i64>,
     /// Its replicas, by log.
     pub(crate) replicas: Vec<Option<Replica>>,
 }
 
-/// A log of a node and what the node believes about it.
+/// A node's copy of a log, and the node's view of its state.
 #[derive(Debug, Default, Clone)]
 pub(crate) struct Replica {
     pub(crate) shadow: Shadow,
     pub(crate) flushed: Offset,
     pub(crate) leads: bool,
     pub(crate) epoch: Epoch,
-    /// 0 where it is not known.
+    /// 0 if unknown.
     pub(crate) high_watermark: Offset,
-    /// The ISR together with the one that is asked for.
+    /// The union of the committed and proposed ISRs.
     pub(crate) maximal_isr: NodeSet,
 }
 
-/// A log, whoever holds it.
+/// The state of a log across all its replicas.
 #[derive(Debug)]
 pub(crate) struct LogBook {
     pub(crate) id: LogId,
     /// Every batch that any node ever held, by base offset and epoch.
     pub(crate) seen: FxHashMap<(Offset, Epoch), Held>,
-    /// The bytes of the metadata log's batches that are not committed yet.
+    /// The bytes of the metadata log's uncommitted batches.
     pub(crate) bytes: FxHashMap<(Offset, Epoch), Bytes>,
-    /// What was below any high watermark.
+    /// Everything that has been below any high watermark.
     pub(crate) committed: Shadow,
-    /// Up to where something was committed by the leader of which epoch, in the order in which it was.
+    /// Each committed end offset and the epoch of the leader that committed it, in commit order.
     pub(crate) commits: Vec<(Offset, Epoch)>,
-    /// Who led which epoch.
+    /// The leader of each epoch.
     pub(crate) leaders: FxHashMap<Epoch, usize>,
-    /// The partition as committed; none of the metadata log, and of what was deleted.
+    /// The committed partition state. `None` for the metadata log and for deleted partitions.
     pub(crate) state: Option<PartitionState>,
-    /// `min.insync.replicas`, where its topic says so.
+    /// The topic's own `min.insync.replicas`, if set.
     pub(crate) min_isr: Option<usize>,
-    /// Replicas as sets.
+    /// The ISR and ELR as node sets.
     pub(crate) isr: NodeSet,
     pub(crate) elr: NodeSet,
-    /// Something was lost that replication cannot keep: nothing is claimed of this partition any more, but that logs match.
+    /// Set after a loss that replication cannot prevent. From then on only log matching is checked for this
+    /// partition.
     pub(crate) tainted: Option<&'static str>,
-    /// Records were deleted on request. Logs are compared by digests of whole prefixes, which replicas then need not share.
+    /// Whether records were deleted on request. Replicas may then differ in the prefix digests by which logs
+    /// are compared.
     pub(crate) trimmed: bool,
-    /// Replicas that crashed, as far as they are not back in the ISR since.
+    /// Replicas that crashed and have not rejoined the ISR since.
     pub(crate) crashed: Vec<Crashed>,
-    /// Everything below was acknowledged to somebody who asked for `acks=all`, or lies before such.
+    /// The end of the last batch acknowledged with `acks=all`.
     pub(crate) acknowledged: Offset,
-    /// Everything below was read by a consumer, or lies before such.
+    /// The end of the last batch that any consumer has read.
     pub(crate) read: Offset,
 }
 
@@ -106,9 +109,9 @@ pub(crate) struct LogBook {
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Crashed {
     pub(crate) node: usize,
-    /// The broker epoch under which it did.
+    /// Its broker epoch at the time of the crash.
     pub(crate) broker_epoch: i64,
-    /// It has left the ISR since.
+    /// Whether it has left the ISR since.
     pub(crate) left: bool,
     pub(crate) loss: Loss,
 }
@@ -118,7 +121,7 @@ pub(crate) struct Crashed {
 pub(crate) enum Loss {
     /// Nothing.
     Nothing,
-    /// Its restart will tell.
+    /// Unknown until it restarts.
     Perhaps,
     /// Records.
     Records,
@@ -143,7 +146,7 @@ impl Ledger {
         ledger
     }
 
-    /// The index of a log; it gets one if it has none.
+    /// The index of a log, assigning one if needed.
     pub(crate) fn log(&mut self, id: LogId) -> LogIndex {
         let next = self.logs.len();
         let index = *self.index.entry(id).or_insert(next);
@@ -168,13 +171,13 @@ impl Ledger {
         nodes.iter().filter_map(|&id| self.node(id)).fold(0, |set, index| set | 1 << index)
     }
 
-    /// A set of nodes for people.
+    /// Formats a set of nodes for messages.
     pub(crate) fn told(&self, set: NodeSet) -> String {
         let names: Vec<String> = members(set).map(|node| self.ids[node].to_string()).collect();
         format!("{{{}}}", names.join(","))
     }
 
-    /// A log for people.
+    /// Formats a log's name for messages.
     pub(crate) fn name(&self, log: LogIndex) -> String {
         match self.logs[log].id {
             LogId::Metadata => "the metadata log".to_owned(),
@@ -191,7 +194,7 @@ impl Ledger {
         self.nodes[node].replicas.get(log)?.as_ref()
     }
 
-    /// The replica of a node; it gets an empty one if it has none.
+    /// A node's replica, creating an empty one if needed.
     pub(crate) fn replica_mut(&mut self, node: usize, log: LogIndex) -> &mut Replica {
         let replicas = &mut self.nodes[node].replicas;
         if replicas.len() <= log {
@@ -207,15 +210,16 @@ impl Ledger {
         member.up && member.broker_epoch.is_some() && member.broker_epoch == known
     }
 
-    /// Whether a node is, or is to be, a replica of a partition.
+    /// Whether a node is a replica of a partition, or is assigned to become one.
     pub(crate) fn is_assigned(&self, node: usize, log: LogIndex) -> bool {
         let state = self.logs[log].state.as_ref();
         self.replica(node, log).is_some()
             || state.is_some_and(|state| state.replicas.contains(&self.ids[node]))
     }
 
-    /// Whether the controller placed a replica on a disk that its node has lost since. The placement may be committed after the loss,
-    /// and then no replica was ever there; it is lost all the same, for the new disk may not lead (KIP-858).
+    /// Whether the controller placed a replica on a disk that its node has since lost. The placement may be
+    /// committed after the loss, in which case the replica never existed. It still counts as lost, because
+    /// the new disk may not lead (KIP-858).
     pub(crate) fn is_on_lost_disk(&self, node: usize, log: LogIndex) -> bool {
         let LogId::Partition(partition) = self.logs[log].id else { return false };
         let Some(placed) = self.image.registration(partition.topic, partition.partition) else {
@@ -226,9 +230,9 @@ impl Ledger {
         directory.is_some_and(|&directory| directory != self.nodes[node].directory)
     }
 
-    /// Whether nobody of a partition, as it was, may be eligible any more, and rightly so: all of ISR and ELR crashed, and end their
-    /// eligibility by registering anew. That takes more crashes than replication stands, or nothing was committed, and so
-    /// nothing can be lost.
+    /// Whether a partition in state `was` may legitimately have no eligible replica left: all of its ISR and
+    /// ELR crashed, and lose their eligibility when they register again. That requires either more crashes
+    /// than replication tolerates, or that nothing was committed and so nothing can be lost.
     pub(crate) fn is_forsaken(&self, log: LogIndex, was: &PartitionState) -> bool {
         let book = &self.logs[log];
         let eligible = self.set(&was.isr) | self.set(&was.elr);
@@ -236,7 +240,8 @@ impl Ledger {
         eligible & !crashed == 0 && (book.is_beyond(self.min_isr(log)) || book.committed.end() == 0)
     }
 
-    /// Whether a replica lost records in a crash that it has not made up for, where any were committed.
+    /// Whether the log has committed records and this replica has not yet recovered from losing records in a
+    /// crash.
     pub(crate) fn has_lost_committed(&self, node: Option<NodeId>, log: LogIndex) -> bool {
         let book = &self.logs[log];
         let node = node.and_then(|node| self.node(node));
@@ -244,7 +249,8 @@ impl Ledger {
             && book.crashed.iter().any(|one| Some(one.node) == node && one.loss > Loss::Nothing)
     }
 
-    /// A partition is new. Whoever of its ISR lies crashed, or has not registered since, will end its eligibility when it does.
+    /// Records a new partition. Any ISR member that is down, or has not registered since restarting, will
+    /// lose its eligibility when it registers.
     pub(crate) fn placed(&mut self, log: LogIndex) {
         for node in members(self.logs[log].isr).filter(|&node| !self.is_registered(node)).collect::<Vec<_>>()
         {
@@ -253,14 +259,14 @@ impl Ledger {
         }
     }
 
-    /// A replica crashed. More loss than replication can stand, and nothing is claimed any more.
+    /// Records a replica's crash. Taints the partition if the loss is more than replication tolerates.
     pub(crate) fn crashed(&mut self, node: usize, log: LogIndex, loss: Loss) {
         let broker_epoch = self.image.broker(self.ids[node]).map_or(-1, |broker| broker.epoch);
         let min_isr = self.min_isr(log);
         let book = &mut self.logs[log];
         let left = book.isr >> node & 1 == 0;
         match book.crashed.iter_mut().find(|one| one.node == node) {
-            // It may have come back in between, and crashed again.
+            // It may have come back in the meantime and crashed again.
             Some(known) => *known = Crashed { node, broker_epoch, left, loss: known.loss.max(loss) },
             None => book.crashed.push(Crashed { node, broker_epoch, left, loss }),
         }
@@ -272,7 +278,7 @@ impl Ledger {
         }
     }
 
-    /// Who presumes to lead a log, among those that run.
+    /// The running nodes that believe they lead a log.
     pub(crate) fn presumed_leaders(&self, log: LogIndex) -> impl Iterator<Item = (usize, &Replica)> {
         self.nodes.iter().enumerate().filter(|(_, member)| member.up).filter_map(move |(node, member)| {
             let replica = member.replicas.get(log)?.as_ref()?;
@@ -280,7 +286,7 @@ impl Ledger {
         })
     }
 
-    /// The leader of a partition's newest epoch, once it knows.
+    /// The leader of a partition's newest epoch, once it knows that it leads.
     pub(crate) fn newest_leader(&self, log: LogIndex) -> Option<(usize, &Replica)> {
         let state = self.logs[log].state.as_ref()?;
         let node = self.node(state.leader?)?;
@@ -296,8 +302,9 @@ impl LogBook {
         self.crashed.iter().filter(|crashed| crashed.loss > Loss::Nothing).count()
     }
 
-    /// Whether so many replicas crashed and are not back that those who are eligible may have nothing: a restart without the marker of
-    /// a clean stop ends eligibility, whether anything was lost or not (KIP-966).
+    /// Whether so many replicas have crashed and not rejoined that the eligible ones may hold nothing. A
+    /// restart without the clean shutdown marker ends eligibility, whether or not anything was lost
+    /// (KIP-966).
     pub(crate) fn is_beyond(&self, min_isr: usize) -> bool {
         self.crashed.len() >= min_isr
     }

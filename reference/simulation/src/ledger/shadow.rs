@@ -1,4 +1,4 @@
-//! What a log holds, batch by batch, without the bytes: so that two prefixes compare in one step.
+//! A log's batches without their bytes, so that two prefixes can be compared in constant time.
 
 use highwater_core::{Epoch, Offset};
 
@@ -11,30 +11,30 @@ pub(crate) struct Batch {
     pub(crate) end: Offset,
     /// Its leader epoch.
     pub(crate) epoch: Epoch,
-    /// Stands for its content.
+    /// A digest of its content.
     pub(crate) digest: u64,
 }
 
-/// A batch in its place.
+/// A batch at its position in a log.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Held {
     /// The batch.
     pub(crate) batch: Batch,
-    /// Stands for it and for all before it.
+    /// The chained digest of this batch and all before it.
     pub(crate) chain: u64,
 }
 
-/// A log, as far as comparing goes.
+/// A log, reduced to what comparisons need.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Shadow {
     start: Offset,
-    /// The chain of all before `start`.
+    /// The chained digest of everything before `start`.
     base: u64,
     held: Vec<Held>,
 }
 
 impl Held {
-    /// This batch after all that `before` stands for.
+    /// Chains this batch onto the digest `before`.
     pub(crate) fn after(before: u64, batch: Batch) -> Self {
         let mut chain = before;
         for part in [batch.base as u64, u64::from(batch.epoch.unsigned_abs()), batch.digest] {
@@ -46,7 +46,7 @@ impl Held {
 }
 
 impl Shadow {
-    /// An empty log that goes on at `start`, after all that `base` stands for.
+    /// An empty log that starts at `start`, after a prefix with the digest `base`.
     pub(crate) fn empty_from(start: Offset, base: u64) -> Self {
         Self { start, base, held: Vec::new() }
     }
@@ -74,13 +74,13 @@ impl Shadow {
         held
     }
 
-    /// Cuts what is at and after `end`, whole batches.
+    /// Removes whole batches at and after `end`.
     pub(crate) fn truncate_to(&mut self, end: Offset) {
         let kept = self.held.partition_point(|held| held.batch.end <= end);
         self.held.truncate(kept);
     }
 
-    /// Forgets whole batches before `start`.
+    /// Drops whole batches before `start`.
     pub(crate) fn forget_before(&mut self, start: Offset) {
         let gone = self.held.partition_point(|held| held.batch.end <= start);
         if let Some(last) = gone.checked_sub(1) {
@@ -102,7 +102,8 @@ impl Shadow {
         self.held.get(index).filter(|held| held.batch.base == base)
     }
 
-    /// What all records below `offset` come to; `None` if they are not all there, or if the log starts after `offset`.
+    /// The digest of all records below `offset`. `None` if they are not all there, or if the log starts after
+    /// `offset`.
     pub(crate) fn mark(&self, offset: Offset) -> Option<u64> {
         if offset < self.start || offset > self.end() {
             return None;
@@ -115,12 +116,12 @@ impl Shadow {
         Some(if held.batch.end == offset {
             held.chain
         } else {
-            // In the middle of a batch: the batch as a whole, and how far.
+            // Inside a batch, combine the whole batch's digest with the offset.
             held.chain ^ (offset as u64).wrapping_mul(0xff51_afd7_ed55_8ccd)
         })
     }
 
-    /// Whether this log has the records below `offset` that `other` has. What a log has forgotten it had.
+    /// Whether this log has the same records as `other` below `offset`. A dropped prefix counts as matching.
     pub(crate) fn agrees(&self, other: &Shadow, offset: Offset) -> bool {
         if offset <= self.start || offset <= other.start {
             return self.end() >= offset;
@@ -128,7 +129,7 @@ impl Shadow {
         matches!((self.mark(offset), other.mark(offset)), (Some(mine), Some(its)) if mine == its)
     }
 
-    /// The first batch in which two logs differ below `offset`, for people.
+    /// Describes the first batch in which two logs differ below `offset`.
     pub(crate) fn difference(&self, other: &Shadow, offset: Offset) -> String {
         let from = self.start.max(other.start);
         let mut mine = self.held.iter().filter(|held| held.batch.base >= from).map(|held| held.batch);
@@ -142,7 +143,7 @@ impl Shadow {
     }
 }
 
-/// A batch for people.
+/// Formats a batch for messages.
 pub(crate) fn told(batch: Option<Batch>) -> String {
     match batch {
         None => "nothing more".to_owned(),

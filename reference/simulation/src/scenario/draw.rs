@@ -1,7 +1,7 @@
 //! Worlds and their faults, drawn from a seed.
 //!
-//! Each seed switches a random part of the faults on, at random intensity (swarm testing): a world where everything breaks all
-//! the time tests little but that nothing works.
+//! Each seed enables a random subset of the faults, at random intensity (swarm testing). A world where
+//! everything breaks all the time shows little except that nothing works.
 
 use highwater_core::Dice;
 use serde::{Deserialize, Serialize};
@@ -70,12 +70,12 @@ impl Profile {
         }
     }
 
-    /// The kind of this name.
+    /// Looks up a profile by name.
     pub fn named(name: &str) -> Option<Self> {
         Self::ALL.into_iter().find(|profile| profile.name() == name)
     }
 
-    /// What it is like, in a line.
+    /// A one-line description.
     pub fn summary(self) -> &'static str {
         match self {
             Profile::Mixed => "A whole cluster under all kinds of faults",
@@ -96,15 +96,15 @@ impl Profile {
     }
 }
 
-/// Steps under faults, unless said otherwise.
+/// The default number of steps under faults.
 const STEPS: u64 = 2_000;
-/// Virtual time that a healed cluster has to converge and serve.
+/// The virtual time that a healed cluster gets to converge and serve.
 const SETTLE_US: u64 = 30_000_000;
-/// How long an answer may take where nothing breaks: ten messages that follow from one another, and their flushes. All that waits for
-/// nothing in particular waits for longer there.
+/// The response deadline when there are no faults: ten consecutive messages and their flushes. In that
+/// profile, every idle wait is longer than this.
 const ANSWER_US: u64 = 40_000;
 
-/// The world of a seed.
+/// Draws the world for a seed.
 pub(super) fn shape(seed: u64, wishes: &Wishes) -> Shape {
     let mut dice = dice(seed, Purpose::Shape);
     let drawn = match dice.below(100) {
@@ -123,7 +123,7 @@ pub(super) fn shape(seed: u64, wishes: &Wishes) -> Shape {
     let nodes = nodes(&mut dice, profile, wishes.nodes);
     let brokers = nodes.iter().filter(|node| node.broker).count() as u64;
     let topics = topics(&mut dice, profile, brokers);
-    // A network or disk that is slower than the timeouts leaves nothing to converge.
+    // If the network or disk is slower than the timeouts, the cluster never converges.
     let slow = !matches!(profile, Profile::Elections | Profile::Stale | Profile::Calm) && dice.permille(200);
     let timing = timing(&mut dice, profile, slow);
     Shape {
@@ -154,7 +154,7 @@ fn nodes(dice: &mut Dice, profile: Profile, count: Option<u8>) -> Vec<NodeSetup>
         Profile::Mixed | Profile::Lossy | Profile::Calm => dice.between(3, 5),
     };
     let count = count.map_or(drawn, u64::from);
-    // A leader that is the controller asks itself, and nothing of that is late.
+    // A leader that is also the controller sends requests to itself, and those are never delayed.
     let alone = profile == Profile::Stale;
     let apart = alone || count > 3 && dice.permille(500);
     let five_voters = dice.permille(250);
@@ -218,7 +218,7 @@ fn timing(dice: &mut Dice, profile: Profile, slow: bool) -> Timing {
     let session =
         if brief { dice.between(60, 160) } else { dice.between(200, 900) } + if slow { 600 } else { 0 };
     let lag = if brief { dice.between(30, 120) } else { dice.between(60, 500) } + if slow { 200 } else { 0 };
-    // What is late must not be given up before it is too late.
+    // Delayed requests must not time out before they have become stale.
     let patience = if profile == Profile::Stale { session * dice.between(1, 4) } else { 0 };
     let drawn = Timing {
         quorum_election_timeout: quorum,
@@ -239,7 +239,7 @@ fn timing(dice: &mut Dice, profile: Profile, slow: bool) -> Timing {
         high_watermark_checkpoint_interval: dice.between(50, 1_000),
         client_timeout: dice.between(100, 1_000),
         metadata_snapshot_bytes: if dice.permille(300) { dice.between(400, 4_000) } else { 20 << 20 },
-        // Who gets the log batch by batch has an old epoch's records before it has the leader's own.
+        // A follower that fetches batch by batch gets an old epoch's records before the leader's own.
         quorum_fetch_max_bytes: if hasty && dice.permille(700) {
             dice.between(1, 400) as u32
         } else {
@@ -249,7 +249,8 @@ fn timing(dice: &mut Dice, profile: Profile, slow: bool) -> Timing {
     if profile == Profile::Calm { patient(dice, drawn) } else { drawn }
 }
 
-/// Whoever waits until it is woken waits so long that it is seen if nobody wakes it, and whoever is idle is not given up for that.
+/// Timing with waits so long that a missed wakeup is noticed, and timeouts so long that idle nodes are not
+/// declared dead.
 fn patient(dice: &mut Dice, drawn: Timing) -> Timing {
     let wait = dice.between(150, 250);
     Timing {
@@ -270,18 +271,18 @@ fn patient(dice: &mut Dice, drawn: Timing) -> Timing {
     }
 }
 
-/// What a message is about, as far as it matters to what it may meet with.
+/// The kind of a message, as far as it affects which faults apply.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Subject {
-    /// A follower asks its leader for records.
+    /// A follower's fetch from its leader.
     Fetch,
-    /// A leader asks the controller for another ISR.
+    /// A leader's request to the controller for an ISR change.
     Alter,
     /// Anything else.
     Other,
 }
 
-/// What a message meets with, if anything: what any may, or what those about its subject do.
+/// Draws a message's fault, if any: a general one, or one specific to its subject.
 pub(crate) fn draw_mischief(dice: &mut Dice, rates: &Rates, subject: Subject) -> Option<MischiefKind> {
     draw_any(dice, rates).or_else(|| {
         let (permille, ms_max) = match subject {
@@ -316,7 +317,7 @@ fn draw_any(dice: &mut Dice, rates: &Rates) -> Option<MischiefKind> {
     })
 }
 
-/// Faults and operations without end, by time, as the shape's rates say. Each kind has dice of its own.
+/// An endless stream of faults and operations in time order, at the shape's rates. Each kind has its own RNG.
 #[derive(Debug)]
 pub(crate) struct Drawing {
     streams: Vec<Stream>,
@@ -356,7 +357,7 @@ enum Kind {
     Configure,
 }
 
-/// How many things a client may name: any number is taken modulo what there is.
+/// The range of the indices that a client picks. Each is taken modulo the number of things that exist.
 const NAMES: u64 = 1 << 16;
 
 impl Drawing {
@@ -459,12 +460,12 @@ impl Drawing {
         })
     }
 
-    /// The client that does what is not about records: the one after all others.
+    /// The client for admin operations, numbered after all the others.
     fn administrator(&self) -> u32 {
         self.rates.clients
     }
 
-    /// Two sides of a cut. Mostly one node against all others; else any division.
+    /// Picks the two sides of a cut: usually one node against the rest, otherwise any split.
     fn sides(&self, dice: &mut Dice) -> (Vec<i32>, Vec<i32>) {
         let chosen = *dice.one_of(&self.nodes);
         let alone = dice.permille(500);
@@ -503,7 +504,7 @@ impl Iterator for Drawing {
 }
 
 impl Stream {
-    /// The time of the next one: between nothing and twice the mean after the last.
+    /// Schedules the next event, between zero and twice the mean interval after the last.
     fn advance(&mut self) {
         self.next_us += 1 + self.dice.below(self.every_us * 2);
     }
