@@ -1,25 +1,26 @@
-//! A failure made smaller.
+//! Shrinks a failing scenario.
 //!
-//! First everything that happened is written down, so that parts of it can be left out. Then whole kinds of faults are left out, then halves,
-//! quarters and so on of what is left, then single happenings; a smaller scenario is kept if it still breaks the same invariant. What is
-//! left is run closer together in time. Each try is a whole run, and there is a limit to them.
+//! The run is first recorded as a script, so that parts of it can be removed. The shrinker removes whole
+//! kinds of fault, then halves, quarters and so on of the rest, down to single events. It keeps a smaller
+//! scenario if that still violates the same invariant. The remaining events are then moved closer together in
+//! time. Each attempt is a full run, and the number of attempts is limited.
 
 use crate::Invariant;
 use crate::report::Outcome;
 use crate::run::run;
 use crate::scenario::{Happening, Mischief, Scenario, Script, What};
 
-/// A failure as small as it got.
+/// The smallest failure found.
 #[derive(Debug, Clone)]
 pub struct Shrunk {
-    /// What it came to.
+    /// The outcome of the shrunk scenario.
     pub outcome: Outcome,
-    /// How many runs that took.
+    /// The number of runs used.
     pub tries: u32,
 }
 
 impl Shrunk {
-    /// The scenario, with all that happened written down.
+    /// The scenario, with every event in its script.
     pub fn written(&self) -> Scenario {
         Scenario { script: Some(self.outcome.script.clone()), ..self.outcome.scenario.clone() }
     }
@@ -32,13 +33,13 @@ struct Shrinking {
     tries_max: u32,
 }
 
-/// Shrinks a failed outcome with at most so many runs. `None` if it did not fail.
+/// Shrinks a failed outcome in at most `tries_max` runs. Returns `None` if the outcome is not a failure.
 pub fn shrink(outcome: &Outcome, tries_max: u32) -> Option<Shrunk> {
     let invariant = outcome.violation.as_ref()?.invariant;
     let mut shrinking = Shrinking { best: outcome.clone(), invariant, tries: 0, tries_max };
     let written = Scenario { script: Some(outcome.script.clone()), ..outcome.scenario.clone() };
     if !shrinking.attempt(written) {
-        // It does not even repeat: that is a fault of the world, and the original is what there is to show.
+        // The failure does not reproduce. That is a bug in the simulator, so report the original.
         return Some(Shrunk { outcome: outcome.clone(), tries: shrinking.tries });
     }
     loop {
@@ -63,7 +64,7 @@ impl Shrinking {
         (self.script().happenings.len() + self.script().mischief.len(), self.best.place.step)
     }
 
-    /// Runs a scenario, and keeps it if it breaks the same invariant.
+    /// Runs a scenario, and keeps it if it violates the same invariant.
     fn attempt(&mut self, scenario: Scenario) -> bool {
         if self.tries >= self.tries_max {
             return false;
@@ -83,7 +84,7 @@ impl Shrinking {
         scenario
     }
 
-    /// Leaves out whole kinds, and what came after the violation.
+    /// Removes whole kinds of event, and everything after the violation.
     fn kinds(&mut self) {
         let script = self.script().clone();
         let kinds: Vec<String> = script.happenings.iter().map(|happening| kind(&happening.what)).collect();
@@ -117,7 +118,7 @@ impl Shrinking {
         );
     }
 
-    /// Leaves out runs of a list, shorter and shorter.
+    /// Removes ever shorter ranges from a list.
     fn divide(&mut self, length: impl Fn(&Script) -> usize, leave_out: impl Fn(&mut Script, usize, usize)) {
         let mut run = length(self.script());
         while run > 0 && self.tries < self.tries_max {
@@ -135,7 +136,7 @@ impl Shrinking {
         }
     }
 
-    /// Moves everything closer together.
+    /// Moves the events closer together in time.
     fn closer(&mut self) {
         for (numerator, denominator) in [(1, 2), (3, 4), (9, 10)] {
             let mut script = self.script().clone();
@@ -159,7 +160,7 @@ impl Shrinking {
     }
 }
 
-/// The kind of a happening.
+/// The kind of an event.
 fn kind(what: &What) -> String {
     match what {
         What::Fault(fault) => fault.kind().name().to_owned(),

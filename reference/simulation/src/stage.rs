@@ -1,11 +1,12 @@
-//! A cluster that does what it is told, step by step: for whoever wants to drive one by hand, such as the conformance suite.
+//! A simulated cluster that the caller, such as the conformance suite, drives step by step.
 //!
-//! It is the world of [`run`](crate::run), with its nodes, network, disks, books and invariants, and without anything that is drawn: no faults, no clients. Virtual time
-//! passes only while somebody waits. Every invariant is checked after every step of a node; the first that does not hold ends the stage, and
-//! whatever is asked of it afterwards is answered with it.
+//! This is the world of [`run`](crate::run), with the same nodes, network, disks, ledger and invariants, but
+//! without random faults or clients. Virtual time passes only while the caller waits. Every invariant is
+//! checked after every step of a node. The first violation ends the stage, and every later call returns it.
 //!
-//! # What is not here
-//! Faults of disks, clocks that jump: worlds from seeds have those. Messages of the quorum other than fetches, kept back one by one.
+//! # Not supported
+//! Disk faults and clock jumps (seeded worlds have those), and holding individual quorum messages other than
+//! fetches.
 
 mod post;
 
@@ -27,44 +28,44 @@ use crate::world::World;
 pub use crate::world::{Delivery, Letter, Moment, Monitor, Snapshot};
 use crate::{Invariant, Violation};
 
-/// What a stage begins with.
+/// The initial setup of a stage.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Cast {
-    /// The nodes, each a broker.
+    /// The nodes. All are brokers.
     pub nodes: Vec<i32>,
-    /// Those of them that are controllers as well.
+    /// The nodes that are also controllers.
     pub controllers: Vec<i32>,
-    /// For delays and the nodes' dice.
+    /// The seed for delays and the nodes' RNGs.
     pub seed: u64,
-    /// A flaw to switch on.
+    /// A flaw to enable.
     pub flaw: Option<String>,
-    /// `min.insync.replicas`, where a topic does not say otherwise.
+    /// The default `min.insync.replicas` for topics.
     pub min_insync_replicas: usize,
-    /// `unclean.leader.election.enable`, where a topic does not say otherwise.
+    /// The default `unclean.leader.election.enable` for topics.
     pub unclean: bool,
 }
 
-/// Why there is no stage.
+/// Why a stage could not be created.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum NoStage {
-    /// The flaw cannot be switched on.
+    /// The flaw cannot be enabled.
     Flaw(UnknownFlaw),
-    /// Something did not hold while the cluster formed.
+    /// An invariant was violated while the cluster formed.
     Violated(Violation),
 }
 
-/// How a request went.
+/// The result of a request.
 #[derive(Debug, Clone)]
 pub enum Reply {
-    /// It was answered.
+    /// The node responded.
     Answer(Box<ClientResponse>),
-    /// The node does not run.
+    /// The node is not running.
     NobodyListens,
-    /// There was no answer in time, or the node ended.
+    /// The request timed out, or the node exited.
     Silence,
 }
 
-/// A cluster on a stage.
+/// A simulated cluster under the caller's control.
 pub struct Stage {
     world: World,
     ids: Vec<i32>,
@@ -72,7 +73,7 @@ pub struct Stage {
 }
 
 impl Stage {
-    /// A cluster whose nodes are all up and registered.
+    /// Creates a cluster with all nodes up and registered.
     ///
     /// # Errors
     /// See [`NoStage`].
@@ -84,7 +85,7 @@ impl Stage {
         Ok(stage)
     }
 
-    /// Shows every step from now on to a monitor.
+    /// Reports every further step to a monitor.
     pub fn monitor(&mut self, monitor: Arc<Mutex<dyn Monitor>>) {
         self.world.monitor(monitor);
     }
@@ -94,26 +95,26 @@ impl Stage {
         Duration::from_micros(self.world.now_us())
     }
 
-    /// Lets so much time pass.
+    /// Advances virtual time.
     ///
     /// # Errors
-    /// What does not hold, as in all that follows.
+    /// The violated invariant. The methods below fail in the same way.
     pub fn pass(&mut self, time: Duration) -> Result<(), Violation> {
         let until = self.world.now_us() + micros(time);
         self.act(|world| world.go_on_until(until, |_| false))
     }
 
-    /// Whether a node runs (or stands still).
+    /// Whether a node is running or paused.
     pub fn is_up(&self, node: i32) -> bool {
         self.index(node).is_some_and(|node| self.world.is_up(node))
     }
 
-    /// A node that runs, to look at.
+    /// A running node, for inspection.
     pub fn node(&self, node: i32) -> Option<&Node<SimulatedDisk>> {
         self.world.node(self.index(node)?)
     }
 
-    /// Ends a node at once, with or without what it has not flushed.
+    /// Kills a node, keeping or losing its unflushed writes.
     ///
     /// # Errors
     /// See [`Stage::pass`].
@@ -124,7 +125,7 @@ impl Stage {
         })
     }
 
-    /// Tells a node to stop in good order, and waits until it has.
+    /// Shuts a node down cleanly, and waits until it has stopped.
     ///
     /// # Errors
     /// See [`Stage::pass`].
@@ -140,7 +141,7 @@ impl Stage {
         self.act_on(node, World::start_again)
     }
 
-    /// A node loses its disk, and comes up on a blank one.
+    /// Wipes a node's disk, and restarts the node on a blank one.
     ///
     /// # Errors
     /// See [`Stage::pass`].
@@ -148,7 +149,7 @@ impl Stage {
         self.act_on(node, World::wipe)
     }
 
-    /// A node stands still. What is sent to it waits.
+    /// Pauses a node. Messages to it are queued.
     ///
     /// # Errors
     /// See [`Stage::pass`].
@@ -159,7 +160,7 @@ impl Stage {
         })
     }
 
-    /// It goes on.
+    /// Resumes a paused node.
     ///
     /// # Errors
     /// See [`Stage::pass`].
@@ -170,7 +171,7 @@ impl Stage {
         })
     }
 
-    /// Cuts the way from one node to another once, or heals it once.
+    /// Adds or removes one cut on the link from one node to another.
     ///
     /// # Errors
     /// See [`Stage::pass`].
@@ -182,7 +183,8 @@ impl Stage {
         })
     }
 
-    /// Asks a node as a client, and waits so long for the answer. Clients reach every node, whatever is cut.
+    /// Sends a client request to a node, and waits up to `within` for the response. Cuts do not affect
+    /// clients.
     ///
     /// # Errors
     /// See [`Stage::pass`].
@@ -195,8 +197,9 @@ impl Stage {
         Ok(answer.map_or(Reply::Silence, |response| Reply::Answer(Box::new(response))))
     }
 
-    /// Asks a node in another node's name, whatever is cut between the two, and waits so long for the answer; none if there is none by then, or the node does not
-    /// run. What the request says is taken for true: of a fetch of a follower, that it has what is before.
+    /// Sends a request to a node on behalf of another node, ignoring cuts, and waits up to `within` for the
+    /// response. Returns `None` on a timeout or if the node is not running. The request is taken at face
+    /// value: a follower's fetch implies that it has all earlier records.
     ///
     /// # Errors
     /// See [`Stage::pass`].
@@ -211,23 +214,23 @@ impl Stage {
         self.act(|world| world.ask_as_peer(node, NodeId(from), request, micros(within)))
     }
 
-    /// The identity of a node's disk, by which the quorum knows it (KIP-853).
+    /// The directory id by which the quorum identifies a node's disk (KIP-853).
     pub fn directory(&self, node: i32) -> Option<Uuid> {
         self.index(node).map(|node| self.world.directory(node))
     }
 
-    /// From now on leaders may be elected uncleanly, by a topic's configuration or on request. Of a partition of which that happens nothing is claimed any
-    /// more but that logs match.
+    /// Allows unclean elections from here on, whether by topic configuration or on request. After an unclean
+    /// election, log matching is the only property checked for that partition.
     pub fn allow_unclean(&mut self) {
         self.world.allow_unclean();
     }
 
-    /// Says that this partition has a `min.insync.replicas` of its own.
+    /// Records that this partition overrides `min.insync.replicas`.
     pub fn needs_in_sync(&mut self, partition: TopicPartition, count: usize) {
         self.world.needs_in_sync(partition, count);
     }
 
-    /// Why records of this partition may be lost by right by now, if they may.
+    /// Why the protocol allows this partition to have lost records, if it does.
     pub fn lost_by_right(&mut self, partition: TopicPartition) -> Option<&'static str> {
         self.world.lost_by_right(partition)
     }
@@ -264,7 +267,8 @@ fn micros(time: Duration) -> u64 {
     u64::try_from(time.as_micros()).unwrap_or(u64::MAX / 4)
 }
 
-/// A world in which nothing happens by itself. Sessions and lags last as long as where real clusters are tested, requests not longer than a session.
+/// A world without random events. Session and lag timeouts match those used to test real clusters, and no
+/// request timeout exceeds a session.
 fn scenario(cast: &Cast) -> Scenario {
     let nodes = cast.nodes.iter().map(|&id| NodeSetup {
         id,
@@ -350,7 +354,7 @@ mod tests {
         stage.node(at).and_then(|node| node.metadata().leader)
     }
 
-    /// Until it is so, for 30 s.
+    /// Waits up to 30 s for a condition.
     fn wait(stage: &mut Stage, what: &str, is_so: impl Fn(&Stage) -> bool) {
         for _ in 0..300 {
             if is_so(stage) {

@@ -1,10 +1,10 @@
-//! What only a build with flaws can show: a planted violation is found, told, shrunk, and replays.
+//! Tests that need a build with flaws: a planted violation is found, reported, shrunk and replayed.
 #![cfg(feature = "flaws")]
 
 use highwater_simulation::kill::{TARGETS, kill};
 use highwater_simulation::{Profile, Scenario, Wishes, run, shrink, sweep};
 
-/// A vote that is forgotten: two leaders in one epoch within a few seeds.
+/// A forgotten vote, which leads to two leaders in one epoch within a few seeds.
 fn planted() -> highwater_simulation::report::Outcome {
     let wishes =
         Wishes { flaw: Some("A06".to_owned()), profile: Some(Profile::Elections), ..Wishes::default() };
@@ -43,7 +43,8 @@ fn first_failing_seed_does_not_depend_on_threads() {
     assert_eq!(failed(1), failed(3));
 }
 
-/// All of them fall in the kill table (`highwater simulate kill-table --check specs/simulation.md`), which is run optimised.
+/// The kill table (`highwater simulate kill-table --check specs/simulation.md`) covers all flaws, in an
+/// optimised build.
 #[test]
 fn some_flaws_fall_within_their_budgets() {
     for target in TARGETS.iter().filter(|target| ["A06", "B01", "B11"].contains(&target.id)) {

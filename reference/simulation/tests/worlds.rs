@@ -1,4 +1,4 @@
-//! Worlds from seeds hold, repeat themselves, and find what is planted.
+//! Seeded worlds satisfy the invariants, are deterministic, and find planted flaws.
 
 use highwater_simulation::scenario::{Fault, Operation, What};
 use highwater_simulation::{Profile, Scenario, UnknownFlaw, Wishes, run, sweep};
@@ -47,7 +47,8 @@ fn idempotent_producers_send_again_what_is_not_acknowledged() {
     assert!(counts.truncations >= 20 && counts.restarts >= 80, "{counts:?}");
 }
 
-/// Who waits in such a world waits several times as long as messages take, unless somebody wakes it.
+/// In these worlds every timeout is several times the message delay, so a missed wake-up shows as a long
+/// wait.
 #[test]
 fn where_nothing_breaks_nobody_is_given_up() {
     let wishes = Wishes { profile: Some(Profile::Calm), ..wishes() };
@@ -114,7 +115,7 @@ fn swarm_turns_different_things_on() {
     assert_eq!(distinct.len(), 16, "every part of these four kinds comes up alone and together");
 }
 
-/// n3 is cut off, n2 loses its tail in a crash, and n1 stops in good order: n2 is all that is left of the ISR.
+/// n3 is cut off, n2 loses its tail in a crash, and n1 shuts down cleanly, leaving only n2 in the ISR.
 #[test]
 fn last_member_of_the_isr_that_lost_its_tail_lost_it_by_right() {
     let scenario = Scenario::from_json(include_str!("scenarios/last_member_lost_its_tail.json"));
@@ -123,7 +124,7 @@ fn last_member_of_the_isr_that_lost_its_tail_lost_it_by_right() {
     assert!(outcome.counts.tainted.contains_key("the last in-sync replica lost its tail"), "{outcome:?}");
 }
 
-/// Who led last is elected when nobody is eligible any more; if no disk lost anything, then nothing is lost by right.
+/// The last leader is elected when no replica is eligible. If no disk lost data, no record may be lost.
 #[test]
 fn crashes_without_loss_taint_nothing() {
     let wishes = Wishes { profile: Some(Profile::Leaders), ..wishes() };

@@ -8,7 +8,8 @@ use std::process::{Child, Command, Stdio};
 
 use tempfile::TempDir;
 
-/// Kills the process group that it was told, and all that have `$0` in their environment. It looks again, since they may have forked meanwhile.
+/// Kills the given process group and every process with `$0` in its environment. It rescans, since they may
+/// have forked in the meantime.
 const KILL: &str = r#"read -r group; read -r _
 [ -z "$group" ] || kill -KILL "-$group"
 [ -n "$0" ] || exit
@@ -19,7 +20,7 @@ done"#;
 /// Removes `$0`. Servers may write there until their own guards have killed them.
 const REMOVE: &str = r#"read -r _; rm -rf -- "$0"; sleep 1; rm -rf -- "$0""#;
 
-/// A shell whose script goes on when its standard input ends. Dropping it ends the shell before that.
+/// A shell whose script continues when its standard input closes. Dropping the guard kills the shell first.
 #[derive(Debug)]
 pub(crate) struct Guard(Child);
 
@@ -32,17 +33,17 @@ impl Guard {
         Ok(Self(child))
     }
 
-    /// For processes with this marker in their environment. An empty one matches none.
+    /// Guards the processes with this marker in their environment. An empty marker matches none.
     pub(crate) fn of_processes(marker: &str) -> io::Result<Self> {
         Self::start(KILL, marker.as_ref())
     }
 
-    /// Adds a process group to those.
+    /// Guards a process group as well.
     pub(crate) fn watch_group(&mut self, group: u32) -> io::Result<()> {
         self.0.stdin.as_mut().map_or(Ok(()), |input| input.write_all(format!("{group}\n").as_bytes()))
     }
 
-    /// Does what the end of this process would do.
+    /// Simulates the exit of this process.
     #[cfg(test)]
     pub(crate) fn abandon(&mut self) {
         self.0.stdin = None;
@@ -51,7 +52,7 @@ impl Guard {
 
 impl Drop for Guard {
     fn drop(&mut self) {
-        // Both fail only if it has ended already.
+        // Both fail only if the shell has already exited.
         let _ = self.0.kill();
         let _ = self.0.wait();
     }
@@ -65,18 +66,18 @@ pub struct Scratch {
 }
 
 impl Scratch {
-    /// Makes one whose name starts with `prefix`.
+    /// Creates a directory whose name starts with `prefix`.
     ///
     /// # Errors
-    /// Those of the operating system.
+    /// Any error from the operating system.
     pub fn new(prefix: &str) -> io::Result<Self> {
         Self::within(&std::env::temp_dir(), prefix)
     }
 
-    /// The same, in `parent`.
+    /// Like `new`, but in `parent`.
     ///
     /// # Errors
-    /// Those of the operating system.
+    /// Any error from the operating system.
     pub fn within(parent: &Path, prefix: &str) -> io::Result<Self> {
         let directory = tempfile::Builder::new().prefix(prefix).tempdir_in(parent)?;
         let guard = Guard::start(REMOVE, directory.path().as_os_str())?;

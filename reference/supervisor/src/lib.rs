@@ -1,16 +1,17 @@
-//! Runs servers as processes and injects faults. The conformance suite, `highwater cluster`, `compare` and `launch` all use it.
+//! Runs servers as processes and injects faults. The conformance suite, `highwater cluster`, `compare` and
+//! `launch` all use it.
 //!
-//! | part | does |
+//! | part | purpose |
 //! |---|---|
-//! | [`Process`] | starts a command; signals, stops and kills it with all that it forked |
-//! | [`tethered`] | ties a shell script that others run, such as an adapter, to this process |
-//! | [`Tree`] | finds those processes, and their sockets |
+//! | [`Process`] | starts a command, and signals, stops or kills it along with its descendants |
+//! | [`tethered`] | ties a shell script run by someone else, such as an adapter, to this process |
+//! | [`Tree`] | finds those processes and their sockets |
 //! | [`Scratch`] | a temporary directory |
-//! | [`links`], [`proxy`] | cuts between nodes on loopback, without root |
-//! | [`network`] | cuts between network namespaces, for root |
+//! | [`links`], [`proxy`] | cuts links between nodes on loopback, without root |
+//! | [`network`] | cuts links between network namespaces, as root |
 //!
-//! No [`Process`] or [`Scratch`] outlives this process, even if it is killed: each has a guard, a shell that waits for the end of a pipe and then cleans up.
-//! Without Linux's `/proc`, a process is its process group and nothing more.
+//! No [`Process`] or [`Scratch`] outlives this process, even if it is killed. Each has a guard: a shell that
+//! waits for a pipe to close and then cleans up. Without Linux's `/proc`, only the process group is tracked.
 
 mod guard;
 pub mod links;

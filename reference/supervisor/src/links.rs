@@ -7,42 +7,42 @@ use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use serde::{Deserialize, Serialize};
 use tokio::sync::watch;
 
-/// What goes from the first node to the second.
+/// A directed link from the first node to the second.
 pub type Link = (i32, i32);
 
-/// What is said over a link: which port of the other node it goes to.
+/// The kind of traffic on a link, determined by the destination port.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Talk {
-    /// To a controller: votes, the metadata log, heartbeats, requests of brokers.
+    /// To a controller: votes, the metadata log, heartbeats and broker requests.
     Quorum,
-    /// To a broker: replication, and what a controller that ZooKeeper elected has to tell.
+    /// To a broker: replication, and requests from a ZooKeeper-elected controller.
     Brokers,
-    /// Of a broker with a coordination server.
+    /// From a broker to a coordination server.
     Sessions,
-    /// Among coordination servers.
+    /// Between coordination servers.
     Ensemble,
 }
 
-/// How many bytes went between nodes, both ways. What a process says to itself, or to clients, is not in it.
+/// Bytes sent between nodes, in both directions. Excludes a process's traffic with itself and with clients.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Traffic {
-    /// With controllers.
+    /// Traffic with controllers.
     pub quorum: u64,
-    /// With brokers.
+    /// Traffic with brokers.
     pub brokers: u64,
-    /// Of brokers with coordination servers.
+    /// Traffic between brokers and coordination servers.
     pub sessions: u64,
-    /// Among coordination servers.
+    /// Traffic between coordination servers.
     pub ensemble: u64,
 }
 
 impl Traffic {
-    /// All of it.
+    /// The total bytes.
     pub fn total(&self) -> u64 {
         self.quorum + self.brokers + self.sessions + self.ensemble
     }
 
-    /// What has been added since.
+    /// The traffic added since `before`.
     #[must_use]
     pub fn since(&self, before: &Self) -> Self {
         Self {
@@ -54,7 +54,7 @@ impl Traffic {
     }
 }
 
-/// Which links are cut, and what went over all. Clones are of the same network.
+/// The cut links and the traffic counters. Clones share the same state.
 #[derive(Debug, Clone)]
 pub struct Links {
     cut: Arc<watch::Sender<BTreeSet<Link>>>,
@@ -68,22 +68,22 @@ impl Default for Links {
 }
 
 impl Links {
-    /// Cuts these.
+    /// Cuts these links.
     pub fn cut(&self, links: impl IntoIterator<Item = Link>) {
         self.cut.send_modify(|cut| cut.extend(links));
     }
 
-    /// Heals those of which `heals` says so.
+    /// Heals the links for which `heals` returns true.
     pub fn heal(&self, heals: impl Fn(Link) -> bool) {
         self.cut.send_modify(|cut| cut.retain(|link| !heals(*link)));
     }
 
-    /// Those that are cut.
+    /// The links that are cut.
     pub fn all_cut(&self) -> BTreeSet<Link> {
         self.cut.borrow().clone()
     }
 
-    /// What went between nodes so far.
+    /// The traffic between nodes so far.
     pub fn traffic(&self) -> Traffic {
         let [quorum, brokers, sessions, ensemble] = [0, 1, 2, 3].map(|talk| self.bytes[talk].load(Relaxed));
         Traffic { quorum, brokers, sessions, ensemble }
@@ -98,18 +98,18 @@ impl Links {
         touches(&self.cut.borrow(), node)
     }
 
-    /// Waits until one is.
+    /// Waits until a link to or from this node is cut.
     pub(crate) async fn until_cut_at(&self, node: i32) {
         self.until(|cut| touches(cut, node)).await;
     }
 
-    /// Waits until none of these is cut.
+    /// Waits until neither link is cut.
     pub(crate) async fn until_whole(&self, links: [Link; 2]) {
         self.until(|cut| !links.iter().any(|link| cut.contains(link))).await;
     }
 
     async fn until(&self, is_so: impl FnMut(&BTreeSet<Link>) -> bool) {
-        // It fails only without a sender, and `self` is one.
+        // This fails only without a sender, and `self` holds one.
         let _ = self.cut.subscribe().wait_for(is_so).await;
     }
 }

@@ -1,204 +1,205 @@
-//! What happens in a world from outside: faults, operations of clients, messages that go astray.
+//! External events in a world: faults, client operations and message faults.
 
 use serde::{Deserialize, Serialize};
 
-/// Something that happens at its time.
+/// A fault or operation, and when it happens.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Happening {
-    /// When, in microseconds of virtual time.
+    /// The virtual time, in microseconds.
     pub at_us: u64,
-    /// What.
+    /// The fault or operation.
     pub what: What,
 }
 
-/// What happens.
+/// A fault or a client operation.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum What {
-    /// Something breaks.
+    /// A fault.
     Fault(Fault),
-    /// A client wants something.
+    /// A client operation.
     Operation {
-        /// Which client.
+        /// The client.
         client: u32,
-        /// What it wants.
+        /// The operation.
         wants: Operation,
     },
 }
 
-/// Something that breaks, and for how long. Nodes are named by `node.id`.
+/// A fault and its duration. Nodes are identified by `node.id`.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case", rename_all_fields = "snake_case", deny_unknown_fields)]
 pub enum Fault {
-    /// Messages from these nodes to those are lost.
+    /// Drops messages from one set of nodes to another.
     Cut {
-        /// From any of these.
+        /// The senders.
         from: Vec<i32>,
-        /// To any of these.
+        /// The receivers.
         to: Vec<i32>,
-        /// And back.
+        /// Whether the reverse direction is cut too.
         both_ways: bool,
-        /// For how long, in microseconds.
+        /// The duration, in microseconds.
         for_us: u64,
     },
-    /// A node stops at once and starts again later.
+    /// A node crashes and restarts later.
     Crash {
-        /// Which.
+        /// The node.
         node: i32,
-        /// What becomes of what it had not flushed.
+        /// What happens to its unflushed writes.
         tail: Tail,
-        /// It starts again after so many microseconds.
+        /// The downtime, in microseconds.
         down_us: u64,
     },
-    /// A node is told to stop, and starts again later.
+    /// A node is asked to shut down, and restarts later.
     ShutDown {
-        /// Which.
+        /// The node.
         node: i32,
-        /// It starts again so many microseconds after it has stopped; and crashes if it has not stopped by then.
+        /// The downtime after it stops, in microseconds. A node that has not stopped within this time is
+        /// killed.
         down_us: u64,
     },
-    /// A node stands still: a long collection of garbage, a stopped virtual machine.
+    /// A node pauses, as in a long garbage collection or a suspended virtual machine.
     Pause {
-        /// Which.
+        /// The node.
         node: i32,
-        /// For how long, in microseconds.
+        /// The duration, in microseconds.
         for_us: u64,
     },
     /// A node's clock jumps ahead.
     Jump {
-        /// Which.
+        /// The node.
         node: i32,
-        /// By so many microseconds.
+        /// The size of the jump, in microseconds.
         by_us: u64,
     },
-    /// A node's disk takes no more bytes; the node must stop, and starts again with room.
+    /// A node's disk fills up. The node must stop, and restarts with free space.
     DiskFull {
-        /// Which.
+        /// The node.
         node: i32,
-        /// It starts again so many microseconds after the disk filled.
+        /// The time from the disk filling up to the restart, in microseconds.
         for_us: u64,
     },
-    /// A node's disk fails the next flush; the node must stop, and starts again on the same disk.
+    /// A node's next flush fails. The node must stop, and restarts on the same disk.
     FlushFails {
-        /// Which.
+        /// The node.
         node: i32,
-        /// It starts again so many microseconds after that.
+        /// The time until it restarts, in microseconds.
         down_us: u64,
     },
-    /// A node's disk fails reads.
+    /// Reads from a node's disk fail.
     ReadFails {
-        /// Which.
+        /// The node.
         node: i32,
-        /// It starts again so many microseconds after that.
+        /// The time until it restarts, in microseconds.
         down_us: u64,
     },
     /// A node crashes and comes back with an empty disk, under a new directory id.
     Wipe {
-        /// Which.
+        /// The node.
         node: i32,
-        /// It starts again after so many microseconds.
+        /// The downtime, in microseconds.
         down_us: u64,
     },
 }
 
-/// What becomes of what a crashed node had not flushed.
+/// What happens to a crashed node's unflushed writes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Tail {
-    /// The process died, the machine did not: all that was written stays.
+    /// Only the process died, so all writes survive.
     Kept,
-    /// The machine died: what was not flushed is gone, or torn in the middle.
+    /// The machine died, so unflushed writes are lost or torn.
     Lost,
 }
 
-/// What a client wants. Topics and partitions are named by a number, taken modulo what there is.
+/// A client operation. Topics and partitions are identified by an index, modulo the number that exist.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case", rename_all_fields = "snake_case", deny_unknown_fields)]
 pub enum Operation {
     /// Append a batch.
     Produce {
-        /// To which partition.
+        /// The partition.
         partition: u32,
         /// 0, 1, or -1 for all.
         acks: i8,
-        /// How many records.
+        /// The number of records.
         records: u32,
     },
-    /// Read a batch or more.
+    /// Read one or more batches.
     Consume {
-        /// Of which partition.
+        /// The partition.
         partition: u32,
-        /// From the start again, instead of from where this client was.
+        /// Whether to read from the start instead of from the client's position.
         from_start: bool,
     },
     /// Create a topic.
     CreateTopic {
-        /// Of so many partitions.
+        /// The number of partitions.
         partitions: u32,
     },
-    /// Delete a topic, unless it is the last.
+    /// Delete a topic, unless it is the only one left.
     DeleteTopic {
-        /// Which.
+        /// The topic.
         topic: u32,
     },
-    /// Give a topic another partition.
+    /// Add a partition to a topic.
     GrowTopic {
-        /// Which.
+        /// The topic.
         topic: u32,
     },
-    /// Give the leadership of a partition back to its preferred replica, or to any that lives.
+    /// Elect a partition's preferred replica, or any live replica.
     Elect {
-        /// Of which partition.
+        /// The partition.
         partition: u32,
-        /// To any that lives.
+        /// Whether any live replica may be elected.
         unclean: bool,
     },
     /// Change a topic's configuration.
     Configure {
-        /// Which topic.
+        /// The topic.
         topic: u32,
         /// Its retention, in milliseconds.
         retention_ms: u64,
     },
 }
 
-/// A message that met with something.
+/// A fault that affects one message.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Mischief {
-    /// From this node.
+    /// The sender.
     pub from: i32,
-    /// To this one.
+    /// The receiver.
     pub to: i32,
-    /// Its number among all messages on that way, from 0.
+    /// The message's index among all messages from this sender to this receiver, starting at 0.
     pub number: u64,
-    /// What it met with.
+    /// What happens to the message.
     pub kind: MischiefKind,
 }
 
-/// What a message meets with.
+/// The kinds of message fault.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case", rename_all_fields = "snake_case")]
 pub enum MischiefKind {
-    /// It is lost, and nobody is told.
+    /// The message is lost silently.
     Lost,
-    /// It is lost with its connection; the one who asked is told.
+    /// The message is lost and its connection breaks. The sender of the request is notified.
     Broken,
-    /// It arrives twice.
+    /// The message arrives twice.
     Twice {
-        /// The second time so many microseconds later.
+        /// The delay of the duplicate, in microseconds.
         later_us: u64,
     },
-    /// It is late, and others overtake it.
+    /// The message is delayed, and others overtake it.
     Late {
-        /// By so many microseconds.
+        /// The delay, in microseconds.
         by_us: u64,
     },
 }
 
 impl Fault {
-    /// The name of its kind, for coverage.
+    /// The fault's kind, for coverage.
     pub(crate) fn kind(&self) -> FaultKind {
         match self {
             Fault::Cut { both_ways: true, .. } => FaultKind::Cut,
@@ -216,7 +217,7 @@ impl Fault {
     }
 }
 
-/// The kinds of faults, those of messages included.
+/// The kinds of fault, including message faults.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 #[repr(usize)]
 pub enum FaultKind {
@@ -224,15 +225,15 @@ pub enum FaultKind {
     Cut,
     /// A one-way cut.
     OneWayCut,
-    /// A crash of a process.
+    /// A process crash.
     Crash,
-    /// A crash of a machine, with the loss of what was not flushed.
+    /// A machine crash, which loses unflushed writes.
     PowerLoss,
-    /// A clean stop.
+    /// A clean shutdown.
     ShutDown,
     /// A pause.
     Pause,
-    /// A clock that jumps.
+    /// A clock jump.
     Jump,
     /// A full disk.
     DiskFull,
@@ -246,14 +247,14 @@ pub enum FaultKind {
     Lost,
     /// A broken connection.
     Broken,
-    /// A message that came twice.
+    /// A duplicated message.
     Twice,
-    /// A message that came late.
+    /// A delayed message.
     Late,
 }
 
 impl FaultKind {
-    /// All of them, in order.
+    /// All kinds, in order.
     pub const ALL: [FaultKind; 15] = [
         FaultKind::Cut,
         FaultKind::OneWayCut,

@@ -1,8 +1,8 @@
-//! A scenario: a world's shape, and what happens in it. Written as JSON (`specs/simulation.md`).
+//! A scenario is a world's shape plus the events in it. It is stored as JSON (`specs/simulation.md`).
 //!
-//! A scenario comes in two forms that run alike. **Drawn**: shape and faults follow from a seed ([`Scenario::from_seed`]).
-//! **Written**: each fault, each operation of a client and each message that met with something is listed ([`Script`]), so that a list of
-//! what happened can be made shorter, and still be run.
+//! Scenarios have two forms that run the same way. In a **drawn** scenario, the shape and faults derive from
+//! a seed ([`Scenario::from_seed`]). A **written** scenario lists every fault, client operation and message
+//! fault ([`Script`]), so that the list can be shrunk and still run.
 
 mod draw;
 mod happening;
@@ -16,7 +16,7 @@ pub use shape::{Disk, Limits, Network, NodeSetup, Rates, Shape, Timing, Topics};
 
 use serde::{Deserialize, Serialize};
 
-/// The version of the form that [`Scenario`] is written in.
+/// The version of the [`Scenario`] file format.
 pub const SCENARIO_VERSION: u32 = 1;
 
 /// A world and what happens in it.
@@ -25,54 +25,54 @@ pub const SCENARIO_VERSION: u32 = 1;
 pub struct Scenario {
     /// [`SCENARIO_VERSION`].
     pub version: u32,
-    /// What all that is not written here is drawn from.
+    /// The seed for everything that is not listed here.
     pub seed: u64,
-    /// The flaw that is switched on, if any.
+    /// The enabled flaw, if any.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub flaw: Option<String>,
-    /// The world.
+    /// The world's shape.
     pub shape: Shape,
-    /// What happens in it; drawn from the seed if it is not written.
+    /// The events. If absent, they are drawn from the seed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub script: Option<Script>,
 }
 
-/// Everything that happens in a world from outside.
+/// All external events in a world.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Script {
-    /// Faults and operations, by time.
+    /// Faults and operations, in time order.
     pub happenings: Vec<Happening>,
-    /// Messages that met with something on their way.
+    /// Message faults.
     pub mischief: Vec<Mischief>,
 }
 
-/// What is asked of the scenarios of many seeds.
+/// Options for the scenarios drawn from seeds.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Wishes {
-    /// The number of nodes; drawn if not said.
+    /// The number of nodes. Random if unset.
     pub nodes: Option<u8>,
-    /// Steps under faults.
+    /// The number of steps in the fault phase.
     pub steps: Option<u64>,
-    /// Virtual time under faults, in microseconds; ends that part whatever the steps.
+    /// The virtual time of the fault phase, in microseconds. It ends the phase regardless of the step count.
     pub time_us: Option<u64>,
-    /// The kind of world; drawn if not said.
+    /// The kind of world. Random if unset.
     pub profile: Option<Profile>,
-    /// A flaw to switch on.
+    /// A flaw to enable.
     pub flaw: Option<String>,
 }
 
 impl Scenario {
-    /// The drawn scenario of a seed.
+    /// Draws a scenario from a seed.
     pub fn from_seed(seed: u64, wishes: &Wishes) -> Self {
         let shape = draw::shape(seed, wishes);
         Self { version: SCENARIO_VERSION, seed, flaw: wishes.flaw.clone(), shape, script: None }
     }
 
-    /// Reads what [`Scenario::to_json`] wrote.
+    /// Parses the output of [`Scenario::to_json`].
     ///
     /// # Errors
-    /// What is wrong with the text, for people.
+    /// A human-readable description of what is wrong with the text.
     #[inline] // Compiled by its caller, which spares optimising serde's code here.
     pub fn from_json(text: &str) -> Result<Self, String> {
         let scenario: Self = serde_json::from_str(text).map_err(|error| error.to_string())?;

@@ -1,4 +1,4 @@
-//! How often what breaks, drawn for each kind of world.
+//! Draws the fault rates for each kind of world.
 
 use highwater_core::Dice;
 
@@ -6,13 +6,13 @@ use super::draw::Profile;
 use super::shape::Rates;
 use crate::chance::Draw;
 
-/// Something in so many of a thousand worlds, and how much of it.
+/// Returns a value between `low` and `high` in `permille` of 1,000 worlds, and 0 in the rest.
 fn on(dice: &mut Dice, permille: u32, low: u64, high: u64) -> u64 {
     let drawn = dice.between(low, high);
     if dice.permille(permille) { drawn } else { 0 }
 }
 
-/// How often what breaks in a world of this kind, and what clients do there.
+/// Draws the rates of faults and client operations for a profile.
 pub(super) fn rates(dice: &mut Dice, profile: Profile) -> Rates {
     if profile == Profile::Stale {
         return stale(dice);
@@ -169,7 +169,8 @@ pub(super) fn rates(dice: &mut Dice, profile: Profile) -> Rates {
     }
 }
 
-/// Either leaders change while fetches are late by elections, or brokers come and go while a wish for another ISR is late by a session.
+/// Either leaders change while fetches are delayed across elections, or brokers come and go while an
+/// `AlterPartition` request is delayed by a session.
 fn stale(dice: &mut Dice) -> Rates {
     let fetches = dice.permille(600);
     let mut on = |permille: u32, low: u64, high: u64| on(dice, permille, low, high);

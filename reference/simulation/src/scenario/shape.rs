@@ -1,28 +1,29 @@
-//! The shape of a world: who is there, how fast everything is, how often what breaks.
+//! The shape of a world: its nodes, timing and fault rates.
 
 use serde::{Deserialize, Serialize};
 
-/// A world, without what happens in it.
+/// A world's setup, without its events.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Shape {
-    /// The kind of world, for people.
+    /// The kind of world, for display.
     pub profile: String,
     /// The nodes.
     pub nodes: Vec<NodeSetup>,
     /// The timeouts of all nodes.
     pub timing: Timing,
-    /// What topics are like.
+    /// Topic settings.
     pub topics: Topics,
-    /// The network when nothing is wrong with it.
+    /// The network's behaviour without faults.
     pub network: Network,
-    /// The disks when nothing is wrong with them.
+    /// The disks' behaviour without faults.
     pub disk: Disk,
-    /// How long all takes.
+    /// The length of the run.
     pub limits: Limits,
-    /// Whether more replicas may lose their tails than replication can stand: what they lose is not a violation then.
+    /// Whether more replicas may lose their tails than replication tolerates. If so, the loss is not a
+    /// violation.
     pub loss_is_legal: bool,
-    /// How often what breaks, where that is drawn.
+    /// The fault rates, used when faults are drawn.
     pub rates: Rates,
 }
 
@@ -32,17 +33,17 @@ pub struct Shape {
 pub struct NodeSetup {
     /// `node.id`.
     pub id: i32,
-    /// It is a broker.
+    /// Whether it is a broker.
     pub broker: bool,
-    /// It is a controller.
+    /// Whether it is a controller.
     pub controller: bool,
-    /// Its clock is ahead by so many microseconds at the start.
+    /// How far ahead its clock starts, in microseconds.
     pub clock_offset_us: u64,
-    /// Its clock gains so many microseconds a second, or loses them.
+    /// How many microseconds its clock gains (or loses) per second.
     pub clock_drift_ppm: i32,
 }
 
-/// Timeouts, in milliseconds; see the configuration of a node.
+/// Timeouts, in milliseconds. See the node configuration.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 #[allow(missing_docs, reason = "each is the field of the node's configuration of the same name")]
@@ -65,72 +66,76 @@ pub struct Timing {
     pub high_watermark_checkpoint_interval: u64,
     pub client_timeout: u64,
     pub metadata_snapshot_bytes: u64,
-    /// The most bytes of the metadata log in one answer; one batch is there in any case. Not in milliseconds.
+    /// The most bytes (not milliseconds) of the metadata log in one response. A response may always hold one
+    /// batch.
     #[serde(default = "plenty")]
     pub quorum_fetch_max_bytes: u32,
 }
 
-/// More than a whole metadata log here has: what scenarios mean that do not say how much is fetched at once.
+/// The default fetch size for scenarios that set none. It exceeds any simulated metadata log.
 pub(super) const fn plenty() -> u32 {
     8 << 20
 }
 
-/// What topics are like.
+/// Topic settings.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Topics {
-    /// Topics at the start.
+    /// The initial number of topics.
     pub count: u32,
-    /// Partitions of each.
+    /// Partitions per topic.
     pub partitions: u32,
-    /// Replicas of each partition.
+    /// Replicas per partition.
     pub replication_factor: i16,
     /// `min.insync.replicas`.
     pub min_insync_replicas: usize,
     /// `unclean.leader.election.enable`.
     pub unclean: bool,
-    /// Whether there are eligible leader replicas (KIP-966).
+    /// Whether eligible leader replicas (KIP-966) are enabled.
     pub eligible_leader_replicas: bool,
-    /// `log.flush.interval.messages`: how many records are flushed at once; none leaves it to the system.
+    /// `log.flush.interval.messages`: the number of records per flush. `None` leaves flushing to the OS.
     pub flush_every: Option<u64>,
 }
 
-/// The network when nothing is wrong with it.
+/// The network's behaviour without faults.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Network {
-    /// A message takes at least so many microseconds,
+    /// The minimum message delay, in microseconds.
     pub delay_us_min: u64,
-    /// and at most so many. Messages overtake one another.
+    /// The maximum message delay, in microseconds. Messages can overtake one another.
     pub delay_us_max: u64,
 }
 
-/// A disk when nothing is wrong with it.
+/// A disk's behaviour without faults.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Disk {
-    /// A flush takes at least so many microseconds,
+    /// The minimum flush time, in microseconds.
     pub flush_us_min: u64,
-    /// and at most so many.
+    /// The maximum flush time, in microseconds.
     pub flush_us_max: u64,
 }
 
-/// How long a run takes.
+/// The length of a run.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Limits {
-    /// Steps under faults.
+    /// The number of steps in the fault phase.
     pub steps: u64,
-    /// Virtual time under faults, in microseconds, if that is to end them earlier (or to be reached, whatever the steps).
+    /// The virtual time of the fault phase, in microseconds. Set it to end the phase early, or to run for
+    /// this long regardless of steps.
     pub time_us: Option<u64>,
-    /// Virtual time that the healed cluster has to converge and serve, in microseconds.
+    /// The virtual time allowed for the healed cluster to converge and serve, in microseconds.
     pub settle_us: u64,
-    /// How long an answer may take under faults, in microseconds, where there are none: then nobody may be given up either.
+    /// For worlds without faults, the maximum response time in the fault phase, in microseconds. If set, no
+    /// leader or replica may be given up for dead either.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub answer_us: Option<u64>,
 }
 
-/// How often what breaks. An interval is the mean time between two, in milliseconds; 0 is never. A rate is a thousandth of messages.
+/// Fault rates. An interval is the mean time between two occurrences, in milliseconds, and 0 means never. A
+/// rate is per thousand messages.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 #[allow(missing_docs, reason = "each is a kind of fault or of operation under its own name")]
@@ -182,7 +187,7 @@ pub struct Rates {
 }
 
 impl Shape {
-    /// Refuses a world that cannot be.
+    /// Rejects an impossible world.
     pub(crate) fn admit(&self) -> Result<(), String> {
         let mut ids: Vec<i32> = self.nodes.iter().map(|node| node.id).collect();
         ids.sort_unstable();

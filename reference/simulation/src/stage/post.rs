@@ -1,35 +1,35 @@
-//! Messages between nodes, kept back one by one.
+//! Holds individual messages between nodes.
 
 use super::{Delivery, Letter, Stage};
 use crate::Violation;
 use crate::world::Way;
 
 impl Stage {
-    /// The next message of this kind that would arrive from one node at another is kept back, until it is delivered or lost.
+    /// Holds the next message of this kind from one node to another, until it is delivered or dropped.
     pub fn hold(&mut self, letter: Letter, from: i32, to: i32) {
         if let Some(way) = self.way(letter, from, to) {
             self.world.hold(way);
         }
     }
 
-    /// The next message of this kind that arrives from one node at another leaves a copy, which is kept back.
+    /// Holds a copy of the next message of this kind that arrives from one node at another.
     pub fn copy(&mut self, letter: Letter, from: i32, to: i32) {
         if let Some(way) = self.way(letter, from, to) {
             self.world.copy(way);
         }
     }
 
-    /// How many of these are kept back.
+    /// The number of such messages that are held.
     pub fn kept(&self, letter: Letter, from: i32, to: i32) -> usize {
         self.way(letter, from, to).map_or(0, |way| self.world.kept(way))
     }
 
-    /// The oldest of these that is kept back is lost; whether there was one.
+    /// Drops the oldest such held message. Returns whether there was one.
     pub fn lose(&mut self, letter: Letter, from: i32, to: i32) -> bool {
         self.way(letter, from, to).is_some_and(|way| self.world.lose(way))
     }
 
-    /// The oldest of these that is kept back arrives, whatever has become of its sender and the link between the two.
+    /// Delivers the oldest such held message, regardless of the state of its sender and the link.
     ///
     /// # Errors
     /// See [`Stage::pass`].
@@ -79,7 +79,7 @@ mod tests {
         let mut stage = stage();
         stage.hold(Letter::Heartbeat, 1, 3);
         wait_for(&mut stage, Letter::Heartbeat, 1, 3);
-        // Long enough for it to give that up and to send another.
+        // Long enough for the heartbeat to time out and another to be sent.
         stage.pass(Duration::from_secs(3)).expect("nothing is wrong");
         assert_eq!(stage.kept(Letter::Heartbeat, 1, 3), 1, "only the next one is held");
         assert_eq!(stage.kept(Letter::Heartbeat, 2, 3), 0, "nor that of another");

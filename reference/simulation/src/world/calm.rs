@@ -97,7 +97,7 @@ impl World {
         )
     }
 
-    /// The epochs of all logs as they are now.
+    /// The current epochs of all logs.
     pub(super) fn epochs(&self) -> Vec<Epochs> {
         let quorum = self.ledger.presumed_leaders(METADATA).next().map_or(-1, |(_, leader)| leader.epoch);
         let partitions = self.ledger.logs.iter().skip(METADATA + 1);

@@ -42,7 +42,7 @@ pub(super) struct Client {
     number: u64,
     /// Its read positions.
     positions: FxHashMap<LogIndex, Offset>,
-    /// What it needs to produce idempotently, if it does.
+    /// Its idempotent producer state, if it has any.
     pub(super) producer: Option<Producer>,
 }
 
@@ -59,9 +59,9 @@ pub(super) enum Wants {
     View(Operation),
     /// Metadata, needed to retry the batch in flight.
     ViewAgain,
-    /// Batch `batch` to be appended.
+    /// An append of batch `batch`.
     Append { batch: u64, log: LogIndex, acks: i8 },
-    /// Records from here on.
+    /// Records starting at `from`.
     Records { log: LogIndex, from: Offset },
     /// A controller's response.
     Change,
@@ -101,12 +101,12 @@ impl Client {
         self.view = None;
     }
 
-    /// It will read everything from the start again.
+    /// Resets its read positions to the start.
     pub(super) fn forget_positions(&mut self) {
         self.positions.clear();
     }
 
-    /// All partitions that it knows, with leader and epoch.
+    /// All partitions that it knows, with their leaders and epochs.
     fn partitions(&self) -> Vec<(TopicPartition, Option<NodeId>, Epoch)> {
         let topics = self.view.iter().flat_map(|view| &view.topics);
         topics
@@ -155,7 +155,7 @@ impl World {
         }
     }
 
-    /// Some broker that a client may know.
+    /// Picks a random broker for a client to contact.
     fn any_broker(&mut self, index: usize) -> Option<usize> {
         let brokers: Vec<usize> =
             (0..self.nodes.len()).filter(|&node| self.scenario.shape.nodes[node].broker).collect();
@@ -183,7 +183,7 @@ impl World {
         }
     }
 
-    /// Sends the request of an operation, if a receiver is known.
+    /// Sends an operation's request, if its destination is known.
     fn begin(&mut self, index: usize, wants: Operation) {
         match wants {
             Operation::Produce { partition, acks, records } => self.produce(index, partition, acks, records),
@@ -198,7 +198,7 @@ impl World {
         }
     }
 
-    /// Who leads a partition, as a client knows it.
+    /// The partition's leader according to the client's metadata.
     pub(super) fn leader_of(&mut self, index: usize, partition: TopicPartition) -> Option<usize> {
         let partitions = self.clients[index].partitions();
         let leader =
@@ -210,7 +210,7 @@ impl World {
         leader
     }
 
-    /// A partition with its log and leader.
+    /// Picks a partition, and returns it with its log and leader.
     pub(super) fn choose(
         &mut self,
         index: usize,
@@ -365,7 +365,7 @@ impl World {
         }
     }
 
-    /// A node acknowledges records to a producer with `acks=all`.
+    /// Checks records that a node acknowledges to a producer with `acks=all`.
     pub(super) fn acknowledges(&mut self, node: usize, log: LogIndex, base: Offset) -> Result<(), Violation> {
         if self.ledger.logs[log].tainted.is_none() && self.ledger.logs[log].state.is_some() {
             invariant::acknowledged(&mut self.ledger, node, log, base)?;
@@ -373,7 +373,7 @@ impl World {
         Ok(())
     }
 
-    /// A node gives a consumer records.
+    /// Checks records that a node returns to a consumer.
     pub(super) fn gives(&mut self, node: usize, log: LogIndex, records: &[u8]) -> Result<(), Violation> {
         for batch in batch::batches(records) {
             let batch = batch.map_err(|error| {
@@ -389,7 +389,7 @@ impl World {
         Ok(())
     }
 
-    /// An answer has arrived at a client.
+    /// Handles a response that arrives at a client.
     pub(super) fn answered(
         &mut self,
         client: u32,
@@ -447,7 +447,7 @@ impl World {
         Ok(())
     }
 
-    /// Records have arrived at a consumer.
+    /// Handles records that arrive at a consumer.
     fn consumed(
         &mut self,
         index: usize,
@@ -496,7 +496,7 @@ impl World {
     }
 }
 
-/// A batch as the ledger has it.
+/// The ledger's representation of a batch.
 fn shadow_of(header: &BatchHeader) -> Batch {
     Batch {
         base: header.base_offset,
@@ -506,7 +506,7 @@ fn shadow_of(header: &BatchHeader) -> Batch {
     }
 }
 
-/// The bytes of a batch. Each record holds its batch number and position.
+/// Encodes a batch. Each record holds its batch number and position.
 pub(super) fn encode(number: u64, records: u32, now_us: u64, producer: Option<(i64, i16, i32)>) -> Bytes {
     let mut builder = BatchBuilder::new(0, NO_EPOCH);
     if let Some((id, epoch, sequence)) = producer {

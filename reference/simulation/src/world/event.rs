@@ -17,9 +17,9 @@ pub(crate) enum Event {
     Request { to: usize, from: usize, life: u32, correlation: u64, request: Box<PeerRequest> },
     /// A response arrives.
     Response { to: usize, from: usize, life: u32, correlation: u64, response: Box<PeerResponse> },
-    /// The connection of a request is found broken.
+    /// A request's connection turns out to be broken.
     Failed { to: usize, life: u32, correlation: u64 },
-    /// A request of a client arrives.
+    /// A client request arrives.
     Asked { to: usize, client: u32, number: u64, request: Box<ClientRequest> },
     /// A probe arrives, posing as a request from another node.
     Probed { to: usize, from: NodeId, number: u64, request: Box<PeerRequest> },

@@ -106,7 +106,7 @@ impl World {
         }
     }
 
-    /// The indexes of those of these nodes that exist.
+    /// The indexes of these nodes, skipping unknown ids.
     fn indices(&self, nodes: &[i32]) -> Vec<usize> {
         nodes.iter().filter_map(|&id| self.index(id)).collect()
     }
@@ -115,7 +115,7 @@ impl World {
         self.ledger.node(highwater_core::NodeId(id))
     }
 
-    /// The index of a node, if it runs.
+    /// The index of a node, if it is running.
     fn up(&self, id: i32) -> Option<usize> {
         self.index(id).filter(|&node| self.nodes[node].is_up())
     }
@@ -140,7 +140,7 @@ impl World {
             })
     }
 
-    /// Notes for each partition that the node may have lost its tail; its restart will tell.
+    /// Notes for each partition that the node may have lost its tail. Its restart shows whether it did.
     pub(super) fn note_losses(&mut self, node: usize, loses: impl Fn(i64, i64) -> bool) {
         for log in METADATA + 1..self.ledger.logs.len() {
             let replica = self.ledger.replica(node, log);

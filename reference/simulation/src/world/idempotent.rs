@@ -21,7 +21,7 @@ use crate::chance::{Draw, Purpose, keyed};
 use crate::ledger::LogIndex;
 use crate::{Invariant, Violation};
 
-/// How often a failed attempt makes the client give up its batch.
+/// How often a failed attempt makes the client abandon its batch.
 const GIVES_UP_PERMILLE: u32 = 30;
 
 /// The state of an idempotent producer.
@@ -29,7 +29,7 @@ const GIVES_UP_PERMILLE: u32 = 30;
 pub(super) struct Producer {
     id: i64,
     epoch: i16,
-    /// The sequence that comes next, by log.
+    /// The next sequence number for each log.
     next: FxHashMap<LogIndex, i32>,
     open: Option<Unacknowledged>,
 }
@@ -69,7 +69,7 @@ impl Producer {
         }
     }
 
-    /// Gives up the batch in flight, and bumps the epoch.
+    /// Abandons the batch in flight, and bumps the epoch.
     fn bump(&mut self) {
         self.epoch += 1;
         self.next.clear();
@@ -135,7 +135,7 @@ impl World {
         }
     }
 
-    /// A batch is acknowledged.
+    /// Handles the acknowledgement of a batch.
     pub(super) fn open_acknowledged(&mut self, index: usize, batch: u64) {
         let Some(producer) = &mut self.clients[index].producer else { return };
         if let Some(open) = producer.open.take_if(|open| open.batch == batch) {
@@ -145,7 +145,7 @@ impl World {
         }
     }
 
-    /// Handles a rejected batch. Returns whether it is an idempotent producer's, which retries it.
+    /// Handles a rejected batch. Returns whether it belongs to an idempotent producer, which will retry it.
     pub(super) fn open_refused(
         &mut self,
         index: usize,

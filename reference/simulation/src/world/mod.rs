@@ -49,7 +49,7 @@ pub(crate) struct World {
     lab: Lab<usize, Event, Violation>,
     /// When the fault phase began.
     faults_from_us: u64,
-    /// The epochs of all logs then.
+    /// The epochs of all logs at that time.
     formed_with: Vec<(Epoch, i32)>,
     part: Part,
     network: Network,
@@ -72,7 +72,7 @@ pub(crate) struct World {
     held: Vec<Event>,
     /// Held messages between nodes.
     post: post::Post,
-    /// Latency measurements, if they are wanted.
+    /// Latency measurements, if requested.
     watch: Option<pace::Watch>,
     monitored: Option<monitor::Monitored>,
 }
@@ -133,7 +133,7 @@ impl Driver for World {
 }
 
 impl World {
-    /// A world before its first step.
+    /// Creates a world that has not taken a step yet.
     pub(crate) fn new(scenario: Scenario, rules: Rules, trace: bool) -> Self {
         let shape = &scenario.shape;
         let ids: Vec<NodeId> = shape.nodes.iter().map(|node| NodeId(node.id)).collect();

@@ -1,4 +1,4 @@
-//! Shows each step of a stage's nodes to a monitor. Worlds from seeds have none.
+//! Reports each step of a stage's nodes to a monitor. Seeded worlds have no monitor.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, PoisonError};
@@ -17,11 +17,11 @@ use super::World;
 pub trait Monitor: Send {
     /// A node is about to handle an input.
     fn receives(&mut self, at: &Moment<'_>, input: &Input);
-    /// A batch of metadata was committed, and this is the result.
+    /// A metadata batch was committed, resulting in `image`.
     fn committed(&mut self, now: Duration, image: &Image);
     /// A replica was opened or has changed, or its node has applied metadata.
     fn changed(&mut self, at: &Moment<'_>, partition: TopicPartition, replica: Arc<Snapshot>);
-    /// A node sends a request or an answer.
+    /// A node sends a request or a response.
     fn sends(&mut self, at: &Moment<'_>, output: &Output);
     /// A node's process has ended.
     fn ended(&mut self, node: NodeId, clean: bool);
@@ -32,7 +32,7 @@ pub trait Monitor: Send {
 pub struct Moment<'a> {
     /// Virtual time.
     pub now: Duration,
-    /// The same number in all calls about this step.
+    /// The step number, which is the same in all calls for this step.
     pub step: u64,
     /// The node.
     pub node: &'a Node<SimulatedDisk>,
@@ -46,15 +46,15 @@ pub struct Moment<'a> {
 pub struct Snapshot {
     /// Its role.
     pub role: Role,
-    /// The partition as it knows it.
+    /// Its view of the partition state.
     pub state: PartitionState,
     /// Its log.
     pub log: LogView,
     /// Its high watermark.
     pub high_watermark: Offset,
-    /// A leader's open proposal.
+    /// A leader's pending ISR proposal.
     pub proposal: Option<AlterPartition>,
-    /// The log end and broker epoch that a leader has noted for each follower.
+    /// The log end and broker epoch that a leader has recorded for each follower.
     pub followers: Vec<(NodeId, (Offset, i64))>,
     /// The broker epoch under which it replicates.
     pub broker_epoch: i64,

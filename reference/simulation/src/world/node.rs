@@ -18,12 +18,12 @@ use crate::ledger::{self, METADATA};
 use crate::scenario::{MischiefKind, Scenario, Subject};
 use crate::{Invariant, Violation};
 
-/// How long it takes until a connection is refused, in microseconds.
+/// The time it takes for a connection to be refused, in microseconds.
 const REFUSED_US: u64 = 300;
 /// The end of a pause that lasts until the node is resumed.
 pub(super) const FOR_GOOD: u64 = u64::MAX;
 
-/// A node, whether it runs or not.
+/// A node, running or not.
 pub(super) struct Running {
     pub(super) node: Option<Node<SimulatedDisk>>,
     pub(super) disk: SimulatedDisk,
@@ -36,11 +36,11 @@ pub(super) struct Running {
     pub(super) paused_until: u64,
     /// The senders of its unanswered requests, by token.
     asked: FxHashMap<Token, Asker>,
-    /// When its timer is set for.
+    /// When its timer fires.
     timer_at: Option<u64>,
-    /// Its disk was made to fail: it may stop.
+    /// Whether a disk fault was injected, which allows the node to stop.
     pub(super) disk_fails: bool,
-    /// Its disk fails all reads.
+    /// Whether all disk reads fail.
     pub(super) reads_fail: bool,
     /// Set during a shutdown: how long it then stays down.
     pub(super) leaving: Option<u64>,
@@ -68,7 +68,7 @@ enum Asker {
 }
 
 impl Running {
-    /// A node on an empty disk.
+    /// Creates a node with an empty disk.
     pub(super) fn new(scenario: &Scenario, index: usize) -> Self {
         let setup = &scenario.shape.nodes[index];
         Self {
@@ -94,7 +94,7 @@ impl Running {
         change(&mut self.config);
     }
 
-    /// Its disk fails all reads from now on, until it crashes.
+    /// Makes all its disk reads fail until it crashes.
     pub(super) fn fail_reads(&mut self) {
         self.reads_fail = true;
         let operation = Operation::Read;
@@ -105,12 +105,12 @@ impl Running {
         self.node.is_some()
     }
 
-    /// The identity of its disk.
+    /// Its directory id.
     pub(super) fn directory(&self) -> Uuid {
         self.config.directory_id
     }
 
-    /// A new empty disk under a new directory id.
+    /// Replaces its disk with an empty one that has a new directory id.
     pub(super) fn wipe(&mut self, seed: u64, index: usize) {
         self.wiped += 1;
         self.disk =
@@ -120,7 +120,7 @@ impl Running {
     }
 }
 
-/// What a request is about.
+/// Classifies a request.
 fn subject(request: &PeerRequest) -> Subject {
     match request {
         PeerRequest::Fetch(_) => Subject::Fetch,
@@ -129,7 +129,7 @@ fn subject(request: &PeerRequest) -> Subject {
     }
 }
 
-/// The identity of a node's directory.
+/// A node's directory id.
 fn directory(index: usize, wiped: u32) -> Uuid {
     Uuid(0x1000 + (index as u128) * 0x100 + u128::from(wiped))
 }
@@ -485,7 +485,7 @@ impl World {
         }
     }
 
-    /// A node answers a client.
+    /// Sends a node's response to a client.
     fn answer(
         &mut self,
         index: usize,
@@ -499,7 +499,7 @@ impl World {
         Ok(())
     }
 
-    /// A node has stopped by itself.
+    /// Handles a node that has stopped by itself.
     fn stopped(&mut self, index: usize, reason: Option<String>) -> Result<(), Violation> {
         let running = &self.nodes[index];
         if let Some(reason) = &reason
@@ -523,7 +523,7 @@ impl World {
         Ok(())
     }
 
-    /// Ends a node at once.
+    /// Kills a node.
     pub(super) fn stop(&mut self, index: usize, loss: Loss, clean: bool) {
         // The controller also treats a shutdown as unclean if the node did not know its broker epoch (KIP-966).
         if !clean || !self.ledger.is_registered(index) {

@@ -9,7 +9,7 @@ use super::World;
 use crate::ledger::{Batch, LogIndex, Loss, METADATA, NodeSet, Replica, Shadow};
 use crate::{Invariant, Violation, invariant};
 
-/// How many bytes are read of a log at once.
+/// How many bytes to read from a log at once.
 const READ_BYTES: usize = 1 << 20;
 
 /// A node's view of one of its logs.
@@ -48,7 +48,7 @@ impl World {
         std::iter::once(node.metadata()).chain(node.replicas()).map(|view| self.seen(&view)).collect()
     }
 
-    /// Looks at what a node changed in its step.
+    /// Checks what a node changed in its step.
     pub(super) fn observe(&mut self, index: usize) -> Result<(), Violation> {
         let running = &self.nodes[index];
         if running.disk_fails && running.node.as_ref().is_some_and(Node::stopped) {
@@ -58,7 +58,7 @@ impl World {
         if !running.reads_fail {
             return self.look_at(index);
         }
-        // Read faults are for the node, not for the checks.
+        // Read faults apply to the node, not to the checks.
         self.nodes[index].disk.heal();
         let result = self.look_at(index);
         self.nodes[index].fail_reads();
@@ -100,7 +100,7 @@ impl World {
     }
 
     fn changed(&mut self, index: usize, log: LogIndex, seen: &Seen) -> Result<(), Violation> {
-        // The monitor judges deletions, and what follows them.
+        // The monitor checks deletions and their consequences.
         if log != METADATA && seen.start > 0 && self.monitored.is_some() {
             let book = &mut self.ledger.logs[log];
             book.trimmed = true;
@@ -194,7 +194,7 @@ impl World {
             .map_or(known.shadow.start(), |batch| batch.end)
     }
 
-    /// Batches that were appended.
+    /// Records and checks newly appended batches.
     fn grown(&mut self, index: usize, log: LogIndex, seen: &Seen) -> Result<(), Violation> {
         loop {
             let end = self.ledger.replica(index, log).map_or(0, |known| known.shadow.end());
@@ -271,7 +271,7 @@ impl World {
         self.note(|| line);
     }
 
-    /// Replicas that the node does not hold any more.
+    /// Forgets the replicas that the node no longer holds.
     fn forget_dropped(&mut self, index: usize, seen: &[Seen]) {
         let known = self.ledger.nodes[index].replicas.iter().flatten().count();
         if known <= seen.len() {

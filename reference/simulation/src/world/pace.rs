@@ -8,13 +8,13 @@ use crate::scenario::Happening;
 /// The roles once the cluster has formed, by `node.id`.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Standing {
-    /// Leads the quorum.
+    /// The quorum leader.
     pub(crate) controller: i32,
     /// The other controllers.
     pub(crate) voters: Vec<i32>,
-    /// Leads the first partition.
+    /// The leader of the first partition.
     pub(crate) leader: i32,
-    /// Its other replicas.
+    /// That partition's other replicas.
     pub(crate) followers: Vec<i32>,
 }
 
@@ -23,16 +23,16 @@ pub(crate) struct Standing {
 pub(crate) struct Seen {
     /// The longest time in which nothing was acknowledged.
     pub(crate) unacknowledged_us: u64,
-    /// The longest time in which no consumer was given a record.
+    /// The longest time in which no consumer received a record.
     pub(crate) unread_us: u64,
-    /// From the first fault to the quorum's last election.
+    /// The time from the first fault to the quorum's last election.
     pub(crate) elected_us: Option<u64>,
-    /// Elections of the quorum, and of partitions.
+    /// The numbers of quorum elections and partition elections.
     pub(crate) elections: (u64, u64),
     /// Records acknowledged, and their total latency.
     pub(crate) acknowledged: u64,
     pub(crate) waited_us: u64,
-    /// Messages among nodes, and requests of clients.
+    /// Messages between nodes, plus client requests.
     pub(crate) messages: u64,
 }
 
@@ -46,7 +46,7 @@ pub(super) struct Watch {
 }
 
 impl Watch {
-    /// A record was acknowledged that was sent at `since_us`.
+    /// Counts the acknowledgement of a record sent at `since_us`.
     pub(super) fn acknowledged(&mut self, now_us: u64, since_us: u64) {
         self.seen.acknowledged += 1;
         self.seen.waited_us += now_us - since_us;

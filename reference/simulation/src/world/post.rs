@@ -14,38 +14,38 @@ use crate::Violation;
 /// The kind of a message between nodes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Letter {
-    /// A follower's fetch of partitions.
+    /// A follower's partition fetch.
     Fetch,
-    /// The answer.
+    /// The response to a partition fetch.
     FetchAnswer,
-    /// A leader asks for another ISR.
+    /// A leader's request to change the ISR.
     AlterPartition,
-    /// The answer.
+    /// The response to an ISR change.
     AlterPartitionAnswer,
     /// A broker's heartbeat.
     Heartbeat,
-    /// The answer.
+    /// The response to a heartbeat.
     HeartbeatAnswer,
-    /// A broker registers.
+    /// A broker's registration.
     Registration,
-    /// The answer.
+    /// The response to a registration.
     RegistrationAnswer,
-    /// A fetch of the metadata.
+    /// A fetch of the metadata log.
     Metadata,
-    /// The answer.
+    /// The response to a metadata fetch.
     MetadataAnswer,
 }
 
 /// The result of delivering a held message.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Delivery {
-    /// It has arrived.
+    /// The message arrived.
     Arrived,
     /// No such message is held.
     NoneKept,
-    /// Its receiver does not run.
+    /// The receiver is not running.
     NobodyListens,
-    /// It is a response, and the sender of the request has ended.
+    /// The message is a response, and the process that sent the request has exited.
     NobodyAsks,
 }
 
@@ -60,11 +60,11 @@ pub(crate) struct Way {
 /// Messages to hold, and held messages.
 #[derive(Debug, Default)]
 pub(super) struct Post {
-    /// The next message of each is held.
+    /// For each entry, the next matching message is held.
     holding: Vec<Way>,
-    /// The next of each that arrives leaves a copy.
+    /// For each entry, a copy of the next matching message is held.
     copying: Vec<Way>,
-    /// Oldest first.
+    /// Held messages, oldest first.
     kept: Vec<(Way, Event)>,
 }
 
@@ -121,7 +121,7 @@ impl World {
         self.leave_copy(way, event)
     }
 
-    /// Returns the event, and holds a copy if one is wanted.
+    /// Returns the event, and holds a copy if one was requested.
     fn leave_copy(&mut self, way: Way, event: Event) -> Option<Event> {
         if let Some(place) = self.post.copying.iter().position(|copied| *copied == way) {
             self.post.copying.remove(place);
@@ -157,7 +157,7 @@ fn again(event: &Event) -> Option<Event> {
     }
 }
 
-/// The kind and ends of an event that is a message.
+/// The kind, sender and receiver of a message event.
 fn way_of(event: &Event) -> Option<Way> {
     let (letter, from, to) = match event {
         Event::Request { to, from, request, .. } => (letter_of(request)?, *from, *to),

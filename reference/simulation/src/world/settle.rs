@@ -15,18 +15,18 @@ use crate::{Invariant, Violation};
 pub(super) struct Settling {
     until_us: u64,
     stage: Stage,
-    /// Probes that were acknowledged, by log.
+    /// The logs whose probe was acknowledged.
     acknowledged: FxHashSet<LogIndex>,
-    /// Up to where each log was read in the end.
+    /// How far the final read of each log got.
     read: rustc_hash::FxHashMap<LogIndex, Offset>,
-    /// Batches that were there in the end.
+    /// The batches found by the final read.
     present: FxHashSet<u64>,
     next_probe: u32,
 }
 
 #[derive(Debug, Default, Clone, Copy, PartialEq, Eq)]
 enum Stage {
-    /// Replicas become equal.
+    /// The replicas are converging.
     #[default]
     Converging,
     /// A record is produced to each partition.
@@ -151,7 +151,7 @@ impl World {
         Ok(())
     }
 
-    /// The partitions that are there and can be used.
+    /// The partitions that exist and have a leader.
     fn usable(&self) -> impl Iterator<Item = LogIndex> + '_ {
         (METADATA + 1..self.ledger.logs.len())
             .filter(|&log| self.ledger.logs[log].state.as_ref().is_some_and(|state| state.leader.is_some()))
@@ -168,7 +168,7 @@ impl World {
         })
     }
 
-    /// Lets the first client produce to the next partition, or read it.
+    /// Has the first client produce to the next partition, or read it.
     fn probe(&mut self, produce: bool) {
         if !self.clients[0].is_idle() {
             return;
@@ -249,7 +249,7 @@ impl World {
         None
     }
 
-    /// A broker that does not serve.
+    /// Describes a broker that is not serving, if there is one.
     fn brokers_missing(&self) -> Option<String> {
         (0..self.nodes.len()).filter(|&node| self.scenario.shape.nodes[node].broker).find_map(|node| {
             let known = self.ledger.image.broker(self.ledger.ids[node]);

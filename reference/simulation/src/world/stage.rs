@@ -34,11 +34,11 @@ pub(super) struct Guest {
     number: u64,
     waiting: FxHashMap<u64, Wants>,
     answers: BTreeMap<u64, ClientResponse>,
-    /// To probes.
+    /// Responses to probes.
     replies: BTreeMap<u64, PeerResponse>,
 }
 
-/// The kind of a guest's request, as far as its response is checked.
+/// The kind of a guest's request, which determines how its response is checked.
 #[derive(Debug, Clone, Copy)]
 enum Wants {
     Acknowledgement(LogIndex),
@@ -61,7 +61,7 @@ impl World {
         self.lab.now.0
     }
 
-    /// Runs until then, or until `done` holds.
+    /// Runs until `until_us`, or until `done` holds.
     pub(crate) fn go_on_until(
         &mut self,
         until_us: u64,
@@ -84,7 +84,7 @@ impl World {
         self.nodes[node].node.as_ref()
     }
 
-    /// Ends a node at once.
+    /// Kills a node.
     pub(crate) fn end(&mut self, node: usize, tail: Tail) {
         if tail == Tail::Lost {
             self.note_losses(node, |flushed, end| flushed < end);
@@ -94,9 +94,9 @@ impl World {
         self.release(node);
     }
 
-    /// Tells a node to stop, and waits until it has. If it does not, it is killed in the end.
+    /// Asks a node to shut down, and waits until it has. A node that does not stop is eventually killed.
     pub(crate) fn stop_in_order(&mut self, node: usize) -> Result<(), Violation> {
-        // A paused node would never hear of it.
+        // A paused node would never see the request.
         self.resume(node);
         let id = self.ledger.ids[node].0;
         self.fault(Fault::ShutDown { node: id, down_us: NEVER_US })?;
@@ -107,7 +107,7 @@ impl World {
         self.start(node)
     }
 
-    /// A node loses its disk, and comes back on a blank one.
+    /// Wipes a node's disk, and restarts the node on a blank one.
     pub(crate) fn wipe(&mut self, node: usize) -> Result<(), Violation> {
         self.note_loss_of_disk(node);
         if self.is_up(node) {
@@ -118,7 +118,7 @@ impl World {
         self.start(node)
     }
 
-    /// Pauses a node until it is resumed or ended.
+    /// Pauses a node until it is resumed or killed.
     pub(crate) fn pause(&mut self, node: usize) {
         self.nodes[node].paused_until = FOR_GOOD;
     }
@@ -143,7 +143,7 @@ impl World {
         self.network.cut(&[from], &[to], cut);
     }
 
-    // ---- what may be ----
+    // ---- what is allowed ----
 
     pub(crate) fn allow_unclean(&mut self) {
         self.unclean_allowed = true;
@@ -207,7 +207,7 @@ impl World {
         Ok(self.guest.replies.remove(&number))
     }
 
-    /// The identity of a node's disk.
+    /// A node's directory id.
     pub(crate) fn directory(&self, node: usize) -> Uuid {
         self.nodes[node].directory()
     }
