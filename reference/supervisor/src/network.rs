@@ -1,17 +1,17 @@
-//! A network of namespaces, in which links can be cut one way.
+//! A network of namespaces in which links can be cut in one direction.
 //!
 //! ```text
 //!            hwbridge 10.77.0.254 ── the suite and its clients
 //!           ┌───────┼────────┐
-//!        hw1        hw2      hw3        one end of each pair of interfaces
-//!        eth0       eth0     eth0       the other: in a network namespace of the node
+//!        hw1        hw2      hw3        one end of each veth pair
+//!        eth0       eth0     eth0       the other end, in the node's network namespace
 //!     10.77.0.1  10.77.0.2  10.77.0.3
 //! ```
-//! A cut from one node to another gives the first a wrong hardware address for the second: what it sends goes nowhere, and nobody is told.
-//! What the other sends arrives. So acknowledgements of TCP are lost, too, as with a half-broken cable.
+//! A cut gives the sender a wrong MAC address for the receiver, so its packets are silently dropped. Packets
+//! in the other direction still arrive, but their TCP acknowledgements are lost, as with a half-broken cable.
 //!
-//! It takes root, in a network namespace that nothing else uses ([`Network::obstacle`]): nothing is ever done to the machine's own
-//! network. `unshare --net --mount --pid --fork --kill-child --mount-proc` makes one.
+//! This needs root and an otherwise unused network namespace ([`Network::obstacle`]), so the machine's own
+//! network is never touched. `unshare --net --mount --pid --fork --kill-child --mount-proc` creates one.
 
 use std::fs;
 use std::io;
@@ -23,16 +23,17 @@ const BRIDGE: &str = "hwbridge";
 /// The address at which nodes reach processes outside their namespaces.
 pub const OUTSIDE: &str = "10.77.0.254";
 
-/// Nowhere.
+/// A MAC address that no interface has.
 const NO_ADDRESS: &str = "02:00:00:00:00:fe";
 
-/// How long a namespace may take to come about.
+/// How long to wait for a namespace to be created.
 const PATIENCE: Duration = Duration::from_secs(30);
 
-/// A bridge, and a network namespace for each node. There is one at a time; it ends with its holders.
+/// A bridge and one network namespace per node. Only one network exists at a time, and it ends with its
+/// holder processes.
 #[derive(Debug)]
 pub struct Network {
-    /// Each holds a namespace for as long as it lives; they end with their standard input.
+    /// Each process keeps a namespace alive, and exits when its standard input closes.
     holders: Vec<(i32, Child)>,
 }
 
@@ -46,7 +47,7 @@ fn hardware_address(id: i32) -> String {
 }
 
 impl Network {
-    /// What is in the way of a network of our own; nothing if there can be one.
+    /// Returns why a private network cannot be created, or `None` if it can.
     pub fn obstacle() -> Option<String> {
         let cure = "run as root within `unshare --net --mount --pid --fork --kill-child --mount-proc`";
         if !rustix::process::getuid().is_root() {
@@ -60,21 +61,21 @@ impl Network {
         let without = ["ip", "unshare", "nsenter"].into_iter().find(|tool| {
             let mut asked = Command::new(tool);
             asked.arg("--version").stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::null());
-            // `ip` has no such option, but is there to say so.
+            // `ip` has no such option, but rejecting it shows that `ip` is installed.
             asked.status().is_err()
         });
         without.map(|tool| format!("{tool} is not installed: install iproute2 and util-linux"))
     }
 
-    /// Makes one for these nodes, 1 to 9.
+    /// Creates a network for these nodes. Their ids are 1 to 9.
     ///
     /// # Errors
-    /// What `ip` says.
+    /// Any error from `ip`.
     pub fn new(ids: &[i32]) -> io::Result<Self> {
         if let Some(obstacle) = Self::obstacle() {
             return Err(io::Error::other(obstacle));
         }
-        // A new namespace has not even loopback.
+        // Even loopback is down in a new namespace.
         run("ip", "link set lo up")?;
         if run("ip", &format!("link show {BRIDGE}")).is_ok() {
             return Err(io::Error::other(
@@ -82,7 +83,8 @@ impl Network {
             ));
         }
         run("ip", &format!("link add {BRIDGE} type bridge"))?;
-        // Only now, for its end removes the bridge, which must not be that of another.
+        // Not constructed earlier, because dropping it removes the bridge, which could have been another
+        // network's.
         let mut network = Self { holders: Vec::new() };
         run("ip", &format!("address add {OUTSIDE}/24 dev {BRIDGE}"))?;
         run("ip", &format!("link set {BRIDGE} up"))?;
@@ -122,7 +124,7 @@ impl Network {
         Ok(format!("--net=/proc/{}/ns/net", self.holder(id)?))
     }
 
-    /// What a command is started with that is to run where the node is.
+    /// The command prefix that runs a program in the node's namespace.
     ///
     /// # Errors
     /// If there is no such node.
@@ -130,18 +132,18 @@ impl Network {
         Ok(vec!["nsenter".to_owned(), self.enter(id)?])
     }
 
-    /// Nothing that `from` sends reaches `to` any more.
+    /// Drops everything that `from` sends to `to`.
     ///
     /// # Errors
-    /// What `ip` says.
+    /// Any error from `ip`.
     pub fn cut(&self, from: i32, to: i32) -> io::Result<()> {
         self.neighbour(from, to, NO_ADDRESS)
     }
 
-    /// It does again.
+    /// Restores the link from `from` to `to`.
     ///
     /// # Errors
-    /// What `ip` says.
+    /// Any error from `ip`.
     pub fn heal(&self, from: i32, to: i32) -> io::Result<()> {
         self.neighbour(from, to, &hardware_address(to))
     }
@@ -158,7 +160,7 @@ impl Drop for Network {
             let _ = holder.kill();
             let _ = holder.wait();
         }
-        // Without that they would be there for a while yet. If it does not work the end of the namespace does it.
+        // Otherwise the links would linger for a while. If this fails, they disappear with the namespace.
         let links = self.holders.iter().map(|(id, _)| format!("hw{id}"));
         for link in links.chain([BRIDGE.to_owned()]) {
             let _ = Command::new("ip").args(["link", "delete", &link]).stderr(Stdio::null()).status();
@@ -166,7 +168,7 @@ impl Drop for Network {
     }
 }
 
-/// Until the holder is in a namespace of its own.
+/// Waits until the holder is in its own namespace.
 fn wait_for(holder: u32) -> io::Result<()> {
     let namespace = |process: &str| fs::read_link(format!("/proc/{process}/ns/net")).ok();
     let deadline = Instant::now() + PATIENCE;

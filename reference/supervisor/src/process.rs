@@ -1,4 +1,4 @@
-//! A command as a process, with all that it forks.
+//! Runs a command and tracks all the processes that it forks.
 
 use std::fs::File;
 use std::io::{self, Read, Seek, SeekFrom};
@@ -13,31 +13,32 @@ use rustix::process::{Pid, Signal, WaitId, WaitIdOptions, kill_process, kill_pro
 use crate::guard::Guard;
 use crate::tree::{MARKER, Member, Tree, has_proc};
 
-/// So many bytes of a log are shown.
+/// How many bytes of a log are shown.
 const TAIL_MAX: u64 = 3_000;
 
-/// Between two looks at whether a process has ended.
+/// The interval for polling whether a process has exited.
 const LOOK: Duration = Duration::from_millis(5);
 
-/// How long killed processes may take to end.
+/// How long killed processes may take to exit.
 const DYING: Duration = Duration::from_secs(30);
 
-/// A command that was started. Dropping it kills its whole [`Tree`].
+/// A started command. Dropping it kills its whole [`Tree`].
 ///
-/// The first process is reaped only then, so its id and that of its group stay ours for as long as signals are sent to them.
+/// The first process is not reaped until then, so its process and group ids cannot be reused while signals
+/// may still be sent to them.
 #[derive(Debug)]
 pub struct Process {
     child: Child,
     pid: Pid,
     tree: Tree,
-    /// What the first process left running, when last looked.
+    /// The processes that the first one left running, as of the last scan.
     daemons: Vec<Member>,
     is_killed: bool,
     guard: Guard,
 }
 
 impl Process {
-    /// Starts `command` without input, in a process group of its own, so that Ctrl-C does not reach it.
+    /// Starts `command` without input, in its own process group so that Ctrl-C does not reach it.
     ///
     /// # Errors
     /// If it cannot be started.
@@ -67,10 +68,10 @@ impl Process {
         &self.tree
     }
 
-    /// How the first process ended, if it has.
+    /// The exit status of the first process, if it has exited.
     ///
     /// # Errors
-    /// Those of `waitid`.
+    /// Any error from `waitid`.
     pub fn exited(&self) -> io::Result<Option<ExitStatus>> {
         let options = WaitIdOptions::EXITED | WaitIdOptions::NOHANG | WaitIdOptions::NOWAIT;
         Ok(waitid(WaitId::Pid(self.pid), options)?.map(|status| {
@@ -79,10 +80,11 @@ impl Process {
         }))
     }
 
-    /// The same, but a command that exited with 0 has not ended while a daemon that it started runs.
+    /// Like `exited`, but a command that exited with 0 counts as running while a daemon that it started still
+    /// runs.
     ///
     /// # Errors
-    /// Those of `waitid`.
+    /// Any error from `waitid`.
     pub fn ended(&mut self) -> io::Result<Option<ExitStatus>> {
         Ok(self.exited()?.filter(|status| !status.success() || !self.has_daemons()))
     }
@@ -111,12 +113,12 @@ impl Process {
         let outside = outside.filter_map(|member| Pid::from_raw(member.pid));
         let mut sent = vec![kill_process_group(self.pid, signal)];
         sent.extend(outside.map(|pid| kill_process(pid, signal)));
-        // A process may have ended since it was found.
+        // A process may have exited since it was found.
         let error = sent.into_iter().filter_map(Result::err).find(|error| *error != Errno::SRCH);
         error.map_or(Ok(()), |error| Err(error.into()))
     }
 
-    /// `kill -9`. All its processes have ended when this returns.
+    /// `kill -9`. All its processes have exited when this returns.
     ///
     /// # Errors
     /// If one cannot be killed.
@@ -139,7 +141,7 @@ impl Process {
         }
     }
 
-    /// Sends `signal`, also to a paused process, and waits until all have ended. False if they have not within the time.
+    /// Sends `signal`, resumes paused processes, and waits until all have exited. Returns false on a timeout.
     ///
     /// # Errors
     /// If one belongs to another user.
@@ -157,10 +159,10 @@ impl Process {
         Ok(true)
     }
 
-    /// Waits for the first process. Nothing if it has not exited within the time.
+    /// Waits for the first process to exit. Returns `None` on a timeout.
     ///
     /// # Errors
-    /// Those of `waitid`.
+    /// Any error from `waitid`.
     pub fn wait(&self, within: Duration) -> io::Result<Option<ExitStatus>> {
         let deadline = Instant::now() + within;
         while self.exited()?.is_none() && Instant::now() < deadline {
@@ -172,7 +174,7 @@ impl Process {
 
 impl Drop for Process {
     fn drop(&mut self) {
-        // Nobody is left to tell. Who wants to know calls `kill` first.
+        // Errors cannot be reported here. Callers that care call `kill` first.
         if !self.is_killed {
             let _ = self.kill();
         }
@@ -180,20 +182,21 @@ impl Drop for Process {
     }
 }
 
-/// A new marker, and the guard of the processes that carry it.
+/// Creates a marker, and a guard for the processes that carry it.
 fn guarded_marker() -> io::Result<(String, Guard)> {
     let marker = format!("{:032x}", fastrand::u128(..));
     let guard = Guard::of_processes(if has_proc() { &marker } else { "" })?;
     Ok((marker, guard))
 }
 
-/// The same shell script, but all that it starts is killed when this process ends. For commands that cannot be a [`Process`].
+/// Wraps a shell script so that everything it starts is killed when this process exits. For commands that
+/// cannot be a [`Process`].
 ///
 /// # Errors
 /// If the guard cannot be started.
 pub fn tethered(script: &str) -> io::Result<String> {
     let (marker, guard) = guarded_marker()?;
-    // It acts when the end of this process closes its input.
+    // The guard fires when this process exits, which closes its input.
     std::mem::forget(guard);
     Ok(format!("export {MARKER}=\"${MARKER}\"{marker}; {script}"))
 }
@@ -245,7 +248,7 @@ pub(crate) mod tests {
         std::fs::read_to_string(format!("/proc/{}/status", member.pid)).unwrap_or_default()
     }
 
-    /// The script, and its `sleep`.
+    /// Starts the script, and finds its `sleep`.
     fn sleeper(script: &str) -> (Process, Member) {
         let process = shell(script);
         let mut found = None;

@@ -1,10 +1,10 @@
-//! TCP proxies between nodes, which hold back what goes over a cut link, and count the bytes.
+//! TCP proxies between nodes. They hold traffic on cut links and count bytes.
 //!
 //! # Invariants
-//! - While a link is cut, nothing goes over it: no byte, no end of a connection, no new connection. What waits goes on when it is healed,
-//!   as what TCP sends again.
-//! - A connection that was held for 30 s ends, as TCP gives up; so what a cut holds is bounded.
-//! - A connection holds up no other: each has its own task and buffers.
+//! - Nothing crosses a cut link: no data, no close and no new connection. Held traffic resumes when the link
+//!   is healed, as if TCP had retransmitted it.
+//! - A connection is closed after being held for 30 s, like a TCP timeout. This bounds what a cut can hold.
+//! - No connection blocks another, because each has its own task and buffers.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -21,35 +21,35 @@ use tokio::time::{Instant, sleep, timeout};
 use crate::links::{Link, Links, Talk};
 use crate::tree::{Tree, sockets};
 
-/// A connection over a link that stays cut is held for so long.
+/// How long a connection is held on a link that stays cut.
 const GIVE_UP: Duration = Duration::from_secs(30);
 
-/// How long who connects may take to say who it is.
+/// How long a connecting peer may take to identify itself.
 const INTRODUCTION_MAX: Duration = Duration::from_secs(10);
 
-/// What is passed on at a time.
+/// How many bytes are forwarded at a time.
 const BUFFER: usize = 64 << 10;
 
-/// After an error of the listener, and between two attempts to connect.
+/// The backoff after a listener error, and between connection attempts.
 const PAUSE: Duration = Duration::from_millis(50);
 
-/// How long a connection waits for a node that runs to open its port.
+/// How long a connection waits for a running node to open its port.
 const OPENING: Duration = Duration::from_secs(2);
 
-/// Where a proxy leads.
+/// A proxy's source and destination.
 #[derive(Debug, Clone)]
 pub struct Route {
-    /// Who connects to it.
+    /// How the connecting node is identified.
     pub from: Sender,
-    /// To which node.
+    /// The destination node.
     pub to: i32,
-    /// Where that listens.
+    /// The address that it listens on.
     pub target: SocketAddr,
-    /// What its bytes count as.
+    /// The traffic category for its bytes.
     pub talk: Talk,
 }
 
-/// How a proxy knows which node a connection is from. Connections of others are never cut.
+/// How a proxy identifies the node that opened a connection. Connections from anyone else are never cut.
 #[derive(Debug, Clone)]
 pub enum Sender {
     /// Only this node was given the proxy's address.
@@ -65,7 +65,7 @@ pub enum Sender {
 pub struct Owners(Arc<Mutex<BTreeMap<i32, Tree>>>);
 
 impl Owners {
-    /// Sets the processes of a node; none while it is down.
+    /// Sets a node's processes. `None` means that it is down.
     pub fn set(&self, node: i32, tree: Option<Tree>) {
         let mut trees = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         trees.remove(&node);
@@ -76,7 +76,7 @@ impl Owners {
         self.0.lock().unwrap_or_else(PoisonError::into_inner).contains_key(&node)
     }
 
-    /// The node that has the socket with these two ends.
+    /// The node that owns the socket with these two addresses.
     fn of(&self, local: SocketAddr, remote: SocketAddr) -> Option<i32> {
         let find = |_| sockets("self").into_iter().find(|one| (one.local, one.remote) == (local, remote));
         // The kernel's table can skip a socket while others come and go.
@@ -93,11 +93,11 @@ pub async fn serve(listener: TcpListener, route: Route, links: Links) {
             Ok((stream, _)) => {
                 let (route, links) = (route.clone(), links.clone());
                 tokio::spawn(async move {
-                    // The two nodes learn of an error by the end of their connection.
+                    // The two nodes see an error as a closed connection.
                     let _ = pass(stream, route, links).await;
                 });
             }
-            // The one that came is gone, or there are too many.
+            // The peer has already gone, or there are too many connections.
             Err(_) => sleep(PAUSE).await,
         }
     }
@@ -113,7 +113,8 @@ struct Passage {
 }
 
 impl Passage {
-    /// The sending node. Looking for a socket's owner takes milliseconds, so it is put off until a cut could matter.
+    /// The sending node. Finding a socket's owner takes milliseconds, so it is deferred until a cut could
+    /// matter.
     async fn sender(&self) -> Option<i32> {
         let owner = async || {
             let (Sender::Owner(owners), (local, remote)) = (self.route.from.clone(), self.ends) else {
@@ -124,7 +125,7 @@ impl Passage {
         *self.from.get_or_init(owner).await
     }
 
-    /// Waits until none of the links is cut that `needed` makes of sender and receiver.
+    /// Waits until neither of the links in `needed(sender, receiver)` is cut.
     async fn open(&self, needed: fn(i32, i32) -> [Link; 2]) -> io::Result<()> {
         let to = self.route.to;
         if self.links.has_cut_at(to)
@@ -135,8 +136,9 @@ impl Passage {
         Ok(())
     }
 
-    /// A proxy cannot pass on a refusal, only an end, which senders do not retry in the same way: a ZooKeeper follower that comes before its new
-    /// leader listens would give that leader up. So the proxy retries for them.
+    /// A proxy cannot forward a refused connection, only close it, and senders handle the two differently: a
+    /// ZooKeeper follower that connects before its new leader is listening would abandon that leader. So the
+    /// proxy retries for them.
     async fn connect(&self) -> io::Result<TcpStream> {
         let deadline = Instant::now() + OPENING;
         let may_open = || matches!(&self.route.from, Sender::Owner(owners) if owners.runs(self.route.to));
@@ -148,7 +150,7 @@ impl Passage {
         }
     }
 
-    /// Passes on what comes, as long as the link is whole.
+    /// Forwards incoming bytes while the link is not cut.
     async fn pump(
         &self,
         mut from: OwnedReadHalf,
@@ -169,7 +171,8 @@ impl Passage {
         }
     }
 
-    /// Finds the sender at the first cut: once it is killed, its socket has no owner. Never ends.
+    /// Identifies the sender at the first cut, because its socket has no owner once it is killed. Never
+    /// returns.
     async fn find_sender_in_time(&self) -> io::Result<()> {
         if !self.from.initialized() {
             self.links.until_cut_at(self.route.to).await;
@@ -191,7 +194,7 @@ async fn pass(mut client: TcpStream, route: Route, links: Links) -> io::Result<(
     };
     let ends = (client.peer_addr()?, client.local_addr()?);
     let passage = Passage { route, links, ends, from: OnceCell::new_with(from) };
-    // To connect takes both ways.
+    // A handshake needs both directions.
     passage.open(|from, to| [(from, to), (to, from)]).await?;
     let mut server = passage.connect().await?;
     server.set_nodelay(true)?;
@@ -207,13 +210,14 @@ async fn pass(mut client: TcpStream, route: Route, links: Links) -> io::Result<(
     }
 }
 
-/// Who connects, by the header of its first request, and the bytes that said so. None if it is no node of a cluster.
+/// Identifies the connecting node from the header of its first request, and also returns the bytes read. The
+/// id is `None` if the peer is not a cluster node.
 async fn introduction(client: &mut TcpStream) -> io::Result<(Option<i32>, Vec<u8>)> {
-    // Length, API, version, correlation, and the length of the client's name.
+    // Size, API key, version, correlation id, and the length of the client id.
     let mut said = vec![0; 14];
     client.read_exact(&mut said).await?;
     let length = i16::from_be_bytes([said[12], said[13]]);
-    // No node has a longer name.
+    // No node has a longer client id.
     let Some(length) = usize::try_from(length).ok().filter(|length| *length <= 16) else {
         return Ok((None, said));
     };
@@ -236,10 +240,10 @@ mod tests {
         ([127, 0, 0, 1], port).into()
     }
 
-    /// Nothing here takes longer.
+    /// The timeout for each test.
     const PATIENCE: Duration = Duration::from_secs(10);
 
-    /// Long enough that what can come has come.
+    /// Long enough for anything in flight to arrive.
     const SILENCE: Duration = Duration::from_millis(100);
 
     fn run(test: impl Future<Output = io::Result<()>>) {
@@ -248,7 +252,7 @@ mod tests {
         done.expect("the test takes too long").expect("no error");
     }
 
-    /// An echo at node 2, behind a proxy. Where the proxy is.
+    /// Starts an echo server as node 2, behind a proxy. Returns the proxy's address.
     async fn echo(from: Sender, links: &Links) -> io::Result<SocketAddr> {
         let node = TcpListener::bind(loopback(0)).await?;
         let proxy = TcpListener::bind(loopback(0)).await?;
@@ -281,7 +285,7 @@ mod tests {
         assert!(heard.is_err(), "heard {heard:?}");
     }
 
-    /// The beginning of a request of `node-1`.
+    /// The start of a request from `node-1`.
     fn introduced() -> Vec<u8> {
         let mut bytes = vec![0; 12];
         bytes.extend_from_slice(&6_i16.to_be_bytes());
@@ -383,7 +387,7 @@ mod tests {
             let mut stream = TcpStream::connect(echo(Sender::Node(1), &links).await?).await?;
             say(&mut stream, b"seven b").await?;
             hears(&mut stream, b"seven b").await?;
-            // The second count may come after its bytes.
+            // The second count may lag behind its bytes.
             while links.traffic().brokers < 14 {
                 tokio::task::yield_now().await;
             }
@@ -397,7 +401,7 @@ mod tests {
         run(async {
             let (links, owners) = (Links::default(), Owners::default());
             let address = echo(Sender::Owner(owners.clone()), &links).await?;
-            // A child of node 1 says a line and waits for its echo, again and again.
+            // A child of node 1 repeatedly sends a line and waits for its echo.
             let script =
                 "exec 3<>/dev/tcp/127.0.0.1/$0; while echo x >&3 && read -r _ <&3; do sleep 0.01; done";
             let mut wrapper = std::process::Command::new("sh");

@@ -1,29 +1,30 @@
-//! The processes that came from one command, and their sockets, as `/proc` shows them.
+//! Finds a command's processes and their sockets in `/proc`.
 
 use std::collections::BTreeSet;
 use std::fs;
 use std::net::{Ipv4Addr, SocketAddr};
 
-/// The variable that marks them. It holds one marker for each supervisor above the process.
+/// The environment variable that marks these processes. It holds one marker for each supervisor above the
+/// process.
 pub(crate) const MARKER: &str = "HIGHWATER_PROCESS";
 
 /// A command's process group, its descendants, and the processes that inherited its marker.
 #[derive(Debug, Clone)]
 pub struct Tree {
     leader: i32,
-    /// When the leader started, in clock ticks. Older processes are not looked at.
+    /// When the leader started, in clock ticks. Older processes are skipped.
     started: u64,
     marker: String,
 }
 
-/// What `/proc/PID/stat` says.
+/// Fields of `/proc/PID/stat`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Member {
     pub(crate) pid: i32,
     parent: i32,
     pub(crate) group: i32,
     started: u64,
-    /// Not a zombie, or one whose other threads still hold its files.
+    /// False for a zombie, unless its other threads still hold its files.
     is_alive: bool,
 }
 
@@ -31,7 +32,7 @@ impl Member {
     fn read(pid: i32) -> Option<Self> {
         let stat = fs::read(format!("/proc/{pid}/stat")).ok()?;
         let stat = String::from_utf8_lossy(&stat);
-        // The program's name comes before, and can contain anything.
+        // The fields follow the program's name, which can contain anything.
         let fields: Vec<&str> = stat.rsplit_once(") ")?.1.splitn(21, ' ').collect();
         Some(Self {
             pid,
@@ -42,13 +43,13 @@ impl Member {
         })
     }
 
-    /// Whether this very process still runs.
+    /// Whether this process is still running, and its id has not been reused.
     pub(crate) fn still_runs(&self) -> bool {
         Self::read(self.pid).is_some_and(|now| now.is_alive && now.started == self.started)
     }
 }
 
-/// Whether `/proc` is there, and has the process ids of our PID namespace.
+/// Whether `/proc` is mounted and belongs to our PID namespace.
 pub(crate) fn has_proc() -> bool {
     fs::read_link("/proc/self").is_ok_and(|own| own.as_os_str() == std::process::id().to_string().as_str())
 }
@@ -59,7 +60,7 @@ impl Tree {
         Self { leader, started, marker }
     }
 
-    /// Those that run now.
+    /// The processes that are currently running.
     pub(crate) fn members(&self) -> Vec<Member> {
         let entries = fs::read_dir("/proc").into_iter().flatten().flatten();
         let all = entries.filter_map(|entry| Member::read(entry.file_name().to_str()?.parse().ok()?));
@@ -91,7 +92,7 @@ impl Tree {
         self.members().into_iter().flat_map(of).flatten().filter_map(inode).collect()
     }
 
-    /// The far ends of their TCP connections.
+    /// The remote addresses of their TCP connections.
     pub fn peers(&self) -> BTreeSet<SocketAddr> {
         self.own_sockets().filter(|socket| !socket.listens).map(|socket| socket.remote).collect()
     }
@@ -128,7 +129,7 @@ pub(crate) fn sockets(process: &str) -> Vec<Socket> {
 fn socket(line: &str) -> Option<Socket> {
     let mut fields = line.split_ascii_whitespace().skip(1);
     let (local, remote, state) = (fields.next()?, fields.next()?, fields.next()?);
-    // Those in TIME_WAIT are many, and belong to nobody.
+    // Sockets in TIME_WAIT are numerous and have no owner.
     if state == "06" {
         return None;
     }
@@ -136,7 +137,7 @@ fn socket(line: &str) -> Option<Socket> {
     Some(Socket { local: address(local)?, remote: address(remote)?, listens: state == "0A", inode })
 }
 
-/// `0100007F:2384`. Of an IPv6 address, the last four bytes count.
+/// Parses an address such as `0100007F:2384`. Only the last four bytes of an IPv6 address are used.
 fn address(text: &str) -> Option<SocketAddr> {
     let (host, port) = text.split_once(':')?;
     let host = u32::from_str_radix(host.get(host.len().checked_sub(8)?..)?, 16).ok()?;

@@ -8,7 +8,7 @@ const WINDOWS_1252: [char; 32] = [
     '‘', '’', '“', '”', '•', '–', '—', '˜', '™', 'š', '›', 'œ', '\u{9d}', 'ž', 'Ÿ',
 ];
 
-/// Control-Z, with which DOS tools such as `copy` end a text.
+/// Control-Z, which DOS tools such as `copy` append to text files.
 const END_OF_FILE: char = '\u{1a}';
 
 enum Encoding {
@@ -32,8 +32,8 @@ fn detect(bytes: &[u8]) -> Option<Encoding> {
     })
 }
 
-/// Whether the bytes start with a byte-order mark or are plainly UTF-16. For formats that prescribe the
-/// encoding of all other files, as Java's property files do.
+/// Whether the bytes start with a byte-order mark or are clearly UTF-16. For formats that otherwise prescribe
+/// an encoding, such as Java's property files.
 pub fn declares_unicode(bytes: &[u8]) -> bool {
     detect(bytes).is_some()
 }

@@ -20,7 +20,7 @@ pub use encoding::{declares_unicode, decode};
 /// Reads and [decodes](decode) a file of at most `limit_bytes`.
 ///
 /// # Errors
-/// Those of [`read_bytes`] and [`decode`].
+/// See [`read_bytes`] and [`decode`].
 pub fn read(path: &Path, limit_bytes: u64) -> io::Result<String> {
     decode(&read_bytes(path, limit_bytes)?)
 }
@@ -28,15 +28,15 @@ pub fn read(path: &Path, limit_bytes: u64) -> io::Result<String> {
 /// Like [`read`], for a stream such as standard input.
 ///
 /// # Errors
-/// Those of [`read`].
+/// See [`read`].
 pub fn read_from(reader: impl Read, limit_bytes: u64) -> io::Result<String> {
     decode(&take(reader, limit_bytes)?)
 }
 
-/// Reads a file of at most `limit_bytes` without decoding it. The limit also holds for pipes and devices.
+/// Reads a file of at most `limit_bytes` without decoding it. The limit also applies to pipes and devices.
 ///
 /// # Errors
-/// [`ErrorKind::FileTooLarge`] past the limit, or the error of the operating system.
+/// [`ErrorKind::FileTooLarge`] past the limit, or any error from the operating system.
 pub fn read_bytes(path: &Path, limit_bytes: u64) -> io::Result<Vec<u8>> {
     let file = File::open(path)?;
     let metadata = file.metadata()?;

@@ -1,9 +1,10 @@
-//! `configs`: after Kafka's `ConfigCommand`, for topics, brokers and groups.
+//! `configs`: modelled on Kafka's `ConfigCommand`, for topics, brokers and groups.
 //!
-//! `--describe` prints what was set; with `--all` also defaults. `--alter` sets and deletes keys, one by one (KIP-339).
+//! `--describe` prints the keys that were set, and `--all` adds the defaults. `--alter` sets and deletes
+//! individual keys (KIP-339).
 //!
 //! # Not implemented
-//! - Users, clients, client metrics, IPs: there are no quotas and no SCRAM. Broker loggers.
+//! - Users, clients, client metrics and IPs, because there are no quotas and no SCRAM. Broker loggers.
 
 use std::collections::BTreeMap;
 use std::io::Write;
@@ -66,7 +67,7 @@ pub struct ConfigsArgs {
     delete_config: Vec<String>,
 }
 
-/// What has configuration.
+/// The kinds of configurable entity.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
 pub enum EntityType {
     /// Topics
@@ -95,10 +96,10 @@ impl EntityType {
     }
 }
 
-/// Does what the arguments say.
+/// Runs the tool.
 ///
 /// # Errors
-/// If it cannot.
+/// If the operation fails.
 pub fn run(args: &ConfigsArgs, out: &mut dyn Write, err: &mut dyn Write) -> Result<ExitKind, ToolError> {
     let (entity, name) = args.entity();
     let changes = if args.alter { args.changes()? } else { Vec::new() };
@@ -119,7 +120,8 @@ pub fn run(args: &ConfigsArgs, out: &mut dyn Write, err: &mut dyn Write) -> Resu
 }
 
 impl ConfigsArgs {
-    /// Of what, and which: none is all of them, an empty name what all brokers share.
+    /// The entity's type and name. `None` means all entities, and an empty name means the cluster-wide broker
+    /// defaults.
     fn entity(&self) -> (EntityType, Option<String>) {
         let named = [
             (EntityType::Topics, &self.topic),
@@ -172,7 +174,7 @@ impl ConfigsArgs {
     }
 }
 
-/// Items between commas that do not stand in brackets.
+/// Splits a list at commas outside brackets.
 fn split(list: &str) -> Vec<String> {
     let mut items = vec![String::new()];
     let mut depth = 0_u32;
@@ -266,7 +268,7 @@ async fn describe(
     Ok(())
 }
 
-/// The source of values that were set for this itself.
+/// The config source of values set on this entity itself.
 fn own_source(entity: EntityType, name: &str) -> i8 {
     match (entity, name) {
         (EntityType::Topics, _) => 1,
@@ -276,7 +278,7 @@ fn own_source(entity: EntityType, name: &str) -> i8 {
     }
 }
 
-/// Kafka's names of sources.
+/// Kafka's name for a config source.
 fn source(source: i8) -> &'static str {
     match source {
         1 => "DYNAMIC_TOPIC_CONFIG",

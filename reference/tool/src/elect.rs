@@ -1,6 +1,6 @@
-//! `elect`: after Kafka's `LeaderElectionCommand`.
+//! `elect`: modelled on Kafka's `LeaderElectionCommand`.
 //!
-//! Prints which partitions were elected, which had the leader already, and which could not be; exit code 1 if there are such.
+//! Prints the partitions whose election succeeded, was not needed, or failed. Exits with 1 if any failed.
 
 use std::collections::HashSet;
 use std::io::Write;
@@ -39,7 +39,7 @@ pub struct ElectArgs {
     path_to_json_file: Option<PathBuf>,
 }
 
-/// Which leader is wanted.
+/// The type of election.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
 pub enum Election {
     /// The first replica
@@ -57,10 +57,10 @@ impl Election {
     }
 }
 
-/// Does what the arguments say.
+/// Runs the tool.
 ///
 /// # Errors
-/// If it cannot.
+/// If the operation fails.
 pub fn run(args: &ElectArgs, out: &mut dyn Write, err: &mut dyn Write) -> Result<ExitKind, ToolError> {
     let partitions = match (&args.topic, args.partition, &args.path_to_json_file) {
         (Some(topic), Some(partition), _) => Some(vec![TopicPartition::new(topic.as_str(), partition)]),
@@ -106,7 +106,7 @@ pub fn run(args: &ElectArgs, out: &mut dyn Write, err: &mut dyn Write) -> Result
     }
 }
 
-/// The partitions of a JSON file.
+/// Reads the partitions listed in a JSON file.
 fn listed(path: &Path) -> Result<Vec<TopicPartition>, ToolError> {
     let place = path.display();
     let wrong = |found: &str| {

@@ -1,4 +1,4 @@
-//! How a tool ends.
+//! Tool results and exit codes.
 
 use std::fmt;
 use std::io;
@@ -6,30 +6,30 @@ use std::io;
 use highwater_client::ClientError;
 use highwater_server_config::ConfigError;
 
-/// How a tool that ran to its end went.
+/// The result of a tool that ran to completion.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum ExitKind {
-    /// All is well: exit code 0.
+    /// Success: exit code 0.
     Success,
-    /// It found something wrong, and said so: exit code 1.
+    /// The tool found and reported problems: exit code 1.
     Problems,
 }
 
-/// Why a tool did not run to its end.
+/// Why a tool did not run to completion.
 #[derive(Debug)]
 pub enum ToolError {
-    /// The property file is wrong: exit code 2.
+    /// The property file is invalid: exit code 2.
     Config(ConfigError),
-    /// Arguments that do not go together: exit code 2.
+    /// Incompatible arguments: exit code 2.
     Usage(String),
-    /// What was asked for cannot be done: exit code 1. The sentence says what was found, and what to do.
+    /// The request cannot be carried out: exit code 1. The message says what was found and what to do.
     Refused(String),
-    /// What was to be printed cannot be. A pipe that was closed is no fault.
+    /// Writing the output failed. A closed pipe does not count as a failure.
     Output(io::Error),
 }
 
 impl ToolError {
-    /// The exit code, as the tools of Kafka have it; 2 is ours, for what has to be corrected before the tool is of use.
+    /// The exit code, as in Kafka's tools. Code 2 is our own, for usage and configuration errors.
     pub fn exit_code(&self) -> u8 {
         match self {
             Self::Config(_) | Self::Usage(_) => 2,

@@ -1,4 +1,4 @@
-//! `features`: after Kafka's `FeatureCommand` (KIP-584).
+//! `features`: modelled on Kafka's `FeatureCommand` (KIP-584).
 //!
 //! # Where it differs from Kafka
 //! `--release-version` sets `metadata.version` and leaves the other features alone.
@@ -74,10 +74,10 @@ const UPGRADE: i8 = 1;
 const SAFE_DOWNGRADE: i8 = 2;
 const UNSAFE_DOWNGRADE: i8 = 3;
 
-/// Does what the arguments say.
+/// Runs the tool.
 ///
 /// # Errors
-/// If it cannot.
+/// If the operation fails.
 pub fn run(args: &FeaturesArgs, out: &mut dyn Write, err: &mut dyn Write) -> Result<ExitKind, ToolError> {
     let downgrade = |loses: &bool| if *loses { UNSAFE_DOWNGRADE } else { SAFE_DOWNGRADE };
     let (verb, levels, upgrade_type, dry_run) = match &args.command {

@@ -5,15 +5,15 @@ use std::path::Path;
 
 use crate::ToolError;
 
-/// The largest list of partitions or offsets.
+/// The maximum size of a list of partitions or offsets.
 pub(crate) const LIST_BYTES_MAX: u64 = 64 << 20;
 
-/// The most UTF-16 input, which is decoded as a whole.
+/// The maximum size of UTF-16 input, which is decoded all at once.
 const UTF16_BYTES_MAX: u64 = 256 << 20;
 
 const UTF8_MARK: &[u8] = b"\xef\xbb\xbf";
 
-/// Reads a text file that an argument names.
+/// Reads a text file named by an argument.
 pub(crate) fn read(path: &Path, limit_bytes: u64) -> Result<String, ToolError> {
     highwater_text::read(path, limit_bytes)
         .map_err(|error| ToolError::Usage(format!("{}: cannot be read: {error}", path.display())))
@@ -27,7 +27,7 @@ pub(crate) struct Lines<'a> {
     line: Vec<u8>,
     is_started: bool,
     after_return: bool,
-    /// Whether the rest of a line that was too long is still to come.
+    /// Whether the rest of an overlong line still has to be skipped.
     is_skipping: bool,
 }
 
@@ -43,7 +43,8 @@ impl<'a> Lines<'a> {
         }
     }
 
-    /// The next line. One beyond the limit is [`ErrorKind::QuotaExceeded`], and the next call goes on behind it.
+    /// Returns the next line. A line over the limit gives [`ErrorKind::QuotaExceeded`], and the next call
+    /// continues after it.
     pub(crate) fn next(&mut self) -> io::Result<Option<&[u8]>> {
         self.line.clear();
         loop {

@@ -1,7 +1,7 @@
-//! Metadata records as Kafka writes them in JSON.
+//! Formats metadata records as JSON, as Kafka does.
 //!
-//! Fields stand in the order of Kafka's schemas; those that a version does not have are left out, and so are tagged ones at their
-//! default.
+//! Fields are in the order of Kafka's schemas. Fields that a version lacks are omitted, as are tagged fields
+//! with their default value.
 
 use std::fmt;
 
@@ -24,16 +24,16 @@ impl fmt::Display for JsonError {
 
 impl std::error::Error for JsonError {}
 
-/// The value of a record of the metadata log: `{"type":…,"version":…,"data":{…}}`.
+/// Formats the value of a metadata log record as `{"type":…,"version":…,"data":{…}}`.
 pub fn metadata_record(bytes: &[u8]) -> Result<String, JsonError> {
     let record = MetadataRecord::decode(bytes).map_err(JsonError)?;
-    // Frame, type and version: it is sound, so that they are there.
+    // Frame, type and version. The record is valid, so all three are present.
     let version = varints(bytes).nth(2).unwrap_or_default();
     let data = Value::Object(data(&record, version));
     Ok(json!({"type": type_name(record.name()), "version": version, "data": data}).to_string())
 }
 
-/// Variable-length numbers as long as they are ones.
+/// Decodes varints up to the first invalid one.
 fn varints(mut bytes: &[u8]) -> impl Iterator<Item = u32> {
     std::iter::from_fn(move || {
         let length = bytes.iter().take(5).position(|byte| byte & 0x80 == 0)? + 1;
@@ -43,7 +43,7 @@ fn varints(mut bytes: &[u8]) -> impl Iterator<Item = u32> {
     })
 }
 
-/// `PartitionRecord` as `PARTITION_RECORD`.
+/// Converts `PartitionRecord` to `PARTITION_RECORD`.
 fn type_name(name: &str) -> String {
     let mut upper = String::new();
     for character in name.chars() {
@@ -85,7 +85,7 @@ fn features(list: &[SupportedFeature]) -> Value {
     list.iter().map(feature).collect()
 }
 
-/// Fields in their order.
+/// An ordered set of fields.
 #[derive(Default)]
 struct Fields(Map<String, Value>);
 
@@ -202,7 +202,7 @@ mod tests {
 
     #[test]
     fn records_of_all_kinds_are_shown_as_kafka_shows_them() {
-        // Each line: bytes in hexadecimal, and what Kafka's DumpLogSegments prints of them.
+        // Each line has bytes in hexadecimal, followed by what Kafka's DumpLogSegments prints for them.
         let samples = include_str!("../../core/tests/controller/samples.txt");
         let mut count = 0;
         for line in samples.lines() {

@@ -1,13 +1,14 @@
-//! Command line tools after Kafka's own, for what is on disk and for clusters that run: its options, its words, its exit codes.
+//! Command line tools for data on disk and for running clusters. They follow Kafka's tools in options,
+//! wording and exit codes.
 //!
-//! Each tool is a structure of arguments for clap and a function `run`, which writes to what it is given and says how it went; the
-//! command `highwater` does no more than call it. All of them read the files of Kafka as well as our own.
+//! Each tool is a clap argument struct and a `run` function, which writes to the given streams and returns a
+//! result. The `highwater` command only calls it. All tools read Kafka's files as well as ours.
 //!
-//! | tool | after | does |
+//! | tool | modelled on | purpose |
 //! |---|---|---|
-//! | [`storage`] | `kafka-storage.sh` | formats a data directory, says what is in one, makes ids |
-//! | [`metadata`] | `kafka-metadata-shell.sh` | a shell over the image that a metadata log or snapshot makes |
-//! | [`dump_log`] | `kafka-dump-log.sh` | prints batches, records, indexes, snapshots, and says what does not fit |
+//! | [`storage`] | `kafka-storage.sh` | formats or describes a data directory, generates ids |
+//! | [`metadata`] | `kafka-metadata-shell.sh` | a shell over the image built from a metadata log or snapshot |
+//! | [`dump_log`] | `kafka-dump-log.sh` | prints batches, records, indexes and snapshots, and reports inconsistencies |
 //! | [`topics`] | `kafka-topics.sh` | creates, changes, deletes, describes and lists topics |
 //! | [`produce`] | `kafka-console-producer.sh` | writes lines as records |
 //! | [`consume`] | `kafka-console-consumer.sh` | prints records |
@@ -18,10 +19,11 @@
 //! | [`configs`] | `kafka-configs.sh` | describes and changes configuration |
 //!
 //! # Invariants
-//! - Nothing here panics, hangs or allocates by an unchecked count, whatever the files hold; what is decompressed is bounded
-//!   (`highwater-codec`).
-//! - No file is changed but by `storage format`, and that refuses what is another's.
-//! - What a script would read in Kafka's output is in ours, word by word; what differs is said in the essay of the tool.
+//! - No file contents can make a tool panic, hang or allocate from an unchecked count. Decompression is
+//!   bounded (`highwater-codec`).
+//! - Only `storage format` changes files, and it refuses a directory that belongs to someone else.
+//! - Whatever a script would parse in Kafka's output appears verbatim in ours. Each tool's module
+//!   documentation lists the differences.
 
 pub mod configs;
 pub mod consume;

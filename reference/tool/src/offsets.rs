@@ -1,8 +1,8 @@
-//! Records of `__consumer_offsets` as Kafka writes them in JSON.
+//! Formats records of `__consumer_offsets` as JSON, as Kafka does.
 //!
-//! Fields stand in the order of Kafka's schemas; those that a version does not have are left out, and so are tagged ones at their default.
-//! What members of a consumer group say of themselves, and what they are assigned, is read; bytes that are no such thing, and those of
-//! other kinds of groups, stay bytes, in Base64.
+//! Fields are in the order of Kafka's schemas. Fields that a version lacks are omitted, as are tagged fields
+//! with their default value. The subscriptions and assignments of consumer group members are decoded. Invalid
+//! ones, and those of other kinds of group, are shown in Base64.
 
 use highwater_core::Uuid;
 use highwater_core::group::assign::{Assignment, Subscription, TopicPartitions};
@@ -13,13 +13,14 @@ use serde_json::{Map, Value, json};
 /// The protocol type of consumers.
 const CONSUMER: &str = "consumer";
 
-/// The highest version of what members say.
+/// The highest supported version of the consumer protocol.
 const PROTOCOL_HIGHEST: i16 = 3;
 
-/// Key and payload of a record: `{"type":…,"data":{…}}` and `{"version":…,"data":{…}}`, or `<DELETE>`.
+/// Formats a record's key as `{"type":…,"data":{…}}` and its payload as `{"version":…,"data":{…}}` or
+/// `<DELETE>`.
 ///
 /// # Errors
-/// A sentence, if it is none that is known.
+/// A message, if the record is not recognised.
 pub(crate) fn record(key: Option<&[u8]>, value: Option<&[u8]>) -> Result<(String, String), String> {
     let decoded = GroupRecord::decode(key, value).map_err(|error| error.to_string())?;
     let (kind, version, record) = match decoded {
@@ -97,7 +98,7 @@ fn member(member: &MemberMetadata, version: i16, is_consumer: bool) -> Value {
     Value::Object(data)
 }
 
-/// The version that bytes start with, if it is one that is known.
+/// The version at the start of the bytes, if it is supported.
 fn protocol_version(bytes: &[u8]) -> Option<i16> {
     let version = i16::from_be_bytes(*bytes.first_chunk()?);
     (0..=PROTOCOL_HIGHEST).contains(&version).then_some(version)

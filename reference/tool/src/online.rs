@@ -1,4 +1,4 @@
-//! What the tools that ask a cluster share: where it is, with which settings, and how a call is run.
+//! Code shared by the tools that talk to a cluster: its address, client settings, and running a call.
 
 use std::future::Future;
 use std::io::Write;
@@ -23,12 +23,12 @@ pub struct Place {
 }
 
 impl Place {
-    /// The cluster, once a broker answered.
+    /// Connects to the cluster, waiting for a broker to respond.
     pub(crate) async fn cluster(&self, err: &mut dyn Write) -> Result<Cluster, ToolError> {
         Ok(Cluster::connect(self.config(err)?).await?)
     }
 
-    /// How to reach the cluster. Warnings about settings go to `err`.
+    /// The client configuration. Warnings about settings go to `err`.
     pub(crate) fn config(&self, err: &mut dyn Write) -> Result<ClusterConfig, ToolError> {
         Settings::load(self.command_config.as_deref(), &[])?.into_cluster(&self.bootstrap_server, err)
     }
@@ -69,8 +69,8 @@ impl EitherPlace {
     }
 }
 
-/// Runs a call to its end. Tasks get a thread of their own, so that records and heartbeats go out while the call blocks on
-/// standard input or output.
+/// Runs a call to completion. Tasks get their own thread, so that records and heartbeats go out while the
+/// call blocks on standard input or output.
 pub(crate) fn block_on<T>(call: impl Future<Output = Result<T, ToolError>>) -> Result<T, ToolError> {
     let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(1).enable_all().build();
     let runtime = runtime
@@ -81,7 +81,7 @@ pub(crate) fn block_on<T>(call: impl Future<Output = Result<T, ToolError>>) -> R
     result
 }
 
-/// `KEY=VALUE` of an argument.
+/// Parses a `KEY=VALUE` argument.
 pub(crate) fn pair(text: &str) -> Result<(String, String), String> {
     match text.split_once('=') {
         Some((key, value)) if !key.is_empty() => Ok((key.trim().to_owned(), value.to_owned())),
@@ -89,7 +89,7 @@ pub(crate) fn pair(text: &str) -> Result<(String, String), String> {
     }
 }
 
-/// A number of partitions and the like: `0`, or `0,2`.
+/// Parses a list of partition numbers or similar, such as `0` or `0,2`.
 pub(crate) fn numbers(text: &str) -> Result<Vec<i32>, ToolError> {
     let number = |text: &str| {
         text.trim()
@@ -101,7 +101,7 @@ pub(crate) fn numbers(text: &str) -> Result<Vec<i32>, ToolError> {
     text.split(',').map(number).collect()
 }
 
-/// A regular expression over whole names, as Kafka's tools take topics: commas stand for alternatives.
+/// Builds a regular expression that matches whole names. As in Kafka's tools, commas separate alternatives.
 pub(crate) fn names(pattern: &str) -> Result<regex::Regex, ToolError> {
     let pattern = pattern.trim_matches(['"', '\'']).replace(' ', "").replace(',', "|");
     regex::Regex::new(&format!("^(?:{pattern})$"))

@@ -1,18 +1,19 @@
-//! `produce`: after Kafka's `ConsoleProducer`. A line of standard input is a record.
+//! `produce`: modelled on Kafka's `ConsoleProducer`. Each line of standard input is a record.
 //!
-//! | property | does | default |
+//! | property | meaning | default |
 //! |---|---|---|
 //! | `parse.key` | a line has a key before its value | false |
-//! | `key.separator` | what is between them | tab |
-//! | `parse.headers` | a line begins with headers, as `a:1,b:2` | false |
-//! | `headers.delimiter`, `headers.separator`, `headers.key.separator` | behind them, between them, in them | tab, `,`, `:` |
-//! | `null.marker` | what stands for no key, value or header | none |
+//! | `key.separator` | separates the key from the value | tab |
+//! | `parse.headers` | a line begins with headers, such as `a:1,b:2` | false |
+//! | `headers.delimiter`, `headers.separator`, `headers.key.separator` | after the headers, between them, within each | tab, `,`, `:` |
+//! | `null.marker` | stands for a null key, value or header | none |
 //! | `ignore.error` | a line without a key is a value | false |
 //!
-//! A record that could not be written is told on standard error; the tool goes on, and its exit code is 1 at the end.
+//! A record that could not be written is reported on standard error. The tool continues, and exits with 1 at
+//! the end.
 //!
 //! # Where it differs from Kafka
-//! Kafka's exit code is 0 whatever was written. Kafka keeps a byte-order mark as part of the first record.
+//! Kafka exits with 0 even if writes failed. Kafka keeps a byte-order mark as part of the first record.
 
 use std::collections::VecDeque;
 use std::io::{BufRead, ErrorKind, Write};
@@ -30,7 +31,7 @@ use crate::online::{block_on, pair};
 use crate::settings::Settings;
 use crate::{ExitKind, ToolError};
 
-/// So many records are on their way at most without having been looked at.
+/// The most records in flight whose results have not been checked.
 const DELIVERIES_MAX: usize = 10_000;
 
 /// The arguments of `produce`.
@@ -95,10 +96,10 @@ pub struct ProduceArgs {
     metadata_expiry_ms: Option<u64>,
 }
 
-/// Does what the arguments say, with lines from `input`.
+/// Runs the tool on the lines of `input`.
 ///
 /// # Errors
-/// If it cannot.
+/// If the operation fails.
 pub fn run(
     args: &ProduceArgs,
     input: &mut dyn BufRead,
@@ -233,7 +234,7 @@ impl ProduceArgs {
     }
 }
 
-/// How lines become records.
+/// Parses lines into records.
 #[derive(Debug)]
 struct LineReader {
     topic: Str,
@@ -327,7 +328,7 @@ impl LineReader {
     }
 }
 
-/// What is before and behind the first `separator`.
+/// Splits the bytes at the first `separator`.
 fn cut<'a>(bytes: &'a [u8], separator: &str) -> Option<(&'a [u8], &'a [u8])> {
     let separator = separator.as_bytes();
     if separator.is_empty() {

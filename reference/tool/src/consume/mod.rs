@@ -1,4 +1,4 @@
-//! `consume`: after Kafka's `ConsoleConsumer`. Prints records.
+//! `consume`: modelled on Kafka's `ConsoleConsumer`. Prints records.
 //!
 //! | property | prints before the value | default |
 //! |---|---|---|
@@ -8,12 +8,13 @@
 //! | `print.key`, `print.value` | the key; the value | false, true |
 //! | `key.separator`, `line.separator`, `headers.separator`, `null.literal` | | tab, newline, `,`, `null` |
 //!
-//! It ends after `--max-messages`, after `--timeout-ms` without a record, and when its output is closed, and says on standard error how many
-//! it printed.
+//! It exits after `--max-messages`, after `--timeout-ms` without a record, or when its output is closed. It
+//! then reports the number of records printed on standard error.
 //!
 //! # Where it differs from Kafka
-//! - Without `--group` it is in no group, where Kafka makes one up: it reads all partitions that there are when it starts.
-//! - `--isolation-level read_committed` is refused: there are no transactions.
+//! - Without `--group` it joins no group, whereas Kafka generates one. It reads all partitions that exist
+//!   when it starts.
+//! - `--isolation-level read_committed` is rejected, because there are no transactions.
 
 mod printer;
 
@@ -36,7 +37,7 @@ use crate::{ExitKind, ToolError};
 /// How long past `--timeout-ms` a broker may take to answer before it counts as hung.
 const GRACE: Duration = Duration::from_secs(5);
 
-/// How often a topic that does not exist yet is looked for.
+/// How often to check for a topic that does not exist yet.
 const TOPIC_INTERVAL: Duration = Duration::from_millis(100);
 
 /// The arguments of `consume`.
@@ -100,10 +101,10 @@ pub struct ConsumeArgs {
     isolation_level: String,
 }
 
-/// Does what the arguments say.
+/// Runs the tool.
 ///
 /// # Errors
-/// If it cannot.
+/// If the operation fails.
 pub fn run(args: &ConsumeArgs, out: &mut dyn Write, err: &mut dyn Write) -> Result<ExitKind, ToolError> {
     let printer = Printer::new(args, err)?;
     let mut settings = Settings::load(args.command_config.as_deref(), &args.command_property)?;
@@ -115,7 +116,7 @@ pub fn run(args: &ConsumeArgs, out: &mut dyn Write, err: &mut dyn Write) -> Resu
         if let (Some(topic), true) = (&args.topic, config.group_id.is_none() || args.partition.is_some()) {
             match await_topic(args, &cluster, &topic.as_str().into(), err).await? {
                 Presence::There => {}
-                // All that it holds was written after this tool started.
+                // Everything in the topic was written after this tool started.
                 Presence::Appeared => config.auto_offset_reset = OffsetReset::Earliest,
                 Presence::Missing => return Ok(()),
             }
@@ -134,14 +135,15 @@ fn limit(text: &str) -> Result<u64, std::num::ParseIntError> {
     if text == "-1" { Ok(u64::MAX) } else { text.parse() }
 }
 
-/// How waiting for a topic ended.
+/// The result of waiting for a topic.
 enum Presence {
     There,
     Appeared,
     Missing,
 }
 
-/// Waits for a topic until `--timeout-ms` is over. Without that option, running out of `default.api.timeout.ms` is an error.
+/// Waits for a topic until `--timeout-ms` expires. Without that option, exceeding `default.api.timeout.ms` is
+/// an error.
 async fn await_topic(
     args: &ConsumeArgs,
     cluster: &Cluster,
@@ -174,7 +176,7 @@ async fn await_topic(
     }
 }
 
-/// A consumer that reads what was asked for.
+/// Creates a consumer for the requested topics or partition.
 async fn begin(args: &ConsumeArgs, cluster: Cluster, config: ConsumerConfig) -> Result<Consumer, ToolError> {
     let admin = Admin::new(cluster.clone());
     let topics: Vec<Str> = match (&args.topic, &args.include) {
@@ -207,7 +209,7 @@ async fn begin(args: &ConsumeArgs, cluster: Cluster, config: ConsumerConfig) -> 
         }
     }
     consumer.assign(partitions.clone())?;
-    // Positions are found now: what is written from now on is read, however late the first poll is.
+    // Resolve positions now, so that records written from here on are read however late the first poll is.
     let spec = match args.offset.as_deref().map(str::to_ascii_lowercase).as_deref() {
         None if reset == OffsetReset::Earliest => OffsetSpec::Earliest,
         Some("earliest") => OffsetSpec::Earliest,
@@ -252,7 +254,7 @@ async fn read(
         };
         let records = args.bounded("fetching", consumer.poll(wait)).await?;
         for (at, record) in records.iter().enumerate() {
-            // What was not printed is not to be committed.
+            // Records that were not printed must not be committed.
             let mut rewind = || {
                 records[at..]
                     .iter()

@@ -55,7 +55,7 @@ impl Printer {
         Ok(printer)
     }
 
-    /// A record that cannot be decoded is [`ToolError::Refused`], and nothing of it is printed.
+    /// Prints a record. If it cannot be decoded, prints nothing and returns [`ToolError::Refused`].
     pub(super) fn print(&self, record: &ConsumedRecord, out: &mut dyn Write) -> Result<(), ToolError> {
         let mut parts: Vec<Vec<u8>> = Vec::new();
         if self.timestamp {
@@ -105,7 +105,7 @@ impl Printer {
     }
 }
 
-/// Turns a key or value into what is printed; `None` if it has the wrong length.
+/// Formats a key or value for printing. Returns `None` if it has the wrong length.
 type Decoder = fn(&[u8]) -> Option<Vec<u8>>;
 
 /// The decoder for one of Kafka's deserializer classes.

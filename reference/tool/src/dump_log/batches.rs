@@ -1,4 +1,4 @@
-//! The batches of a file, one in memory at a time.
+//! Reads a file's batches, keeping one in memory at a time.
 
 use std::fs::File;
 use std::io;
@@ -14,23 +14,23 @@ pub(crate) struct BatchFile {
     size: u64,
 }
 
-/// A batch whose header is sound; its checksum may be wrong.
+/// A batch with a valid header. Its checksum may be wrong.
 #[derive(Debug)]
 pub(crate) struct Batch {
     pub(crate) position: u64,
     pub(crate) header: BatchHeader,
     pub(crate) bytes: Vec<u8>,
-    /// Whether the checksum is that of the bytes.
+    /// Whether the checksum matches.
     pub(crate) is_sound: bool,
 }
 
-/// What stands at a position.
+/// The result of reading at a position.
 #[derive(Debug)]
 pub(crate) enum Found {
     Batch(Batch),
-    /// Nothing more, or a batch that is cut off.
+    /// The end of the file, or a truncated batch.
     End,
-    /// Something that is no batch.
+    /// Data that is not a valid batch.
     Foreign(BatchError),
 }
 
@@ -45,7 +45,7 @@ impl BatchFile {
         self.size
     }
 
-    /// The batch at `position`, where all before `end` counts as there.
+    /// Reads the batch at `position`, treating `end` as the end of the file.
     pub(crate) fn read(&self, position: u64, end: u64) -> io::Result<Found> {
         let end = end.min(self.size);
         let left = end.saturating_sub(position);
@@ -56,14 +56,15 @@ impl BatchFile {
             Ok(_) | Err(BatchError::Truncated { .. }) => return Ok(Found::End),
             Err(error) => return Ok(Found::Foreign(error)),
         };
-        // Bounded by what is in the file.
+        // Bounded by the file's size.
         let mut bytes = vec![0; header.size];
         self.file.read_exact_at(&mut bytes, position)?;
         let is_sound = RecordBatch::parse(&bytes).is_ok();
         Ok(Found::Batch(Batch { position, header, bytes, is_sound }))
     }
 
-    /// Goes through the batches from `position` on until `stop` says so; where it stopped.
+    /// Visits the batches starting at `from` until `visit` returns true. Returns the position where it
+    /// stopped.
     pub(crate) fn each(&self, from: u64, mut visit: impl FnMut(&Batch) -> bool) -> io::Result<u64> {
         let mut position = from;
         while let Found::Batch(batch) = self.read(position, self.size)? {

@@ -1,11 +1,11 @@
-//! Control records in Kafka's words.
+//! Formats control records as Kafka does.
 
 use highwater_core::batch::{ControlRecord, Record, Voter};
 use highwater_core::quorum::ReplicaKey;
 use highwater_log::files::uuid;
 use serde_json::{Value, json};
 
-/// What a control record says, or why it cannot be read.
+/// Formats a control record, or the reason that it cannot be read.
 pub(super) fn show(record: &Record<'_>) -> String {
     match ControlRecord::decode(record) {
         Ok(control) => tell(&control),

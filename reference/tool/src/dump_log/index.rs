@@ -1,4 +1,4 @@
-//! Indexes, each held against its log.
+//! Dumps indexes, and checks each against its log.
 
 use std::io::Write;
 use std::path::{Path, PathBuf};
@@ -8,7 +8,7 @@ use super::{Options, Report, base_offset, beside};
 use crate::ToolError;
 use highwater_core::batch::RecordBatch;
 
-/// No index is larger.
+/// The maximum size of an index.
 const INDEX_SIZE_MAX: u64 = 1 << 31;
 
 const OFFSET_ENTRY: usize = 8;
@@ -17,7 +17,7 @@ const TRANSACTION_ENTRY: usize = 34;
 
 const REBUILD: &str = "Remove it while the broker is stopped: it is rebuilt from the log";
 
-/// What does not fit in indexes of times.
+/// Inconsistencies found in time indexes.
 #[derive(Debug, Default)]
 pub(super) struct TimeFaults {
     mismatches: Vec<(PathBuf, Vec<(i64, i64)>)>,
@@ -50,7 +50,7 @@ impl TimeFaults {
     }
 }
 
-/// An offset, and the position of its batch.
+/// Parses entries of an offset and the position of its batch.
 fn offset_entries(bytes: &[u8], base: i64) -> Vec<(i64, u64)> {
     let entry = |chunk: &[u8; OFFSET_ENTRY]| {
         let [a, b, c, d, e, f, g, h] = *chunk;
@@ -59,7 +59,7 @@ fn offset_entries(bytes: &[u8], base: i64) -> Vec<(i64, u64)> {
     bytes.as_chunks::<OFFSET_ENTRY>().0.iter().map(entry).collect()
 }
 
-/// A timestamp, and the offset of its record's batch.
+/// Parses entries of a timestamp and the offset of its record's batch.
 fn time_entries(bytes: &[u8], base: i64) -> Vec<(i64, i64)> {
     let entry = |chunk: &[u8; TIME_ENTRY]| {
         let [timestamp @ .., a, b, c, d] = *chunk;
@@ -68,7 +68,7 @@ fn time_entries(bytes: &[u8], base: i64) -> Vec<(i64, i64)> {
     bytes.as_chunks::<TIME_ENTRY>().0.iter().map(entry).collect()
 }
 
-/// Notes a pair among those of a file.
+/// Adds a pair to a file's list.
 pub(super) fn note(list: &mut Vec<(PathBuf, Vec<(i64, i64)>)>, path: &Path, pair: (i64, i64)) {
     match list.iter_mut().find(|(of, _)| of == path) {
         Some((_, pairs)) => pairs.push(pair),
@@ -92,7 +92,7 @@ pub(super) fn dump_offsets(path: &Path, options: &Options, report: &mut Report<'
         Err(error) => return report.fail(&log_path, &error),
     };
     for (index, (offset, position)) in entries.into_iter().enumerate() {
-        // A broker that was killed leaves zeros behind the last entry.
+        // A killed broker leaves zeros after the last entry.
         if offset == base && index > 0 {
             break;
         }
@@ -160,7 +160,7 @@ pub(super) fn dump_times(path: &Path, options: &Options, report: &mut Report<'_>
     Ok(())
 }
 
-/// The first batch that ends at `offset` or behind it: its last offset and its latest timestamp.
+/// The last offset and latest timestamp of the first batch that ends at or after `offset`.
 fn latest_of(log: &BatchFile, offsets: &[(i64, u64)], offset: i64) -> Result<Option<(i64, i64)>, String> {
     let near = offsets.iter().rev().find(|(indexed, _)| *indexed <= offset);
     let mut found = None;
@@ -188,7 +188,7 @@ fn latest_of(log: &BatchFile, offsets: &[(i64, u64)], offset: i64) -> Result<Opt
     found.map(|(last, latest)| latest.map(|latest| (last, latest))).transpose()
 }
 
-/// What a broker checks of an index when it starts.
+/// Runs the index checks that a broker does at startup.
 fn tell_sanity(
     path: &Path,
     rest: usize,

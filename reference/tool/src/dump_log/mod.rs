@@ -1,28 +1,30 @@
-//! `dump-log`: what is in the files of a log, after Kafka's `DumpLogSegments`.
+//! `dump-log`: prints the contents of a log's files, modelled on Kafka's `DumpLogSegments`.
 //!
 //! | file | shows |
 //! |---|---|
 //! | `.log`, `.checkpoint` | batches; with `--deep-iteration` or a decoder, their records |
-//! | `.index`, `.timeindex` | entries, each held against the log beside it |
+//! | `.index`, `.timeindex` | entries, each checked against the segment's log file |
 //! | `.snapshot` | idempotent producers |
 //! | `.txnindex` | aborted transactions |
 //!
-//! Lines are Kafka's to the letter (4.3.1), so that scripts that read its output read ours. What does not fit is told at the end, on
-//! the stream for errors, also in its words.
+//! The output matches Kafka 4.3.1 exactly, so existing scripts can parse it. Inconsistencies are reported at
+//! the end on standard error, also in Kafka's wording.
 //!
 //! # Where it differs from Kafka
-//! - Kafka says of the first record of every segment but the first that -1 is followed by it. That is a mistake, and not made here.
-//! - What cannot be read is told by file, position and cure, and the next file follows; Kafka ends with a stack trace. The exit code is 1
-//!   then. As in Kafka, it is 0 where the files can be read and do not fit each other.
-//! - Of a batch with a wrong checksum the records are shown as far as they can be read.
-//! - Producers are in the order of their ids.
-//! - `--value-decoder-class` and `--key-decoder-class` know Kafka's own decoders by name: of strings, integers, longs and doubles. No
-//!   Java classes are loaded.
+//! - For the first record of every segment except the first, Kafka wrongly reports that it follows offset -1.
+//!   This tool does not.
+//! - An unreadable file is reported with its name, the position and a remedy. The tool continues with the
+//!   next file and exits with 1, whereas Kafka ends with a stack trace. As in Kafka, the exit code is 0 if
+//!   the files are readable but inconsistent.
+//! - The records of a batch with a wrong checksum are shown as far as they can be read.
+//! - Producers are sorted by id.
+//! - `--value-decoder-class` and `--key-decoder-class` recognise Kafka's string, integer, long and double
+//!   decoders by name. No Java classes are loaded.
 //!
 //! # Not implemented
-//! Message formats 0 and 1 (Kafka before 0.11). Decoders of transactions, share groups and tiered storage; of offsets, the
-//! records of groups that are not classic. Metadata records of
-//! access control, quotas, SCRAM and tokens are passed over with an error in their place.
+//! Message formats 0 and 1 (Kafka before 0.11). Decoders for transactions, share groups and tiered storage.
+//! In the offsets decoder, records of non-classic groups. Metadata records for access control, quotas, SCRAM
+//! and tokens are skipped, with an error in their place.
 
 pub(crate) mod batches;
 mod control;
@@ -38,7 +40,7 @@ use highwater_core::producer::Snapshot;
 use crate::{ExitKind, ToolError};
 use records::Decoder;
 
-/// No snapshot of producers is larger.
+/// The maximum size of a producer snapshot.
 const SNAPSHOT_SIZE_MAX: u64 = 64 << 20;
 
 /// The arguments of `dump-log`.
@@ -83,7 +85,7 @@ pub struct DumpLogArgs {
     pub skip_record_metadata: bool,
 }
 
-/// What a dump is asked for.
+/// The options for a dump.
 #[derive(Debug)]
 struct Options {
     print_contents: bool,
@@ -96,18 +98,18 @@ struct Options {
     value: Decoder,
 }
 
-/// Where output goes: what is found, and what is wrong with it. The latter is kept until all files are through.
+/// The output streams and the inconsistencies found, which are held until all files are done.
 struct Report<'a> {
     out: &'a mut dyn Write,
     err: &'a mut dyn Write,
-    /// Files that could not be read.
+    /// The number of files that could not be read.
     failures: usize,
     mismatches: Vec<(PathBuf, Vec<(i64, i64)>)>,
     times: index::TimeFaults,
     gaps: Vec<(PathBuf, Vec<(i64, i64)>)>,
 }
 
-/// Dumps the files to `out`, and tells on `err` what does not fit.
+/// Dumps the files to `out`, and reports inconsistencies on `err`.
 pub fn run(args: &DumpLogArgs, out: &mut dyn Write, err: &mut dyn Write) -> Result<ExitKind, ToolError> {
     let options = Options::of(args)?;
     let mut report = Report {
@@ -176,7 +178,7 @@ fn base_offset(path: &Path) -> Option<i64> {
     name.split('.').next()?.parse().ok()
 }
 
-/// The file beside `path` of the same segment.
+/// The file with this suffix that belongs to the same segment as `path`.
 fn beside(path: &Path, suffix: &str) -> PathBuf {
     let name = path.file_name().and_then(|name| name.to_str()).unwrap_or_default();
     path.with_file_name(format!("{}{suffix}", name.split('.').next().unwrap_or_default()))
@@ -224,13 +226,13 @@ impl Options {
 }
 
 impl Report<'_> {
-    /// Tells that a file cannot be read, or not on.
+    /// Reports that a file, or the rest of it, cannot be read.
     fn fail(&mut self, path: &Path, error: &dyn std::fmt::Display) -> Result<(), ToolError> {
         self.failures += 1;
         Ok(writeln!(self.err, "{}: {error}", path.display())?)
     }
 
-    /// The whole of a file; nothing if it cannot be read, which is told.
+    /// Reads a whole file. On failure, reports the error and returns `None`.
     fn read(&mut self, path: &Path, size_max: u64) -> Result<Option<Vec<u8>>, ToolError> {
         match highwater_text::read_bytes(path, size_max) {
             Ok(bytes) => Ok(Some(bytes)),
@@ -238,7 +240,7 @@ impl Report<'_> {
         }
     }
 
-    /// What Kafka tells at the end.
+    /// Prints Kafka's final report.
     fn end(&mut self) -> Result<(), ToolError> {
         let absolute = |path: &Path| std::path::absolute(path).unwrap_or_else(|_| path.to_owned());
         for (path, mismatches) in &self.mismatches {

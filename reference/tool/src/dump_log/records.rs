@@ -1,4 +1,4 @@
-//! Batches and records, a line each.
+//! Prints batches and records, one per line.
 
 use std::borrow::Cow;
 use std::io::Write;
@@ -12,10 +12,10 @@ use super::batches::{Batch, BatchFile, Found};
 use super::{Options, Report, base_offset, control, index};
 use crate::{ToolError, json, offsets};
 
-/// The decoder that Kafka takes where none is named.
+/// Kafka's default decoder.
 pub(super) const STRING: &str = "org.apache.kafka.tools.api.StringDecoder";
 
-/// The decoders that are known.
+/// The supported decoders.
 pub(super) const DECODERS: [&str; 4] = [
     STRING,
     "org.apache.kafka.tools.api.IntegerDecoder",
@@ -23,24 +23,24 @@ pub(super) const DECODERS: [&str; 4] = [
     "org.apache.kafka.tools.api.DoubleDecoder",
 ];
 
-/// Set where the base timestamp is the time at which a tombstone may go.
+/// Set if the base timestamp is the time at which a tombstone may be removed.
 const DELETE_HORIZON: i16 = 0x40;
 
-/// How keys or values are read.
+/// How keys or values are decoded.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Decoder {
     Text,
     Integer,
     Long,
     Double,
-    /// Records of the metadata log; keys are not looked at.
+    /// Records of the metadata log. Keys are ignored.
     Metadata,
     /// Records of `__consumer_offsets`, key and value together.
     Offsets,
 }
 
 impl Decoder {
-    /// The decoder of this class of Kafka's, with or without its package.
+    /// The decoder for a Kafka class name, with or without its package.
     pub(super) fn named(class: &str) -> Option<Self> {
         let index =
             DECODERS.iter().position(|known| *known == class || known.rsplit('.').next() == Some(class))?;
@@ -49,7 +49,7 @@ impl Decoder {
 
     fn show(self, bytes: &[u8], offset: i64) -> Cow<'_, str> {
         let shown = match self {
-            // Those of offsets are shown by `write_offsets`.
+            // `write_offsets` handles offset records.
             Self::Text | Self::Offsets => return String::from_utf8_lossy(bytes),
             Self::Metadata => json::metadata_record(bytes).map_err(|error| error.to_string()),
             Self::Integer => number::<4>(bytes).map(|bytes| i32::from_be_bytes(bytes).to_string()),
@@ -94,7 +94,7 @@ pub(super) fn dump(path: &Path, options: &Options, report: &mut Report<'_>) -> R
         writeln!(report.out, "Found {trailing} invalid bytes at the end of {name}")?;
     }
     match foreign {
-        // What a process that was killed leaves of a file that was made longer in advance.
+        // A killed process leaves this behind in a preallocated file.
         Some(error) if options.max_bytes == u64::MAX => {
             report.fail(path, &format!("byte {position}: {error}; the rest was not read."))
         }
@@ -102,7 +102,7 @@ pub(super) fn dump(path: &Path, options: &Options, report: &mut Report<'_>) -> R
     }
 }
 
-/// What the name of the file says of it; whether it is one of a log.
+/// Prints what the file's name implies. Returns whether the name is valid for a segment or snapshot.
 fn introduce(path: &Path, report: &mut Report<'_>) -> Result<bool, ToolError> {
     let name = path.file_name().and_then(|name| name.to_str()).unwrap_or_default();
     if let Some(stem) = name.strip_suffix(".checkpoint") {
@@ -265,7 +265,7 @@ fn write_record(
     Ok(writeln!(out)?)
 }
 
-/// A record of `__consumer_offsets`. What of it cannot be read stands in the key's place, as in Kafka.
+/// Prints a record of `__consumer_offsets`. A decoding error is printed in place of the key, as in Kafka.
 fn write_offsets(record: &Record<'_>, prefix: &str, out: &mut dyn Write) -> Result<(), ToolError> {
     match offsets::record(record.key, record.value) {
         Ok((key, payload)) => write!(out, "{prefix}key: {key} payload: {payload}")?,

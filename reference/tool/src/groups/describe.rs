@@ -12,7 +12,7 @@ use highwater_wire::{ErrorCode, Str};
 use super::GroupsArgs;
 use crate::{ExitKind, ToolError};
 
-/// What stands where there is nothing.
+/// The placeholder for a missing value.
 const MISSING: &str = "-";
 
 pub(super) async fn run(
@@ -50,7 +50,7 @@ pub(super) async fn run(
     Ok(exit)
 }
 
-/// What a member has. What cannot be read is none of ours.
+/// A member's partitions. An assignment that cannot be decoded counts as empty.
 fn assigned(member: &DescribedGroupMember) -> Vec<TopicPartition> {
     let assignment = Assignment::decode(&member.member_assignment).unwrap_or_default();
     let topics = assignment.assigned_partitions.iter();

@@ -1,15 +1,16 @@
-//! `groups`: after Kafka's `ConsumerGroupCommand`, for classic groups.
+//! `groups`: modelled on Kafka's `ConsumerGroupCommand`, for classic groups.
 //!
 //! | action | prints |
 //! |---|---|
-//! | `--list` | a group a line; with `--state` or `--type` a table |
-//! | `--describe` | a row a partition: committed offset, end, lag, owner; `--members`, `--state` |
+//! | `--list` | one group per line; with `--state` or `--type`, a table |
+//! | `--describe` | one row per partition: committed offset, end, lag, owner; `--members`, `--state` |
 //! | `--delete`, `--delete-offsets` | what was deleted, and what was not |
 //! | `--reset-offsets` | the new offsets; `--execute` commits them, `--dry-run` does not, `--export` prints them as CSV |
 //!
 //! # Where it differs from Kafka
-//! - Exit code 1 where a group is not there, or could not be deleted. Kafka's is 0.
-//! - `--reset-offsets` without `--execute` or `--dry-run` is a dry run without a warning that this may change.
+//! - The exit code is 1 if a group does not exist or could not be deleted. Kafka's is 0.
+//! - `--reset-offsets` without `--execute` or `--dry-run` is a dry run, without a warning that this may
+//!   change.
 
 mod describe;
 mod offsets_file;
@@ -95,10 +96,10 @@ pub struct GroupsArgs {
     from_file: Option<PathBuf>,
 }
 
-/// Does what the arguments say.
+/// Runs the tool.
 ///
 /// # Errors
-/// If it cannot.
+/// If the operation fails.
 pub fn run(args: &GroupsArgs, out: &mut dyn Write, err: &mut dyn Write) -> Result<ExitKind, ToolError> {
     if !args.list && !args.all_groups && args.group.is_empty() {
         return Err(ToolError::Usage("found no group, expected --group ID or --all-groups".to_owned()));

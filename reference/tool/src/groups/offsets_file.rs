@@ -1,4 +1,4 @@
-//! The CSV file of `--from-file`, as `--export` prints it or a spreadsheet saves it again.
+//! The CSV file for `--from-file`, as printed by `--export` or re-saved by a spreadsheet.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -12,7 +12,7 @@ use crate::{ToolError, input};
 
 const SEPARATORS: [char; 3] = [',', ';', '\t'];
 
-/// The offsets that a file has for each of these groups.
+/// Reads each group's offsets from a file.
 pub(super) fn read(path: &Path, groups: &[Str]) -> Result<BTreeMap<Str, Plan>, ToolError> {
     let text = input::read(path, input::LIST_BYTES_MAX)?;
     parse(&text, groups).map_err(|why| ToolError::Usage(format!("{}:{why}", path.display())))
@@ -31,7 +31,7 @@ fn parse(text: &str, groups: &[Str]) -> Result<BTreeMap<Str, Plan>, String> {
                 shown(line)
             )
         };
-        // From the right: only the group's name can contain a separator.
+        // Split from the right, because only the group's name can contain a separator.
         let separator = row.chars().rfind(|letter| SEPARATORS.contains(letter)).ok_or_else(wrong)?;
         let fields: Vec<String> = row.rsplitn(4, separator).map(unquote).collect();
         let [offset, partition, topic, named @ ..] = &fields[..] else { return Err(wrong()) };

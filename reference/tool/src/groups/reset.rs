@@ -183,7 +183,7 @@ async fn list(admin: &Admin, partitions: &[TopicPartition], spec: OffsetSpec) ->
     Ok(listed.into_iter().map(|(of, listed)| (of, listed.offset)).collect())
 }
 
-/// The end, where no record is that young.
+/// Looks up offsets by time. Uses the log end if no record is that recent.
 async fn by_time(admin: &Admin, partitions: &[TopicPartition], timestamp: i64) -> Result<Plan, ToolError> {
     let found = list(admin, partitions, OffsetSpec::Timestamp(timestamp)).await?;
     let ends = list(admin, partitions, OffsetSpec::Latest).await?;
@@ -194,7 +194,7 @@ async fn by_time(admin: &Admin, partitions: &[TopicPartition], timestamp: i64) -
         .collect())
 }
 
-/// Moves each offset into the range that its log has, as Kafka's tool does.
+/// Clamps each offset to its log's range, as Kafka's tool does.
 async fn within_logs(admin: &Admin, mut plan: Plan) -> Result<Plan, ToolError> {
     let partitions: Vec<TopicPartition> = plan.keys().cloned().collect();
     check_partitions(admin, &partitions).await?;
@@ -206,7 +206,7 @@ async fn within_logs(admin: &Admin, mut plan: Plan) -> Result<Plan, ToolError> {
     Ok(plan)
 }
 
-/// Refuses partitions that do not exist. Asking for their offsets would retry until the timeout.
+/// Rejects partitions that do not exist. Asking for their offsets would retry until the timeout.
 async fn check_partitions(admin: &Admin, partitions: &[TopicPartition]) -> Result<(), ToolError> {
     for of in partitions {
         if !admin.cluster().topic(&of.topic).await?.partitions.contains_key(&of.partition) {

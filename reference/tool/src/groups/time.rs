@@ -6,7 +6,7 @@ use chrono::{DateTime, Datelike};
 
 use crate::ToolError;
 
-/// An ISO 8601 time in milliseconds since 1970. Without an offset it is UTC, as in Kafka.
+/// Parses an ISO 8601 time into milliseconds since 1970. Without an offset it is UTC, as in Kafka.
 pub(super) fn instant(text: &str) -> Result<i64, ToolError> {
     let parse = |text: &str| DateTime::parse_from_str(text, "%Y-%m-%dT%H:%M:%S%.f%#z");
     let mut time = text.trim().to_ascii_uppercase().replace(',', ".");
@@ -23,7 +23,7 @@ pub(super) fn instant(text: &str) -> Result<i64, ToolError> {
     })
 }
 
-/// A duration of ISO 8601: days, hours, minutes, seconds.
+/// Parses an ISO 8601 duration with days, hours, minutes and seconds.
 pub(super) fn duration(text: &str) -> Result<Duration, ToolError> {
     let wrong = || {
         ToolError::Usage(format!("--by-duration: found '{text}', expected a duration such as PT1H30M or P7D"))

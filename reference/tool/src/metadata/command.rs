@@ -1,20 +1,20 @@
-//! The commands of the shell, and the paths that they take.
+//! The shell's commands and path handling.
 
 use std::io::{self, Write};
 
 use super::tree::{Node, Tree};
 
-/// How a command went.
+/// The result of a command.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Outcome {
     Done,
-    /// It said why not.
+    /// The command failed and printed why.
     Failed,
-    /// The shell is to end.
+    /// The shell should exit.
     Exit,
 }
 
-/// A command: its name, its arguments, and what it does.
+/// A command's name, arguments and description.
 pub(super) struct Command {
     pub(super) name: &'static str,
     arguments: &'static str,
@@ -42,10 +42,10 @@ pub(super) const COMMANDS: [Command; 10] = [
     },
 ];
 
-/// What makes a part of a path a pattern.
+/// The characters that make a path component a pattern.
 const WILDCARDS: [char; 4] = ['*', '?', '{', '['];
 
-/// A path with what it leads to.
+/// A path and its node.
 struct Match {
     path: Vec<String>,
     node: Node,
@@ -57,15 +57,15 @@ impl Match {
     }
 }
 
-/// A tree with somebody in it.
+/// A shell session over a tree.
 ///
-/// - The working directory is one of the tree's.
+/// - The working directory always exists in the tree.
 #[derive(Debug)]
 pub(super) struct Shell {
     pub(super) tree: Tree,
     directory: Vec<String>,
     history: Vec<String>,
-    /// How wide a line may be; one entry a line without.
+    /// The maximum line width. If unknown, entries are printed one per line.
     pub(super) width: Option<usize>,
 }
 
@@ -74,7 +74,7 @@ impl Shell {
         Self { tree, directory: Vec::new(), history: Vec::new(), width: None }
     }
 
-    /// Runs a line; nothing of one that is empty.
+    /// Runs a line. An empty line does nothing.
     pub(super) fn run_line(&mut self, line: &str, out: &mut dyn Write) -> io::Result<Outcome> {
         if line.trim().is_empty() {
             return Ok(Outcome::Done);
@@ -89,7 +89,7 @@ impl Shell {
         }
     }
 
-    /// Runs a command given by its words.
+    /// Runs a command that is already split into words.
     pub(super) fn run(&mut self, words: &[String], out: &mut dyn Write) -> io::Result<Outcome> {
         let Some((name, arguments)) = words.split_first() else { return Ok(Outcome::Done) };
         match name.as_str() {
@@ -142,7 +142,7 @@ impl Shell {
                 return Ok(Outcome::Failed);
             }
         };
-        // Of several that fit, the last, as in Kafka.
+        // If several match, use the last, as Kafka does.
         match self.glob(target).pop() {
             Some(Match { path, node: Node::Directory(_) }) => {
                 self.directory = path;
@@ -274,7 +274,7 @@ impl Shell {
         self.tree.node(&path)
     }
 
-    /// What a path with wildcards leads to, in the order of names.
+    /// Expands a path with wildcards. Matches are sorted by name.
     fn glob(&self, target: &str) -> Vec<Match> {
         let path = self.absolute(target);
         let mut found: Vec<Vec<String>> = vec![Vec::new()];
@@ -299,7 +299,7 @@ impl Shell {
         found.into_iter().filter_map(|path| self.node(&path).map(|node| Match { path, node })).collect()
     }
 
-    /// The parts of a path from the root on, without `.` and `..`.
+    /// The components of the absolute path, with `.` and `..` resolved.
     fn absolute(&self, target: &str) -> Vec<String> {
         let mut path = if target.starts_with('/') { Vec::new() } else { self.directory.clone() };
         for part in target.split('/') {
@@ -312,7 +312,8 @@ impl Shell {
         path
     }
 
-    /// What the last word of a line may go on with: commands, or names in the tree. Also from where on it would be replaced.
+    /// Completes the last word of a line with commands or names in the tree. Returns where the word starts,
+    /// and the candidates.
     pub(super) fn complete(&self, line: &str) -> (usize, Vec<String>) {
         let blank = line.char_indices().rev().find(|(_, character)| character.is_whitespace());
         let from = blank.map_or(0, |(index, character)| index + character.len_utf8());
@@ -339,9 +340,10 @@ impl Shell {
     }
 }
 
-/// A part of a path as a glob. `None` if it is a plain name: it has no wildcards, or is not a valid pattern.
+/// Converts a path component to a glob. Returns `None` for a plain name, which has no wildcards or is not a
+/// valid pattern.
 fn pattern(part: &str) -> Option<String> {
-    // To the library, a leading `!` negates.
+    // The library treats a leading `!` as negation.
     let glob = if part.starts_with('!') { format!("\\{part}") } else { part.to_owned() };
     (part.contains(WILDCARDS) && fast_glob::validate(&glob).is_ok()).then_some(glob)
 }
@@ -379,7 +381,7 @@ fn man(arguments: &[String], out: &mut dyn Write) -> io::Result<Outcome> {
     Ok(Outcome::Done)
 }
 
-/// Names in columns, from top to bottom and as many as fit; one a line where the width is not known.
+/// Prints names top to bottom in as many columns as fit, or one per line if the width is unknown.
 fn columns(names: &[String], width: Option<usize>, out: &mut dyn Write) -> io::Result<()> {
     if names.is_empty() {
         return Ok(());
@@ -404,7 +406,7 @@ fn columns(names: &[String], width: Option<usize>, out: &mut dyn Write) -> io::R
     Ok(())
 }
 
-/// The words of a line, blanks between, where quotes keep blanks in; `None` if a quote does not end.
+/// Splits a line at whitespace outside quotes. Returns `None` for an unclosed quote.
 fn words(line: &str) -> Option<Vec<String>> {
     let mut words = Vec::new();
     let mut word: Option<String> = None;
@@ -446,7 +448,7 @@ mod tests {
         assert_eq!(candidates("cat /local/v"), "/local/version");
         assert_eq!(candidates("cat image/../local/v"), "image/../local/version");
         assert_eq!(candidates("cat /nowhere/"), "");
-        // A blank of several bytes is one, too.
+        // Multi-byte whitespace counts too.
         assert_eq!(complete("ls\u{a0}im").1, ["image/"]);
     }
 

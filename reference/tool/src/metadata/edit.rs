@@ -1,4 +1,4 @@
-//! The shell on a terminal: lines with an editor, a history, and completion of commands and paths.
+//! The interactive shell, with line editing, history, and completion of commands and paths.
 
 use std::borrow::Cow;
 use std::io::Write;
@@ -14,7 +14,7 @@ use rustyline::{Context, Editor, Helper};
 use super::command::{Outcome, Shell};
 use crate::{ExitKind, ToolError};
 
-/// What the editor asks while a line is written.
+/// The line editor's callbacks.
 struct Assistant(Shell);
 
 impl Completer for Assistant {
@@ -44,7 +44,7 @@ impl Validator for Assistant {}
 
 impl Helper for Assistant {}
 
-/// Reads lines from the terminal until its end, or `exit`.
+/// Reads lines from the terminal until end of input or `exit`.
 pub(super) fn run(shell: Shell, out: &mut dyn Write) -> Result<ExitKind, ToolError> {
     let broken = |error: ReadlineError| {
         ToolError::Refused(format!(
@@ -62,7 +62,7 @@ pub(super) fn run(shell: Shell, out: &mut dyn Write) -> Result<ExitKind, ToolErr
             Err(ReadlineError::Eof) => return Ok(ExitKind::Success),
             Err(error) => return Err(broken(error)),
         };
-        // A line that cannot be kept is run all the same.
+        // Run the line even if it cannot be added to the history.
         let _ = editor.add_history_entry(line.as_str());
         let Some(Assistant(shell)) = editor.helper_mut() else { return Ok(ExitKind::Success) };
         shell.width = terminal_size::terminal_size().map(|(width, _)| usize::from(width.0));

@@ -1,4 +1,4 @@
-//! Files into an image.
+//! Loads files into an image.
 
 use std::path::{Path, PathBuf};
 
@@ -11,24 +11,24 @@ use super::tree::Provenance;
 use crate::ToolError;
 use crate::dump_log::batches::{Batch, BatchFile, Found};
 
-/// An image, and what there is to say about how it came to be.
+/// An image, with its provenance and any warnings from loading it.
 #[derive(Debug, Default)]
 pub(super) struct Loaded {
     pub(super) image: Image,
     pub(super) provenance: Option<Provenance>,
     pub(super) warnings: Vec<String>,
-    /// Records of kinds that are not known here.
+    /// The number of records of unknown types.
     unknown: usize,
 }
 
-/// The image of a snapshot, or of a segment from offset 0 on.
+/// Loads a snapshot, or a segment that starts at offset 0.
 pub(super) fn file(path: &Path) -> Result<Loaded, ToolError> {
     let mut loaded = Loaded::default();
     loaded.add(path, 0)?;
     Ok(loaded.finish())
 }
 
-/// The image of a directory's newest snapshot and of the log behind it.
+/// Loads a directory's newest snapshot and the log after it.
 pub(super) fn directory(path: &Path) -> Result<Loaded, ToolError> {
     let below = path.join(METADATA);
     let directory = if below.is_dir() { below } else { path.to_owned() };
@@ -60,7 +60,7 @@ pub(super) fn directory(path: &Path) -> Result<Loaded, ToolError> {
         }
         None => 0,
     };
-    // A segment ends where the next begins: those that end before the snapshot have nothing to add.
+    // A segment ends where the next begins. Skip those that end before the snapshot.
     for (index, (_, path)) in segments.iter().enumerate() {
         if segments.get(index + 1).is_none_or(|(next, _)| *next > from) {
             loaded.add(path, from)?;
@@ -70,7 +70,7 @@ pub(super) fn directory(path: &Path) -> Result<Loaded, ToolError> {
 }
 
 impl Loaded {
-    /// Applies the records of a file from an offset on.
+    /// Applies a file's records, starting at an offset.
     fn add(&mut self, path: &Path, from: i64) -> Result<(), ToolError> {
         let refuse =
             |found: &dyn std::fmt::Display| ToolError::Refused(format!("{}: {found}", path.display()));
@@ -90,7 +90,7 @@ impl Loaded {
                     }
                     position += batch.header.size as u64;
                 }
-                // What is being written by a broker that runs, or was when it was killed.
+                // A partial batch is one that a broker is writing, or was writing when it was killed.
                 Found::End => break,
                 Found::Foreign(error) if position == 0 => {
                     return Err(refuse(&format!(

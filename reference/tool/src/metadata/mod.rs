@@ -1,4 +1,4 @@
-//! `metadata`: a shell over what a metadata log or a snapshot says, after Kafka's `MetadataShell`.
+//! `metadata`: a shell for browsing a metadata log or snapshot, modelled on Kafka's `MetadataShell`.
 //!
 //! ```text
 //! highwater metadata --snapshot 00000000000000000063-0000000002.checkpoint cat /image/topics/byName/orders/0
@@ -6,21 +6,25 @@
 //! highwater metadata --directory /var/lib/kafka
 //! ```
 //!
-//! The image stands there as a tree of directories and files, under Kafka's names and with Kafka's contents (4.3.1):
-//! `/image/{acls,clientQuotas,cluster,configs,delegationToken,features,producerIds,provenance,scram,topics}` and `/local`. A command may
-//! stand behind the options; without one, commands are read from standard input, with a line editor if that is a terminal.
+//! The image appears as a tree of directories and files, with the same names and contents as in Kafka 4.3.1:
+//! `/image/{acls,clientQuotas,cluster,configs,delegationToken,features,producerIds,provenance,scram,topics}` and `/local`.
+//! A command may follow the options. Without one, commands are read from standard input, with a line editor
+//! if that is a terminal.
 //!
 //! # Where it differs from Kafka
-//! - `--directory` takes a data directory, or that of the metadata log: its newest snapshot, and the log behind. Kafka 4.3 reads a single
-//!   file. A running broker is not disturbed.
-//! - Everything that the files hold is shown, also what is not committed yet: the files do not say how far that is.
-//! - The image is complete before the first command runs; Kafka's shell may answer before it has read all.
-//! - All commands but `exit` and `history` can stand behind the options. What is not found is exit code 1 then, not 0.
+//! - `--directory` takes a data directory or a metadata log directory, and loads its newest snapshot and the
+//!   log after it. Kafka 4.3 reads a single file. A running broker is not disturbed.
+//! - Everything in the files is shown, including uncommitted records, because the files do not say what is
+//!   committed.
+//! - The image is complete before the first command runs. Kafka's shell may answer before it has read
+//!   everything.
+//! - Any command except `exit` and `history` can follow the options. If it finds nothing, the exit code is 1
+//!   rather than 0.
 //! - `find` with wildcards prints the paths that they matched.
 //!
 //! # Not implemented
-//! Access control, quotas, SCRAM and delegation tokens: their directories are empty, and records of theirs are passed over with a
-//! warning.
+//! Access control, quotas, SCRAM and delegation tokens. Their directories are empty, and their records are
+//! skipped with a warning.
 
 mod command;
 mod edit;
@@ -36,7 +40,7 @@ use crate::input::Lines;
 use crate::{ExitKind, ToolError};
 use command::{Outcome, Shell};
 
-/// The longest command.
+/// The maximum length of a command.
 const COMMAND_BYTES_MAX: usize = 1 << 20;
 
 /// The arguments of `metadata`.
@@ -53,7 +57,7 @@ pub struct MetadataArgs {
     pub command: Vec<String>,
 }
 
-/// Runs the command, or those of the standard input.
+/// Runs the given command, or the commands on standard input.
 pub fn run(args: &MetadataArgs, out: &mut dyn Write, err: &mut dyn Write) -> Result<ExitKind, ToolError> {
     let shell = open(args, err)?;
     if !args.command.is_empty() {
@@ -65,7 +69,7 @@ pub fn run(args: &MetadataArgs, out: &mut dyn Write, err: &mut dyn Write) -> Res
     run_lines(shell, &mut io::stdin().lock(), out)
 }
 
-/// As [`run`] where the standard input is no terminal, with `lines` in its place.
+/// Like [`run`] without a terminal, but reads `lines` instead of standard input.
 pub fn run_with(
     args: &MetadataArgs,
     lines: &mut dyn BufRead,

@@ -13,10 +13,10 @@ use highwater_log::files::uuid;
 
 use crate::storage::release_name;
 
-/// The year 10000, in milliseconds since 1970: no text stands for times from here on.
+/// The year 10000, in milliseconds since 1970. Times from then on cannot be formatted.
 const TIME_MS_END: u64 = 253_402_300_800_000;
 
-/// How far the log goes that an image was made of.
+/// The log position that an image was built up to.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct Provenance {
     pub(super) offset: i64,
@@ -24,19 +24,19 @@ pub(super) struct Provenance {
     pub(super) time_ms: i64,
 }
 
-/// An image as its tree.
+/// An image, viewed as a tree.
 #[derive(Debug)]
 pub(super) struct Tree {
     pub(super) image: Image,
     pub(super) provenance: Option<Provenance>,
 }
 
-/// What a path leads to.
+/// A node in the tree.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) enum Node {
-    /// A directory with the names in it, sorted.
+    /// A directory and the sorted names of its entries.
     Directory(Vec<String>),
-    /// A file with its one line.
+    /// A file and its single line.
     File(String),
 }
 
@@ -51,7 +51,7 @@ fn file(text: impl Into<String>) -> Option<Node> {
 }
 
 impl Tree {
-    /// What stands at a path, given by its parts; `None` if nothing does.
+    /// The node at the path with these components, if any.
     pub(super) fn node(&self, path: &[&str]) -> Option<Node> {
         match path {
             [] => directory(["image", "local"]),
@@ -143,7 +143,7 @@ impl Tree {
     }
 }
 
-/// A resource as its directory is called: `TOPIC:orders`, and `BROKER` for all brokers.
+/// A resource's directory name, such as `TOPIC:orders`, or `BROKER` for all brokers.
 fn resource(key: &ConfigKey) -> String {
     let kind = match key.kind {
         ConfigKey::TOPIC => "TOPIC",
@@ -251,7 +251,7 @@ fn provenance(provenance: Option<Provenance>) -> String {
     let time = time.map(|ms| UNIX_EPOCH + Duration::from_millis(ms));
     match time.map(|time| humantime::format_rfc3339_millis(time).to_string()) {
         Some(time) => {
-            // As Java writes it: a fraction of a second without zeros at its end.
+            // Like Java, omit trailing zeros from the fraction of a second.
             let time = time.strip_suffix('Z').unwrap_or(&time);
             let time = time.trim_end_matches('0').trim_end_matches('.');
             let _ = write!(text, "{time}Z[UTC]");
