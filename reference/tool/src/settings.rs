@@ -11,14 +11,14 @@ use highwater_wire::Str;
 
 use crate::{ToolError, input};
 
-/// Settings of a client, in Kafka's names, from a file and from arguments. Each is asked for once; what is left at the end is not
-/// known.
+/// Client settings under Kafka's names, from a file and from arguments. Reading a setting removes it, so any
+/// left at the end are unknown.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Settings {
     left: BTreeMap<String, String>,
 }
 
-/// Settings of Kafka's clients that mean nothing here and do no harm.
+/// Kafka client settings that are safe to ignore here.
 const PASSED_OVER: &[&str] = &[
     "bootstrap.servers",
     "key.serializer",
@@ -30,7 +30,7 @@ const PASSED_OVER: &[&str] = &[
 ];
 
 impl Settings {
-    /// Of a property file, and pairs that count before it.
+    /// Loads a property file. `pairs` override it.
     pub(crate) fn load(file: Option<&Path>, pairs: &[(String, String)]) -> Result<Self, ToolError> {
         let mut left = BTreeMap::new();
         if let Some(path) = file {
@@ -49,7 +49,7 @@ impl Settings {
         Ok(Self { left })
     }
 
-    /// A value with the blanks around it, for separators and markers.
+    /// A value with its surrounding whitespace, for separators and markers.
     pub(crate) fn verbatim(&mut self, key: &str) -> Option<String> {
         self.left.remove(key)
     }
@@ -71,7 +71,7 @@ impl Settings {
         self.word(key).map(parse).transpose()
     }
 
-    /// Refuses any value but the supported one, for a setting that must not be ignored.
+    /// Rejects any value but the supported one, for a setting that must not be ignored.
     pub(crate) fn only(&mut self, key: &str, supported: &str, cure: &str) -> Result<(), ToolError> {
         match self.text(key) {
             Some(found) if !found.eq_ignore_ascii_case(supported) => {
@@ -81,7 +81,7 @@ impl Settings {
         }
     }
 
-    /// A value that can be read as `T`.
+    /// A value parsed as `T`.
     pub(crate) fn value<T: std::str::FromStr>(&mut self, key: &str) -> Result<Option<T>, ToolError> {
         let Some(text) = self.text(key) else { return Ok(None) };
         let value = text.parse().map_err(|_| {
@@ -91,12 +91,12 @@ impl Settings {
         value.map(Some)
     }
 
-    /// A time in milliseconds.
+    /// A duration in milliseconds.
     pub(crate) fn millis(&mut self, key: &str) -> Result<Option<Duration>, ToolError> {
         Ok(self.value::<u64>(key)?.map(Duration::from_millis))
     }
 
-    /// Reads the settings of connections, and warns of all that are left.
+    /// Reads the connection settings, and warns about any settings left over.
     pub(crate) fn into_cluster(
         mut self,
         bootstrap: &str,
@@ -118,7 +118,7 @@ impl Settings {
         Ok(config)
     }
 
-    /// Warns of the settings that nobody asked for. As with Kafka's tools, one file can then serve all of them.
+    /// Warns about unused settings. They are not errors, so one file can serve every tool, as in Kafka.
     pub(crate) fn done(self, err: &mut dyn Write) -> Result<(), ToolError> {
         for key in self.left.keys().filter(|key| !PASSED_OVER.contains(&key.as_str())) {
             writeln!(err, "warning: the setting {key} is not known to this tool and has no effect")?;
@@ -126,7 +126,7 @@ impl Settings {
         Ok(())
     }
 
-    /// All of them.
+    /// All remaining settings.
     pub(crate) fn into_pairs(self) -> BTreeMap<String, String> {
         self.left.into_iter().map(|(key, value)| (key, value.trim().to_owned())).collect()
     }

@@ -1,17 +1,17 @@
-//! `topics`: after Kafka's `TopicCommand`.
+//! `topics`: modelled on Kafka's `TopicCommand`.
 //!
 //! | action | prints |
 //! |---|---|
 //! | `--create` | `Created topic NAME.` |
 //! | `--delete`, `--alter` | nothing |
-//! | `--list` | a name a line |
-//! | `--describe` | a line a topic, a line a partition, as Kafka's |
+//! | `--list` | one name per line |
+//! | `--describe` | one line per topic and one per partition, as in Kafka |
 //!
-//! `--topic` is a regular expression but for `--create`. What a broker refuses is exit code 1, after the words of Kafka's tool:
-//! `Error while executing topic command : …`.
+//! `--topic` is a regular expression, except with `--create`. An error from a broker gives exit code 1, and
+//! is printed with Kafka's prefix: `Error while executing topic command : …`.
 //!
 //! # Where it differs from Kafka
-//! - `--topic-id` is not there. An error of usage is exit code 2.
+//! - There is no `--topic-id`. A usage error gives exit code 2.
 
 use std::collections::BTreeMap;
 use std::io::Write;
@@ -98,10 +98,10 @@ pub struct TopicsArgs {
     topics_with_overrides: bool,
 }
 
-/// Does what the arguments say.
+/// Runs the tool.
 ///
 /// # Errors
-/// If it cannot.
+/// If the operation fails.
 pub fn run(args: &TopicsArgs, out: &mut dyn Write, err: &mut dyn Write) -> Result<ExitKind, ToolError> {
     for (key, value) in &args.config {
         warn_if_kafka_refuses(key, value, err)?;
@@ -138,7 +138,7 @@ pub(crate) fn warn_if_kafka_refuses(key: &str, value: &str, err: &mut dyn Write)
     Ok(())
 }
 
-/// The broker's words, or the name of its error.
+/// An error with the broker's message, or else the name of its error code.
 pub(crate) fn refusal(code: i16, message: Option<&Str>, about: &str) -> ToolError {
     let message = message.filter(|message| !message.is_empty());
     ToolError::Refused(match message {
@@ -209,7 +209,7 @@ async fn create(args: &TopicsArgs, admin: &Admin, out: &mut dyn Write) -> Result
     Ok(())
 }
 
-/// The topics that `--topic` means, sorted. Where one is `needed`, none is an error.
+/// The sorted topics that match `--topic`. If `needed` is set, no match is an error.
 async fn found(args: &TopicsArgs, admin: &Admin, needed: bool) -> Result<Vec<Str>, ToolError> {
     let pattern = args.topic.as_deref().map(online::names).transpose()?;
     let topics = admin.topics(None).await?.topics;
@@ -251,7 +251,7 @@ async fn alter(args: &TopicsArgs, admin: &Admin) -> Result<(), ToolError> {
     let topic = |name: &Str| CreatePartitionsTopic {
         name: name.clone(),
         count: args.partitions.unwrap_or(-1),
-        // The list names all partitions; brokers want the new ones.
+        // The list covers all partitions, but brokers expect only the new ones.
         assignments: lists.as_ref().map(|lists| {
             let new = lists.iter().skip(count(name));
             new.map(|broker_ids| CreatePartitionsAssignment { broker_ids: broker_ids.clone() }).collect()
@@ -285,7 +285,7 @@ async fn describe(args: &TopicsArgs, admin: &Admin, out: &mut dyn Write) -> Resu
     for topic in described(admin, &names).await? {
         let name = topic.name.clone().unwrap_or_default();
         if topic.error_code == ErrorCode::UNKNOWN_TOPIC_OR_PARTITION.0 {
-            // It was deleted meanwhile.
+            // The topic was deleted in the meantime.
             continue;
         }
         if topic.error_code != 0 {
@@ -315,7 +315,7 @@ async fn describe(args: &TopicsArgs, admin: &Admin, out: &mut dyn Write) -> Resu
     Ok(())
 }
 
-/// Topics with their eligible leaders; from Metadata, without them, where brokers are older.
+/// Describes topics with their eligible leaders. For older brokers, falls back to Metadata, which lacks them.
 async fn described(
     admin: &Admin,
     names: &[Str],
@@ -348,9 +348,9 @@ async fn described(
     Ok(topics.into_iter().map(topic).collect())
 }
 
-/// What the source of a value is that nobody set.
+/// The config source of a default value.
 const DEFAULT_SOURCE: i8 = 5;
-/// That of a value set for the topic.
+/// The config source of a topic override.
 const TOPIC_SOURCE: i8 = 1;
 
 fn overridden(config: Option<&DescribeConfigsResult>) -> bool {

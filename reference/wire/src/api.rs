@@ -1,14 +1,15 @@
-//! Which APIs there are.
+//! The list of APIs.
 
 use std::ops::RangeInclusive;
 
 use crate::message::Message;
 use crate::messages::*;
 
-/// Declares the APIs, and calls a macro for each. `gone` are those that Kafka 4 has no more: what controllers say that ZooKeeper elected.
+/// Declares the APIs, and calls a macro for each. `gone` lists those removed in Kafka 4, which belong to
+/// ZooKeeper-elected controllers.
 macro_rules! apis {
     ($($api:ident($request:ident, $response:ident),)*; gone: $($gone:ident($gone_request:ident, $gone_response:ident),)*) => {
-        /// An API of Kafka's protocol whose messages are known here.
+        /// A Kafka API whose messages this crate knows.
         #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
         pub enum Api {
             $(#[doc = concat!("[`", stringify!($request), "`].")] $api,)*
@@ -16,10 +17,10 @@ macro_rules! apis {
         }
 
         impl Api {
-            /// All of them: by key, and then those that Kafka 4 has no more.
+            /// All APIs in key order, followed by those removed in Kafka 4.
             pub const ALL: &[Api] = &[$(Api::$api,)* $(Api::$gone,)*];
 
-            /// Its number.
+            /// Its API key.
             pub const fn key(self) -> i16 {
                 match self { $(Api::$api => $request::KEY,)* $(Api::$gone => $gone_request::KEY,)* }
             }
@@ -29,7 +30,7 @@ macro_rules! apis {
                 match self { $(Api::$api => stringify!($api),)* $(Api::$gone => stringify!($gone),)* }
             }
 
-            /// The versions that are known here.
+            /// The supported versions.
             pub const fn versions(self) -> RangeInclusive<i16> {
                 match self { $(Api::$api => $request::VERSIONS,)* $(Api::$gone => $gone_request::VERSIONS,)* }
             }
@@ -39,7 +40,7 @@ macro_rules! apis {
                 match self { $(Api::$api => $request::FLEXIBLE_SINCE,)* $(Api::$gone => $gone_request::FLEXIBLE_SINCE,)* }
             }
 
-            /// The API with this number.
+            /// The API with this key.
             pub fn of_key(key: i16) -> Option<Api> {
                 Self::ALL.iter().copied().find(|api| api.key() == key)
             }
@@ -61,7 +62,7 @@ macro_rules! apis {
             ($with:ident) => { $($with!($api, $request, $response);)* };
         }
 
-        /// Calls `$with!(Api, Request, Response)` for each API that Kafka 4 has no more.
+        /// Calls `$with!(Api, Request, Response)` for each API removed in Kafka 4.
         #[cfg(test)]
         macro_rules! for_each_gone_api {
             ($with:ident) => { $($with!($gone, $gone_request, $gone_response);)* };
@@ -69,11 +70,11 @@ macro_rules! apis {
     };
 }
 
-/// A message that asks.
+/// A request message.
 pub trait Request: Message {
     /// Its API.
     const API: Api;
-    /// What answers it, in the same version.
+    /// The response type, which uses the same version.
     type Response: Message;
 }
 

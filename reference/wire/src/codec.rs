@@ -1,4 +1,5 @@
-//! How values stand in bytes: what is read ([`Input`]), what is written ([`Output`]), and by which rules ([`Form`]).
+//! Encoding and decoding of values: the reader ([`Input`]), the writer ([`Output`]) and the encoding rules
+//! ([`Form`]).
 
 use std::fmt;
 
@@ -6,16 +7,17 @@ use bytes::{Buf, BufMut, Bytes, BytesMut};
 use bytestring::ByteString;
 use highwater_core::Uuid;
 
-/// How much memory the structures of one message may take besides the bytes that they share with their frame; 64 MiB.
+/// The most memory that one message's structures may use (64 MiB), not counting the bytes that they share
+/// with the frame.
 ///
-/// Counts are compared with the bytes that are left before anything is reserved. But an entry may take one byte in a frame and hundreds
-/// in memory, so that a frame of 100 MB could still ask for gigabytes.
+/// Counts are checked against the remaining bytes before anything is allocated. But an entry can take one
+/// byte in a frame and hundreds in memory, so a 100 MB frame could still demand gigabytes.
 pub const STRUCTURE_MAX: usize = 64 << 20;
 
-/// A byte string from here on is not copied into the message but goes out as it is.
+/// Byte strings of at least this size are sent without being copied into the message.
 const SHARED_MIN: usize = 4 << 10;
 
-/// By which rules a value is written at one place of one version of a message.
+/// The encoding rules for one field in one version of a message.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Form {
     /// The version of the message.
@@ -26,28 +28,28 @@ pub struct Form {
     pub nullable: bool,
 }
 
-/// Why bytes are not the message that they should be.
+/// Why a message cannot be decoded.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum DecodeError {
-    /// They end within a value.
+    /// The input ends in the middle of a value.
     Truncated {
-        /// How many bytes the value wants.
+        /// How many bytes the value needs.
         wanted: usize,
-        /// How many there are.
+        /// How many bytes are left.
         left: usize,
     },
-    /// A count or length that is negative and does not stand for null, or null where there must be a value.
+    /// A negative count or length that does not mean null, or a null where a value is required.
     Count {
-        /// It.
+        /// The count or length.
         found: i64,
     },
-    /// A variable-length number that does not end, or is too large.
+    /// A varint that is unterminated or too large.
     Varint,
     /// A string that is not UTF-8.
     NotUtf8,
-    /// The structures take more memory than [`STRUCTURE_MAX`].
+    /// The structures need more memory than [`STRUCTURE_MAX`].
     TooMuch,
-    /// Something comes after the end.
+    /// There are bytes after the end.
     Trailing {
         /// How many bytes.
         bytes: usize,
@@ -77,14 +79,14 @@ impl fmt::Display for DecodeError {
 
 impl std::error::Error for DecodeError {}
 
-/// Why a message cannot be written.
+/// Why a message cannot be encoded.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum EncodeError {
-    /// A null, where this version has to have a value.
+    /// A null where this version requires a value.
     Null,
-    /// A string, byte string or array that is longer than its length field can say, or a message beyond 2 GiB.
+    /// A string, byte string or array too long for its length field, or a message over 2 GiB.
     TooLong {
-        /// How long it is.
+        /// The length.
         length: usize,
     },
     /// The message has no such version.
@@ -106,7 +108,7 @@ impl fmt::Display for EncodeError {
 
 impl std::error::Error for EncodeError {}
 
-/// Bytes that are read. Strings and byte strings share them.
+/// The bytes being decoded. Decoded strings and byte strings share them.
 #[derive(Debug)]
 pub struct Input {
     bytes: Bytes,
@@ -115,15 +117,16 @@ pub struct Input {
 }
 
 impl Input {
-    /// Reads these.
+    /// Creates a strict reader.
     pub fn new(bytes: Bytes) -> Self {
         Self { bytes, structure: 0, lenient: false }
     }
 
-    /// Reads these as Kafka does, which tolerates more than the protocol allows:
-    /// - bytes that are not UTF-8 become U+FFFD;
-    /// - any negative length or structure marker is null, and any other marker means that the structure follows;
-    /// - the bits of a variable-length number beyond 32 are dropped;
+    /// Creates a reader that, like Kafka, tolerates more than the protocol allows:
+    /// - invalid UTF-8 becomes U+FFFD;
+    /// - any negative length or structure marker is null, and any other marker means that the structure
+    ///   follows;
+    /// - varint bits beyond 32 are dropped;
     /// - the declared size of a known tagged field is ignored.
     pub fn lenient(bytes: Bytes) -> Self {
         Self { lenient: true, ..Self::new(bytes) }
@@ -134,7 +137,7 @@ impl Input {
         self.bytes.len()
     }
 
-    /// All that is left.
+    /// The remaining bytes.
     pub fn rest(self) -> Bytes {
         self.bytes
     }
@@ -144,13 +147,13 @@ impl Input {
         if wanted <= left { Ok(()) } else { Err(DecodeError::Truncated { wanted, left }) }
     }
 
-    /// The next so many bytes.
+    /// Reads the next `length` bytes.
     pub fn take(&mut self, length: usize) -> Result<Bytes, DecodeError> {
         self.want(length)?;
         Ok(self.bytes.split_to(length))
     }
 
-    /// An unsigned variable-length number of at most 32 bits.
+    /// Reads an unsigned varint of at most 32 bits.
     pub fn varint(&mut self) -> Result<u32, DecodeError> {
         let mut value: u32 = 0;
         for shift in [0, 7, 14, 21, 28] {
@@ -167,7 +170,8 @@ impl Input {
         Err(DecodeError::Varint)
     }
 
-    /// A length, `short` being how strings have it where the form is not flexible; `None` for null.
+    /// Reads a length, or `None` for null. `short` selects the 16-bit length that strings have in
+    /// non-flexible versions.
     fn length(&mut self, form: Form, short: bool) -> Result<Option<usize>, DecodeError> {
         let found = if form.flexible && self.lenient {
             i64::from(self.varint()?.cast_signed().wrapping_sub(1))
@@ -202,7 +206,7 @@ impl Input {
         Ok(elements)
     }
 
-    /// The tagged fields at the end of a structure. `known` reads one, or says that it does not know it, whereupon it is passed over.
+    /// Reads the tagged fields at the end of a structure. `known` reads a field, or returns false to skip it.
     pub fn tagged(
         &mut self,
         mut known: impl FnMut(u32, &mut Input) -> Result<bool, DecodeError>,
@@ -210,7 +214,7 @@ impl Input {
         self.each_tagged(&mut known)
     }
 
-    /// One copy of the loop for all structures.
+    /// Not generic, so that all structures share one copy of the loop.
     #[inline(never)]
     fn each_tagged(
         &mut self,
@@ -235,7 +239,7 @@ impl Input {
         Ok(())
     }
 
-    /// A structure that may be null.
+    /// Reads a nullable structure.
     pub fn take_structure<T: Wire>(&mut self, form: Form) -> Result<Option<T>, DecodeError> {
         match i8::take(form, self)? {
             1 => T::take(form, self).map(Some),
@@ -246,7 +250,7 @@ impl Input {
         }
     }
 
-    /// Nothing may be left.
+    /// Checks that no bytes are left.
     pub fn end(&self) -> Result<(), DecodeError> {
         match self.left() {
             0 => Ok(()),
@@ -255,10 +259,10 @@ impl Input {
     }
 }
 
-/// Bytes that are written, in pieces: long byte strings are not copied.
+/// The encoded bytes, kept in pieces so that long byte strings are not copied.
 #[derive(Debug, Default)]
 pub struct Output {
-    /// The first piece, as long as there are others: a frame's length is written into it at the end.
+    /// The first piece, if there are several. The frame's length is written into it at the end.
     head: Option<BytesMut>,
     pieces: Vec<Bytes>,
     written: usize,
@@ -266,40 +270,40 @@ pub struct Output {
     failed: Option<EncodeError>,
 }
 
-/// How many bytes the length before a frame takes.
+/// The size of a frame's length prefix.
 const PREFIX: usize = 4;
 /// Enough for a request or response about one partition, which then needs one allocation.
 const SMALL_FRAME: usize = 256;
 
 impl Output {
-    /// Begins a frame: room for its length comes first.
+    /// Starts a frame, reserving room for its length.
     pub fn frame() -> Self {
         let mut out = Self { open: BytesMut::with_capacity(SMALL_FRAME), ..Self::default() };
         out.put(&[0; PREFIX]);
         out
     }
 
-    /// How many bytes there are.
+    /// The number of bytes written.
     pub fn len(&self) -> usize {
         self.written + self.open.len()
     }
 
-    /// Whether there are none.
+    /// Whether nothing has been written.
     pub fn is_empty(&self) -> bool {
         self.len() == 0
     }
 
-    /// Notes that the message cannot be written. The first reason stays.
+    /// Records that the message cannot be encoded. Only the first error is kept.
     pub fn fail(&mut self, error: EncodeError) {
         self.failed.get_or_insert(error);
     }
 
-    /// These bytes, as they are.
+    /// Writes raw bytes.
     pub fn put(&mut self, bytes: &[u8]) {
         self.open.put_slice(bytes);
     }
 
-    /// These bytes, not copied if they are many.
+    /// Writes raw bytes, without copying them if they are long.
     pub fn put_shared(&mut self, bytes: &Bytes) {
         if bytes.len() < SHARED_MIN {
             return self.put(bytes);
@@ -314,7 +318,7 @@ impl Output {
         self.pieces.push(bytes.clone());
     }
 
-    /// An unsigned variable-length number.
+    /// Writes an unsigned varint.
     #[inline(never)]
     pub fn put_varint(&mut self, mut value: u32) {
         while value >= 0x80 {
@@ -351,7 +355,7 @@ impl Output {
         }
     }
 
-    /// A structure that may be null.
+    /// Writes a nullable structure.
     pub fn put_structure<T: Wire>(&mut self, form: Form, value: Option<&T>) {
         match value {
             Some(value) => {
@@ -367,7 +371,7 @@ impl Output {
         }
     }
 
-    /// A tagged field.
+    /// Writes a tagged field.
     pub fn put_tagged<T: Wire>(&mut self, tag: u32, form: Form, value: &T) {
         let mut inner = Output::default();
         value.put(form, &mut inner);
@@ -389,10 +393,10 @@ impl Output {
         self.put(&inner.open);
     }
 
-    /// The pieces of what was begun with [`Output::frame`], in order.
+    /// Returns the pieces of a frame started with [`Output::frame`], in order.
     ///
     /// # Errors
-    /// If the message cannot be written.
+    /// If the message cannot be encoded.
     pub fn finish_frame(mut self) -> Result<Vec<Bytes>, EncodeError> {
         let length = self.len().saturating_sub(PREFIX);
         let prefix = i32::try_from(length).map_err(|_| EncodeError::TooLong { length })?.to_be_bytes();
@@ -402,10 +406,10 @@ impl Output {
         self.finish()
     }
 
-    /// The pieces, in order.
+    /// Returns the pieces, in order.
     ///
     /// # Errors
-    /// If the message cannot be written.
+    /// If the message cannot be encoded.
     pub fn finish(self) -> Result<Vec<Bytes>, EncodeError> {
         if let Some(error) = self.failed {
             return Err(error);
@@ -420,11 +424,11 @@ impl Output {
     }
 }
 
-/// A value of the protocol.
+/// A value with a wire encoding.
 pub trait Wire: Sized {
-    /// Writes it.
+    /// Encodes the value.
     fn put(&self, form: Form, out: &mut Output);
-    /// Reads it.
+    /// Decodes a value.
     fn take(form: Form, input: &mut Input) -> Result<Self, DecodeError>;
 }
 
@@ -474,7 +478,7 @@ impl Wire for Uuid {
     }
 }
 
-/// What is preceded by its length, and may therefore be null.
+/// A length-prefixed value, which can therefore be null.
 trait Counted: Sized {
     const IS_SHORT: bool;
     fn count(&self) -> usize;
@@ -538,7 +542,8 @@ impl<T: Wire> Counted for Vec<T> {
     }
 }
 
-/// Both for the value and for the value or null. Not inlined: a copy in each field of each message would double the crate.
+/// Implements `Wire` for a type and for its `Option`. Not inlined, because a copy in every field of every
+/// message would double the crate's size.
 macro_rules! counted {
     ($([$($generic:tt)*] $kind:ty;)*) => {
         $(impl<$($generic)*> Wire for $kind {

@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-/// An error code of the protocol; 0 is none.
+/// A protocol error code. 0 means no error.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default)]
 pub struct ErrorCode(pub i16);
 
@@ -12,7 +12,7 @@ macro_rules! error_codes {
         impl ErrorCode {
             $(pub const $name: ErrorCode = ErrorCode($code);)*
 
-            /// All that Kafka 4.3 knows, by code.
+            /// All error codes of Kafka 4.3, in order.
             pub const ALL: &[ErrorCode] = &[$(ErrorCode($code),)*];
 
             /// Its name in the protocol guide, if it is known.
@@ -173,15 +173,15 @@ error_codes! {
 }
 
 impl ErrorCode {
-    /// Whether there is one.
+    /// Whether this is an error.
     pub fn is_error(self) -> bool {
         self != Self::NONE
     }
 
-    /// Nothing, or this error.
+    /// Converts the code to a `Result`.
     ///
     /// # Errors
-    /// If it is one.
+    /// The code itself, if it is an error.
     pub fn check(self) -> Result<(), ErrorCode> {
         if self.is_error() { Err(self) } else { Ok(()) }
     }

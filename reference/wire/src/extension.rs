@@ -10,7 +10,7 @@ use crate::{Message, Str};
 
 /// A request of such an API.
 pub trait Extension: Message {
-    /// What answers it, in the same version.
+    /// The response type, which uses the same version.
     type Response: Message;
 }
 
@@ -30,10 +30,10 @@ impl Extension for ControllerRegistrationRequest {
     type Response = ControllerRegistrationResponse;
 }
 
-/// The frame of a request.
+/// Encodes a request as a frame.
 ///
 /// # Errors
-/// If it cannot be written in this version.
+/// If it cannot be encoded in this version.
 pub fn request<R: Extension>(
     request: &R,
     version: i16,
@@ -50,10 +50,10 @@ pub fn request<R: Extension>(
     Ok(Frame { pieces: out.finish_frame()? })
 }
 
-/// The frame of a response.
+/// Encodes a response as a frame.
 ///
 /// # Errors
-/// If it cannot be written in this version.
+/// If it cannot be encoded in this version.
 pub fn response<M: Message>(response: &M, version: i16, correlation: i32) -> Result<Frame, EncodeError> {
     let mut out = Output::frame();
     correlation.put(PLAIN, &mut out);
@@ -62,10 +62,10 @@ pub fn response<M: Message>(response: &M, version: i16, correlation: i32) -> Res
     Ok(Frame { pieces: out.finish_frame()? })
 }
 
-/// The correlation id and the body of a request's frame (without its length).
+/// Splits a request frame (without its length) into the correlation id and the body.
 ///
 /// # Errors
-/// If it does not begin with a header.
+/// If it does not start with a valid header.
 pub fn split_request(frame: Bytes) -> Result<(i32, Bytes), DecodeError> {
     let mut input = Input::lenient(frame);
     let _key_and_version = i32::take(PLAIN, &mut input)?;
@@ -75,10 +75,10 @@ pub fn split_request(frame: Bytes) -> Result<(i32, Bytes), DecodeError> {
     Ok((correlation, input.rest()))
 }
 
-/// The response to an `R` of this version that a frame (without its length) holds.
+/// Decodes a frame (without its length) as the response to an `R` of this version.
 ///
 /// # Errors
-/// If it holds something else.
+/// If it is not such a response.
 pub fn decode_response<R: Extension>(version: i16, frame: Bytes) -> Result<R::Response, DecodeError> {
     let mut input = Input::new(frame);
     i32::take(PLAIN, &mut input)?;

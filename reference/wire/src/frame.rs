@@ -1,4 +1,4 @@
-//! Frames: a length of four bytes, a header, a message.
+//! Frames: a four-byte length, a header and a message.
 
 use bytes::Bytes;
 
@@ -7,7 +7,7 @@ use crate::codec::{EncodeError, Output};
 use crate::header::{RequestHeader, encode_response_header};
 use crate::{Message, Str};
 
-/// A frame to be sent, length and all, in pieces.
+/// An outgoing frame, including its length, in pieces.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Frame {
     /// The pieces in order. None of them is empty.
@@ -15,10 +15,10 @@ pub struct Frame {
 }
 
 impl Frame {
-    /// Of a request.
+    /// Encodes a request.
     ///
     /// # Errors
-    /// If it cannot be said in this version.
+    /// If it cannot be encoded in this version.
     pub fn request<R: Request>(
         request: &R,
         version: i16,
@@ -31,10 +31,10 @@ impl Frame {
         Ok(Self { pieces: out.finish_frame()? })
     }
 
-    /// Of the response to an `R`.
+    /// Encodes the response to an `R`.
     ///
     /// # Errors
-    /// If it cannot be said in this version.
+    /// If it cannot be encoded in this version.
     pub fn response<R: Request>(
         response: &R::Response,
         version: i16,
@@ -46,17 +46,17 @@ impl Frame {
         Ok(Self { pieces: out.finish_frame()? })
     }
 
-    /// How many bytes it has.
+    /// The size in bytes.
     pub fn len(&self) -> usize {
         self.pieces.iter().map(Bytes::len).sum()
     }
 
-    /// Whether it has none, which no frame has.
+    /// Whether it is empty, which an encoded frame never is.
     pub fn is_empty(&self) -> bool {
         self.pieces.is_empty()
     }
 
-    /// All of it in one piece.
+    /// Copies the frame into one buffer.
     pub fn to_bytes(&self) -> Vec<u8> {
         self.pieces.concat()
     }

@@ -1,4 +1,4 @@
-//! What comes before a message in its frame.
+//! Request and response headers.
 
 use std::fmt;
 
@@ -8,41 +8,42 @@ use crate::api::{Api, Request};
 use crate::codec::{DecodeError, Form, Input, Output, Wire};
 use crate::{Message, Str};
 
-/// The client's part of a header is never flexible, whatever the rest is.
+/// The client id never uses the flexible encoding, even if the rest of the header does.
 pub(crate) const PLAIN: Form = Form { version: 0, flexible: false, nullable: true };
 
 /// The header of a request.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct RequestHeader {
-    /// Which API.
+    /// The API.
     pub api: Api,
-    /// Which version of it.
+    /// The API version.
     pub version: i16,
-    /// Comes back with the answer.
+    /// The correlation id, which the response echoes.
     pub correlation: i32,
-    /// What the client calls itself.
+    /// The client id.
     pub client: Option<Str>,
 }
 
-/// Why bytes do not begin with the header of a request that is known here.
+/// Why a request header cannot be decoded.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum HeaderError {
-    /// They are no header.
+    /// The header is malformed.
     Malformed(DecodeError),
-    /// No such API here. What follows cannot be read.
+    /// The API is unknown, so the rest cannot be read.
     UnknownApi {
-        /// Its number.
+        /// The API key.
         key: i16,
-        /// Its version.
+        /// The API version.
         version: i16,
     },
-    /// No such version of the API here. What follows cannot be read.
+    /// The API version is unknown, so the rest cannot be read.
     UnknownVersion {
         /// The API.
         api: Api,
         /// The version.
         version: i16,
-        /// Comes back with the answer: a client may ask for a version of ApiVersions that is too new, and wants to hear so (KIP-511).
+        /// The correlation id. A client that sends too new a version of ApiVersions expects a response that
+        /// says so (KIP-511).
         correlation: i32,
     },
 }
@@ -77,10 +78,10 @@ impl fmt::Display for HeaderError {
 impl std::error::Error for HeaderError {}
 
 impl RequestHeader {
-    /// The header that a frame (without its length) begins with, and what follows it.
+    /// Decodes the header at the start of a frame (without its length). Also returns the rest of the frame.
     ///
     /// # Errors
-    /// If there is none, or no message of this number and version is known.
+    /// If the header is malformed, or its API key or version is unknown.
     pub fn decode(frame: Bytes) -> Result<(Self, Bytes), HeaderError> {
         let mut input = Input::lenient(frame);
         let key = i16::take(PLAIN, &mut input)?;
@@ -97,7 +98,7 @@ impl RequestHeader {
         Ok((Self { api, version, correlation, client }, input.rest()))
     }
 
-    /// Writes it.
+    /// Encodes the header.
     pub fn encode(&self, out: &mut Output) {
         self.api.key().put(PLAIN, out);
         self.version.put(PLAIN, out);
@@ -109,8 +110,8 @@ impl RequestHeader {
     }
 }
 
-/// Whether the header of a response has tagged fields. That of ApiVersions never has: who asks may not know yet what the other speaks
-/// (KIP-511).
+/// Whether a response header has tagged fields. That of ApiVersions never does, because the client may not
+/// know yet what the server supports (KIP-511).
 fn is_flexible_response<R: Request>(version: i16) -> bool {
     R::API != Api::ApiVersions && R::is_flexible(version)
 }
@@ -123,18 +124,18 @@ pub fn encode_response_header<R: Request>(version: i16, correlation: i32, out: &
     }
 }
 
-/// The correlation that a response's frame (without its length) begins with.
+/// The correlation id at the start of a response frame (without its length).
 ///
 /// # Errors
-/// If it is too short.
+/// If the frame is too short.
 pub fn correlation_of(frame: &Bytes) -> Result<i32, DecodeError> {
     i32::take(PLAIN, &mut Input::new(frame.clone()))
 }
 
-/// The response to an `R` of this version that a frame (without its length) holds.
+/// Decodes a frame (without its length) as the response to an `R` of this version.
 ///
 /// # Errors
-/// If it holds something else.
+/// If it is not such a response.
 pub fn decode_response<R: Request>(version: i16, frame: Bytes) -> Result<R::Response, DecodeError> {
     let mut input = Input::new(frame);
     i32::take(PLAIN, &mut input)?;

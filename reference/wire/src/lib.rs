@@ -1,25 +1,27 @@
-//! Kafka's wire protocol: messages in all their versions, headers, frames, error codes.
+//! Kafka's wire protocol: messages in all their versions, headers, frames and error codes.
 //!
-//! A message is declared once, in the notation of Kafka's schemas ([`schema`](crate::message!)), and stands in bytes at each of its versions.
-//! A [`frame`] is a length and so many bytes: a header and a message. Record batches are byte strings here; what is in them is
-//! `highwater_core::batch`'s.
+//! A message is declared once, in the notation of Kafka's schemas ([`schema`](crate::message!)), and can then
+//! be encoded in any of its versions. A [`frame`] is a length followed by that many bytes: a header and a
+//! message. Record batches are opaque byte strings here, and `highwater_core::batch` handles their contents.
 //!
 //! # Why not a library
-//! `kafka-protocol` reserves memory by counts as they come: a request of twenty bytes can ask for hundreds of gigabytes, which ends the process. So
-//! it serves in the tests, as an oracle: what is written here, in every version of every message, reads and writes there to
-//! the same bytes.
+//! `kafka-protocol` allocates from unchecked counts, so a twenty-byte request can demand hundreds of
+//! gigabytes and abort the process. We use it as a test oracle instead: every version of every message
+//! encoded here round-trips through it to the same bytes.
 //!
 //! # Invariants
-//! - A decoder takes any bytes: no panic, no loop beyond their number. What it reserves is bounded by their number and by
-//!   [`codec::STRUCTURE_MAX`].
-//! - Strings and byte strings are not copied out of the frame that they came in, and long ones not into the frame that they go out in.
-//! - A null where a version must have a value, an overlong string, an unknown version: errors, in writing as in reading.
+//! - No input makes a decoder panic or loop more often than the input has bytes. Allocation is bounded by the
+//!   input's size and by [`codec::STRUCTURE_MAX`].
+//! - Strings and byte strings are not copied out of an incoming frame, and long ones are not copied into an
+//!   outgoing frame.
+//! - A null where the version requires a value, an overlong string and an unknown version are errors in both
+//!   encoding and decoding.
 //!
 //! # Where it differs from Kafka
-//! - A field that a version does not have is left out without complaint, whatever its value. (Kafka complains where its schema does not say
-//!   `ignorable`.)
-//! - Tagged fields that are not known are passed over and not kept.
-//! - The same tag twice is not refused: the last counts.
+//! - A field that a version lacks is silently omitted, whatever its value. (Kafka fails unless the schema
+//!   marks it `ignorable`.)
+//! - Unknown tagged fields are skipped and not preserved.
+//! - A repeated tag is not rejected. The last one wins.
 
 pub mod api;
 pub mod codec;
@@ -40,7 +42,7 @@ pub use error_code::ErrorCode;
 pub use highwater_core::Uuid;
 pub use message::Message;
 
-/// What declared messages need to see.
+/// The names that message declarations need in scope.
 mod prelude {
     pub(crate) use super::codec::{DecodeError, Form, Input, Output, Wire};
     pub(crate) use super::message::Message;

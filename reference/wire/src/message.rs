@@ -1,4 +1,4 @@
-//! A message and its two ways of standing in bytes.
+//! The message trait, with its flexible and non-flexible encodings.
 
 use std::ops::RangeInclusive;
 
@@ -10,11 +10,11 @@ use crate::codec::{DecodeError, EncodeError, Form, Input, Output, Wire};
 pub trait Message: Wire + Default {
     /// Its name in Kafka's schemas.
     const NAME: &'static str;
-    /// The number of its API.
+    /// Its API key.
     const KEY: i16;
-    /// The versions of it that Kafka 4.3 has.
+    /// The versions that Kafka 4.3 supports.
     const VERSIONS: RangeInclusive<i16>;
-    /// The first version with compact lengths and tagged fields (KIP-482); [`i16::MAX`] if none has.
+    /// The first version with compact lengths and tagged fields (KIP-482), or [`i16::MAX`] if there is none.
     const FLEXIBLE_SINCE: i16;
 
     /// Whether this version has compact lengths and tagged fields.
@@ -22,7 +22,7 @@ pub trait Message: Wire + Default {
         version >= Self::FLEXIBLE_SINCE
     }
 
-    /// Writes it after what `out` has already. Whether it can be written shows in [`Output::finish`].
+    /// Appends the message to `out`. [`Output::finish`] reports any error.
     fn encode(&self, version: i16, out: &mut Output) {
         if !Self::VERSIONS.contains(&version) {
             out.fail(EncodeError::Version { asked: version });
@@ -30,10 +30,10 @@ pub trait Message: Wire + Default {
         self.put(form::<Self>(version), out);
     }
 
-    /// The message that these bytes are, to the last.
+    /// Decodes a message that takes up all of `bytes`.
     ///
     /// # Errors
-    /// If they are not.
+    /// If they are not exactly one valid message.
     fn decode(version: i16, bytes: Bytes) -> Result<Self, DecodeError> {
         if !Self::VERSIONS.contains(&version) {
             return Err(DecodeError::Version { found: version });
@@ -44,10 +44,11 @@ pub trait Message: Wire + Default {
         Ok(message)
     }
 
-    /// The message that these bytes begin with, read [as Kafka does](Input::lenient). Trailing bytes are ignored; librdkafka sends some.
+    /// Decodes a message from the start of `bytes`, [as leniently as Kafka](Input::lenient). Trailing bytes
+    /// are ignored, because librdkafka sends some.
     ///
     /// # Errors
-    /// If they do not begin with one.
+    /// If they do not start with a valid message.
     fn decode_lenient(version: i16, bytes: Bytes) -> Result<Self, DecodeError> {
         if !Self::VERSIONS.contains(&version) {
             return Err(DecodeError::Version { found: version });
@@ -56,7 +57,7 @@ pub trait Message: Wire + Default {
     }
 }
 
-/// The form of a message at this version.
+/// The encoding rules for this version of a message.
 pub(crate) fn form<M: Message>(version: i16) -> Form {
     Form { version, flexible: M::is_flexible(version), nullable: false }
 }

@@ -2,9 +2,11 @@
 
 /// Declares the structures of a message: first the message itself, then its parts.
 ///
-/// - `field: type = default, versions;` with `, null versions` where it may be null. Without a default it is zero, empty or null.
-/// - `tag: field: type = default, versions;` after `tagged`: written only where it differs from its default (KIP-482).
-/// - A field that a version does not have is left out in writing, and has its default in reading.
+/// - `field: type = default, versions;`, with `, null versions` if it is nullable. Without a default it is
+///   zero, empty or null.
+/// - `tag: field: type = default, versions;` after `tagged`. It is encoded only if it differs from its
+///   default (KIP-482).
+/// - A field that a version lacks is omitted when encoding, and gets its default when decoding.
 #[doc(hidden)]
 #[macro_export]
 macro_rules! message {

@@ -1,4 +1,4 @@
-//! All messages, in all versions, against an independent implementation of the protocol.
+//! Tests every version of every message against an independent implementation of the protocol.
 
 use bytes::Bytes;
 use highwater_core::Dice;
@@ -10,7 +10,7 @@ use crate::header::{HeaderError, RequestHeader, correlation_of, decode_response}
 use crate::messages::*;
 use crate::{ErrorCode, Message, Str, Uuid};
 
-/// A value drawn at random that its form can say.
+/// A random value that its form can encode.
 pub(crate) trait Sample: Sized {
     fn sample(form: Form, dice: &mut Dice) -> Self;
 }
@@ -19,7 +19,7 @@ macro_rules! sample_numbers {
     ($($kind:ty)*) => {
         $(impl Sample for $kind {
             fn sample(_: Form, dice: &mut Dice) -> Self {
-                // Small ones, large ones and negative ones, each often.
+                // Small, large and negative values are all common.
                 match dice.below(3) {
                     0 => dice.below(100) as $kind,
                     1 => <$kind>::MIN,
@@ -83,7 +83,7 @@ fn sampled<M: Message + Sample>(version: i16, dice: &mut Dice) -> M {
     M::sample(Form { version, flexible: M::is_flexible(version), nullable: false }, dice)
 }
 
-/// Reads a message with `$library`, and writes it again.
+/// Decodes a message with `$library`, and encodes it again.
 macro_rules! again {
     ($library:ident, $message:ty) => {
         |rest: &mut Bytes, version: i16| {
@@ -96,7 +96,8 @@ macro_rules! again {
     };
 }
 
-/// What is written here reads there, and is written there as here; and reads here as it was.
+/// Checks that our encoding round-trips through the other library to the same bytes, and decodes here to the
+/// original value.
 fn agrees<M: Message + Sample + PartialEq + std::fmt::Debug>(
     theirs_has: std::ops::RangeInclusive<i16>,
     again: impl Fn(&mut Bytes, i16) -> Result<Bytes, String>,
@@ -260,7 +261,7 @@ fn count_beyond_what_is_left_is_refused_before_anything_is_reserved() {
 
 #[test]
 fn structures_that_take_too_much_memory_are_refused() {
-    // As many topics of one byte each as a frame of 32 MiB holds.
+    // As many one-byte topics as fit in a 32 MiB frame.
     let count: i32 = 32 << 20;
     let mut bytes = count.to_be_bytes().to_vec();
     bytes.resize(4 + count as usize, 0);
@@ -291,7 +292,7 @@ fn lenient_decoding_takes_the_irregular_encodings_that_kafka_takes() {
 
 #[test]
 fn unknown_tagged_field_is_passed_over() {
-    // ListGroups v3: no states; two tagged fields that nobody knows.
+    // ListGroups v3, with no states and two unknown tagged fields.
     let bytes = Bytes::from_static(&[2, 9, 1, 0xaa, 10, 0]);
     assert_eq!(ListGroupsRequest::decode(3, bytes), Ok(ListGroupsRequest::default()));
 }

@@ -1,7 +1,7 @@
-//! `quorum`: after Kafka's `MetadataQuorumCommand`.
+//! `quorum`: modelled on Kafka's `MetadataQuorumCommand`.
 //!
-//! `describe --status` and `describe --replication`, asked of brokers, which hand on to the leader, or of controllers themselves.
-//! `add-controller` and `remove-controller` change the voters.
+//! `describe --status` and `describe --replication` query either brokers, which forward to the leader, or the
+//! controllers directly. `add-controller` and `remove-controller` change the voters.
 
 mod voters;
 
@@ -63,10 +63,10 @@ pub struct DescribeArgs {
     human_readable: bool,
 }
 
-/// Does what the arguments say.
+/// Runs the tool.
 ///
 /// # Errors
-/// If it cannot.
+/// If the operation fails.
 pub fn run(args: &QuorumArgs, out: &mut dyn Write, err: &mut dyn Write) -> Result<ExitKind, ToolError> {
     let what = match &args.command {
         Command::Describe(QuorumCommand::Describe(what)) => what,
@@ -219,7 +219,7 @@ fn replication(
     table(&rows, out)
 }
 
-/// Columns as wide as their widest item, with a tab behind each.
+/// Prints a table. Each column is as wide as its widest item and is followed by a tab.
 fn table(rows: &[Vec<String>], out: &mut dyn Write) -> Result<(), ToolError> {
     let mut widths: BTreeMap<usize, usize> = BTreeMap::new();
     for row in rows {

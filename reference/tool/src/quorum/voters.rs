@@ -82,7 +82,7 @@ pub(super) fn add(
     Ok(ExitKind::Success)
 }
 
-/// Reads `meta.properties` of a directory that a running controller holds, and its directory id.
+/// Reads `meta.properties` and the directory id from a directory that a running controller holds.
 fn identity(directory: &Path) -> Result<(MetaProperties, Uuid), ToolError> {
     let path = directory.join(meta_properties::NAME);
     let refuse = |why: &dyn std::fmt::Display| {
@@ -108,7 +108,7 @@ pub(super) fn remove(
     if !args.dry_run {
         block_on(async { Ok(place.admin(err).await?.remove_voter(id, directory).await?) })?;
     }
-    // Kafka prints two blanks here.
+    // Kafka prints two spaces here.
     let done = if args.dry_run { "DRY RUN of removing " } else { "Removed " };
     writeln!(out, "{done} KRaft controller {id} with directory id {}", uuid::format(directory))?;
     Ok(ExitKind::Success)

@@ -104,7 +104,8 @@ fn unwritable(directory: &Path, error: &dyn std::fmt::Display) -> ToolError {
     ))
 }
 
-/// Whether the directory is this node's already. Refused if it is another's, or nobody's and holds logs.
+/// Whether the directory is already formatted for this node. Fails if it belongs to another node, or is
+/// unformatted but holds logs.
 fn is_formatted(directory: &Path, cluster_id: &str, config: &ServerConfig) -> Result<bool, ToolError> {
     let refuse = |message: String| Err(ToolError::Refused(message));
     let path = directory.join(meta_properties::NAME);
@@ -155,7 +156,7 @@ fn is_formatted(directory: &Path, cluster_id: &str, config: &ServerConfig) -> Re
     Ok(true)
 }
 
-/// A directory in `directory` that holds a log.
+/// Finds a subdirectory of `directory` that holds a log.
 fn log_in(directory: &Path) -> Option<String> {
     let entries = std::fs::read_dir(directory).ok()?;
     let mut logs: Vec<String> = entries

@@ -1,29 +1,30 @@
-//! `storage`: data directories, after Kafka's `StorageTool`.
+//! `storage`: manages data directories, modelled on Kafka's `StorageTool`.
 //!
-//! | command | does |
+//! | command | purpose |
 //! |---|---|
-//! | `random-uuid` | prints an id for a cluster |
-//! | `format` | makes the directory of a property file this node's |
-//! | `info` | says what is in that directory |
+//! | `random-uuid` | prints a new cluster id |
+//! | `format` | formats the directory named in a property file for this node |
+//! | `info` | describes that directory |
 //!
-//! `format` writes `bootstrap.checkpoint`, the features that the cluster begins with, then `meta.properties`, whose directory it is.
-//! With `--standalone` or `--initial-controllers` it first writes the initial voters, as a snapshot of the metadata log at offset 0.
-//! Kafka reads both, and runs on a directory that was formatted here; this broker on one that Kafka formatted.
+//! `format` writes `bootstrap.checkpoint` (the cluster's initial features), then `meta.properties` (the
+//! directory's owner). With `--standalone` or `--initial-controllers` it first writes the initial voters, as
+//! a snapshot of the metadata log at offset 0. Kafka reads both, so it runs on a directory formatted here.
+//! This broker also runs on one formatted by Kafka.
 //!
 //! # Invariants
-//! - A directory that is another node's or cluster's is refused, and so is one with logs and without `meta.properties`: nothing in it
-//!   is changed.
-//! - A directory is formatted or it is not: `meta.properties` comes last, durably.
-//! - No directory is touched that a running broker holds.
+//! - A directory is refused and left unchanged if it belongs to another node or cluster, or has logs but no
+//!   `meta.properties`.
+//! - Formatting is atomic: `meta.properties` is written last, and durably.
+//! - A directory held by a running broker is never touched.
 //!
 //! # Where it differs from Kafka
-//! - The default of `--release-version` is 4.0-IV3, with `eligible.leader.replicas.version` at 1, where that level of
-//!   `metadata.version` can have it. Kafka's is the newest, with all features.
-//! - A wrong property file is exit code 2, told as the server tells it.
-//! - Kafka formats a directory with logs in it that has no `meta.properties`.
+//! - `--release-version` defaults to 4.0-IV3, and `eligible.leader.replicas.version` is 1 if the
+//!   `metadata.version` supports it. Kafka defaults to the newest release, with all features.
+//! - An invalid property file gives exit code 2, with the same message as the server's.
+//! - Kafka formats a directory that has logs but no `meta.properties`.
 //!
 //! # Not implemented
-//! - SCRAM (`--add-scram`): refused by name.
+//! - SCRAM (`--add-scram`), which is rejected explicitly.
 //! - `version-mapping` and `feature-dependencies`.
 
 mod format;
@@ -103,7 +104,7 @@ pub struct InfoArgs {
     pub config: PathBuf,
 }
 
-/// Does what the arguments say. Warnings about the property file go to `err`.
+/// Runs the tool. Warnings about the property file go to `err`.
 pub fn run(args: &StorageArgs, out: &mut dyn Write, err: &mut dyn Write) -> Result<ExitKind, ToolError> {
     match &args.command {
         StorageCommand::RandomUuid => {
@@ -135,8 +136,8 @@ fn load(path: &std::path::Path, err: &mut dyn Write) -> Result<ServerConfig, Too
     Ok(config)
 }
 
-/// A random identity. As in Kafka, none whose text begins with a dash, which a shell would take for an option; version 4 rules out those
-/// that Kafka keeps for itself.
+/// Generates a random id. As in Kafka, it never starts with a dash, which would look like a command line
+/// option. Using version 4 rules out the ids that Kafka reserves.
 pub fn random_uuid() -> Uuid {
     loop {
         let id = Uuid(::uuid::Uuid::new_v4().as_u128());

@@ -1,4 +1,4 @@
-//! Releases of Kafka by the levels of `metadata.version` that they brought.
+//! Maps Kafka releases to the `metadata.version` levels that they introduced.
 
 use highwater_core::controller::MetadataVersion;
 use highwater_server_config::Bootstrap;
@@ -6,7 +6,7 @@ use highwater_server_config::Bootstrap;
 use super::FormatArgs;
 use crate::ToolError;
 
-/// Level 7 and those that follow it.
+/// The releases for level 7 and up.
 const RELEASES: [&str; 24] = [
     "3.3-IV3", "3.4-IV0", "3.5-IV0", "3.5-IV1", "3.5-IV2", "3.6-IV0", "3.6-IV1", "3.6-IV2", "3.7-IV0",
     "3.7-IV1", "3.7-IV2", "3.7-IV3", "3.7-IV4", "3.8-IV0", "3.9-IV0", "4.0-IV0", "4.0-IV1", "4.0-IV2",
@@ -16,7 +16,7 @@ const RELEASES: [&str; 24] = [
 const ELIGIBLE_LEADER_REPLICAS: &str = "eligible.leader.replicas.version";
 const KRAFT: &str = "kraft.version";
 
-/// The release that brought a level.
+/// The release that introduced a level.
 pub(crate) fn release_name(version: MetadataVersion) -> String {
     let index = usize::try_from(i32::from(version.0) - i32::from(MetadataVersion::LOWEST.0)).ok();
     match index.and_then(|index| RELEASES.get(index)) {
@@ -25,7 +25,7 @@ pub(crate) fn release_name(version: MetadataVersion) -> String {
     }
 }
 
-/// The level of a release: `4.0-IV1` is that, `4.0` and `4.0.2` the last of 4.0.
+/// The level of a release. `4.0-IV1` is exact, while `4.0` and `4.0.2` mean the last level of 4.0.
 fn level(release: &str) -> Option<MetadataVersion> {
     let is_it = |known: &&str| {
         let short = known.split('-').next().unwrap_or_default();
@@ -40,7 +40,7 @@ fn level(release: &str) -> Option<MetadataVersion> {
     Some(MetadataVersion(MetadataVersion::LOWEST.0 + i16::try_from(index).ok()?))
 }
 
-/// The level of a release that a user named.
+/// The level of a release given by the user.
 pub(crate) fn release_level(release: &str) -> Result<MetadataVersion, ToolError> {
     let (first, last) = (RELEASES[0], RELEASES[RELEASES.len() - 1]);
     let unknown =
@@ -48,7 +48,8 @@ pub(crate) fn release_level(release: &str) -> Result<MetadataVersion, ToolError>
     level(release).ok_or_else(|| ToolError::Refused(unknown()))
 }
 
-/// What the arguments say that the cluster begins with. `is_dynamic`: its voters are in the log.
+/// The cluster's initial features, from the arguments. `is_dynamic` means that the voters are stored in the
+/// log.
 pub(super) fn bootstrap(args: &FormatArgs, is_dynamic: bool) -> Result<Bootstrap, ToolError> {
     let refuse = |message: String| Err(ToolError::Refused(message));
     let (mut version, mut eligible) = (None, None);

@@ -49,7 +49,7 @@ pub(super) fn initial(args: &FormatArgs, config: &ServerConfig) -> Result<Option
     }
 }
 
-/// `ID@HOST:PORT:DIRECTORY`.
+/// Parses `ID@HOST:PORT:DIRECTORY`.
 fn listed(text: &str, config: &ServerConfig) -> Result<Voter, ToolError> {
     let parsed = text.rsplit_once(':').and_then(|(front, directory)| {
         Some((parse_voter(front)?, uuid::parse(directory).filter(|id| id.0 != 0)?))
@@ -67,7 +67,7 @@ fn voter(key: ReplicaKey, endpoints: Vec<VoterEndpoint>) -> Voter {
     Voter { key, endpoints, kraft_version_min: 0, kraft_version_max: 1 }
 }
 
-/// A controller's endpoints, as far as its file tells them.
+/// A controller's endpoints, as far as its property file determines them.
 pub(crate) fn fixed_endpoints(config: &ServerConfig) -> Result<Vec<VoterEndpoint>, ToolError> {
     let endpoints = config.controller_endpoints(&|_| None);
     match endpoints.iter().find(|endpoint| endpoint.port == 0) {

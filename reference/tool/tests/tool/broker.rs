@@ -1,4 +1,4 @@
-//! A real broker in this process, and the tools run against it.
+//! Runs the tools against a real in-process broker.
 
 use std::io::{BufRead, Write};
 use std::net::TcpListener;
@@ -21,7 +21,7 @@ enum Tool {
     Topics(topics::TopicsArgs),
 }
 
-/// Runs a command line, split at blanks. Returns what it printed, and how it ended.
+/// Runs a command line, split at whitespace. Returns its output and exit status.
 pub(crate) fn tool(
     line: &str,
     mut input: impl BufRead,
@@ -53,7 +53,7 @@ impl Broker {
         Self::start_with(home, "log.dirs=HOME/data").unwrap()
     }
 
-    /// Formats what is not formatted yet, and starts. `HOME` in `lines` stands for `home`.
+    /// Formats any unformatted directories, and starts the broker. `HOME` in `lines` stands for `home`.
     pub(crate) fn start_with(home: &Path, lines: &str) -> Result<Self, String> {
         let sockets = Sockets::from(
             ["PLAINTEXT", "CONTROLLER"]

@@ -1,4 +1,4 @@
-//! Decompression: what clients wrote comes out, and nothing else makes it more than say so.
+//! Decompression returns what clients wrote. Any other input causes at most an error.
 
 use highwater_codec::{CodecError, decompress, readable};
 use highwater_core::batch::{Codec, RecordBatch};
@@ -26,7 +26,7 @@ fn snappy_of_java_is_read_block_by_block() {
     let text = b"abcdefgh".repeat(1000);
     let framed = xerial(&text, 700);
     assert_eq!(decompress(Codec::Snappy, &framed, 8000).expect("snappy"), text);
-    // Cut anywhere but between blocks it is an error.
+    // Truncation is an error, except between blocks.
     let cut = &framed[..framed.len() - 1];
     assert!(matches!(decompress(Codec::Snappy, cut, 8000), Err(CodecError::Malformed { .. })));
     assert!(matches!(decompress(Codec::Snappy, &framed[..10], 8000), Err(CodecError::Malformed { .. })));
@@ -47,7 +47,7 @@ fn output_beyond_the_limit_is_refused() {
 
 #[test]
 fn lengths_that_lie_allocate_nothing() {
-    // A raw block that says it is 2^28 - 1 bytes, of which none are there.
+    // A raw block that declares 2^28 - 1 bytes but has none.
     let lie = [0xff, 0xff, 0xff, 0x7f];
     let refused = decompress(Codec::Snappy, &lie, 256 << 20).expect_err("a lie");
     assert!(refused.to_string().contains("268435455 bytes are said to be in 4"), "{refused}");

@@ -1,4 +1,4 @@
-//! `dump-log`: its lines, and what it says of files that do not fit.
+//! `dump-log`: its output, and how it reports inconsistent files.
 
 use std::path::{Path, PathBuf};
 
@@ -41,7 +41,7 @@ fn dump(options: &[&str], path: &Path) -> Dumped {
     try_dump(options, &[path]).unwrap_or_else(|error| panic!("{error}"))
 }
 
-/// A file of these bytes; the directory goes with it.
+/// Writes these bytes to a file, and returns it with its temporary directory.
 fn file(name: &str, bytes: &[u8]) -> (TempDir, PathBuf) {
     let directory = tempfile::tempdir().expect("a directory");
     let path = directory.path().join(name);
@@ -49,7 +49,7 @@ fn file(name: &str, bytes: &[u8]) -> (TempDir, PathBuf) {
     (directory, path)
 }
 
-/// What follows the line that names the file.
+/// The output after the line that names the file.
 fn body(dumped: &Dumped) -> Vec<&str> {
     dumped.out.lines().skip(1).collect()
 }
@@ -178,7 +178,7 @@ fn index_that_does_not_fit_is_told_at_the_end() {
     assert_eq!(body(&dumped), ["offset: 1 position: 0".to_owned(), format!("offset: 2 position: {size}")]);
     let expected = format!("Mismatches in :{}\n  Index offset: 2, log offset: 3\n", index.display());
     assert_eq!((dumped.err.as_str(), dumped.kind), (expected.as_str(), ExitKind::Success));
-    // Times: wrong, going back, and of no batch's last offset.
+    // Time entries: a wrong timestamp, one out of order, and an offset that ends no batch.
     let time = |timestamp: i64, offset: u32| [&timestamp.to_be_bytes()[..], &offset.to_be_bytes()].concat();
     let times = directory.path().join("00000000000000000000.timeindex");
     std::fs::write(&times, [time(NOW + 9, 1), time(NOW + 3, 3), time(NOW + 4, 2)].concat()).expect("a file");

@@ -1,4 +1,4 @@
-//! Files for the tools to read, the same in every run.
+//! Deterministic input files for the tools.
 
 use std::io::Write as _;
 use std::path::Path;
@@ -14,7 +14,7 @@ use highwater_log::{Log, LogConfig, Recorded};
 
 pub(crate) const NOW: i64 = 1_700_000_000_000;
 
-/// Records of some shapes: with and without key, value and headers.
+/// A batch of varied records, with and without keys, values and headers.
 pub(crate) fn batch(base: i64, count: usize) -> Vec<u8> {
     let mut batch = BatchBuilder::new(base, 3).producer(7, 1, 10);
     for index in 0..count {
@@ -28,7 +28,7 @@ pub(crate) fn batch(base: i64, count: usize) -> Vec<u8> {
     batch.build()
 }
 
-/// The same batch, compressed as a client does.
+/// The same batch, compressed as a client would.
 pub(crate) fn compressed(batch: &[u8], codec: Codec) -> Vec<u8> {
     let payload = compress(&batch[HEADER_SIZE..], codec);
     let mut bytes = batch[..HEADER_SIZE].to_vec();
@@ -58,7 +58,7 @@ pub(crate) fn compress(bytes: &[u8], codec: Codec) -> Vec<u8> {
     }
 }
 
-/// As snappy-java frames blocks.
+/// Frames blocks as snappy-java does.
 pub(crate) fn xerial(bytes: &[u8], block: usize) -> Vec<u8> {
     let mut framed = b"\x82SNAPPY\0\0\0\0\x01\0\0\0\x01".to_vec();
     for chunk in bytes.chunks(block) {
@@ -139,7 +139,7 @@ pub(crate) fn metadata_records() -> Vec<MetadataRecord> {
     ]
 }
 
-/// A record that begins what does not end.
+/// A record that begins a transaction that never ends.
 pub(crate) fn open_transaction() -> MetadataRecord {
     BeginTransactionRecord { name: Some("half".to_owned()) }.into()
 }

@@ -1,4 +1,4 @@
-//! The tools on files that are made here: what they print, what they refuse, and that no bytes make them panic.
+//! Tests the tools on generated files: what they print, what they reject, and that no input makes them panic.
 
 mod broker;
 mod codec;

@@ -1,4 +1,4 @@
-//! The metadata shell: its tree, its commands, and the files that it takes.
+//! The metadata shell: its tree, its commands and its input files.
 
 use std::path::Path;
 
@@ -35,7 +35,7 @@ fn shell(options: &[&str], lines: &str) -> Result<(String, String, ExitKind), To
     Ok((text(out), text(err), kind))
 }
 
-/// What these lines print on the tree of [`metadata_records`].
+/// The output of these commands on the tree of [`metadata_records`].
 fn lines(lines: &str) -> String {
     let directory = write(LOG, &metadata_batch(0, &metadata_records()));
     let path = directory.path().join(LOG).display().to_string();
@@ -112,7 +112,7 @@ fn cat_wants_files() {
         "cat: /image: Is a directory\ncat: /image/no?e: No such file or directory.\ncat: found no path, expected at least one.\n"
     );
     assert_eq!(lines("cat '/image/configs/TOPIC:orders/retention.ms'"), "1000\n");
-    // Nothing lies below a file, nor beside Kafka's names.
+    // Files have no children, and only Kafka's names exist.
     assert_eq!(
         lines("cat /image/provenance/x /image/cluster/brokers/2 /image/features/finalized_metadata.version")
             .lines()
@@ -154,7 +154,8 @@ fn directory_gives_snapshot_and_the_log_behind_it() {
     let id = SnapshotId { end: 5, epoch: 2 };
     let bytes = snapshot::encode(id, NOW, NOW, records[..5].iter().map(encoded));
     std::fs::write(metadata.join(snapshot::name(id)), bytes).expect("a file");
-    // The first segment begins before the snapshot, within the topic's records: what is in the snapshot is not applied again.
+    // The first segment starts before the snapshot's end, within the topic's records. Records in the snapshot
+    // are not applied again.
     let first = [metadata_batch(3, &records[3..6]), metadata_batch(6, &records[6..7])].concat();
     std::fs::write(metadata.join("00000000000000000003.log"), first).expect("a file");
     let mut last = metadata_batch(7, &records[7..]);
@@ -169,7 +170,7 @@ fn directory_gives_snapshot_and_the_log_behind_it() {
 #[test]
 fn what_cannot_be_shown_is_warned_of() {
     let mut batch = highwater_core::batch::BatchBuilder::new(1, 2);
-    // A record of access control, which is not known here.
+    // An access control record, which is not supported.
     batch.record(NOW, None, Some(b"\x01\x12\x00\x00"));
     let bytes = [
         metadata_batch(0, &metadata_records()[..1]),

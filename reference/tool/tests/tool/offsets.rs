@@ -1,4 +1,4 @@
-//! `dump-log --offsets-decoder`: the records of groups in Kafka's words.
+//! `dump-log --offsets-decoder` prints group records as Kafka does.
 
 use clap::Parser;
 use highwater_core::Uuid;
@@ -15,7 +15,7 @@ struct Cli {
     args: DumpLogArgs,
 }
 
-/// What is shown of records with these keys and values, from `key:` on.
+/// The output for records with these keys and values, starting at `key:`.
 fn shown(records: &[(Vec<u8>, Option<Vec<u8>>)]) -> Vec<String> {
     let mut batch = BatchBuilder::new(0, 0);
     for (key, value) in records {

@@ -5,7 +5,7 @@ use std::{fs, thread};
 
 use crate::broker::{Broker, tool};
 
-/// As Windows PowerShell redirects text into a file.
+/// Encodes text as Windows PowerShell does when it redirects to a file.
 fn utf16(text: &str) -> Vec<u8> {
     format!("\u{feff}{text}").replace('\n', "\r\n").encode_utf16().flat_map(u16::to_le_bytes).collect()
 }

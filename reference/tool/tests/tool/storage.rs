@@ -1,4 +1,4 @@
-//! `storage`: directories formatted, looked at, and refused.
+//! `storage`: formatting, describing and rejecting directories.
 
 use std::path::Path;
 
@@ -27,7 +27,7 @@ fn storage(words: &[&str]) -> Result<(String, ExitKind), ToolError> {
     Ok((String::from_utf8(out).expect("text"), kind))
 }
 
-/// A property file whose log directory is `data` beside it.
+/// A property file, with its log directory `data` next to it.
 struct Node {
     home: TempDir,
     file: String,
@@ -97,7 +97,7 @@ fn format_makes_a_directory_that_info_knows() {
     );
     assert_eq!(node.info(), (expected, ExitKind::Success));
     assert_eq!(Bootstrap::load(&data), Ok(Bootstrap::default()));
-    // The server takes it.
+    // The server accepts it.
     let config = ServerConfig::load(Path::new(&node.file), &[]).expect("a property file");
     let node = config.node_config(&found, Bootstrap::default(), |_| None).expect("its own directory");
     assert_eq!((node.cluster_id.as_str(), Some(node.directory_id)), (CLUSTER, found.directory_id));

@@ -1,4 +1,4 @@
-//! `AllocateProducerIds` (67): a block of producer ids (KIP-730).
+//! `AllocateProducerIds` (67): allocates a block of producer ids (KIP-730).
 
 crate::message! { request;
     AllocateProducerIdsRequest: key 67, versions 0..=0, flexible 0.. {

@@ -1,4 +1,4 @@
-//! `AlterConfigs` (33): replaces configuration, the older form.
+//! `AlterConfigs` (33): replaces configuration. This is the older, non-incremental API.
 
 crate::message! { request;
     AlterConfigsRequest: key 33, versions 0..=2, flexible 2.. {

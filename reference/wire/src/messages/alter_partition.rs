@@ -1,4 +1,4 @@
-//! `AlterPartition` (56): a leader wants another ISR (KIP-497).
+//! `AlterPartition` (56): a leader proposes a new ISR (KIP-497).
 
 crate::message! { request;
     AlterPartitionRequest: key 56, versions 2..=3, flexible 0.. {

@@ -1,4 +1,4 @@
-//! `ApiVersions` (18): what the receiver speaks.
+//! `ApiVersions` (18): the APIs and versions that the receiver supports.
 
 crate::message! { request;
     ApiVersionsRequest: key 18, versions 0..=4, flexible 3.. {

@@ -1,4 +1,4 @@
-//! `BeginQuorumEpoch` (53): says who leads (KIP-595).
+//! `BeginQuorumEpoch` (53): announces a new leader (KIP-595).
 
 crate::message! { request;
     BeginQuorumEpochRequest: key 53, versions 0..=1, flexible 1.. {

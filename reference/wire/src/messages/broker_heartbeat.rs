@@ -1,4 +1,4 @@
-//! `BrokerHeartbeat` (63): a broker lives (KIP-631).
+//! `BrokerHeartbeat` (63): keeps a broker's session alive (KIP-631).
 
 crate::message! { request;
     BrokerHeartbeatRequest: key 63, versions 0..=2, flexible 0.. {

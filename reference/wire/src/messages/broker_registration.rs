@@ -1,4 +1,4 @@
-//! `BrokerRegistration` (62): a broker starts (KIP-631).
+//! `BrokerRegistration` (62): registers a broker at startup (KIP-631).
 
 crate::message! { request;
     BrokerRegistrationRequest: key 62, versions 0..=4, flexible 0.. {

@@ -1,5 +1,5 @@
-//! `ControlledShutdown` (7): a broker asks the controller that ZooKeeper elected to move its leaderships. As in Kafka 3.9; Kafka 4 has it no
-//! more. Version 0 has a header of its own, and is not known here.
+//! `ControlledShutdown` (7): a broker asks the ZooKeeper-elected controller to move its leaderships. As in
+//! Kafka 3.9; removed in Kafka 4. Version 0 has its own header format and is not supported.
 
 crate::message! { request;
     ControlledShutdownRequest: key 7, versions 1..=3, flexible 3.. {

@@ -1,4 +1,4 @@
-//! `DeleteRecords` (21): moves the start of logs.
+//! `DeleteRecords` (21): advances log start offsets.
 
 crate::message! { request;
     DeleteRecordsRequest: key 21, versions 0..=2, flexible 2.. {

@@ -1,4 +1,4 @@
-//! `EndQuorumEpoch` (54): says that the leader resigns (KIP-595).
+//! `EndQuorumEpoch` (54): announces that the leader is resigning (KIP-595).
 
 crate::message! { request;
     EndQuorumEpochRequest: key 54, versions 0..=1, flexible 1.. {

@@ -1,4 +1,4 @@
-//! `FetchSnapshot` (59): reads a part of a snapshot (KIP-630).
+//! `FetchSnapshot` (59): reads a chunk of a snapshot (KIP-630).
 
 crate::message! { request;
     FetchSnapshotRequest: key 59, versions 0..=1, flexible 0.. {

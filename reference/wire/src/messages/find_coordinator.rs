@@ -1,4 +1,4 @@
-//! `FindCoordinator` (10): who coordinates a group.
+//! `FindCoordinator` (10): finds a group's coordinator.
 
 crate::message! { request;
     FindCoordinatorRequest: key 10, versions 0..=6, flexible 3.. {

@@ -1,4 +1,4 @@
-//! `Heartbeat` (12): a member of a group lives.
+//! `Heartbeat` (12): keeps a group member's session alive.
 
 crate::message! { request;
     HeartbeatRequest: key 12, versions 0..=4, flexible 4.. {

@@ -1,4 +1,4 @@
-//! `JoinGroup` (11): enters a group, or its next generation.
+//! `JoinGroup` (11): joins a group, or its next generation.
 
 crate::message! { request;
     JoinGroupRequest: key 11, versions 0..=9, flexible 6.. {

@@ -1,4 +1,5 @@
-//! `LeaderAndIsr` (4): a controller that ZooKeeper elected tells a broker what it leads and follows. As in Kafka 3.9; Kafka 4 has it no more.
+//! `LeaderAndIsr` (4): a ZooKeeper-elected controller tells a broker which partitions it leads and follows.
+//! As in Kafka 3.9; removed in Kafka 4.
 
 crate::message! { request;
     LeaderAndIsrRequest: key 4, versions 0..=7, flexible 4.. {

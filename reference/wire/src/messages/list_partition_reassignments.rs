@@ -1,4 +1,4 @@
-//! `ListPartitionReassignments` (46): replicas on their way (KIP-455).
+//! `ListPartitionReassignments` (46): lists reassignments in progress (KIP-455).
 
 crate::message! { request;
     ListPartitionReassignmentsRequest: key 46, versions 0..=0, flexible 0.. {

@@ -1,5 +1,5 @@
-//! The messages, one file an API: structures and fields in Kafka's names, with the versions that have them, as in Kafka 4.3.1's schemas
-//! (`common/message` of its client library).
+//! The messages, one file per API. Structures, fields and versions follow Kafka 4.3.1's schemas
+//! (`common/message` in its client library).
 
 pub mod add_raft_voter;
 pub mod allocate_producer_ids;

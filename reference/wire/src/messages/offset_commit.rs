@@ -1,4 +1,4 @@
-//! `OffsetCommit` (8): keeps how far a group has come.
+//! `OffsetCommit` (8): commits a group's offsets.
 
 crate::message! { request;
     OffsetCommitRequest: key 8, versions 2..=10, flexible 8.. {

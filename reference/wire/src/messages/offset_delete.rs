@@ -1,4 +1,4 @@
-//! `OffsetDelete` (47): forgets committed offsets (KIP-496).
+//! `OffsetDelete` (47): deletes committed offsets (KIP-496).
 
 crate::message! { request;
     OffsetDeleteRequest: key 47, versions 0..=0, flexible none {

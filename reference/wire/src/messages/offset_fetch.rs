@@ -1,4 +1,4 @@
-//! `OffsetFetch` (9): how far a group has come.
+//! `OffsetFetch` (9): reads a group's committed offsets.
 
 crate::message! { request;
     OffsetFetchRequest: key 9, versions 1..=10, flexible 6.. {

@@ -1,4 +1,5 @@
-//! `StopReplica` (5): a controller that ZooKeeper elected tells a broker to let go of replicas. As in Kafka 3.9; Kafka 4 has it no more.
+//! `StopReplica` (5): a ZooKeeper-elected controller tells a broker to stop replicas. As in Kafka 3.9;
+//! removed in Kafka 4.
 
 crate::message! { request;
     StopReplicaRequest: key 5, versions 0..=4, flexible 2.. {

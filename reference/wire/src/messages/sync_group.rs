@@ -1,4 +1,4 @@
-//! `SyncGroup` (14): hands out, or asks for, the assignment of a generation.
+//! `SyncGroup` (14): distributes or requests a generation's assignment.
 
 crate::message! { request;
     SyncGroupRequest: key 14, versions 0..=5, flexible 4.. {

@@ -1,4 +1,4 @@
-//! `UnregisterBroker` (64): a broker is to be forgotten.
+//! `UnregisterBroker` (64): removes a broker's registration.
 
 crate::message! { request;
     UnregisterBrokerRequest: key 64, versions 0..=0, flexible 0.. {

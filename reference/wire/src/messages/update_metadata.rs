@@ -1,4 +1,5 @@
-//! `UpdateMetadata` (6): a controller that ZooKeeper elected tells a broker of the cluster. As in Kafka 3.9; Kafka 4 has it no more.
+//! `UpdateMetadata` (6): a ZooKeeper-elected controller sends cluster metadata to a broker. As in Kafka 3.9;
+//! removed in Kafka 4.
 
 crate::message! { request;
     UpdateMetadataRequest: key 6, versions 0..=8, flexible 6.. {

@@ -1,4 +1,4 @@
-//! `Vote` (52): asks for a vote, or for the promise of one (KIP-595, KIP-996).
+//! `Vote` (52): requests a vote or a pre-vote (KIP-595, KIP-996).
 
 crate::message! { request;
     VoteRequest: key 52, versions 0..=2, flexible 0.. {
